@@ -26,7 +26,7 @@ interface Destination {
 }
 
 export async function followCommand(flags: FollowFlags): Promise<ExitStatus> {
-  const client = clientOf(flags, WEB.fetch);
+  const client = clientOf(flags, (url, init) => WEB.fetch(url, init));
   const { name, open } = destinationOf(flags.to);
   await answerOf(clientOf(flags).status()); // tells of a silent node; from then on events do
   outliveOutput();

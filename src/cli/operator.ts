@@ -97,10 +97,11 @@ const DECIDED_WITHIN_MS = 2_000;
 /** Tells the user why the network decides nothing, if work that waits for it takes long. */
 export async function explaining<T>(client: CairnClient, work: Promise<T>): Promise<T> {
   let isDone = false;
-  const timer = setTimeout(async () => {
+  const explain = async (): Promise<void> => {
     const why = await missingProducers(client);
     if (why !== undefined && !isDone) printError(`waiting: ${why}`);
-  }, DECIDED_WITHIN_MS);
+  };
+  const timer = setTimeout(() => void explain(), DECIDED_WITHIN_MS);
   return work.finally(() => {
     isDone = true;
     clearTimeout(timer);

@@ -122,7 +122,7 @@ test("propose names the nodes that stop meanwhile, and goes on when they are bac
   const port = Number(new URL(url).port);
   const restart = async (): Promise<void> => {
     await server.close();
-    await expect.poll(() => vi.mocked(process.stderr.write).mock.calls.join()).toContain("does not answer");
+    await expect.poll(() => vi.mocked(process.stderr).write.mock.calls.join()).toContain("does not answer");
     node.decide();
     const set = node.producerSet();
     node.producerSet = () => ({ ...set, activeFrom: 7 });
