@@ -113,7 +113,7 @@ function raftKit(genesis: Genesis, era: Era, lookup: ProducerLookup): EngineKit 
         : err({ code: "PRODUCERS_UNKNOWN", detail: "nobody is accused under this engine" }),
     messageClaims: () => NO_CLAIMS,
     initialRecord: () => raftRecordMessage.encode({ view: 0, ackedHead: root }),
-    makeEngine: (host, record) => new Raft(host, recordOf(record, raftRecordMessage, era, host)),
+    makeEngine: (host, record) => new Raft(host, recordOf(record, raftRecordMessage, era, host), root.height),
     trustsProducers: true,
   };
 }
@@ -125,7 +125,7 @@ function vsrKit(genesis: Genesis, era: Era, lookup: ProducerLookup): EngineKit {
     engine: "vsr",
     headerRule: vsrHeaderRule(certificateDecoder(genesis)),
     initialRecord: () => vsrRecordMessage.encode({ view: 0, ackedHead: era.root, incarnations: [] }),
-    makeEngine: (host, record) => new Vsr(host, recordOf(record, vsrRecordMessage, era, host)),
+    makeEngine: (host, record) => new Vsr(host, recordOf(record, vsrRecordMessage, era, host), era.root.height),
   };
 }
 

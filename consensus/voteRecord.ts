@@ -40,6 +40,17 @@ export interface PromiseRules<R> {
   afterUnknown?(record: R, view: number): Partial<R>;
 }
 
+/**
+ * Whether an own ack is a promise that a record of Raft or VSR does not contain.
+ * @param rootHeight height of the block from which the engine starts; 0 under the engine of the genesis
+ */
+export function isAckAbove(ack: BlockRef, { view, ackedHead }: Promised, rootHeight: number): boolean {
+  // The first record of an engine lacks the acks of carriers, which are of earlier views and bind nobody [E1]. Each block
+  // of the new engine is better than all carriers.
+  const isOfCarrier = rootHeight > 0 && ackedHead.height <= rootHeight && ack.view < view;
+  return !isOfCarrier && !isAtLeast(ackedHead, ack);
+}
+
 export class VoteRecord<R extends Promised> {
   readonly #host: EngineHost;
   readonly #rules: PromiseRules<R>;

@@ -22,7 +22,7 @@ import { WatchedLeader } from "../leading/watchedLeader.ts";
 import type { ConsensusMessage } from "../messages.ts";
 import { VoteRecord } from "../voteRecord.ts";
 import { type Heartbeat, type RequestVote, type TimeoutNow, type Vote } from "./messages.ts";
-import { RAFT_PROMISES, type RaftRecord, raftRecordMessage } from "./record.ts";
+import { raftPromises, type RaftRecord, raftRecordMessage } from "./record.ts";
 
 type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
@@ -46,15 +46,18 @@ export class Raft implements Engine {
   /** True after a timeout, while this producer tries to be elected. The next timeout is longer then. */
   #hasWaited = false;
 
-  /** @param record the record on disk; undefined if it was lost */
-  constructor(host: EngineHost, record: RaftRecord | undefined) {
+  /**
+   * @param record the record on disk; undefined if it was lost
+   * @param rootHeight height of the block from which this engine starts
+   */
+  constructor(host: EngineHost, record: RaftRecord | undefined, rootHeight: number) {
     this.#host = host;
     this.#electionTimer = new ElectionTimer(host);
     this.#watched = new WatchedLeader(host);
     this.lead = new Lead(host);
     const { head } = host.ledger;
     const blank = { view: head.view, ackedHead: refOf(head) };
-    this.#record = new VoteRecord<RaftRecord>(host, record, blank, RAFT_PROMISES);
+    this.#record = new VoteRecord<RaftRecord>(host, record, blank, raftPromises(rootHeight));
     this.#following = new Following(host, this.#record, this.lead);
     this.#wasMember = this.#record.isMember;
   }

@@ -1,10 +1,10 @@
 /**
  * Vote record of a Raft producer (docs/protocol.md, section 5; `proto/raft.proto`), and the messages that depend on it.
  */
-import { isAtLeast, refMessage } from "../../chain/header.ts";
+import { refMessage } from "../../chain/header.ts";
 import { bool, type Decoded, hash, message, nested, optional, uint } from "../../base/codec.ts";
 import type { ConsensusMessage } from "../messages.ts";
-import type { PromiseRules } from "../voteRecord.ts";
+import { isAckAbove, type PromiseRules } from "../voteRecord.ts";
 
 export const raftRecordMessage = message("RaftRecord", {
   view: uint(1),
@@ -27,10 +27,8 @@ function isPromise(message: ConsensusMessage): boolean {
 }
 
 /** Whether an own message is a promise that the record does not contain. */
-function isAbove(message: ConsensusMessage, record: RaftRecord): boolean {
-  // A record of a later view has all earlier acks, or is the first one under this engine.
-  if (message.kind === "ack")
-    return message.content.view >= record.view && !isAtLeast(record.ackedHead, message.content);
+function isAbove(message: ConsensusMessage, record: RaftRecord, rootHeight: number): boolean {
+  if (message.kind === "ack") return isAckAbove(message.content, record, rootHeight);
   if (message.kind !== "requestVote" && message.kind !== "vote") return false;
   const { view } = message.content;
   if (!isPromise(message) || view !== record.view) return isPromise(message) && view > record.view;
@@ -42,4 +40,7 @@ function afterUnknown({ replacesLost, view: own }: RaftRecord, view: number): Pa
   return replacesLost !== true || view < own ? {} : { view: view + 1, votedFor: undefined };
 }
 
-export const RAFT_PROMISES: PromiseRules<RaftRecord> = { isPromise, isAbove, afterUnknown };
+/** @param rootHeight height of the block from which the engine starts */
+export function raftPromises(rootHeight: number): PromiseRules<RaftRecord> {
+  return { isPromise, isAbove: (message, record) => isAbove(message, record, rootHeight), afterUnknown };
+}

@@ -1,10 +1,10 @@
 /**
  * Vote record of a VSR replica (docs/protocol.md, section 6; `proto/vsr.proto`), and the messages that depend on it.
  */
-import { isAtLeast, refMessage } from "../../chain/header.ts";
+import { refMessage } from "../../chain/header.ts";
 import { bool, type Decoded, hash, message, nested, optional, repeated, uint } from "../../base/codec.ts";
 import type { ConsensusMessage } from "../messages.ts";
-import type { PromiseRules } from "../voteRecord.ts";
+import { isAckAbove, type Promised, type PromiseRules } from "../voteRecord.ts";
 import { incarnationMessage, INCARNATIONS_MAX } from "./messages.ts";
 
 /** The record. It does not contain the last open view, because that is the view of the head [S2]. */
@@ -34,11 +34,12 @@ function isPromise({ kind }: ConsensusMessage): boolean {
 }
 
 /** Whether an own message is a promise that the record does not contain. */
-function isAbove(message: ConsensusMessage, record: Pick<VsrRecord, "view" | "ackedHead">): boolean {
-  // A record of a later view has all earlier acks, or is the first one under this engine.
-  if (message.kind === "ack")
-    return message.content.view >= record.view && !isAtLeast(record.ackedHead, message.content);
+function isAbove(message: ConsensusMessage, record: Promised, rootHeight: number): boolean {
+  if (message.kind === "ack") return isAckAbove(message.content, record, rootHeight);
   return message.kind === "doViewChange" && message.content.view > record.view;
 }
 
-export const VSR_PROMISES: PromiseRules<Pick<VsrRecord, "view" | "ackedHead">> = { isPromise, isAbove };
+/** @param rootHeight height of the block from which the engine starts */
+export function vsrPromises(rootHeight: number): PromiseRules<Promised> {
+  return { isPromise, isAbove: (message, record) => isAbove(message, record, rootHeight) };
+}

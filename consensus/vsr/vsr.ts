@@ -27,7 +27,7 @@ import {
   type Recovery as RecoveryMessage,
   type RecoveryResponse,
 } from "./messages.ts";
-import { VSR_PROMISES, type VsrRecord, vsrRecordMessage } from "./record.ts";
+import { vsrPromises, type VsrRecord, vsrRecordMessage } from "./record.ts";
 import { Recovery, type PromiseBound } from "./recovery.ts";
 import { StartViewChanges, type ReceivedDoViewChange, DoViewChanges } from "./viewChange.ts";
 
@@ -69,8 +69,11 @@ export class Vsr implements Engine {
   #mustNotLeadIn = -1;
   #wasMember: boolean;
 
-  /** @param record the record on disk; undefined if it was lost */
-  constructor(host: EngineHost, record: VsrRecord | undefined) {
+  /**
+   * @param record the record on disk; undefined if it was lost
+   * @param rootHeight height of the block from which this engine starts
+   */
+  constructor(host: EngineHost, record: VsrRecord | undefined, rootHeight: number) {
     this.#host = host;
     this.#timer = new ElectionTimer(host, SILENT_TIMEOUTS);
     this.#watched = new WatchedLeader(host);
@@ -78,7 +81,7 @@ export class Vsr implements Engine {
     const { head } = host.ledger;
     const blank = { view: head.view, ackedHead: refOf(head) };
     const isLost = record === undefined || record.lostWithOthers === true;
-    this.#record = new VoteRecord<OwnRecord>(host, isLost ? undefined : record, blank, VSR_PROMISES);
+    this.#record = new VoteRecord<OwnRecord>(host, isLost ? undefined : record, blank, vsrPromises(rootHeight));
     this.#following = new Following(host, this.#record, this.lead);
     this.#wasMember = this.#record.isMember;
     this.#recovery = new Recovery(host, record?.incarnations ?? [], record?.lostWithOthers === true);

@@ -1,7 +1,7 @@
 /** Newest promises of each producer, which other nodes keep for a producer that loses its vote record. */
-import { expect, it } from "vitest";
-import { RAFT_PROMISES } from "../../consensus/raft/record.ts";
-import { VSR_PROMISES } from "../../consensus/vsr/record.ts";
+import { describe, expect, it } from "vitest";
+import { raftPromises } from "../../consensus/raft/record.ts";
+import { vsrPromises } from "../../consensus/vsr/record.ts";
 import { NewestPromises } from "../../consensus/newestPromises.ts";
 
 it("The newest promise of each kind is kept, and the first of two votes for one height", () => {
@@ -17,10 +17,21 @@ it("The newest promise of each kind is kept, and the first of two votes for one 
   expect(newest.of("b")).toEqual([]);
 });
 
-it("A returned ack shows that a vote record is an old one, unless the record is of a later view", () => {
+describe.each([
+  ["Raft", raftPromises],
+  ["VSR", vsrPromises],
+])("returned acks of views 4, 5 and 6, for a block above a %s record of view 5", (_, promises) => {
   const record = { view: 5, ackedHead: { view: 3, height: 40, id: "aa" } };
   const ack = (view: number) =>
     ({ kind: "ack", content: { view, height: 41, id: "bb" }, signer: "a", signature: new Uint8Array(0) }) as never;
-  for (const promises of [RAFT_PROMISES, VSR_PROMISES])
-    expect([4, 5, 6].map((view) => promises.isAbove(ack(view), record))).toEqual([false, true, true]);
+  const showOld = (rootHeight: number) => [4, 5, 6].map((view) => promises(rootHeight).isAbove(ack(view), record));
+
+  it("Each of them shows that the record is an old one", () => {
+    expect(showOld(0)).toEqual([true, true, true]);
+    expect(showOld(39)).toEqual([true, true, true]);
+  });
+
+  it("The ack of an earlier view does not if the record has only the last block of the engine before", () => {
+    expect(showOld(40)).toEqual([false, true, true]);
+  });
 });

@@ -89,6 +89,7 @@ class Replica {
         log: () => undefined,
       },
       record === "lost" ? undefined : record,
+      0,
     );
     this.raft.start();
   }

@@ -134,6 +134,22 @@ export const RECORDS: readonly MutationSpec[] = [
   },
   {
     tag: "record",
+    name: "a restored producer that has entered a later view takes its returned acks for those of carriers",
+    file: "consensus/voteRecord.ts",
+    find: "rootHeight > 0 && ackedHead.height <= rootHeight && ack.view < view",
+    replace: "ack.view < view",
+    tests: ["test/sim/scenarios/records.test.ts"],
+  },
+  {
+    tag: "E1",
+    name: "the ack of a carrier makes the first record of the next engine an old one",
+    file: "consensus/voteRecord.ts",
+    find: "return !isOfCarrier && !isAtLeast(ackedHead, ack);",
+    replace: "return !isAtLeast(ackedHead, ack);",
+    tests: ["test/consensus/newestPromises.test.ts"],
+  },
+  {
+    tag: "record",
     name: "an old key in a new directory gets a first vote record",
     file: "src/directory/directory.ts",
     find: "node.isRecordLost === true ? undefined : record.value",

@@ -46,9 +46,8 @@ export const VSR: readonly MutationSpec[] = [
     tag: "V2",
     name: "a VSR replica that starts replaces its lost record by a new one",
     file: "consensus/engines.ts",
-    find: "new Vsr(host, recordOf(record, vsrRecordMessage, era, host))",
-    replace:
-      "new Vsr(host, recordOf(record, vsrRecordMessage, era, host) ?? { view: 0, ackedHead: era.root, incarnations: [] })",
+    find: "recordOf(record, vsrRecordMessage, era, host)",
+    replace: "recordOf(record, vsrRecordMessage, era, host) ?? { view: 0, ackedHead: era.root, incarnations: [] }",
     faults: "forgetful",
     engine: "vsr",
     maxSeeds: 400,

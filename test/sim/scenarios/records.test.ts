@@ -12,6 +12,7 @@ import { decodeEnvelope } from "../../../net/transport/envelope.ts";
 import { blockFrame } from "../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster, lieToolkitOf, openBftCluster } from "../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../tools/sim/scenarios/scriptedPeer.ts";
+import { readWire } from "../../../tools/sim/wire.ts";
 
 /** Returns the signed consensus message in a frame of the urgent lane. */
 function signedMessage(cluster: Cluster, frame: Uint8Array): ConsensusMessage | undefined {
@@ -341,6 +342,37 @@ describe.each(["raft", "vsr"] as const)("a restored %s producer that meets only 
     cluster.join([AWAY], [VOTER]);
     cluster.advance(5_000);
     expect(cluster.simulation.leader([cluster.node(AWAY), cluster.node(VOTER)])).toBeUndefined();
+  });
+
+  it("It learns that its record is old although it has entered a later view since its start", () => {
+    const FOLLOWER = 3;
+    const cluster = Cluster.open(3, { engine, followers: 1, backsUp: true, syncLimits });
+    const first = cluster.leader;
+    const [restored, next] = cluster.others(first, FOLLOWER) as [number, number];
+    cluster.cutOff(next);
+    cluster.commit(first, 8);
+    cluster.advance(1_000);
+    cluster.crash(restored);
+    cluster.damageDisk(restored, "backup");
+    cluster.heal();
+    cluster.cutOff(FOLLOWER);
+    cluster.advance(3_000);
+    cluster.node(first).step({ kind: "passLead" });
+    cluster.elect(first, 10_000);
+    // The new leader has heard no ack of the restored producer, and sends it nothing but heartbeats.
+    cluster.part([restored], [first]);
+    cluster.intercept(next, (lane, parts, to) => {
+      const isHeartbeat = lane === "urgent" && readWire(lane, parts).kind !== "certificate";
+      return to !== restored || isHeartbeat ? [parts] : [];
+    });
+    cluster.start(restored);
+    const viewOf = (index: number): number => cluster.status(index).engine.view;
+    cluster.until("it is in the later view", () => viewOf(restored) === viewOf(next), 5_000);
+    const isRecovering = (): boolean => cluster.status(restored).engine.status === "recovering";
+    expect(isRecovering()).toBe(false);
+    cluster.cutOff(restored);
+    cluster.join([restored], [FOLLOWER]);
+    cluster.until("it knows that its record is old", isRecovering, 10_000);
   });
 });
 
