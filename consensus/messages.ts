@@ -2,6 +2,7 @@
  * All messages of consensus and sync: number, codec, encoder and decoder. A frame consists of one byte for the kind and
  * a protobuf message (`proto/`).
  */
+import { EMPTY_BYTES } from "../base/bytes.ts";
 import {
   bytes,
   type DecodeError,
@@ -247,7 +248,7 @@ export function encodeSigned(
   signer: string,
   { kind, content }: SignedContent,
   signDigest: SignDigest,
-  attachment: Uint8Array = NOTHING,
+  attachment: Uint8Array = EMPTY_BYTES,
 ): Uint8Array {
   const { number, codec } = SIGNED[kind];
   return seal(number, chainId, signer, kind, codec.encode(content as never), signDigest, attachment);
@@ -400,7 +401,7 @@ function seal(
   kind: SignedKind,
   content: Uint8Array,
   signDigest: SignDigest,
-  attachment: Uint8Array = NOTHING,
+  attachment: Uint8Array = EMPTY_BYTES,
 ): Uint8Array {
   const signature = signDigest(signingDigest(kind, chainId, content));
   return signedMessage.encodeAs(number, { signer, content, signature, attachment });
@@ -425,8 +426,6 @@ function open<T>(
   const claim = { key: signer, digest: signingDigest(kind, chainId, content), signature };
   return mapOk(codec.decode(content), (decoded) => ({ ...outer.value, content: decoded, claim }));
 }
-
-const NOTHING = new Uint8Array(0);
 
 /** Memory for messages that are about to be sent. */
 const SENT = new Slabs();

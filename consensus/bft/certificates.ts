@@ -5,6 +5,7 @@
  * Decoding checks everything except the signatures, which are returned as claims. Each certificate has only one valid
  * encoding, because signers are sorted by their index in the producer sets.
  */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { HEADER_MAX_BYTES, PRODUCERS_MAX, SIGNATURE_BYTES, VIEW_MAX } from "../../chain/constants.ts";
 import { type BlockRef, type Header, headerMessage, refMessage, refOf } from "../../chain/header.ts";
 import { isCarrier, type ProducerLookup, type ProducerSets } from "../../chain/producerSets.ts";
@@ -201,7 +202,7 @@ export function decodeEntry(
     const { view, highest, claims } = judged.value;
     return ok({ opening: { kind: "timeout", view, highest }, claims });
   }
-  const certified = preparedBy(handoff?.certificate ?? NOTHING, context);
+  const certified = preparedBy(handoff?.certificate ?? EMPTY_BYTES, context);
   if (!certified.ok) return certified;
   const { ref, claims } = certified.value ?? { ref: context.genesis, claims: [] };
   return ok({ opening: { kind: "handoff", certified: ref }, claims });
@@ -285,8 +286,6 @@ function inOrder<T extends { readonly signer: number }>(signatures: readonly T[]
 function keyOf({ members }: ProducerSets, signer: number): string {
   return members[signer] as string;
 }
-
-const NOTHING = new Uint8Array(0);
 
 function invalid(detail: string): Result<never, CertificateError> {
   return err({ code: "CERTIFICATE_INVALID", detail });

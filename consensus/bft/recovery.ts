@@ -3,6 +3,7 @@
  * prepared are here, and a quorum has told it its own newest promises, which shows whether its vote record is outdated.
  * Only answers to the question of this start count, because a liar may repeat older ones.
  */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { configurationsOf } from "../../chain/producerSets.ts";
 import { NewestPromises } from "../newestPromises.ts";
 import type { VoteRecord } from "../voteRecord.ts";
@@ -65,7 +66,7 @@ export class Recovery {
     const lacksVote = votes.filter((signed) => this.voteReturned(signed)).length > 0;
     if (viewChange === undefined) return lacksVote;
     const { viewChange: content, signature } = viewChange;
-    const message = { kind: "viewChange", content, signer: asker, signature, attachment: NOTHING } as const;
+    const message = { kind: "viewChange", content, signer: asker, signature, attachment: EMPTY_BYTES } as const;
     return this.#record.promiseReturned(message) || lacksVote;
   }
 
@@ -123,5 +124,3 @@ export class Recovery {
     return this.takesPart && signed.vote.view > (content.unknownUpTo ?? -1) && isVoteAbove(signed, content);
   }
 }
-
-const NOTHING = new Uint8Array(0);

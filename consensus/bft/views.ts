@@ -3,6 +3,7 @@
  * and when this producer may open one itself (docs/protocol.md, section 7). All of this determines which branch the
  * head follows.
  */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { type BlockNode, isAncestorOrEqual } from "../../chain/forkDatabase.ts";
 import { type BlockRef, isGreater } from "../../chain/header.ts";
 import { configurationsOf, type ProducerSets, startsEngine } from "../../chain/producerSets.ts";
@@ -282,7 +283,7 @@ export class Views {
   openFirst(root: BlockRef): void {
     const next = root.view + 1;
     if (this.view === root.view && leaderOf(this.#sets, next) === this.#host.self)
-      this.#enterByHandoff(next, root, NOTHING);
+      this.#enterByHandoff(next, root, EMPTY_BYTES);
   }
 
   /**
@@ -415,5 +416,3 @@ export class Views {
     return sets.next !== undefined || setsAfter.next !== undefined;
   }
 }
-
-const NOTHING = new Uint8Array(0);

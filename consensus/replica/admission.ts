@@ -2,6 +2,7 @@
  * Decides what enters the ledger: live blocks, blocks that a certificate proves, and certificates. It also carries out
  * what the operator says against a block.
  */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Block } from "../../chain/block.ts";
 import { ancestorAt, type BlockNode, type InvalidReason } from "../../chain/forkDatabase.ts";
 import type { AddOutcome } from "../../chain/ledger.ts";
@@ -194,7 +195,7 @@ export class Admission {
     if (own === undefined || !kit.trustsProducers) return;
     const { signature } = own;
     const content = { view, height, id };
-    this.#later.engine().receive({ kind: "ack", signer: start.self, signature, content, attachment: NOTHING });
+    this.#later.engine().receive({ kind: "ack", signer: start.self, signature, content, attachment: EMPTY_BYTES });
   }
 
   /** Is a certificate worth the checks of its signatures? */
@@ -261,8 +262,6 @@ export class Admission {
     return !this.isKnown(block.id) && this.#later.engine().isSurplus?.(block) === true;
   }
 }
-
-const NOTHING = new Uint8Array(0);
 
 /**
  * Remembers who sent blocks that could not enter the ledger at once, because they waited for their time or parent or

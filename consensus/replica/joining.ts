@@ -3,6 +3,7 @@
  * snapshot come first, in ranges that its block proves, because neighbours may delete them soon. Then the parts of the
  * snapshot come. The shell stores both. In the end it replaces this node's databases, and starts a new replica on them.
  */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Block } from "../../chain/block.ts";
 import { type Header, isGreater } from "../../chain/header.ts";
 import { encodeRangeRequestPayload, encodeSnapshotRequest } from "../messages.ts";
@@ -48,7 +49,7 @@ export class Joining {
   /** Time at which neighbours last gave something, ms. */
   #movedAt = 0;
   /** For each part 1 if the disk has it from an earlier attempt. */
-  #held: Uint8Array = NOTHING;
+  #held: Uint8Array = EMPTY_BYTES;
   /** Roots of snapshots that were false. Their signers may still be the newest whom a chain shows. */
   readonly #falseRoots = new Set<string>();
   /** True while the disk writes blocks. The next ones wait in the pull. */
@@ -333,5 +334,3 @@ export class Joining {
 export function* sourcesOf(sync: Sync): Generator<readonly [PeerKey, number]> {
   for (const [peer, { peerHeight }] of sync.connections()) if (peerHeight !== undefined) yield [peer, peerHeight];
 }
-
-const NOTHING = new Uint8Array(0);

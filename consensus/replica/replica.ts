@@ -2,6 +2,7 @@
  * One state machine, made of ledger, sync, engine, mempool, transport and the parts around them. `step` takes an
  * input and returns effects; nothing else happens. The node and the simulator drive it (driver.ts).
  */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import type { PeerKey } from "../../base/key.ts";
 import { unreachable } from "../../base/result.ts";
 import type { Configuration } from "../../chain/configuration.ts";
@@ -325,7 +326,7 @@ export class Replica {
           {
             height: node.height,
             id: node.id,
-            certificate: this.#parts.finality.certificateOf(node.id) ?? NOTHING,
+            certificate: this.#parts.finality.certificateOf(node.id) ?? EMPTY_BYTES,
             frontier: encodeFrontier(node.frontier),
             producerSets: event.nodes.filter((each) => each.setsAfter !== each.sets).map(toStoredSets),
           },
@@ -458,5 +459,3 @@ export class Replica {
 function summaryOf({ producers, engine, versions }: Configuration): Record<string, unknown> {
   return { producers: producers.length, ...(engine && { engine }), ...versions };
 }
-
-const NOTHING = new Uint8Array(0);

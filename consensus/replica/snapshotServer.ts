@@ -1,4 +1,5 @@
 /** Gives neighbours the newest proven snapshot of this node: an offer with its proof, the hashes of its parts, and the parts. */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { encodeConfiguration } from "../../chain/configuration.ts";
 import { decodeProducerSets } from "../../chain/producerSets.ts";
 import { type SnapshotAnchor, SnapshotReader } from "../../chain/snapshot.ts";
@@ -15,8 +16,6 @@ import type { PeerKey } from "../../base/key.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { SnapshotStore } from "./start.ts";
 
-const NOTHING = new Uint8Array(0);
-
 export class SnapshotServer {
   readonly #snapshots: SnapshotStore | undefined;
   readonly #transport: Pick<Transport, "toNeighbour">;
@@ -32,7 +31,7 @@ export class SnapshotServer {
   /** @returns bytes sent */
   serve(peer: PeerKey, request: SnapshotRequest): number {
     const { height, piece } = request;
-    const payload = encodeSnapshotPiece({ height, piece, content: this.#contentOf(request) ?? NOTHING });
+    const payload = encodeSnapshotPiece({ height, piece, content: this.#contentOf(request) ?? EMPTY_BYTES });
     this.#transport.toNeighbour(peer, "bulk", payload);
     return payload.length;
   }
