@@ -7,6 +7,7 @@ import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../chain/engineName.ts";
 import { ENGINE_RULES } from "../../../chain/versions.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
+import { readBftRecord, readWire, type WireMessage } from "../../../tools/sim/wire.ts";
 
 const CHANGES = ENGINE_NAMES.flatMap((from) =>
   ENGINE_NAMES.filter((to) => to !== from).map((to) => [from, to] as const),
@@ -18,6 +19,18 @@ const open = (engine: EngineName, producers: number, followers: number): Cluster
 function awaitEngine(cluster: Cluster, engine: EngineName): void {
   const runs = (): boolean => cluster.up.every((index) => cluster.node(index).engine === engine);
   cluster.until(`all nodes run ${engine}`, runs, 5_000);
+}
+
+/** Lets only the BFT leader hear that a quorum has prepared its next block. The next leader does not get that block. */
+function prepareAlone(cluster: Cluster, leader: number): void {
+  const { view } = cluster.status(leader).engine;
+  const isLost = (message: WireMessage, to: number): boolean => {
+    if (message.kind === "block") return message.header.view === view && to === (leader + 1) % 4;
+    if (message.kind === "votes") return message.votes.some((vote) => vote.view === view) && to !== leader;
+    return message.kind === "quorum" && message.certificate.view === view;
+  };
+  for (const index of cluster.up)
+    cluster.intercept(index, (lane, parts, to) => (isLost(readWire(lane, parts), to) ? [] : [parts]));
 }
 
 /** How far a node is in a change of the engine. The proposal itself may be lost until it is irreversible. */
@@ -50,6 +63,27 @@ describe.each(CHANGES)("%s gives way to %s", (from, to) => {
     awaitEngine(cluster, to);
     cluster.commit(3, 3);
     cluster.settle();
+  });
+
+  it("A leader that was cut off with a branch of its own leaves it for the blocks of the new engine", () => {
+    const cluster = open(from, 4, 1);
+    cluster.settle();
+    const away = cluster.leader;
+    const others = cluster.others(away);
+    if (from === "bft") prepareAlone(cluster, away);
+    else cluster.cutOff(away);
+    cluster.submit(away, 1);
+    cluster.advance(50);
+    cluster.cutOff(away);
+    const own = cluster.head(away);
+    if (from === "bft") expect(readBftRecord(cluster.node(away).disk.record as Uint8Array).committed?.id).toBe(own.id);
+    cluster.propose(others[0] as number, [0, 1, 2, 3], to);
+    cluster.until(`the others run ${to}`, () => others.every((index) => cluster.node(index).engine === to), 20_000);
+    cluster.heal();
+    awaitEngine(cluster, to);
+    cluster.commit(away, 3);
+    cluster.settle();
+    expect(cluster.simulation.oracles.finality.idAt(own.height)).not.toBe(own.id);
   });
 
   it.each(Object.entries(STAGES))("All nodes lose power as soon as one has %s, and go on", (stage, isReached) => {
