@@ -103,7 +103,7 @@ export function isCertificate(anchor: Anchor): anchor is KnownCertificate {
 
 export interface OpenedProof {
   readonly chain: ProvenChain;
-  /** As in {@link ProvenProducers}. */
+  /** Certificates of the proof, lowest first. Their signatures are not checked. */
   readonly certificates: readonly Certificate[];
 }
 
