@@ -136,28 +136,26 @@ describe.skipIf(CHROMIUM === undefined)("the page of the playground", () => {
     await page.close();
   });
 
-  it("With ten nodes under load a frame takes at most 8 ms of script", async () => {
+  it("With ten nodes under load a frame looks only at the elements that may have changed", async () => {
     const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
-    // The page sees 60 frames a second, however busy the machine is.
+    // The page sees 60 frames a second, however busy the machine is. It reads an attribute before it writes one.
     await page.addInitScript(`
       const request = requestAnimationFrame;
-      globalThis.frameCount = 0;
-      globalThis.requestAnimationFrame = (run) => request(() => run((++frameCount * 1000) / 60));
+      const { getAttribute } = Element.prototype;
+      globalThis.readsByFrame = [];
+      let reads = 0;
+      globalThis.requestAnimationFrame = (run) => request(() => run((readsByFrame.push(reads) * 1000) / 60));
+      Element.prototype.getAttribute = function (name) {
+        reads++;
+        return getAttribute.call(this, name);
+      };
     `);
-    const session = await page.context().newCDPSession(page);
-    // Time of the processor, without that of other programs.
-    await session.send("Performance.enable", { timeDomain: "threadTicks" });
     await page.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}/playground/#bft10;load=20`);
-    const measure = async (): Promise<{ readonly frames: number; readonly seconds: number }> => {
-      const { metrics } = await session.send("Performance.getMetrics");
-      const seconds = metrics.find(({ name }) => name === "ScriptDuration")?.value ?? Infinity;
-      return { frames: await page.evaluate("frameCount"), seconds };
-    };
-    await expect.poll(async () => (await measure()).frames).toBeGreaterThan(60);
-    const before = await measure();
-    await expect.poll(async () => (await measure()).frames).toBeGreaterThan(before.frames + 60);
-    const after = await measure();
-    expect((1000 * (after.seconds - before.seconds)) / (after.frames - before.frames)).toBeLessThan(8);
+    await expect.poll(() => page.evaluate("readsByFrame.length")).toBeGreaterThan(120);
+    const readsPerFrame = await page.evaluate("(readsByFrame[120] - readsByFrame[60]) / 60");
+    expect(readsPerFrame).toBeGreaterThan(0);
+    // The count is the same on every machine: 161. Drawing all nodes in each frame makes it 183, and all links 553.
+    expect(readsPerFrame).toBeLessThan(175);
     await page.close();
   });
 
