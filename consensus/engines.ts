@@ -111,7 +111,11 @@ function raftKit(genesis: Genesis, era: Era, lookup: ProducerLookup): EngineKit 
       genesis.engine === "bft" || root.height > 0
         ? decodeEvidence(encoded, chainId, { isProducer })
         : err({ code: "PRODUCERS_UNKNOWN", detail: "nobody is accused under this engine" }),
-    messageClaims: () => NO_CLAIMS,
+    // Signatures that only BFT checks must not pass through this node, or a node under BFT would blame it for false ones.
+    messageClaims: ({ kind, attachment }) =>
+      attachment.length > 0 || kind === "summary"
+        ? err({ code: "PRODUCERS_UNKNOWN", detail: "a message of another engine" })
+        : NO_CLAIMS,
     initialRecord: () => raftRecordMessage.encode({ view: 0, ackedHead: root }),
     makeEngine: (host, record) => new Raft(host, recordOf(record, raftRecordMessage, era, host), root.height),
     trustsProducers: true,

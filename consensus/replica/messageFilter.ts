@@ -12,7 +12,13 @@ import { type SignatureClaim, signingDigest } from "../../chain/signing.ts";
 import type { EvidenceError } from "../bft/evidence.ts";
 import type { Votes } from "../bft/messages.ts";
 import { type Certificate, type CertificateError, claimsOf } from "../certificate.ts";
-import { decodePayload, decodeSyncMessage, type Payload, type SyncMessage } from "../messages.ts";
+import {
+  decodePayload,
+  decodeSyncMessage,
+  encodeTransactionForward,
+  type Payload,
+  type SyncMessage,
+} from "../messages.ts";
 import { rootClaims } from "../snapshotProof.ts";
 import { PROOF_STEPS_MAX, type ProofStep } from "../sync/missingProof.ts";
 import { openOffer, PIECE, type SnapshotPiece } from "../sync/snapshotMessages.ts";
@@ -247,7 +253,21 @@ export class MessageFilter {
     if (!decoded.ok) return undecodable(decoded.error);
     if (delivery.broadcast) this.#parts.peerScore.news();
     if (decoded.value.kind === "notice") return this.#validateNotice(from, decoded.value, delivery);
+    if (decoded.value.kind === "transactionForward") return this.#validateForward(from, delivery, decoded.value);
     return this.#validateDelivery(from, delivery, decoded.value);
+  }
+
+  /** Changes that are left out here are not relayed either. The next node may have the rules that check them. */
+  #validateForward(
+    from: PeerKey,
+    delivery: Delivery,
+    forward: Extract<Payload, { kind: "transactionForward" }>,
+  ): Validated | Refused {
+    const transactions = withoutEarlyChanges(forward.transactions, this.#parts.ledger.nextVersions.rules);
+    if (transactions === forward.transactions) return this.#validateDelivery(from, delivery, forward);
+    if (transactions.count === 0) return "drop";
+    const payload = encodeTransactionForward(transactions);
+    return this.#validateDelivery(from, { ...delivery, payload }, { ...forward, transactions });
   }
 
   #validateNotice(
@@ -365,7 +385,7 @@ export class MessageFilter {
         return { arrival: { kind: "snapshotRoot", signed }, claims: rootClaims(this.#chainId, signed) };
       }
       case "transactionForward": {
-        const transactions = withoutEarlyChanges(payload.transactions, this.#parts.ledger.nextVersions.rules);
+        const { transactions } = payload;
         return { arrival: { kind: "transactions", transactions }, claims: this.#forwardClaims(transactions) };
       }
       // A leader signs its answer and names the node that it is for, so the answer may come by any way.

@@ -327,6 +327,14 @@ export const PRODUCERS: readonly MutationSpec[] = [
   },
   {
     tag: "E2",
+    name: "a Raft node relays certificates of BFT unchecked",
+    file: "consensus/engines.ts",
+    find: 'attachment.length > 0 || kind === "summary"',
+    replace: 'kind === "summary"',
+    tests: ["test/consensus/replica/inbox.test.ts"],
+  },
+  {
+    tag: "E2",
     name: "blocks of a new engine that come before it begins are forgotten",
     file: "chain/ledger.ts",
     find: '      this.#orphans.add(block);\n      return { kind: "ofNextEngine" };',

@@ -31,7 +31,7 @@ import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.
 import { encodeAddressRecords, makeAddressRecord } from "../../../net/transport/addressMessages.ts";
 import { encodeRouteRequest, encodeRouteUpdates, encodeSeqno } from "../../../net/transport/routeMessages.ts";
 import { RoutedTransport } from "../../../net/transport/routedTransport.ts";
-import { concatBytes, utf8 } from "../../../base/bytes.ts";
+import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { err } from "../../../base/result.ts";
 import type { FaultClass } from "../../../consensus/replica/faults.ts";
 import { GATE_BOUNDS } from "../../../consensus/replica/constants.ts";
@@ -85,8 +85,12 @@ class Node {
   /** Blocks that were dropped unchecked, with their senders. */
   readonly dropped: [PeerKey, string][] = [];
   /** Messages that were passed on to others. */
-  readonly forwarded: { readonly to: PeerKey; readonly source: PeerKey; readonly destinations: readonly PeerKey[] }[] =
-    [];
+  readonly forwarded: {
+    readonly to: PeerKey;
+    readonly source: PeerKey;
+    readonly destinations: readonly PeerKey[];
+    readonly payload: Uint8Array;
+  }[] = [];
 
   readonly kit = { ...engineKit(genesis, "00".repeat(32)) };
   readonly ledger = {
@@ -118,8 +122,8 @@ class Node {
     shapesTree: () => true,
     admits: () => true,
     send: (to, _, parts) => {
-      const envelope = decodeEnvelope(concatBytes(...parts))?.envelope;
-      if (envelope !== undefined) this.forwarded.push({ to, ...envelope });
+      const decoded = decodeEnvelope(concatBytes(...parts));
+      if (decoded !== undefined) this.forwarded.push({ to, ...decoded.envelope, payload: decoded.payload });
     },
   });
   readonly inbox = new Inbox(
@@ -702,6 +706,8 @@ describe("Read index replies in the inbox", () => {
 });
 
 describe("Messages for other nodes", () => {
+  const VOTE = { commit: false, vote: { view: 1, height: 1, id: first.id }, signature: fakeSignature(B) };
+  const ANSWER = { asker: B, question: 1, votes: [VOTE] };
   const onward = (from: PeerKey, source: PeerKey, destinations: readonly PeerKey[], payload: Uint8Array, ttl = 5) =>
     [from, "urgent", concatBytes(...encodeEnvelope({ source, destinations, ttl, broadcast: false }, payload))] as const;
   const relay = (): Node => {
@@ -752,6 +758,26 @@ describe("Messages for other nodes", () => {
     node.ledger.oldest.height = 2;
     node.unicast(A, payload);
     expect([node.check(), node.delivered.length, node.faults]).toEqual([[], 2, []]);
+  });
+
+  // A relay and the next node may be on different sides of a change of the engine or of the rules.
+  it.each([
+    ["a certificate", { kind: "viewChange", content: { view: 2, highQc: { view: 1, height: 1, id: first.id } } }, 9],
+    ["votes of the asker", { kind: "summary", content: { view: 1, irreversibleHeight: 0, answer: ANSWER } }, 0],
+  ] as const)("A Raft node does not relay a message with %s, which only BFT checks", (_, content, attached) => {
+    const node = relay();
+    const payload = encodeSigned(genesis.chainId, A, content, () => fakeSignature(A), new Uint8Array(attached));
+    node.inbox.received(...onward(A, A, [B], payload));
+    expect([node.check(), node.forwarded, node.faults]).toEqual([[], [], []]);
+  });
+
+  it("Forwarded transactions are relayed without the changes that only later rules can check", () => {
+    const node = relay();
+    const ordinary = makeTransaction("put k v", 1);
+    node.inbox.received(...onward(STRANGER, STRANGER, [B], forwardOf(changeOfEngine(0))));
+    node.inbox.received(...onward(STRANGER, STRANGER, [B], forwardOf(ordinary, changeOfEngine(0))));
+    expect([node.check(), node.faults]).toEqual([[], []]);
+    expect(node.forwarded.map(({ payload }) => toHex(payload))).toEqual([toHex(forwardOf(ordinary))]);
   });
 
   it("A message with an invalid signature is not relayed, and counts against the neighbour that sent it", () => {
