@@ -315,6 +315,7 @@ export class Bft implements Engine {
     this.#voting.resume();
     this.#views.joinOthers();
     this.#views.leaveOwnView();
+    this.#views.askForFirstView(this.#context.genesis);
   }
 
   #status(): EngineView["status"] {

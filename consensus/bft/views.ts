@@ -382,6 +382,16 @@ export class Views {
     if (this.mustNotLead) this.changeView(this.view + 1);
   }
 
+  /**
+   * Asks for the view in which this producer has entered BFT, if no handoff leads there. The others may be in an earlier
+   * view, in which it must not vote [E3].
+   */
+  askForFirstView(root: BlockRef): void {
+    const { view, votesFrom, viewChangeSent, highQc } = this.#record.content;
+    const isUnopened = view > root.view + 1 && view > highQc.view && this.#opener === undefined;
+    if (view === votesFrom && viewChangeSent < view && isUnopened) this.changeView(view);
+  }
+
   /** Stops leading in the current view, because this producer may have made promises that it does not know. */
   giveUpLead(): void {
     this.#mustNotLeadIn = this.view;

@@ -326,6 +326,14 @@ export const PRODUCERS: readonly MutationSpec[] = [
     faults: "crashing",
   },
   {
+    tag: "E3",
+    name: "a producer that enters BFT in a later view than the others calls itself a follower",
+    file: "consensus/bft/bft.ts",
+    find: "    this.#views.askForFirstView(this.#context.genesis);\n",
+    replace: "",
+    tests: ["test/sim/scenarios/engineCatchUp.test.ts"],
+  },
+  {
     tag: "E2",
     name: "a Raft node relays certificates of BFT unchecked",
     file: "consensus/engines.ts",

@@ -106,6 +106,30 @@ describe.each([
   });
 });
 
+it("A producer that enters BFT in a later view than the others asks for that view, and votes once they are there [E3]", () => {
+  const cluster = open("raft");
+  cluster.crash(AWAY);
+  for (const engine of ["vsr", "raft", "vsr", "raft"] as const) changeEngine(cluster, engine);
+  cluster.elect(undefined, 10_000);
+  // It hears the present view, and gets no blocks. Each change that it finds later takes it one view further.
+  for (const index of cluster.up)
+    cluster.intercept(index, (lane, parts, to) => (to === AWAY && lane !== "urgent" ? [] : [parts]));
+  cluster.start(AWAY);
+  const engineOf = (index: number) => cluster.status(index).engine;
+  cluster.until("it is in the view of the others", () => engineOf(AWAY).view === engineOf(0).view, 5_000);
+  cluster.advance(100);
+  cluster.crash(AWAY);
+  for (const index of cluster.up) cluster.intercept(index, (_, parts) => [parts]);
+  changeEngine(cluster, "bft");
+  cluster.commit(0, 1);
+  cluster.start(AWAY);
+  cluster.settle();
+  cluster.advance(2_000);
+  expect(engineOf(AWAY).view).toBeGreaterThan(engineOf(0).view);
+  expect(engineOf(AWAY).status).toBe("candidate");
+  takesPart(cluster, "bft");
+});
+
 it("A node that halted for lack of a version goes on with a newer release, across a change of the engine", () => {
   let newest = 1;
   const tested: TestedApplication = {
