@@ -173,6 +173,18 @@ describe("decision oracle: every higher view begins above what a majority has ac
       "a majority has acked block 1 a1 of view 1",
     );
   });
+  it("A block that a carrier has decided binds only the views after that of the carrier [E1]", () => {
+    const carrier = { id: "c", height: 2, view: 5, parent: acked.id, producer: "" };
+    const decisions = new DecisionOracle(
+      (_, hasAcked) => hasAcked(0),
+      (id) => (id === carrier.id ? carrier : blocks.get(id)),
+      (id) => id === carrier.id,
+    );
+    decisions.acked(0, carrier);
+    const beside = blocks.get("b1") as SeenBlock;
+    decisions.opened(2, beside);
+    expect(() => decisions.opened(2, { ...beside, view: 6 })).toThrow("a majority has acked block 1 a1 of view 1");
+  });
   it("It reports the view also when the majority is complete only after the view has opened", () => {
     const decisions = oracle();
     decisions.acked(0, acked);

@@ -299,7 +299,8 @@ export class Oracles implements NodeEvents {
       );
     if (record === undefined) return;
     const acked = this.#durable(node.index, record);
-    if (acked === undefined) return;
+    // The first record of an engine names the last block of the engine before, and is no vote for it.
+    if (acked === undefined || this.producerSets.engineOf(acked.id) !== engineOfRecord(record)) return;
     // Under Raft and VSR a majority may ack a block of a scripted leader that is replaced later. Commits of BFT are
     // safe against liars.
     const counts = node.engine === "bft" || !this.#distrusted.has(this.views.get(acked.id)?.producer ?? "");

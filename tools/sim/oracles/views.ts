@@ -197,8 +197,8 @@ export class DecisionOracle {
   /** Checks the first block of a view. */
   opened(node: number, opener: SeenBlock): void {
     this.#openers.set(opener.id, opener);
-    for (const decided of this.#decided.values())
-      if (decided.view < opener.view) this.#assertAbove(node, opener, decided);
+    // Carriers decide a block in a later view than its own.
+    for (const [view, decided] of this.#decided) if (view < opener.view) this.#assertAbove(node, opener, decided);
   }
 
   #assertAbove(node: number, opener: SeenBlock, decided: SeenBlock): void {
