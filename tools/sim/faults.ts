@@ -46,6 +46,8 @@ export class Faults {
   /** Lies are drawn from their own generator, so that a seed gives the same other faults with and without liars. */
   readonly #lieDice: Dice;
   #over = false;
+  /** The life in which each node was last asked to stop. */
+  readonly #stoppingLives = new Map<SimulatedNode, number>();
   /** True when the faults come from a given schedule. */
   #isGiven = false;
   /** Virtual time of the heal, ms. Infinity before the heal. */
@@ -152,6 +154,8 @@ export class Faults {
       node.heal();
       if (!untimely.includes(node)) node.setClockRight();
       this.#accept(node);
+      // A process that has announced its stop does not go on.
+      if (this.#stoppingLives.get(node) === node.life) this.#host.crash(node, false);
       if (broken.includes(node)) this.#breakForGood(node);
       else if (!node.isUp) this.#host.start(node);
     }
@@ -265,6 +269,7 @@ export class Faults {
     }
     node.step({ kind: "handOver" });
     const { life } = node;
+    this.#stoppingLives.set(node, life);
     this.#after(HANDS_OVER_MS, () => {
       if (node.life !== life) return;
       this.#host.crash(node, false);
