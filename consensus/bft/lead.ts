@@ -3,7 +3,7 @@
  * stops.
  */
 import { ancestorAt, type BlockNode } from "../../chain/forkDatabase.ts";
-import { endsChange, membersAround } from "../../chain/producerSets.ts";
+import { endsChange, membersAround, startsEngine } from "../../chain/producerSets.ts";
 import type { EarlyVoteCounts } from "../earlyVotes.ts";
 import type { EngineLead, NextBlock } from "../engine.ts";
 import type { BftHost } from "./host.ts";
@@ -52,6 +52,8 @@ export class BftLead implements EngineLead {
     if (this.#views.mustNotLead) return undefined;
     const { head } = ledger;
     const irreversible = this.#proven(head);
+    // The first block of this engine needs the certificate of its parent [E2]. A node that has fetched ranges may lack it.
+    if (startsEngine(head) && irreversible.height < head.height) return undefined;
     // The block that ends a change of the producers is made as soon as possible.
     const ends = endsChange(head.setsAfter, irreversible.height);
     if (opener === undefined) {

@@ -335,6 +335,14 @@ export const PRODUCERS: readonly MutationSpec[] = [
   },
   {
     tag: "E2",
+    name: "a BFT leader that lacks the certificate of the engine's root makes the first block",
+    file: "consensus/bft/lead.ts",
+    find: "if (startsEngine(head) && irreversible.height < head.height) return undefined;",
+    replace: "",
+    tests: ["test/sim/scenarios/engineCatchUp.test.ts"],
+  },
+  {
+    tag: "E2",
     name: "a Raft node relays certificates of BFT unchecked",
     file: "consensus/engines.ts",
     find: 'attachment.length > 0 || kind === "summary"',

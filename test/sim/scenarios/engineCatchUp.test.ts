@@ -130,6 +130,26 @@ it("A producer that enters BFT in a later view than the others asks for that vie
   takesPart(cluster, "bft");
 });
 
+it("The first leader of BFT makes no block when it has fetched the last block of Raft without its certificate [E2]", () => {
+  const cluster = open("raft", { syncLimits: { ...LIMITS, rangeBlocks: 1, pullRanges: 1 } });
+  cluster.crash(AWAY);
+  cluster.elect(undefined, 10_000);
+  const firstView = cluster.status(0).engine.view + 1;
+  cluster.propose(0, [0, 1, 2].toSpliced(firstView % PRODUCERS.length, 0, AWAY), "bft");
+  cluster.until("BFT decides", () => cluster.head(0).sets.current.engine === "bft", 15_000);
+  cluster.grow(0, 10);
+  // No more ranges come once it has the last block of Raft.
+  const hasLast = (): boolean => cluster.node(AWAY).engine === "bft" || cluster.node(AWAY).replica.ledger.isEngineOver;
+  for (const index of cluster.up)
+    cluster.intercept(index, (lane, parts, to) => (to === AWAY && lane === "bulk" && hasLast() ? [] : [parts]));
+  cluster.start(AWAY);
+  cluster.until("it runs BFT", () => cluster.node(AWAY).engine === "bft", 10_000);
+  cluster.advance(1_000);
+  expect([cluster.status(AWAY).engine.view, cluster.head(AWAY).view]).toEqual([firstView, firstView - 1]);
+  for (const index of cluster.others(AWAY)) cluster.intercept(index, (_, parts) => [parts]);
+  takesPart(cluster, "bft");
+});
+
 it("A node that halted for lack of a version goes on with a newer release, across a change of the engine", () => {
   let newest = 1;
   const tested: TestedApplication = {
