@@ -22,7 +22,7 @@ import { fileURLToPath } from "node:url";
 
 /** Folders whose files are part of the build, and tools that are not. */
 const SOURCES = ["base", "chain", "consensus", "net", "src", "tools", "scripts"];
-const NOT_BUILT = /^tools\/(contract|inspect|proofs|soak)\//;
+const NOT_BUILT = /^tools\/proofs\//;
 const SETTINGS = ["package.json", "package-lock.json", "tsconfig.json", "tsconfig.build.json"];
 
 const root = fileURLToPath(new URL("..", import.meta.url));

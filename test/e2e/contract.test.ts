@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { runContract } from "../../tools/contract/run.ts";
+import { runContract } from "../contract/run.ts";
 
 /** Documented errors that no request from outside leads to in a short time. The tests of src/http cause them. */
 const ELSEWHERE = [

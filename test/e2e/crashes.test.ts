@@ -1,6 +1,6 @@
 /** Leaders of real networks that are killed or stopped under load. `npm run soak` does it for longer. */
 import { expect, test } from "vitest";
-import { soak } from "../../tools/soak/soak.ts";
+import { soak } from "../soak/soak.ts";
 
 test.each([
   ["kill-leader", "raft", 3, 2, 29_100],

@@ -1,6 +1,6 @@
 /** Short runs of what `npm run soak` does for longer, and `.ci/nightly` with all engines. */
 import { expect, test } from "vitest";
-import { soak } from "../../tools/soak/soak.ts";
+import { soak } from "../soak/soak.ts";
 
 test.each([["raft", 24_100]] as const)(
   "%s: a network grows, replaces a dead producer and shrinks, and all chains have what was acknowledged, once",

@@ -2,7 +2,7 @@ import { Validator } from "@seriousme/openapi-schema-validator";
 import { beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
 import { application } from "../../src/application/index.ts";
-import { ContractDocument } from "../../tools/contract/document.ts";
+import { ContractDocument } from "../contract/document.ts";
 import { appOf, FakeNode, testGenesis } from "./fakeNode.ts";
 
 let contract: ContractDocument;

@@ -8,10 +8,10 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createKvApplication } from "../../src/kv/kv.ts";
-import { runBitFlips } from "../../tools/inspect/bitFlips.ts";
+import { runBitFlips } from "../soak/bitFlips.ts";
 import type { FaultKind, Report } from "../../src/inspect/report.ts";
-import { flipBit, type Table } from "../../tools/inspect/flip.ts";
-import { chainGenesis, makeChain, SMALL_CHAIN } from "../../tools/inspect/makeChain.ts";
+import { flipBit, type Table } from "../fixtures/flip.ts";
+import { chainGenesis, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
 
 const root = mkdtempSync(join(tmpdir(), "cairn-inspect-verify-"));

@@ -53,6 +53,8 @@ const FORBIDDEN_IMPORTS: readonly (readonly [file: string, source: string, why: 
   ["src/cli/x.ts", `import "../../tools/bench.ts";`, "src/cli may load tools by import() only"],
   ["src/node/x.ts", `import "../cli/main.ts";`, "src/node must not import src/cli"],
   ["src/client/x.ts", `import { Api } from "../http/api.ts";`, "only types of src/http"],
+  ["src/storage/x.ts", `import "../directory/config.ts";`, "src/storage must not import src/directory"],
+  ["src/node/x.ts", `import type {} from "../http/server.ts";`, "src/node must not import src/http"],
   ["src/utils/x.ts", `export {};`, "belongs to no layer"],
   ["chain/x.ts", `export const = 1;`, "cannot be parsed"],
 ];
@@ -141,6 +143,12 @@ describe("the import rule", () => {
       1,
       expect.stringContaining("base/bytes.ts: imports itself, by chain/block.ts, base/bytes.ts"),
     ]);
+  });
+
+  test("fails for a folder with more than 25 source files", () => {
+    const files = Array.from({ length: 26 }, (_, i) => [`chain/heap/file${i}.ts`, "export {};"]);
+    const { status, output } = check(plant("heap", Object.fromEntries(files)));
+    expect([status, output]).toEqual([1, expect.stringContaining("chain/heap: has 26 source files, 25 at most")]);
   });
 
   describe("names", () => {

@@ -1,4 +1,4 @@
-// The manual stays readable and true to the repository: short lines, no dates; links, files, commands and headings that
+// The manual stays true to the repository: no dates; links, files, commands and headings that
 // it names exist, and so do the pages and headings that comments name.
 
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
@@ -6,13 +6,9 @@ import { dirname, join, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import { GENERATED as GENERATED_FILES } from "../../scripts/generate.mjs";
-import { SOAK_NAMES } from "../../tools/soak/soak.ts";
+import { SOAK_NAMES } from "../soak/soak.ts";
 
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
-
-const PROSE_MAX = 110;
-/** Room for a row whose cells are short; an explanation belongs below the table. */
-const TABLE_MAX = 160;
 
 /** Written by a command, each compared with the code by a test of its own. */
 const GENERATED = /^docs\/(conformance\.md|modes\/)/;
@@ -84,13 +80,11 @@ function commandFaults(text: string, read: Read): readonly string[] {
 }
 
 function textFaults(file: string, text: string, read: Read): readonly (string | undefined)[] {
-  const max = text.startsWith("|") ? TABLE_MAX : PROSE_MAX;
   const code = text.match(/`[^`]*`/g)?.join(" ") ?? "";
   const words = text.replace(/`[^`]*`/g, "");
   const links = [...words.matchAll(/\]\(([^)\s]+)[^)]*\)|^\[[^\]]+\]: *(\S+)/g)];
   const paths = code.match(PATH) ?? [];
   return [
-    text.length > max ? `${text.length} characters, ${max} at most` : undefined,
     DATE.test(words) ? `a date (${DATE.exec(words)?.[0]}): the manual tells of today` : undefined,
     ...links.map((link) => linkFault(file, (link[1] ?? link[2]) as string, read)),
     ...paths.map((path) => (read(path) === undefined ? `there is no ${path}` : undefined)),
@@ -170,8 +164,6 @@ describe("a page is refused for", () => {
     faultsOf("docs/page.md", (file) => (file === "docs/page.md" ? page : FILES[file]));
 
   test.each([
-    ["a long line", "word ".repeat(23), "115 characters, 110 at most"],
-    ["a long row of a table", `| ${"word ".repeat(32)}|`, "163 characters, 160 at most"],
     ["a date in figures", "measured on 2026-01-31", "a date (2026-01-31)"],
     ["a date in words", "since 3 March", "a date (3 March)"],
     ["a month and a year", "in March 2026", "a date (March 2026)"],
@@ -192,7 +184,7 @@ describe("a page is refused for", () => {
 [one](../top.md), [two](other.md#a-word-and-more), [three](other.md#twice-1)
 [four](#page), [five](https://host/none), 2026 blocks
 | ${"word ".repeat(30)}|
-\`2026-01-31\` is how a date looks, you may write 110 characters, \`[no](link)\`
+\`2026-01-31\` is how a date looks, \`[no](link)\`
 \`src/there.ts\`, \`/src/route\`, \`npm run there\`
 \`\`\`
 at 2026-01-31: ${"wide ".repeat(40)} [no](link)

@@ -1,12 +1,12 @@
 // Readers can type what the manual shows: its commands and flags, settings, routes and imports exist. (For metrics see
-// test/node/metrics.test.ts.)
+// test/node/health/metrics.test.ts.)
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { SETTINGS } from "../../src/directory/settings.ts";
-import { ContractDocument } from "../../tools/contract/document.ts";
+import { ContractDocument } from "../contract/document.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { appOf, FakeNode, testGenesis } from "../http/fakeNode.ts";
 

@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { CairnClient } from "../../src/client/index.ts";
 import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { CAIRN, type NodeProcess } from "../../tools/network/processes.ts";
-import { changeProducers, entryOf } from "../../tools/soak/producerChanges.ts";
+import { changeProducers, entryOf } from "../soak/producerChanges.ts";
 import { readAnswers, unpackStored } from "./make.ts";
 
 const HERE = fileURLToPath(new URL(".", import.meta.url));

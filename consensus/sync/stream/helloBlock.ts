@@ -1,0 +1,484 @@
+/**
+ * Sync with one peer by hellos and blocks (docs/protocol.md, section 3). It finds the nearest common ancestor of both
+ * chains, streams the better chain to the side that lacks it, and then pushes new blocks. "Mine" belongs to this node,
+ * "theirs" to the peer.
+ *
+ * Which side streams is decided only by a matched pair of hellos: my newest one, and one of theirs that echoes it [H1].
+ * What is sent depends on the blocks that the peer is known to have [H3], so fork switches need no special case.
+ *
+ * Over a backup link blocks are only announced, not streamed. If no other link delivers an announced block, it is
+ * requested by a graft, which makes the link active (as in Plumtree, "Epidemic Broadcast Trees").
+ */
+import { type BlockRef, compareRanks, compareRefs, refOf } from "../../../chain/block/header.ts";
+import type { Hello } from "../../messages.ts";
+import type { BestChain, RawBlock } from "../bestChain.ts";
+import { AnnouncedBlocks } from "./announcedBlocks.ts";
+import { IDLE_HELLO_MS, PUSH_BLOCKS_MAX, SEARCH_STALL_MS, SEND_BUDGET_BYTES } from "../constants.ts";
+import { type Interval, isExact, locate, type LocatorEntry, makeLocator, narrowLocator } from "./locator.ts";
+import { PeerKnowledge } from "./peerKnowledge.ts";
+
+export type SyncPhase =
+  /** No matched pair of hellos yet. */
+  | "start"
+  /** Their chain is better. They stream, and this node waits. */
+  | "initLow"
+  /** My chain is better. The search for the common ancestor continues. */
+  | "initHigh"
+  /** This node sends the blocks that they lack, or they pull them. */
+  | "syncing"
+  /** They lack nothing, or get it over other links. New blocks are pushed or announced. */
+  | "idle";
+
+/** The complete state of a connection, for tests. */
+export interface ConnectionState {
+  readonly phase: SyncPhase;
+  /** Newest hellos of both sides. */
+  readonly mine: Hello | undefined;
+  readonly theirs: Hello | undefined;
+  readonly lastSent: BlockRef | undefined;
+  readonly lastReceived: BlockRef | undefined;
+  /** Newest block that this node announced, and newest one that the peer announced. */
+  readonly announced: string | undefined;
+  readonly theirAnnounced: BlockRef | undefined;
+  /** A block that they announced and that is still missing here. */
+  readonly missing: BlockRef | undefined;
+  /** Blocks that the peer is known to have: my irreversible chain up to a height, and some blocks above it. */
+  readonly sharedHeight: number | undefined;
+  readonly tips: readonly BlockRef[];
+  readonly budgetBytes: number;
+  readonly hasMore: boolean;
+  readonly isPulled: boolean;
+  readonly progressAt: number;
+}
+
+/** What a connection sends, and what it asks of the node. */
+export interface ConnectionOutput {
+  hello(hello: Hello): void;
+  /**
+   * @returns number of bytes sent; undefined if the block's signature is damaged on this disk, so that no peer would
+   * accept it
+   */
+  block(block: RawBlock): number | undefined;
+  announce(block: BlockRef): void;
+  /** The certificate for the certified block in my hellos. */
+  newestCertificate(): Uint8Array | undefined;
+  /** Whether blocks are streamed over this link. Otherwise they are announced. */
+  isActive(): boolean;
+  /** Whether a block is in the ledger or on its way there. */
+  isKnown(id: string): boolean;
+  /** Reports that both sides have different irreversible blocks at one height. */
+  finalityConflict(height: number, theirs: string, mine: string): void;
+}
+
+export class Connection {
+  readonly #chain: BestChain;
+  readonly #out: ConnectionOutput;
+  #phase: SyncPhase = "start";
+  #mine: Hello | undefined;
+  #theirs: Hello | undefined;
+  #lastSent: BlockRef | undefined;
+  #lastReceived: BlockRef | undefined;
+  /** The last block that this node announced. */
+  #announced: string | undefined;
+  readonly #awaited: AnnouncedBlocks;
+  readonly #known: PeerKnowledge;
+  #budgetBytes = SEND_BUDGET_BYTES;
+  #hasMore = false;
+  /** They are so far behind that they pull ranges of blocks, so nothing is streamed. */
+  #isPulled = false;
+  /** My last hello showed a chain far behind theirs. They stream nothing until a newer hello shows progress. */
+  #pulls = false;
+  #progressAt: number;
+
+  constructor(chain: BestChain, out: ConnectionOutput, now: number) {
+    this.#chain = chain;
+    this.#known = new PeerKnowledge(chain);
+    this.#out = out;
+    this.#progressAt = now;
+    this.#awaited = new AnnouncedBlocks((block) => this.#lacks(block));
+  }
+
+  get phase(): SyncPhase {
+    return this.#phase;
+  }
+  get state(): ConnectionState {
+    return {
+      phase: this.#phase,
+      mine: this.#mine,
+      theirs: this.#theirs,
+      lastSent: this.#lastSent,
+      lastReceived: this.#lastReceived,
+      announced: this.#announced,
+      theirAnnounced: this.#awaited.newest,
+      missing: this.#awaited.missing,
+      sharedHeight: this.#known.sharedHeight,
+      tips: this.#known.tips,
+      budgetBytes: this.#budgetBytes,
+      hasMore: this.#hasMore,
+      isPulled: this.#isPulled,
+      progressAt: this.#progressAt,
+    };
+  }
+  /** Height up to which the peer has blocks, as far as known; undefined before its first hello. */
+  get peerHeight(): number | undefined {
+    const certified = this.#theirs?.certified;
+    return certified && Math.max(certified.height, this.peerHead?.height ?? 0);
+  }
+  /** Head of the best chain that the peer is known to have. */
+  get peerHead(): BlockRef | undefined {
+    return [this.#theirHead(), this.#lastSent].reduce(greater, undefined);
+  }
+  /** The last block of the peer's stream, whether it was taken or dropped. */
+  get lastReceived(): BlockRef | undefined {
+    return this.#lastReceived;
+  }
+  /** Certified block in the peer's last hello. */
+  get peerCertified(): BlockRef | undefined {
+    return this.#theirs?.certified;
+  }
+  /** Height up to which the peer's last hello shows its chain to be irreversible. */
+  get peerIrreversible(): number {
+    return this.#theirs === undefined ? 0 : this.#chain.irreversibleIn(this.#theirs);
+  }
+  /** True if their chain is so far ahead that this node pulls it. */
+  get isFarAhead(): boolean {
+    const certified = this.#theirs?.certified;
+    return this.#phase === "initLow" && certified !== undefined && this.#chain.isFarAhead(certified);
+  }
+  get deadline(): number {
+    // During a pull, no streamed block is expected.
+    return this.isFarAhead ? this.#stallsAt() : Math.min(this.#stallsAt(), this.#awaited.deadline);
+  }
+
+  #stallsAt(): number {
+    return this.#progressAt + (this.#isCalm() ? IDLE_HELLO_MS : SEARCH_STALL_MS);
+  }
+
+  #isCalm(): boolean {
+    return this.#phase === "idle" || this.#phase === "syncing";
+  }
+
+  open(): void {
+    this.#sendHello();
+  }
+
+  /**
+   * Sends a new hello after a time without progress.
+   * @returns a block of theirs that should have arrived but did not
+   */
+  tick(now: number): BlockRef | undefined {
+    if (now < this.#stallsAt()) return undefined;
+    this.#progressAt = now;
+    this.#sendHello();
+    return this.#phase === "initLow" && !this.isFarAhead ? this.#theirHead() : undefined;
+  }
+
+  /** Sends a new hello after a pull, so that they stream the remaining blocks. */
+  pulled(now: number): void {
+    if (this.#phase !== "initLow") return;
+    this.#progressAt = now;
+    this.#sendHello();
+  }
+
+  /** Takes a hello. Its certificate was checked and taken in before [H2]. */
+  receiveHello(hello: Hello, now: number): void {
+    const before = this.#theirs;
+    if (before !== undefined && hello.seq < before.seq) return;
+    const conflicting = this.#chain.conflicting(hello);
+    if (conflicting !== undefined)
+      return this.#out.finalityConflict(hello.certified.height, hello.certified.id, conflicting);
+    this.#learnAgain();
+    this.#theirs = hello;
+    this.#progressAt = now;
+    if (before === undefined || hello.seq > before.seq) this.#answer(hello, before);
+    if (hello.echo === this.#mine?.seq) this.#takeRoles(this.#mine, hello);
+  }
+
+  /** Reports a block from their stream. They have it and all its ancestors. */
+  blockReceived(block: BlockRef, now: number): void {
+    this.#learnAgain();
+    this.#lastReceived = refOf(block);
+    this.#progressAt = now;
+  }
+
+  /**
+   * Reports that a block which they sent earlier has been accepted only now. Their stream may have continued with
+   * blocks that are not accepted yet.
+   */
+  sentBefore(block: BlockRef, now: number): void {
+    this.#learnAgain();
+    this.#known.learn(block);
+    this.#lastReceived = greater(this.#lastReceived, refOf(block));
+    this.#progressAt = now;
+  }
+
+  /** Reports that they announced a block. They have it and its ancestors, and stream it after a graft. */
+  announcementReceived(block: BlockRef, now: number): void {
+    this.#learnAgain();
+    this.#awaited.announced(refOf(block), now);
+    if (this.#isCalm()) this.#progressAt = now;
+  }
+
+  /** The announced block that is overdue here, so that some peer must be asked for it. */
+  overdue(now: number): BlockRef | undefined {
+    return this.isFarAhead ? undefined : this.#awaited.overdue(now);
+  }
+
+  /** Reports that the overdue block was requested, from this peer by a graft, or from another one. */
+  asked(now: number, here: boolean): void {
+    this.#awaited.asked(now, here);
+  }
+  /** Number of requests to this peer for the overdue block. */
+  get asks(): number {
+    return this.#awaited.asks;
+  }
+
+  /** Reports that my head moved. */
+  headMoved(now: number): void {
+    this.#awaited.review(now);
+    // While this node searches or waits, progress with other peers does not count as progress with this one.
+    if (this.#isCalm()) this.#progressAt = now;
+    if (this.#mine === undefined) return;
+    if (!this.#chain.extends(this.#mine.head)) this.#sendHello();
+    else if (this.#phase === "initLow") this.#leaveLow();
+    this.push();
+  }
+
+  /**
+   * Called before `node` becomes the oldest block in memory. Other branches are dropped then, so what they show about
+   * the peer is remembered now.
+   */
+  beforeRelease(node: BlockRef): void {
+    this.#learnAgain();
+    this.#known.beforeRelease(node);
+  }
+
+  get hasBudget(): boolean {
+    return this.#budgetBytes > 0;
+  }
+
+  /** Takes bytes that were sent outside the stream from the budget. */
+  spend(bytes: number): void {
+    this.#budgetBytes -= bytes;
+  }
+
+  /** Returns bytes to the budget, because the link has sent them. */
+  drained(bytes: number): void {
+    this.#budgetBytes = Math.min(SEND_BUDGET_BYTES, this.#budgetBytes + bytes);
+    this.push();
+  }
+
+  /** Sends the blocks that they lack, as far as the budget allows. */
+  push(): void {
+    this.#hasMore = false;
+    if (!this.#isCalm() || this.#isPulled) return;
+    if (!this.#out.isActive()) return this.#announce();
+    for (let sent = 0; this.#budgetBytes > 0; sent++) {
+      // Reading thousands of small blocks in one step would delay consensus messages.
+      this.#hasMore = sent === PUSH_BLOCKS_MAX;
+      if (this.#hasMore) return;
+      const known = this.#knownHeight();
+      if (this.#fallsFarBehind(known)) return;
+      // The child of the highest block on my best chain that the peer is known to have [H3].
+      const next = known === undefined ? undefined : this.#chain.blockAt(known + 1);
+      if (next === undefined) {
+        this.#phase = "idle";
+        return;
+      }
+      this.#phase = "syncing";
+      const bytes = this.#out.block(next);
+      // The block is damaged here, so the stream ends. When they are far behind they pull it, for which no signature is
+      // needed.
+      if (bytes === undefined) return;
+      this.#budgetBytes -= bytes;
+      this.#lastSent = refOf(next);
+      this.#known.learnHeight(next.height);
+    }
+  }
+
+  /**
+   * Announces my head instead of streaming. `lastSent` stays as it is, because another link may have delivered the
+   * blocks.
+   */
+  #announce(): void {
+    const known = this.#knownHeight();
+    if (this.#fallsFarBehind(known)) return;
+    this.#phase = "idle";
+    const { head } = this.#chain;
+    if (known === undefined || known >= head.height || head.id === this.#announced) return;
+    this.#announced = head.id;
+    this.#out.announce(refOf(head));
+  }
+
+  /**
+   * Whether a block is missing here. Comparing it with my head would not show this, because their certified block may
+   * be above mine.
+   */
+  #lacks(block: BlockRef): boolean {
+    return block.height > this.#chain.irreversibleHeight && !this.#out.isKnown(block.id);
+  }
+
+  /** True if a push stopped early, though the budget is not used up. It continues in the next step. */
+  get hasMore(): boolean {
+    return this.#hasMore;
+  }
+
+  /** Ends the stream if it cannot keep up with my chain. A hello tells them to pull. */
+  #fallsFarBehind(known: number | undefined): boolean {
+    if (known === undefined || !this.#chain.isFarBehind(known)) return false;
+    this.#phase = "syncing";
+    this.#isPulled = true;
+    this.#sendHello();
+    return true;
+  }
+
+  /** Updates what the peer is known to have. Blocks that they named earlier may have arrived here since. */
+  #learnAgain(): void {
+    const toldOf = [this.#lastReceived, this.#theirs?.head, this.#awaited.newest];
+    for (const block of toldOf) if (block !== undefined) this.#known.learn(block);
+  }
+
+  /** Height of the highest block on my best chain that the peer is known to have. */
+  #knownHeight(): number | undefined {
+    this.#learnAgain();
+    return this.#known.height();
+  }
+
+  /** Answers a new hello. The last hello is repeated, unless it no longer shows whose chain is better. */
+  #answer(theirs: Hello, before: Hello | undefined): void {
+    const mine = this.#mine;
+    if (mine === undefined) return this.#sendHello();
+    const current = { head: this.#chain.head, certified: this.#chain.certified };
+    const stale =
+      !this.#chain.extends(mine.head) ||
+      (this.#isPulled && mine.certified.id !== current.certified.id) ||
+      (Math.sign(compareChains(current, theirs)) !== Math.sign(compareChains(mine, theirs)) &&
+        !this.#hasPassed(theirs.head));
+    if (stale) return this.#sendHello();
+    if (this.#phase === "initLow" && before?.head.id === theirs.head.id) {
+      const interval = this.#locate(theirs);
+      if (interval !== undefined) return this.#sendHello(this.#narrowed(interval));
+    }
+    this.#repeatHello();
+  }
+
+  /**
+   * True if their stream has passed the head in their hello. Then no new hello is needed: it would be outdated when it
+   * arrives, and so would the next one.
+   */
+  #hasPassed(theirHead: BlockRef): boolean {
+    const received = this.#lastReceived;
+    return received !== undefined && compareRefs(received, theirHead) >= 0 && this.#chain.extends(theirHead);
+  }
+
+  #takeRoles(mine: Hello, theirs: Hello): void {
+    const order = compareChains(mine, theirs);
+    this.#isPulled = this.#pulls = false;
+    if (order === 0) this.#phase = "idle";
+    else if (order < 0) {
+      this.#phase = "initLow";
+      this.#pulls = this.#chain.isFarAhead(theirs.certified, mine.certified);
+      this.#leaveLow();
+    } else this.#takeHigh(mine, theirs);
+    this.push();
+  }
+
+  /** My chain is better: streams from the nearest common ancestor, or searches for it. */
+  #takeHigh(mine: Hello, theirs: Hello): void {
+    const known = this.#chain.highestAncestorOf(theirs.head.id);
+    if (known !== undefined) return this.#takeSyncing(mine, known);
+    const interval = this.#locate(theirs);
+    if (interval === undefined) {
+      // Their irreversible block is above mine, or below all blocks that are kept here. The ancestor cannot be found,
+      // so this node waits for their hellos.
+      this.#phase = "initHigh";
+      return;
+    }
+    this.#known.learnHeight(interval.low);
+    if (isExact(interval) || this.#chain.isFarBehind(interval.high)) return this.#takeSyncing(mine, interval.low);
+    this.#phase = "initHigh";
+    this.#sendHello(this.#narrowed(interval));
+  }
+
+  /** Starts the stream. The peer has my chain up to `told` or further. If it is far behind, it pulls instead. */
+  #takeSyncing(mine: Hello, told: number): void {
+    // My stream may already be further.
+    const known = Math.max(told, this.#knownHeight() ?? told);
+    this.#phase = "syncing";
+    this.#isPulled = this.#chain.isFarBehind(known);
+    // My certified block shows them that they are far behind, unless it was lower in my last hello.
+    if (this.#isPulled && !this.#sawFarBehind(mine, known)) this.#sendHello();
+  }
+
+  #sawFarBehind({ certified }: Hello, known: number): boolean {
+    return this.#chain.isFarBehind(known + (this.#chain.irreversibleHeight - certified.height));
+  }
+
+  /** Ends the waiting when their chain has arrived, from them or from others. */
+  #leaveLow(): void {
+    const head = this.#theirHead();
+    const certified = this.#theirs?.certified;
+    if (head === undefined || certified === undefined) return;
+    // The greatest block that came from them may be on a branch that they have left, so their own head must be here,
+    // too. Descendants of my head are only waiting for execution.
+    const leadsOn = this.#chain.precedes(this.#chain.head, head);
+    if ((leadsOn || this.#chain.extends(head)) && this.#chain.extends(this.#theirs!.head)) {
+      this.#phase = "idle";
+      // Other peers were faster. This one has sent nothing newer, because this node seemed to pull.
+      if (this.#pulls) this.#sendHello();
+    } else if (leadsOn) return;
+    else if (compareChains({ head: this.#chain.head, certified: this.#chain.certified }, { head, certified }) > 0) {
+      this.#phase = "start";
+      this.#sendHello();
+    }
+  }
+
+  /**
+   * Head of their own chain. Blocks that this node has sent do not count, because they may not be on their best chain.
+   */
+  #theirHead(): BlockRef | undefined {
+    return [this.#lastReceived, this.#awaited.newest].reduce(greater, this.#theirs?.head);
+  }
+
+  #locate(theirs: Hello): Interval | undefined {
+    return locate(theirs.locator, (entry) => this.#chain.has(entry.height, entry.id));
+  }
+
+  #fullLocator(): LocatorEntry[] {
+    return makeLocator(this.#chain.head.height, this.#chain.irreversibleHeight, (height) => this.#chain.idAt(height));
+  }
+
+  #narrowed(interval: Interval): LocatorEntry[] {
+    return narrowLocator(interval, this.#chain.head.height, (height) => this.#chain.idAt(height));
+  }
+
+  #sendHello(locator: readonly LocatorEntry[] = this.#fullLocator()): void {
+    const certificate = this.#out.newestCertificate();
+    this.#mine = {
+      seq: (this.#mine?.seq ?? 0) + 1,
+      echo: this.#theirs?.seq ?? 0,
+      head: refOf(this.#chain.head),
+      certified: refOf(this.#chain.certified),
+      ...(certificate && { certificate }),
+      locator,
+    };
+    this.#out.hello(this.#mine);
+  }
+
+  /** Sends the last hello again, with the echo of their newest one. */
+  #repeatHello(): void {
+    if (this.#mine === undefined) return;
+    this.#mine = { ...this.#mine, echo: this.#theirs?.seq ?? 0 };
+    this.#out.hello(this.#mine);
+  }
+}
+
+/** The better chain has the higher certified block. If both have the same view and height, the higher head decides. */
+function compareChains(a: { head: BlockRef; certified: BlockRef }, b: { head: BlockRef; certified: BlockRef }): number {
+  return compareRanks(a.certified, b.certified) || compareRefs(a.head, b.head);
+}
+
+function greater(a: BlockRef | undefined, b: BlockRef | undefined): BlockRef | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return compareRefs(a, b) >= 0 ? a : b;
+}

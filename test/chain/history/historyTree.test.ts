@@ -1,0 +1,180 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { CHUNK_LEAVES, deletedWith, HistoryTree, NONE_DELETED } from "../../../chain/history/historyTree.ts";
+import {
+  append,
+  EMPTY_FRONTIER,
+  type Frontier,
+  frontierRoot,
+  inclusionProof,
+  leafHash,
+  verifyInclusion,
+} from "../../../chain/history/merkle.ts";
+import { hexBytes, utf8 } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+
+const COUNT = 9 * CHUNK_LEAVES + 77;
+const ids = Array.from({ length: COUNT }, (_, height) => sha256Hex(utf8(`block ${height}`)));
+const leaves = new Uint8Array(32 * COUNT);
+ids.forEach((id, height) => leaves.set(leafHash(hexBytes(id)), 32 * height));
+const frontiers: Frontier[] = [EMPTY_FRONTIER];
+for (const id of ids) frontiers.push(append(frontiers.at(-1) as Frontier, leafHash(hexBytes(id))));
+const idsFrom = (height: number, count: number): string[] => ids.slice(height, height + count);
+
+const sizes = fc.oneof(
+  fc.integer({ min: 1, max: COUNT }),
+  fc.integer({ min: 1, max: 9 }).map((chunks) => chunks * CHUNK_LEAVES),
+  fc.integer({ min: 1, max: 9 }).map((chunks) => chunks * CHUNK_LEAVES + 1),
+);
+
+describe("proofs of the history tree", () => {
+  it("Proofs equal those of the whole tree, for any block and any later size", () => {
+    const place = sizes.chain((size) => fc.tuple(fc.integer({ min: 0, max: size - 1 }), fc.constant(size)));
+    const shared = new HistoryTree(idsFrom); // has taken in more than the size asked for
+    shared.extend(COUNT, Infinity);
+    fc.assert(
+      fc.property(place, ([height, size]) => {
+        const expected = inclusionProof(leaves.subarray(0, 32 * size), height);
+        expect(shared.proof(height, size)).toEqual(expected);
+        expect(new HistoryTree(idsFrom).proof(height, size)).toEqual(expected);
+        const root = frontierRoot(frontiers[size] as Frontier);
+        const leaf = leaves.subarray(32 * height, 32 * height + 32);
+        expect(verifyInclusion(leaf, height, size, expected, root)).toBe(true);
+      }),
+      { numRuns: 150 },
+    );
+  });
+
+  it("A proof reads at most two chunks of ids after the tree was read", () => {
+    let reads = 0;
+    const tree = new HistoryTree((height, count) => {
+      reads += count;
+      return idsFrom(height, count);
+    });
+    tree.extend(COUNT, Infinity);
+    for (const [height, size] of [
+      [3, COUNT],
+      [1000, COUNT - 5],
+      [COUNT - 1, COUNT],
+      [0, 1],
+    ] as const) {
+      reads = 0;
+      expect(tree.proof(height, size)).toBeDefined();
+      expect(reads).toBeLessThanOrEqual(2 * CHUNK_LEAVES);
+    }
+  });
+
+  it("Proofs of consecutive blocks read each id once", { tags: "long" }, () => {
+    const read: number[] = [];
+    const tree = new HistoryTree((height, count) => {
+      const found = idsFrom(height, count);
+      read.push(...found.keys().map((index) => height + index));
+      return found;
+    });
+    tree.extend(COUNT, Infinity);
+    read.length = 0;
+    for (let height = 0; height < COUNT - 1; height += 10) {
+      for (const size of [COUNT - 1, COUNT]) {
+        expect(tree.proof(height, size)).toEqual(new HistoryTree(idsFrom).proof(height, size));
+      }
+    }
+    expect(new Set(read).size).toBe(read.length);
+  });
+
+  it("There is no proof for a block that is missing or not below the size", () => {
+    const tree = new HistoryTree((height, count) =>
+      idsFrom(height, height > 300 ? count : Math.min(count, 300 - height)),
+    );
+    expect(tree.proof(5, 5)).toBeUndefined();
+    expect(tree.proof(-1, 5)).toBeUndefined();
+    expect(tree.proof(3, 256)).toBeDefined();
+    expect(tree.proof(3, 400)).toBeUndefined();
+    expect(tree.proof(3, 600)).toBeUndefined();
+    expect(tree.proof(300, 700)).toBeUndefined();
+  });
+});
+
+describe("the history tree of a node that deletes old blocks", () => {
+  const all = ids.map(hexBytes);
+  const deleted = [NONE_DELETED];
+  for (const id of all) deleted.push(deletedWith(deleted.at(-1)!, [id]));
+
+  /** History tree that holds the ids from height `first()` on, and the summary of the deleted ones below. */
+  const deletedBelow = (first: () => number) =>
+    new HistoryTree(
+      (height, count) => (height < first() ? [] : idsFrom(height, count)),
+      () => deleted[first()],
+    );
+
+  it("The summary is the same whether blocks are deleted one by one or together", () => {
+    expect(deletedWith(NONE_DELETED, all.slice(0, 1_000))).toEqual(deleted[1_000]);
+    expect(deleted[1_000]!.frontier).toEqual(frontiers[1_000]);
+  });
+
+  it("All kept blocks can be proven, however often blocks are deleted", { tags: "long" }, () => {
+    const places = sizes.chain((size) =>
+      fc
+        .integer({ min: 0, max: size - 1 })
+        .chain((height) => fc.tuple(fc.nat(height), fc.constant(height), fc.constant(size))),
+    );
+    let moving = 0;
+    const shared = deletedBelow(() => moving);
+    fc.assert(
+      fc.property(places, ([first, height, size]) => {
+        const tree = deletedBelow(() => first);
+        const expected = new HistoryTree(idsFrom);
+        expect(tree.proof(height, size)).toEqual(expected.proof(height, size));
+        expect(tree.consistency(height, size)).toEqual(expected.consistency(height, size));
+        expect(tree.frontier(size)).toEqual(frontiers[size]);
+        // Nodes that know only the genesis ask for a proof of block 0.
+        expect(tree.proof(0, size)).toEqual(expected.proof(0, size));
+        if (first < moving) return;
+        moving = first;
+        expect(shared.proof(height, size)).toEqual(expected.proof(height, size));
+      }),
+      { numRuns: 300 },
+    );
+    let first = 0;
+    const goingOn = deletedBelow(() => first);
+    for (; first < COUNT - 1; first += 37)
+      expect(goingOn.proof(first, COUNT)).toEqual(new HistoryTree(idsFrom).proof(first, COUNT));
+  });
+
+  it("The tree continues after blocks were deleted that it had read in part", () => {
+    let first = 0;
+    const tree = deletedBelow(() => first);
+    tree.proof(300, 310);
+    first = 320;
+    expect(tree.proof(330, 400)).toEqual(new HistoryTree(idsFrom).proof(330, 400));
+  });
+
+  it("Deleted blocks cannot be proven, and nothing can if their summary is missing", () => {
+    const tree = deletedBelow(() => 700);
+    expect([tree.proof(699, COUNT), tree.consistency(699, COUNT), tree.frontier(699)]).toEqual([
+      undefined,
+      undefined,
+      undefined,
+    ]);
+    const unknown = new HistoryTree(
+      (height, count) => (height < 700 ? [] : idsFrom(height, count)),
+      () => undefined,
+    );
+    expect(unknown.proof(800, COUNT)).toBeUndefined();
+  });
+});
+
+describe("the history tree", () => {
+  it("The tree can be read in steps", () => {
+    const tree = new HistoryTree(idsFrom);
+    expect(tree.extend(COUNT, 4)).toBe(false);
+    expect(tree.size).toBe(4 * CHUNK_LEAVES);
+    expect(tree.extend(COUNT, 5)).toBe(true);
+    expect(tree.size).toBe(9 * CHUNK_LEAVES);
+  });
+
+  it("Its frontier equals that of an append-only tree of the same ids", () => {
+    for (const size of [0, 1, 2, 255, 256, 257, 511, 512, 768, 1000, COUNT]) {
+      expect(new HistoryTree(idsFrom).frontier(size)).toEqual(frontiers[size]);
+    }
+  });
+});

@@ -1,0 +1,200 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { utf8 } from "../../../base/bytes.ts";
+import { type BlockUndo, nextStateHash, State } from "../../../chain/state/state.ts";
+import { Leaves } from "../../../chain/state/tree/stateLeaves.ts";
+import { growTree, StateRoot, TREE_RULES } from "../../../chain/state/stateRoot.ts";
+import { MemoryState } from "../../fixtures/memoryLedger.ts";
+import { naiveStateHash } from "../../fixtures/naiveTree.ts";
+
+const PARENT = "ab".repeat(32);
+type Writes = Readonly<Record<string, string | null>>;
+
+/** Executes a block. @returns its state hash, what undoes it, and the number of steps before its transactions */
+function execute(state: State, height: number, writes: Writes, rules = TREE_RULES) {
+  state.beginBlock(height);
+  const root = new StateRoot(state, rules);
+  let steps = 1;
+  while (!root.prepare()) steps++;
+  for (const [key, value] of Object.entries(writes)) {
+    if (value === null) state.delete(key);
+    else state.put(key, utf8(value));
+  }
+  state.commitTransaction();
+  return { steps, ...root.end(PARENT) };
+}
+
+/** Hash of all that a state has, by the book. */
+function hashOf(state: State): string {
+  const entries = state.range("", undefined, Number.POSITIVE_INFINITY);
+  return naiveStateHash(new Map(entries.map(({ key, value }) => [key, value])));
+}
+
+function filled(count: number): State {
+  const base = new MemoryState();
+  base.apply(Array.from({ length: count }, (_, i) => ({ key: `k${i}`, value: utf8(`${i}`) })));
+  return new State(base, 0);
+}
+
+describe("the state hash from version 3 of the rules on", () => {
+  it("The first block reads the state in steps, and its hash covers all entries", () => {
+    const state = filled(1_000);
+    const first = execute(state, 1, { k5: "new", k6: null, x: "y" });
+    expect(first.steps).toBeGreaterThan(3);
+    expect(first.stateHash).toBe(hashOf(state));
+    const second = execute(state, 2, { k7: "new" });
+    expect([second.steps, second.stateHash]).toEqual([1, hashOf(state)]);
+  });
+
+  it("By earlier rules the hash is a chain of digests, and nothing is read for a tree", () => {
+    const state = filled(3);
+    const { stateHash } = execute(state, 1, { a: "b" }, TREE_RULES - 1);
+    const digest = filled(3);
+    digest.beginBlock(1);
+    digest.put("a", utf8("b"));
+    digest.commitTransaction();
+    expect(stateHash).toBe(nextStateHash(PARENT, digest.blockDigest));
+    expect(state.tree.size).toBe(1);
+  });
+
+  it("The tree takes in few entries at a time if their values are long", () => {
+    const base = new MemoryState();
+    base.apply(Array.from({ length: 100 }, (_, i) => ({ key: `k${i}`, value: new Uint8Array(256 * 1024) })));
+    const read: number[] = [];
+    const range: State["range"] = (...bounds) => {
+      const entries = base.range(...bounds);
+      read.push(entries.length);
+      return entries;
+    };
+    const state = new State({ get: (key) => base.get(key), range }, 0);
+    while (!growTree(state));
+    expect(Math.max(...read.slice(1))).toBeLessThanOrEqual(4);
+    expect(state.tree.stateHash).toBe(hashOf(state));
+  });
+
+  it("A tree that grows under earlier rules is there when these begin", () => {
+    const state = filled(1_000);
+    for (let height = 1; !growTree(state); height++) execute(state, height, { [`k${height}`]: null }, TREE_RULES - 1);
+    expect(execute(state, 9, { a: "b" })).toMatchObject({ steps: 1, stateHash: hashOf(state) });
+  });
+
+  it("A fork switch takes the earlier tree again, also to a branch with earlier rules", () => {
+    const state = filled(300);
+    const undos: BlockUndo[] = [execute(state, 1, { a: "1" }).undo];
+    const before = state.tree.stateHash;
+    undos.push(execute(state, 2, { a: "2", k1: null }).undo);
+    expect(state.treeBelow(undos.slice(1)).stateHash).toBe(before);
+    state.undoBlock(undos.pop() as BlockUndo);
+    expect([state.tree.stateHash, hashOf(state)]).toEqual([before, before]);
+    expect(execute(state, 2, { a: "3" }).stateHash).toBe(hashOf(state));
+
+    const old = execute(state, 3, { a: "4" }, TREE_RULES - 1);
+    const next = execute(state, 4, { b: "5" });
+    expect(next.stateHash).toBe(hashOf(state));
+    state.undoBlock(next.undo);
+    state.undoBlock(old.undo);
+    expect(state.tree.stateHash).toBe(hashOf(state));
+  });
+
+  it("A block goes on reading the state where an aborted one ended", () => {
+    const state = filled(1_000);
+    state.beginBlock(1);
+    const root = new StateRoot(state, TREE_RULES);
+    expect([root.prepare(), root.prepare(), root.prepare()]).toEqual([false, false, false]);
+    state.abortBlock();
+    const { steps } = execute(filled(1_000), 1, {});
+    expect(execute(state, 1, { a: "b" })).toMatchObject({ steps: steps - 3, stateHash: hashOf(state) });
+  });
+
+  it("A tree that was packed goes on with the state to which it belongs, and with no other", () => {
+    const state = filled(3_000);
+    const { stateHash } = execute(state, 1, { a: "b" });
+    const bytes = Buffer.from(state.tree.pack());
+    const base = new MemoryState();
+    base.apply(state.range("", undefined, 10_000));
+    const [same, other] = [new State(base, 1), new State(base, 1)];
+    same.unpackTree(bytes, stateHash);
+    other.unpackTree(bytes, PARENT);
+    expect([same.tree.isComplete, other.tree.isComplete]).toEqual([true, false]);
+    const writes = { a: null, k7: "new", k8: null, m: "n" };
+    expect(execute(same, 2, writes)).toMatchObject({ steps: 1, stateHash: execute(state, 2, writes).stateHash });
+    expect(same.tree.size).toBe(state.tree.size);
+    const gone = Object.fromEntries(Array.from({ length: 2_990 }, (_, i) => [`k${i}`, null]));
+    expect(execute(same, 3, gone).stateHash).toBe(hashOf(same));
+  });
+
+  it("Transactions read what the tree needs for them, and the end of the block reads nothing", () => {
+    const base = new MemoryState();
+    base.apply(Array.from({ length: 3_000 }, (_, i) => ({ key: `k${i}`, value: utf8(`${i}`) })));
+    let reads = 0;
+    const range: State["range"] = (...bounds) => {
+      reads++;
+      return base.range(...bounds);
+    };
+    const state = new State({ get: (key) => base.get(key), range }, 0, undefined, new Leaves(0));
+    while (!growTree(state));
+    reads = 0;
+    state.beginBlock(1);
+    const readsOf = [1, 1_000, 2_000].map((n) => {
+      const before = reads;
+      state.put(`k${n}`, utf8("new"));
+      state.commitTransaction();
+      return reads - before;
+    });
+    const before = reads;
+    state.endBlock();
+    expect([readsOf, reads - before]).toEqual([[1, 1, 1], 0]);
+    expect(state.tree.stateHash).toBe(hashOf(state));
+  });
+
+  /** What happens to a state: a block with some writes, a fork switch, a flush, a restart. */
+  const EVENT = fc.oneof(
+    { weight: 6, arbitrary: fc.array(fc.tuple(fc.nat(300), fc.option(fc.nat(9))), { maxLength: 60 }) },
+    { weight: 2, arbitrary: fc.constant("undo" as const) },
+    { weight: 2, arbitrary: fc.constant("flush" as const) },
+    { weight: 1, arbitrary: fc.constant("restart" as const) },
+  );
+
+  it("A tree that keeps no entries in memory has the same hash, through fork switches, flushes and restarts", () => {
+    fc.assert(
+      fc.property(fc.array(EVENT, { maxLength: 40 }), (events) => {
+        const base = new MemoryState();
+        const start = (): State => new State(base, flushed, undefined, new Leaves(0));
+        let flushed = 0;
+        let state = start();
+        let undos: BlockUndo[] = [];
+        const hashes = [hashOf(state)];
+        for (const event of events) {
+          if (event === "undo") {
+            const undo = undos.pop();
+            if (undo === undefined) continue;
+            state.undoBlock(undo);
+            hashes.pop();
+          } else if (event === "flush") {
+            // The newest blocks may still be undone.
+            const done = undos.slice(0, -2);
+            base.apply(state.netChanges(done, undos.slice(done.length), flushed + done.length));
+            state.flushed((flushed += done.length), done);
+            undos = undos.slice(done.length);
+          } else if (event === "restart") {
+            hashes.length -= undos.length;
+            undos = [];
+            state = start();
+          } else {
+            const writes = event.map(([key, value]) => [`k${key}`, value === null ? null : `${value}`]);
+            const { undo, stateHash } = execute(state, hashes.length, Object.fromEntries(writes) as Writes);
+            expect(stateHash).toBe(hashOf(state));
+            undos.push(undo);
+            hashes.push(stateHash);
+          }
+          while (!growTree(state));
+          expect(state.tree.stateHash).toBe(hashes.at(-1));
+          undos.forEach((_, index) =>
+            expect(state.treeBelow(undos.slice(index)).stateHash).toBe(hashes.at(index - undos.length - 1)),
+          );
+        }
+      }),
+      { numRuns: 100 },
+    );
+  });
+});

@@ -1,0 +1,120 @@
+/** What `cairn doctor` finds before a node starts. */
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type AddressInfo } from "node:net";
+import { once } from "node:events";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { contradictionsOf, type Finding, findingsOf, nodeVersion } from "../../src/cli/setup/doctor.ts";
+import { resolveConfig } from "../../src/directory/config.ts";
+import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { parseGenesis } from "../../src/directory/genesisFile.ts";
+import { generateNodeKey } from "../../src/directory/keys.ts";
+import type { SettingName, SettingValue } from "../../src/directory/settings.ts";
+
+const root = mkdtempSync(join(tmpdir(), "cairn-doctor-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+async function freePort(): Promise<number> {
+  const server = createServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const { port } = server.address() as AddressInfo;
+  server.close();
+  await once(server, "close");
+  return port;
+}
+
+/** A producer that others expect at `address`, and that listens at `listen`. */
+async function makeProducer(name: string, listen: string, { address = listen, isRecordLost = false } = {}) {
+  const dir = join(root, name);
+  const key = generateNodeKey();
+  const genesis = parseGenesis({
+    name: "test",
+    time: 1_767_225_600_000,
+    engine: "raft",
+    producers: [{ name, key: key.publicKey, address }],
+    application: { name: "kv", initialState: {} },
+  });
+  if (!genesis.ok) throw new Error(genesis.error.message);
+  const settings: Partial<Record<SettingName, SettingValue>> = {
+    "p2p.listen": listen,
+    "http.listen": "127.0.0.1:0",
+  };
+  expect(createNodeDirectory(dir, { genesis: genesis.value, key, settings, isRecordLost }).ok).toBe(true);
+  return dir;
+}
+
+async function examined(dir: string, set: readonly string[] = []): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for await (const finding of findingsOf(dir, { set })) findings.push(finding);
+  return findings;
+}
+const of = (findings: readonly Finding[], check: string) => findings.filter((each) => each.check === check);
+
+test("A producer that others reach where they expect it is well, and its directory stays as it was", async () => {
+  const dir = await makeProducer("well", `127.0.0.1:${await freePort()}`);
+  const findings = await examined(dir);
+  expect(findings.filter(({ severity }) => severity === "critical")).toEqual([]);
+  expect(of(findings, "address")).toEqual([
+    { check: "address", severity: "ok", message: expect.stringContaining("leads to this node") },
+  ]);
+  expect(readdirSync(dir).filter((name) => name.includes("tmp"))).toEqual([]);
+});
+
+test("An address in the set of producers at which nobody listens is named", async () => {
+  const wrong = `127.0.0.1:${await freePort()}`;
+  const dir = await makeProducer("astray", `127.0.0.1:${await freePort()}`, { address: wrong });
+  const [address] = of(await examined(dir), "address");
+  expect(address).toMatchObject({ severity: "warning", message: expect.stringMatching(`${wrong}.*ECONNREFUSED`) });
+});
+
+test("A producer without its vote record is told that it will not vote", async () => {
+  const dir = await makeProducer("forgetful", `127.0.0.1:${await freePort()}`, { isRecordLost: true });
+  expect(of(await examined(dir), "vote record")[0]?.severity).toBe("warning");
+});
+
+test("Another program at the address, or at the port of the node, is noticed", async () => {
+  const other = createServer((socket) => socket.end("hello")).listen(0, "127.0.0.1");
+  await once(other, "listening");
+  const taken = `127.0.0.1:${(other.address() as AddressInfo).port}`;
+  try {
+    const elsewhere = await makeProducer("elsewhere", `127.0.0.1:${await freePort()}`, { address: taken });
+    expect(of(await examined(elsewhere), "address")[0]?.message).toContain("something else answers");
+    const late = await makeProducer("late", taken);
+    expect(of(await examined(late), "address")[0]).toMatchObject({
+      severity: "critical",
+      message: expect.stringContaining("the port is in use by another program"),
+    });
+  } finally {
+    other.close();
+  }
+});
+
+test("Wrong settings, a missing directory and an unusable certificate are critical", async () => {
+  const dir = await makeProducer("wrong", `127.0.0.1:${await freePort()}`);
+  expect(of(await examined(join(root, "none")), "directory")[0]).toMatchObject({ severity: "critical" });
+  expect(of(await examined(dir, ["log.level=loud"]), "directory")[0]?.message).toContain("log.level");
+  writeFileSync(join(dir, "tls.pem"), "no certificate");
+  const tls = ["http.certificate=tls.pem", "http.certificateKey=tls.pem"];
+  expect(of(await examined(dir, tls), "certificate")[0]).toMatchObject({
+    severity: "critical",
+    message: expect.stringContaining("are not a certificate and its key"),
+  });
+});
+
+test.each([
+  ["[storage]\nkeepBlocks = 10\nsnapshotSeconds = 0", "storage.keepBlocks has no effect"],
+  ['[p2p]\nlisten = "127.0.0.1:26601"', "both use port 26601"],
+  ["[p2p]\nmaxPeers = 2", "the chain has 3 producers"],
+  ['[http]\nlisten = "10.0.0.1:80"\ntoken = "a"', "tokens cross the network in the clear"],
+])("Settings that contradict each other: %j", (text, message) => {
+  const loaded = resolveConfig(text, "config.toml", {});
+  if (!loaded.ok) throw new Error(loaded.error.problems.join());
+  expect([...contradictionsOf(loaded.value.config, 3)].map((each) => each.message)).toEqual([
+    expect.stringContaining(message),
+  ]);
+});
+
+test("Releases of Node.js without long support are named", () => {
+  expect([nodeVersion("24.1.0").severity, nodeVersion("25.0.0").severity]).toEqual(["ok", "warning"]);
+});

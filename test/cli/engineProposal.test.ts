@@ -1,0 +1,112 @@
+/** `cairn producers propose --engine`: what operators are told before another engine decides. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import type { EngineName } from "../../chain/genesis.ts";
+import { toleranceText } from "../../src/cli/producers/engineProposal.ts";
+import { EXIT } from "../../src/cli/error.ts";
+import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
+import { EVIDENCE } from "../../src/api/node.ts";
+import { startHttp } from "../../src/http/server.ts";
+import { SILENT } from "../../src/system/logging.ts";
+import { type Answer, answerOf } from "../fixtures/commandLine.ts";
+import { FakeNode } from "../http/fakeNode.ts";
+
+const KEYS = [7, 1, 2, 3].map((fill) => nodeKeyFromSeed(new Uint8Array(32).fill(fill)));
+const SET = KEYS.map(({ publicKey: key }, index) => ({ key, name: `node${index}`, address: "" }));
+
+it.each([
+  ["raft", 1, "under raft, none of 1 producers may crash or lie"],
+  ["raft", 2, "under raft, none of 2 producers may crash or lie"],
+  ["vsr", 3, "under vsr, 1 of 3 producers may crash, and none may lie"],
+  ["raft", 7, "under raft, 3 of 7 producers may crash, and none may lie"],
+  ["bft", 3, "under bft, none of 3 producers may crash or lie"],
+  ["bft", 6, "under bft, 1 of 6 producers may crash or lie"],
+  ["bft", 7, "under bft, 2 of 7 producers may crash or lie"],
+] as const)("%s with %d producers: %s", (engine, producers, text) => {
+  const set = Array.from({ length: producers }, () => SET[0] as (typeof SET)[number]);
+  expect(toleranceText(set, engine)).toBe(text);
+});
+
+describe("A proposal of another engine", () => {
+  const root = mkdtempSync(join(tmpdir(), "cairn-engine-proposal-"));
+  let node: FakeNode;
+  let server: Awaited<ReturnType<typeof startHttp>>;
+
+  beforeAll(async () => {
+    node = new FakeNode();
+    server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT });
+    const made = createNodeDirectory(join(root, "node0"), { genesis: node.genesis, key: KEYS[0]!, settings: {} });
+    expect(made.ok).toBe(true);
+  });
+  beforeEach(() => rmSync(join(root, "proposal.json"), { force: true }));
+  afterAll(async () => {
+    await server.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  /** Lets the node say who decides, by which engine and rules, and who has lied. */
+  function serve(engine: EngineName, producers: number, { rules = 4, liar = -1 } = {}): void {
+    const set = SET.slice(0, producers).map((each) => ({ ...each, state: "active" }));
+    const accused = EVIDENCE.evidence.map((each) => ({ ...each, producer: SET[liar]?.key }));
+    const setting = { versions: { rules, application: 1 }, engine, approval: { rule: "quorum", needed: 2 } };
+    const before = new FakeNode(node.genesis).producerSet();
+    Object.assign(node, {
+      producers: () => set,
+      producerSet: () => ({ ...before, config: "ab".repeat(32), ...setting }),
+      evidence: () => (liar < 0 ? [] : accused),
+    });
+  }
+  const propose = (...flags: readonly string[]): Promise<Answer> =>
+    answerOf(["producers", "propose", "node0", "--url", server.url, ...flags], root);
+  const proposal = (): { readonly engine?: string } => JSON.parse(readFileSync(join(root, "proposal.json"), "utf8"));
+
+  it("It says first which failures the producers survive, and its JSON says the same", async () => {
+    serve("raft", 4);
+    const { status, out, err } = await propose("--engine", "bft", "--json");
+    expect([status, err]).toEqual([EXIT.ok, "cairn: under bft, 1 of 4 producers may crash or lie\n"]);
+    const told = { engine: "bft", tolerates: { crashed: 1, lying: 1 } };
+    expect(JSON.parse(out)).toMatchObject({ status: "approvals missing", ...told });
+    const approved = await answerOf(["producers", "approve", "proposal.json", "node0", "--json"], root);
+    expect([approved.err, JSON.parse(approved.out)]).toEqual([err, expect.objectContaining(told)]);
+  });
+
+  it("It needs --force if the producers survive no failure", async () => {
+    serve("raft", 3);
+    const refused = await propose("--engine", "bft", "--json");
+    expect([refused.status, refused.err]).toEqual([EXIT.no, expect.stringContaining("at least 4, or insist")]);
+    expect(JSON.parse(refused.out)).toEqual({
+      status: "not proposed",
+      engine: "bft",
+      tolerates: { crashed: 0, lying: 0 },
+    });
+    expect((await propose("--engine", "bft", "--force")).status).toBe(EXIT.ok);
+    expect(proposal().engine).toBe("bft");
+  });
+
+  it("It names the upgrade that a chain with older rules needs", async () => {
+    serve("raft", 4, { rules: 3 });
+    const { status, err } = await propose("--engine", "bft", "--force");
+    expect([status, err]).toEqual([EXIT.no, expect.stringMatching(/has version 3 .* needs version 4\n.*--upgrade/)]);
+  });
+
+  it("A producer that lied under BFT has to leave before an engine that trusts it, or together with BFT", async () => {
+    serve("bft", 4, { liar: 2 });
+    const refused = await propose("--engine", "raft", "--json");
+    expect([refused.status, refused.err]).toEqual([EXIT.no, expect.stringContaining("trusts all of them: node2")]);
+    expect(JSON.parse(refused.out)).toMatchObject({ status: "not proposed", liars: [SET[2]?.key] });
+    expect((await propose("--engine", "raft", "--remove", "node2")).status).toBe(EXIT.ok);
+    expect(proposal()).toMatchObject({ engine: "raft", producers: [{}, {}, {}] });
+  });
+
+  it("The engine that decides already is no change, and other changes leave it out", async () => {
+    serve("bft", 4);
+    const { status, err } = await propose("--engine", "bft");
+    expect([status, err]).toEqual([EXIT.no, "cairn: --engine: bft decides already\n"]);
+    serve("raft", 4, { rules: 1 });
+    expect((await propose("--engine", "raft", "--remove", "node3")).status).toBe(EXIT.ok);
+    expect(proposal()).not.toHaveProperty("engine");
+  });
+});

@@ -1,0 +1,35 @@
+/** Recovery of a producer that founded the chain alone, lost its disk, and does not know the producers since. */
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { confirmLostRecord } from "../../src/cli/producers/lostRecord.ts";
+import { initCommand } from "../../src/cli/setup/init.ts";
+import { createNetwork } from "../../src/directory/network.ts";
+import { scratch } from "../node/filledNode.ts";
+
+const root = scratch();
+
+test.each(["raft", "vsr", "bft"] as const)(
+  "%s: a founder's lost record is confirmed only when the operator says that it is alone",
+  async (engine) => {
+    const plan = {
+      name: "test",
+      engine,
+      followers: 0,
+      basePort: 28_650,
+      hosts: ["127.0.0.1"],
+      time: 1_700_000_000_000,
+    };
+    const network = createNetwork(join(root, engine), { ...plan, producers: 1 });
+    if (!network.ok) throw new Error(network.error.messages.join("; "));
+    const { dir } = network.value[0] as (typeof network.value)[0];
+    const made = join(root, `${engine}-again`);
+    initCommand(made, {
+      genesis: join(dir, "genesis.json"),
+      key: join(dir, "node.key"),
+      json: true,
+      voteRecord: "lost",
+    });
+    expect(await confirmLostRecord(made, true, 0)).toMatchObject({ ok: false, error: { code: "SEEMS_ALONE" } });
+    expect(await confirmLostRecord(made, true, 0, true)).toMatchObject({ ok: true });
+  },
+);

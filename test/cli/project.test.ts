@@ -1,0 +1,107 @@
+/** What a command takes from the project in whose folder it runs: its package.json and its keys. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { makeNetwork, readPlan } from "../../src/cli/setup/init.ts";
+import { keyFileOf, privateKeyOf, publicKeyOf, withKeys, withNames } from "../../src/cli/setup/keyNames.ts";
+import { chosenApplication } from "../../src/cli/setup/project.ts";
+
+const before = process.cwd();
+let folder: string;
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "cairn-project-"));
+  mkdirSync(join(folder, "src"));
+  writeFileSync(
+    join(folder, "src", "application.ts"),
+    `import { application } from "cairn-ledger/application";
+const text = { "~standard": { version: 1, vendor: "none", validate: (value) =>
+  typeof value === "string" ? { value } : { issues: [{ message: "must be text" }] } } };
+export default application("shop", {}).genesis(text, () => undefined);`,
+  );
+  process.chdir(folder);
+});
+
+afterEach(() => {
+  process.chdir(before);
+  rmSync(folder, { recursive: true });
+});
+
+function describe(cairn: unknown): void {
+  writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module", cairn }));
+}
+
+function make(given?: string): string {
+  const plan = readPlan({ engine: "raft", producers: "1", followers: "0", basePort: "46100" }, "dev");
+  makeNetwork("net", { ...plan, application: chosenApplication(given) });
+  const [genesis, config] = ["genesis.json", "config.toml"].map((name) =>
+    readFileSync(join(folder, "net", "node0", name), "utf8"),
+  ) as [string, string];
+  const { name, initialState } = JSON.parse(genesis).application;
+  return `${name} ${JSON.stringify(initialState)} ${/^module = (.*)/m.exec(config)?.[1]}`;
+}
+
+it("The application of package.json gets its initial state, also when --application names the same file", () => {
+  describe({ application: "./src/application.ts", initialState: "hello" });
+  process.chdir("src");
+  expect(chosenApplication("./application.ts")?.initialState).toBe("hello");
+  process.chdir("..");
+  expect(make()).toBe('shop "hello" "../../src/application.ts"');
+});
+
+it("--application kv and package.json can name the built-in application", () => {
+  describe({ application: "./src/application.ts", initialState: "hello" });
+  expect(make("kv")).toBe("kv null undefined");
+  rmSync("net", { recursive: true });
+  describe({ application: "kv", initialState: { a: "b" } });
+  expect(make()).toBe('kv {"a":"b"} undefined');
+});
+
+it("An initial state with a number that JavaScript cannot keep is refused", () => {
+  const cairn = '{"application": "./src/application.ts", "initialState": {"supply": [9007199254740993]}}';
+  writeFileSync(join(folder, "package.json"), `{"type": "module", "cairn": ${cairn}}`);
+  expect(() => make()).toThrow(
+    "cairn.initialState.supply.0 is 9007199254740992, and numbers beyond 2^53 are not exact",
+  );
+});
+
+it("The error of a missing initial state names package.json and shows an example", () => {
+  describe({ application: "./src/application.ts" });
+  expect(() => make()).toThrow(/must be text[^]*package\.json, such as "cairn": \{.*"initialState": /);
+});
+
+it("@NAME stands for a key in JSON, and for people keys are written so; texts stay texts", () => {
+  const bob = "ab".repeat(32);
+  describe({ application: "./src/application.ts", keys: { bob } });
+  const ann = publicKeyOf("ann");
+  expect([publicKeyOf("ann"), privateKeyOf("ann").publicKey, publicKeyOf("bob")]).toEqual([ann, ann, bob]);
+  process.chdir("src");
+  const typed = '{"to": @bob, "from":@ann, "text": "write \\"to\\" @bob", @ann: [1]}';
+  const json = withKeys(typed);
+  expect(JSON.parse(json)).toEqual({ to: bob, from: ann, text: 'write "to" @bob', [ann]: [1] });
+  expect(withNames(json)).toBe(typed);
+  expect(withNames(JSON.stringify({ text: `key "${bob}"`, other: "cd".repeat(32) }))).not.toContain("@");
+  writeFileSync(join(folder, "package.json"), "{");
+  expect(withNames(json)).toBe(json);
+  describe({ application: "./src/application.ts", keys: { bob } });
+  expect(() => withKeys("[@eve]")).toThrow(
+    /@eve: there is no key of this name; there are bob, ann; cairn keys generate/,
+  );
+});
+
+it("--key takes a file or the name of a key of the project", () => {
+  describe({ application: "./src/application.ts", keys: { bob: "ab".repeat(32) } });
+  privateKeyOf("ann");
+  writeFileSync("other", "");
+  mkdirSync("ann");
+  expect(["ann", "ann.key", "other", "./none"].map((given) => keyFileOf(given).replace(folder, ""))).toEqual([
+    "/ann.key",
+    "ann.key",
+    "other",
+    "./none",
+  ]);
+  expect(() => keyFileOf("eve")).toThrow("cairn keys generate eve.key makes it");
+  expect(() => privateKeyOf("bob")).toThrow("only the public key");
+  expect(() => privateKeyOf("../bob")).toThrow("letters, digits");
+});

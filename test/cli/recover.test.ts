@@ -1,0 +1,321 @@
+/**
+ * `cairn recover` on the directories of five producers with one chain. The nodes that answer run in this process.
+ * @module-tag long
+ */
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { ENGINE_RULES } from "../../chain/versions.ts";
+import { newGenesis } from "../../src/cli/recover/recovery.ts";
+import { toHex, utf8 } from "../../base/bytes.ts";
+import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
+import { createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
+import { firstVersions, type GenesisFile } from "../../src/directory/genesisFile.ts";
+import type { NodeKey } from "../../src/directory/keys.ts";
+import { createNetwork } from "../../src/directory/network.ts";
+import { SILENT } from "../../src/system/logging.ts";
+import { startNode } from "../../src/node/startNode.ts";
+import type { RunningNode } from "../../src/node/startTypes.ts";
+import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
+import { writeStoredSnapshot } from "../../src/storage/storedSnapshot.ts";
+import { chainGenesis, makeChain, PRODUCER_KEYS } from "../fixtures/makeChain.ts";
+import { ChainFiller } from "../../tools/network/chainFiller.ts";
+import { answerOf } from "../fixtures/commandLine.ts";
+
+const TIME = 1_700_000_000_000;
+const root = mkdtempSync(join(tmpdir(), "cairn-recover-"));
+afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+function directoryOf(dir: string) {
+  const read = readNodeDirectory(join(root, dir), {});
+  if (!read.ok) throw new Error(read.error.messages.join());
+  return read.value;
+}
+
+/** A transaction for a block of this time. */
+const transactionOf = (key: string, time: number) =>
+  encodeTransaction({
+    payload: encodeKvPayload([{ kind: "put", key: utf8(key), value: utf8("old") }]),
+    nonce: utf8(key.padEnd(16)),
+    expiresAt: time + 1_000,
+  });
+
+function fillerOf(name: string, producers: readonly string[]): Promise<ChainFiller> {
+  const { genesis } = directoryOf(name);
+  const keys = producers.map((each) => directoryOf(each).key);
+  return ChainFiller.open({ dir: join(root, name), genesis, keys, view: 1, transaction: transactionOf });
+}
+
+async function fill(name: string, blocks: number, undecided: number): Promise<void> {
+  const filler = await fillerOf(
+    `net/${name}`,
+    [0, 1, 2, 3, 4].map((index) => `net/node${index}`),
+  );
+  const run = Array.from({ length: blocks }, () => filler.make(2));
+  await filler.finish(run, true);
+  if (undecided > 0) filler.leaveReversible(Array.from({ length: undecided }, () => filler.make(2)));
+  await filler.close();
+}
+
+beforeAll(async () => {
+  const plan = { name: "old", engine: "raft", producers: 5, followers: 0, basePort: 23_700, hosts: ["127.0.0.1"] };
+  expect(createNetwork(join(root, "net"), { ...plan, engine: "raft", time: TIME })).toMatchObject({ ok: true });
+  await fill("node3", 20, 0);
+  await fill("node4", 20, 1);
+});
+
+let running: RunningNode[] = [];
+afterEach(async () => {
+  for (const node of running) await node.stop();
+  running = [];
+});
+
+async function run(dir: string): Promise<RunningNode> {
+  const onFatal = (error: Error): void => expect.fail(error.message);
+  const node = await startNode({ ...directoryOf(dir), dir: join(root, dir), log: SILENT, onFatal });
+  running.push(node);
+  return node;
+}
+
+const LOST = ["--lost", "node0", "--lost", "node1", "--lost", "node2"];
+const recover = (dir: string, ...flags: readonly string[]) => answerOf(["recover", `net/${dir}`, ...flags], root);
+
+describe("cairn recover refuses before it asks any node", () => {
+  test.each([
+    ["No --lost", ["--producer", "node3"], 2, /--lost\. The set: node0 \([0-9a-f]{8}\), node1/],
+    ["A --lost that is no producer", ["--lost", "node9"], 2, /--lost node9: is no producer/],
+    [
+      "A number of lost producers that leaves a quorum",
+      ["--lost", "node0", "--lost", "node1"],
+      1,
+      /3 of 5 producers are left, enough to decide: start them/,
+    ],
+    ["The node itself as lost", [...LOST, "--lost", "node3"], 2, /own producer is not lost/],
+    ["No --producer", LOST, 2, /name each producer of the new chain/],
+    ["A producer without an address", [...LOST, "--producer", "ab".repeat(32)], 2, /is no producer|64 hex digits/],
+    [
+      "A producer that is named twice",
+      [...LOST, "--producer", "node3", "--producer", "node3"],
+      2,
+      /producers\[1\].name/,
+    ],
+    ["A directory with other files", [...LOST, "--producer", "node3", "--out", "net"], 2, /net is not empty/],
+  ])("%s is refused", async (_, flags, status, words) => {
+    const answer = await recover("node3", ...flags);
+    expect([answer.status, answer.err]).toEqual([status, expect.stringMatching(words)]);
+  });
+
+  test("A running node is refused", async () => {
+    await run("net/node3");
+    const answer = await recover("node3", ...LOST, "--producer", "node3");
+    expect([answer.status, answer.err]).toEqual([3, expect.stringContaining("is in use by")]);
+  });
+});
+
+describe("cairn recover refuses after it has asked the other nodes", () => {
+  const confirmed = ["--producer", "node3", "--confirm", "--out", "never"];
+  afterEach(() => expect(existsSync(join(root, "never"))).toBe(false));
+
+  test("A silent producer that is not in --lost stops the recovery", async () => {
+    const answer = await recover("node3", ...LOST, ...confirmed);
+    expect([answer.status, answer.err]).toEqual([1, expect.stringContaining("node4 does not answer: start it")]);
+  });
+
+  test("A node with a better block stops the recovery", async () => {
+    await run("net/node4");
+    const answer = await recover("node3", ...LOST, ...confirmed);
+    expect([answer.status, answer.err]).toEqual([
+      1,
+      expect.stringContaining("node4 has block 21 of view 1, net/node3 only block 20"),
+    ]);
+  });
+
+  test("A producer of --lost that answers stops the recovery", async () => {
+    await run("net/node4");
+    const answer = await recover("node3", ...LOST, "--lost", "node4", ...confirmed);
+    expect([answer.status, answer.err]).toEqual([1, expect.stringContaining("node4 answers, so it is not lost")]);
+  });
+});
+
+describe("The new chain", () => {
+  const flags = [...LOST, "--producer", "node4"];
+
+  test("recover makes one new chain, only with --confirm, and gives it the state", { tags: "long" }, async () => {
+    await run("net/node3");
+    const first = await recover("node4", ...flags);
+    const found = JSON.parse((await recover("node4", ...flags, "--json")).out);
+    expect(found).toMatchObject({
+      height: 21,
+      undecided: 1,
+      unproven: 0,
+      nodes: [{}, {}, {}, { state: "answers", height: 20 }, {}],
+    });
+    expect([first.status, first.err]).toEqual([2, expect.stringContaining("nothing was done")]);
+    rmSync(join(root, "net/node4/state.db")); // it is rebuilt from the blocks
+    expect(first.out).toMatch(/node2 +producer +lost +-\nnode3 +producer +answers +20\nnode4 +producer +this dir.* 21/);
+    expect(existsSync(join(root, "recovered"))).toBe(false);
+
+    const made = await recover("node4", ...flags, "--confirm", "--json");
+    expect([made.status, made.err]).toEqual([0, ""]);
+    const old = directoryOf("net/node4");
+    const genesis = JSON.parse(readFileSync(join(root, "recovered/genesis.json"), "utf8"));
+    const { chainId, continues } = JSON.parse(made.out);
+    expect(genesis.continues).toEqual(continues);
+    expect(continues).toMatchObject({ chainId: old.genesis.chainId, height: 21, applicationHeight: 21 });
+    const line = JSON.parse(readFileSync(join(root, "net/node4/recoveries.jsonl"), "utf8"));
+    const lost = ["node0", "node1", "node2"].map((name) => directoryOf(`net/${name}`).key.publicKey);
+    expect(line).toMatchObject({ newChainId: chainId, height: 21, lost, producers: [old.key.publicKey] });
+
+    const again = await recover("node4", ...flags, "--confirm", "--out", "second");
+    expect([again.status, again.err]).toEqual([1, expect.stringContaining(`"newChainId":"${chainId}"`)]);
+  });
+
+  /** Checks that a node knows the transactions in the last block of the old chain, which was not proven irreversible. */
+  async function knowsEarlier(node: RunningNode): Promise<void> {
+    const { chainId } = directoryOf("net/node4").genesis;
+    const executed = transactionOf("21.1", TIME + 21);
+    const id = toHex(transactionId(executed));
+    const found = { chainId, place: { height: 21, index: 1 }, receipt: expect.any(Uint8Array) };
+    expect(await node.api.transaction(id)).toEqual({ status: "earlier", ...found });
+    const submit = async (bytes: Uint8Array) => (await node.api.submit([bytes], "irreversible", 10_000))[0];
+    expect(await submit(executed)).toEqual({ status: "inChain", id, ...found });
+    expect(await submit(transactionOf("never", TIME + 21))).toMatchObject({ code: "TRANSACTION_EXPIRED" });
+  }
+
+  const init = (name: string, ...more: readonly string[]) =>
+    answerOf(["init", name, "--genesis", "recovered/genesis.json", "--listen", "127.0.0.1:23760", ...more], root);
+
+  test("Nodes of the new chain begin with the state, also after state.db was deleted", { tags: "long" }, async () => {
+    const key = ["--key", "net/node4/node.key", "--vote-record", "first"];
+    expect(await init("new", ...key)).toMatchObject({ status: 0, out: expect.stringContaining("a producer of chain") });
+    const dir = join(root, "new");
+    /** @returns how far it is, and its block 0 */
+    const isWhole = async (hasFirstState = true) => {
+      const node = await run("new");
+      if (hasFirstState) await knowsEarlier(node);
+      expect(node.api.read(utf8("21.1"), "irreversible")).toBeDefined();
+      expect(node.api.read(utf8("22.0"), "irreversible")).toBeUndefined();
+      const irreversible = (): number => node.api.status().irreversible.height;
+      await expect.poll(irreversible, { timeout: 60_000 }).toBeGreaterThan(0);
+      const height = irreversible();
+      const first = node.api.block("0") as { readonly block: { readonly id: string } };
+      await node.stop();
+      return { height, genesisId: first.block.id };
+    };
+    await isWhole();
+    rmSync(join(dir, "state.db"));
+    const { height, genesisId } = await isWhole();
+
+    const file = join(dir, "snapshots", `${height}.snapshot`);
+    const { chainId, limits } = directoryOf("new").genesis;
+    const making = { dir, chainId, genesisId, expiryAheadMs: limits.expiryAheadMs, height, file, before: undefined };
+    mkdirSync(join(dir, "snapshots"), { recursive: true });
+    const done = (): true => true;
+    expect(makeSnapshot(making, done, done)).toMatchObject({ height });
+    for (const name of ["state.db", "genesis.state"]) rmSync(join(dir, name));
+    await isWhole(false); // by the snapshot
+    for (const name of ["state.db", "snapshots"]) rmSync(join(dir, name), { recursive: true });
+    await expect(run("new")).rejects.toThrow(/genesis.state is missing: this chain continues another one/);
+  });
+
+  test("A node with another state than that of the genesis is refused", async () => {
+    const file = join(root, "recovered/genesis.state");
+    const bytes = readFileSync(file);
+    writeFileSync(file, Buffer.from(bytes).fill(1, 400, 401));
+    expect(await init("other")).toMatchObject({ status: 3, err: expect.stringContaining("part 0 is damaged") });
+    const place = { height: 21, id: "ab".repeat(32), firstHeight: 22, time: TIME };
+    writeStoredSnapshot(file, place, [utf8("another state, whole by itself")], () => true);
+    expect(await init("other")).toMatchObject({
+      status: 3,
+      err: expect.stringContaining("not the state that genesis"),
+    });
+    expect(existsSync(join(root, "other"))).toBe(false);
+    rmSync(file);
+    expect(await init("other")).toMatchObject({ status: 3, err: expect.stringContaining("belongs beside it") });
+  });
+
+  /** Makes the genesis of a chain that continues block 5 of another one. */
+  function continuing(genesis: GenesisFile, versions = { rules: 1, application: 2 }, nowMs = TIME): GenesisFile {
+    const { producers } = genesis;
+    const node = { ...directoryOf("net/node3"), genesis };
+    const sets = { current: {} };
+    const last = { height: 5, id: "ab".repeat(32), time: TIME, unproven: 0, versions, producers, sets } as never;
+    return newGenesis({ node, last, producers, nowMs }, { parts: 1, root: "cd".repeat(32) });
+  }
+
+  test("Applications see heights that continue those of the earlier chains", () => {
+    const first = continuing(directoryOf("net/node3").genesis);
+    const second = continuing(first);
+    expect([first.continues, second.continues]).toMatchObject([{ applicationHeight: 5 }, { applicationHeight: 10 }]);
+    expect(second.continues?.chainId).toBe(first.chainId);
+  });
+
+  test("The new chain keeps the versions by which the last block was executed", () => {
+    const { genesis } = directoryOf("net/node3");
+    const versions = { rules: 2, application: 7 };
+    expect(firstVersions(continuing(genesis, versions))).toEqual(versions);
+    expect(firstVersions(continuing(genesis))).toEqual({ rules: 1, application: 2 });
+    expect(continuing(genesis).continues).not.toHaveProperty("rules");
+  });
+
+  test("The new chain begins when all transactions of the old one have expired", () => {
+    const node = directoryOf("net/node3");
+    const timeAfter = (nowMs: number): number => continuing(node.genesis, undefined, nowMs).time;
+    const { expiryAheadMs } = node.genesis.limits;
+    expect(timeAfter(TIME + 10)).toBe(TIME + expiryAheadMs);
+    expect(timeAfter(TIME + 2 * expiryAheadMs)).toBe(TIME + 2 * expiryAheadMs);
+  });
+});
+
+test("Under BFT a new chain continues the greatest certified block, since it may be irreversible", async () => {
+  const plan = { name: "bft", engine: "bft", producers: 4, followers: 0, basePort: 23_780, hosts: ["127.0.0.1"] };
+  expect(createNetwork(join(root, "bft"), { ...plan, engine: "bft", time: TIME })).toMatchObject({ ok: true });
+  const producers = [0, 1, 2, 3].map((index) => `bft/node${index}`);
+  const filler = await fillerOf("bft/node0", producers);
+  await filler.finish(
+    Array.from({ length: 10 }, () => filler.make(1)),
+    true,
+  );
+  const [certified, above] = [filler.make(1), filler.make(1)];
+  filler.leaveReversible([above]);
+  filler.leaveReversible([certified]); // the vote record names it
+  await filler.close();
+  const lost = [1, 2, 3].flatMap((index) => ["--lost", `node${index}`]);
+  const answer = await answerOf(
+    ["recover", "--json", "bft/node0", ...lost, "--producer", "node0", "--out", "never"],
+    root,
+  );
+  expect(answer.err).toContain("nothing was done");
+  expect(JSON.parse(answer.out)).toMatchObject({ height: 11, id: certified.id, undecided: 1, unproven: 1 });
+});
+
+test("After a change from BFT to Raft an undecided block counts, and the new chain has Raft", async () => {
+  const names = ["changed/node0", "changed/node1"];
+  const shape = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 2, signed: false, blocks: 14 };
+  const changes = [
+    { height: 3, producers: [0, 1, 2, 3], rulesVersion: ENGINE_RULES },
+    { height: 9, producers: [0, 1, 2, 3], engine: "raft" },
+  ] as const;
+  for (const [index, name] of names.entries()) {
+    const dir = join(root, name);
+    await makeChain(dir, { ...shape, engine: "bft", changes, reversible: index });
+    const settings = { "p2p.listen": `127.0.0.1:${23_795 + index}`, "p2p.peers": ["127.0.0.1:23796"] };
+    const node = { genesis: chainGenesis("bft"), key: PRODUCER_KEYS.bft[index] as NodeKey, settings };
+    expect(createNodeDirectory(`${dir}-files`, node).ok).toBe(true);
+    for (const file of ["config.toml", "node.key"]) cpSync(join(`${dir}-files`, file), join(dir, file));
+  }
+  const recoverFrom = (name: string, ...lost: readonly string[]) => {
+    const flags = lost.flatMap((each) => ["--lost", each]);
+    const rest = ["--producer", "node1", "--out", "changed/new", "--confirm"];
+    return answerOf(["recover", name, ...flags, ...rest], root);
+  };
+  const node = await run("changed/node1");
+  const refused = await recoverFrom("changed/node0", "node2", "node3");
+  expect([refused.status, refused.err]).toEqual([1, expect.stringContaining("node1 has block 15 of view")]);
+  await node.stop();
+  expect(await recoverFrom("changed/node1", "node0", "node2", "node3")).toMatchObject({ status: 0, err: "" });
+  const made = JSON.parse(readFileSync(join(root, "changed/new/genesis.json"), "utf8"));
+  expect(made).toMatchObject({ engine: "raft", continues: { height: 15, rules: ENGINE_RULES } });
+});

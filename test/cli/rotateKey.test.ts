@@ -1,0 +1,55 @@
+/** `cairn keys rotate` and `cairn wait`. */
+import { existsSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { ENGINE_RULES } from "../../chain/versions.ts";
+import { missingFor } from "../../src/cli/operate/wait.ts";
+import { type NodeKey, readNodeKey, writeNodeKey } from "../../src/directory/keys.ts";
+import { makeChain, PRODUCER_KEYS, SMALL_CHAIN } from "../fixtures/makeChain.ts";
+import { answerOf } from "../fixtures/commandLine.ts";
+import { directoryOf, fillNode, scratch } from "../node/filledNode.ts";
+
+test("A node gets a new key and keeps the old one, unless the other producers could not decide without it", async () => {
+  const root = scratch();
+  const dir = join(root, "node");
+  await fillNode(dir, 6);
+  const old = directoryOf(dir).key.publicKey;
+  const refused = await answerOf(["keys", "rotate", "node"], root);
+  expect([refused.status, refused.err]).toEqual([1, expect.stringContaining("cannot decide without this one")]);
+  expect(directoryOf(dir).key.publicKey).toBe(old);
+  const { status, out } = await answerOf(["keys", "rotate", "node", "--force", "--json"], root);
+  const { key, formerFile, replace } = JSON.parse(out);
+  expect([status, directoryOf(dir).key.publicKey]).toEqual([0, key]);
+  expect(replace).toBe(`${old.slice(0, 12)}=${key},node0,127.0.0.1:23601`);
+  expect(readNodeKey(join(root, formerFile))).toMatchObject({ ok: true, value: { publicKey: old } });
+  expect([statSync(join(dir, "node.key")).mode & 0o777, existsSync(join(dir, "node.key.new"))]).toEqual([0o600, false]);
+  const again = JSON.parse((await answerOf(["keys", "rotate", "node", "--json"], root)).out);
+  expect([again.former, again.replace]).toEqual([key, undefined]);
+});
+
+test("After a change of the engine, the others are counted by the new one", async () => {
+  const root = scratch();
+  const change = { height: 9, producers: [0, 1, 2], engine: "bft" } as const;
+  const upgrade = { height: 1, producers: [0, 1, 2], rulesVersion: ENGINE_RULES };
+  await makeChain(join(root, "node"), { ...SMALL_CHAIN, reversible: 0, blocks: 16, changes: [upgrade, change] });
+  expect(writeNodeKey(join(root, "node/node.key"), PRODUCER_KEYS.raft[0] as NodeKey).ok).toBe(true);
+  const { status, err } = await answerOf(["keys", "rotate", "node"], root);
+  expect([status, err]).toEqual([
+    1,
+    expect.stringContaining("the other 2 producers cannot decide without this one, 3"),
+  ]);
+});
+
+test("A node is awaited until it answers, is synced, or votes", () => {
+  const status = (state: string, role: string, consensus: object) =>
+    ({ node: { name: "a", role }, sync: { state }, consensus: { status: "follower", ...consensus } }) as never;
+  const syncing = status("syncing", "producer", {});
+  expect(missingFor("answers", syncing)).toBeUndefined();
+  expect(missingFor("synced", syncing)).toBe("a is syncing");
+  expect(missingFor("votes", syncing)).toBe("a is syncing");
+  expect(missingFor("synced", status("synced", "follower", {}))).toBeUndefined();
+  expect(missingFor("votes", status("synced", "follower", {}))).toContain("never votes");
+  expect(missingFor("votes", status("synced", "producer", { notVotingBecause: "it is new" }))).toContain("it is new");
+  expect(missingFor("votes", status("synced", "producer", { status: "recovering" }))).toBe("a is recovering");
+  expect(missingFor("votes", status("synced", "producer", {}))).toBeUndefined();
+});

@@ -1,0 +1,204 @@
+/**
+ * Proofs of a chain whose producers change its engine: they start from the genesis, name the engine that decided a block,
+ * and say whom one has to trust.
+ * @module-tag long
+ */
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import Database from "better-sqlite3";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { toHex } from "../../../base/bytes.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import { refOf } from "../../../chain/block/header.ts";
+import { ENGINE_RULES } from "../../../chain/versions.ts";
+import { firstRecord } from "../../../consensus/engineChange.ts";
+import { checkEvidence, LightClient } from "../../../src/client/light/index.ts";
+import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
+import { blockOfJson } from "../../../src/inspect/exportChain.ts";
+import { verifyDirectory } from "../../../src/inspect/verifyDirectory.ts";
+import { createKvApplication } from "../../../src/kv/kv.ts";
+import type { BlockView } from "../../../src/node/api.ts";
+import { recordChecksum } from "../../../src/storage/chain/chainChecksum.ts";
+import { chainGenesis, type ChainShape, makeChain } from "../../fixtures/makeChain.ts";
+import { answerOf } from "../../fixtures/commandLine.ts";
+import { listen, ServedChain } from "../../fixtures/lyingServer.ts";
+import { withoutPauses } from "../virtual.ts";
+
+const root = mkdtempSync(join(tmpdir(), "cairn-engine-proofs-"));
+const ENGINES = ["raft", "bft"] as const;
+type Engine = (typeof ENGINES)[number];
+const chains = {} as Record<`${Engine} ${"changed" | "kept"}`, ServedChain>;
+
+/** Block 9 proposes the other engine, and block 11 is the last one of the first engine. */
+const LAST = 11;
+
+beforeAll(async () => {
+  for (const engine of ENGINES) {
+    const upgrade = { height: 3, producers: [0, 1, 2, 3], rulesVersion: ENGINE_RULES };
+    const change = { height: 9, producers: [0, 1, 2, 3], engine: engine === "raft" ? "bft" : "raft" } as const;
+    const shape: ChainShape = {
+      engine,
+      blocks: 16,
+      transactionsPerBlock: 2,
+      valueBytes: 20,
+      blocksPerCertificate: 2,
+      reversible: 0,
+      signed: false,
+      changes: [upgrade, change],
+    };
+    // The producers go on with the first engine from block 9 on, as if there had been no change.
+    const shapes = { changed: shape, kept: { ...shape, blocks: 30, changes: [upgrade] } };
+    for (const name of ["changed", "kept"] as const) {
+      await makeChain(join(root, engine, name), shapes[name]);
+      chains[`${engine} ${name}`] = new ServedChain(join(root, engine, name), chainGenesis(engine));
+    }
+  }
+});
+afterAll(() => {
+  for (const chain of Object.values(chains)) chain.close();
+  rmSync(root, { recursive: true, force: true });
+});
+
+describe.each([
+  ["raft", "bft"],
+  ["bft", "raft"],
+] as const)("a chain that began with %s and goes on with %s", (from, to) => {
+  const real = (): ServedChain => chains[`${from} changed`];
+  const kept = (): ServedChain => chains[`${from} kept`];
+  const open = (...served: readonly ServedChain[]): Promise<LightClient> => {
+    const fetches = new Map(served.map((chain, index) => [`http://node${index}`, chain.fetch()]));
+    const fetch = (url: string): Promise<Response> => fetches.get(new URL(url).origin)!(url);
+    return LightClient.open(chainGenesis(from).value, [...fetches.keys()], {
+      platform: { fetch, sleep: withoutPauses },
+    });
+  };
+  const idAt = (height: number): string => toHex(real().viewAt(height)!.block.transactionIds.subarray(0, 32));
+
+  it("A light client that has only the genesis proves transactions and values of both engines", async () => {
+    const light = await open(real());
+    for (const height of [2, LAST, LAST + 1, 16]) {
+      const { engine, certifiedEngine } = await light.transaction(idAt(height));
+      expect([engine, certifiedEngine], `block ${height}`).toEqual([height > LAST ? to : from, to]);
+      expect(await light.get(`key ${height}.0`)).toMatchObject({
+        version: height,
+        height: 16,
+        engine: to,
+        certifiedEngine: to,
+      });
+    }
+    expect(light.engine).toBe(to);
+    expect(light.trust).toBe(
+      to === "bft"
+        ? "fewer than a third of the producers lie, and none lied up to block 9"
+        : "no producer lies; they may crash",
+    );
+  });
+
+  it("A node whose producers go on with the old engine is reported, with evidence", async () => {
+    const light = await open(kept(), real());
+    const { head, nodes } = await light.sync();
+    expect([head.height, ...nodes.map(({ verdict }) => verdict)]).toEqual([16, "lying", "current"]);
+    expect(nodes[0]?.why).toContain("block 9 has replaced");
+    const evidence: unknown = JSON.parse(JSON.stringify(nodes[0]?.evidence));
+    expect(await checkEvidence(evidence, light.genesis)).toMatchObject({ ok: true, ended: { at: 9 } });
+  });
+
+  it("`cairn tx verify` says what a proof is worth, and an old proof gets no stronger", async () => {
+    const genesis = join(root, `${from}.json`);
+    writeFileSync(genesis, JSON.stringify(chainGenesis(from).value));
+    const verified = async (newest: number) => {
+      const proofs = real().proofsUpTo(newest);
+      const [{ body }, producers] = await Promise.all([
+        real().answer(`/v1/transactions/${idAt(2)}`, proofs),
+        real().answer("/v1/proofs/producers", proofs),
+      ]);
+      const file = join(root, `${from}-${newest}.json`);
+      writeFileSync(file, JSON.stringify({ ...(body as object), ...(newest > 2 && { producers: [producers.body] }) }));
+      return (await answerOf(["tx", "verify", file, "--genesis", genesis], root)).out;
+    };
+    const conditions = { raft: "no producer lies", bft: "fewer than a third of the producers lie" };
+    expect(await verified(2)).toContain(`by ${from}, reliable if ${conditions[from]}`);
+    expect(await verified(16)).toMatch(
+      new RegExp(`by ${from}\\. Block 1\\d, decided by ${to}, has it in its history: reliable if ${conditions[to]}`),
+    );
+  });
+
+  it("`cairn inspect` names the engine in force and that of each block", async () => {
+    const dir = join(root, from, "changed");
+    const directory = ChainDirectory.open(dir);
+    const engines = [...directory.blocks(LAST - 1, 4)].map(({ engine }) => engine);
+    directory.close();
+    expect(engines).toEqual([from, from, to, to]);
+    const { out } = await answerOf(["inspect", dir, "--json"], root);
+    expect(JSON.parse(out)).toMatchObject({
+      engine: to,
+      engines: [
+        { from: 0, engine: from },
+        { from: LAST + 1, engine: to },
+      ],
+    });
+  });
+
+  it("`cairn audit` says that the engine has changed, and whom one has to trust since", async () => {
+    const server = createServer();
+    const url = await listen(server, async (asked) =>
+      asked.endsWith("/v1/genesis") ? Response.json(chainGenesis(from).value) : real().fetch()(asked),
+    );
+    const audit = (...more: string[]) =>
+      answerOf(["audit", url, "--once", "--dir", join(root, `audit ${from}`), ...more], root);
+    const { status, out } = await audit();
+    const again = await audit("--json");
+    server.close();
+    expect([status, out]).toEqual([0, expect.stringContaining(`changed its engine from ${from} to ${to}: trusting`)]);
+    expect(JSON.parse(again.out)).toMatchObject({ kind: "report", engine: to });
+  });
+
+  it("`cairn inspect` shows certificates of both engines, and evidence also before and after BFT", async () => {
+    const dir = join(root, from, "changed");
+    const { out } = await answerOf(["inspect", dir, "certificates", "--json"], root);
+    const { certificates } = JSON.parse(out) as { readonly certificates: readonly { readonly height: number }[] };
+    expect(certificates.map(({ height }) => height)).toEqual([2, 4, 6, 8, 10, LAST, 13, 15, 16]);
+    const found = JSON.parse((await answerOf(["inspect", dir, "evidence", "--json"], root)).out) as object;
+    expect(found).toMatchObject({ evidence: [{ kind: "twoVotes" }], invalid: [], producers: [{ above: 0 }] });
+  });
+
+  it("A block in JSON has all that its id covers, also the engine to come", async () => {
+    for (const height of [3, 9, LAST, LAST + 1]) {
+      const { body } = await real().answer(`/v1/blocks/${height}`);
+      const read = blockOfJson(body);
+      expect(read.ok && read.value.block.id, `block ${height}`).toBe(real().viewAt(height)?.block.id);
+    }
+    expect((await real().answer("/v1/blocks/9")).body).toMatchObject({
+      nextEngine: to,
+      transactions: expect.arrayContaining([
+        expect.objectContaining({ producerChange: expect.objectContaining({ engine: to }) }),
+      ]),
+    });
+  });
+
+  it("The vote record of a follower, which has promised nothing in the new engine, is right", async () => {
+    const dir = join(root, from, "follower");
+    cpSync(join(root, from, "changed"), dir, { recursive: true });
+    const { block } = real().viewAt(LAST) as BlockView;
+    const last = refOf({ ...block.header, id: block.id });
+    const record = Buffer.from(firstRecord({ engine: to, root: last }, { view: 1, ackedHead: last }));
+    const database = new Database(join(dir, "chain.db"));
+    database.prepare("UPDATE record SET bytes = ?, sha256 = ?").run(record, recordChecksum(record));
+    database.close();
+    const verified = await verifyDirectory(dir, chainGenesis(from), createKvApplication(), () => undefined);
+    expect(verified.fault).toBeUndefined();
+  });
+
+  it("The stored chain is verified as a whole, unless the program lacks a version", async () => {
+    const verified = (application: Application): ReturnType<typeof verifyDirectory> =>
+      verifyDirectory(join(root, from, "changed"), chainGenesis(from), application, () => undefined);
+    const application = createKvApplication();
+    expect(await verified(application)).toMatchObject({ ok: true, blocks: 16, certifiedHeight: 16 });
+    expect(await verified({ ...application, version: 0 })).toMatchObject({
+      ok: false,
+      fault: { kind: "version", height: 1, detail: expect.stringContaining("version 1 of the application") },
+    });
+  });
+});

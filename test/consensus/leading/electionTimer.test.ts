@@ -1,0 +1,54 @@
+import { expect, it } from "vitest";
+import { CONSENSUS_DEFAULTS, IDLE_EXPECTED_AFTER_MS, idleMsOf } from "../../../consensus/constants.ts";
+import { ElectionTimer } from "../../../consensus/leading/electionTimer.ts";
+
+const { electionTimeoutMs: timeout, heartbeatMs } = CONSENSUS_DEFAULTS;
+
+function makeTimer(): { readonly timer: ElectionTimer; readonly hear: (...gaps: readonly number[]) => void } {
+  let now = 0;
+  const timer = new ElectionTimer({ settings: CONSENSUS_DEFAULTS, now: () => now, random: () => 0, diskMs: () => 0 });
+  const hear = (...gaps: readonly number[]): void => {
+    for (const gap of gaps) {
+      now += gap;
+      timer.leaderHeard();
+      timer.reset();
+    }
+  };
+  hear(0);
+  return { timer, hear };
+}
+
+/** Patience after heartbeats of a leader that makes blocks all the time. */
+function heardEvery(...gaps: readonly number[]): number {
+  const { timer, hear } = makeTimer();
+  for (const gap of gaps) {
+    timer.leaderUsed();
+    hear(gap);
+  }
+  timer.leaderUsed();
+  return timer.patienceMs;
+}
+
+it("The election timeout grows up to a limit while heartbeats are late, and shrinks again afterwards", () => {
+  const inTime = Array.from({ length: 200 }, () => heartbeatMs);
+  expect(heardEvery(...inTime)).toBe(timeout);
+  expect(heardEvery(...inTime, 150)).toBe(450);
+  expect(heardEvery(...inTime, 5_000)).toBe(2 * timeout);
+  expect(heardEvery(...inTime, 250, ...inTime)).toBe(timeout);
+});
+
+it("An idle leader may be silent for longer, until it is asked for something [S15]", () => {
+  const { timer, hear } = makeTimer();
+  const idleMs = idleMsOf(CONSENSUS_DEFAULTS);
+  timer.leaderUsed();
+  hear(heartbeatMs);
+  expect(timer.patienceMs).toBe(timeout);
+  hear(IDLE_EXPECTED_AFTER_MS);
+  hear(...Array.from({ length: 200 }, () => heartbeatMs + idleMs));
+  expect(timer.patienceMs).toBe(timeout + idleMs);
+  const { at } = timer;
+  timer.leaderUsed();
+  expect([timer.patienceMs, at - timer.at]).toEqual([timeout, idleMs]);
+  hear(heartbeatMs + idleMs, heartbeatMs);
+  expect(timer.patienceMs).toBe(timeout);
+});

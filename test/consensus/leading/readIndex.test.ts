@@ -1,0 +1,112 @@
+/** Linearizable reads by read index on the leader [R2], and the heartbeat rounds behind them. */
+import { describe, expect, it } from "vitest";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { READ_ROUND_EVERY_MS } from "../../../consensus/constants.ts";
+import { HeartbeatRounds, ReadIndex } from "../../../consensus/leading/readIndex.ts";
+import { KEYS } from "../../fixtures/naiveChain.ts";
+
+const [SELF, B, C, STRANGER] = KEYS as [string, string, string, string];
+
+const SETS = singleSet(makeConfiguration([SELF, B, C]));
+
+class Leader {
+  now = 1_000;
+  decided: number | undefined = 7;
+  readonly rounds = new HeartbeatRounds(SELF);
+  readonly begun: number[] = [];
+  readonly answers: { reads: readonly number[]; height: number | undefined }[] = [];
+  readonly reads = new ReadIndex(
+    {
+      now: () => this.now,
+      readAnswered: (reads, height) => void this.answers.push({ reads, height }),
+    },
+    {
+      committedHeight: () => this.decided,
+      beginRound: () => {
+        const round = this.rounds.begin();
+        this.begun.push(round);
+        return round;
+      },
+      confirmed: () => this.rounds.confirmed(SETS),
+    },
+  );
+  reply(from: string, round: number): void {
+    this.rounds.answered(from, round, this.now);
+    this.reads.proceed();
+  }
+}
+
+describe("linearizable reads [R2]", () => {
+  it("A read needs answers to a heartbeat round that started after it arrived", () => {
+    const leader = new Leader();
+    leader.rounds.begin();
+    leader.reads.add(1);
+    leader.reply(B, 1);
+    expect(leader.answers).toEqual([]);
+    leader.rounds.begin();
+    leader.reply(B, 3);
+    expect(leader.answers).toEqual([{ reads: [1], height: 7 }]);
+  });
+
+  it("Reads that arrive during a round share the next one", () => {
+    const leader = new Leader();
+    leader.reads.add(1);
+    leader.reads.add(2);
+    leader.reads.add(3);
+    leader.decided = 9;
+    leader.reply(B, 1);
+    expect(leader.answers).toEqual([{ reads: [1], height: 7 }]);
+    expect(leader.begun).toEqual([1]);
+    expect(leader.reads.deadline).toBe(1_000 + READ_ROUND_EVERY_MS);
+    leader.now += READ_ROUND_EVERY_MS;
+    leader.reads.proceed();
+    leader.reply(C, 2);
+    expect(leader.answers[1]).toEqual({ reads: [2, 3], height: 9 });
+  });
+
+  it("Reads wait until a block of the leader's view is committed", () => {
+    const leader = new Leader();
+    leader.decided = undefined;
+    leader.reads.add(1);
+    leader.rounds.begin();
+    leader.reply(B, 1);
+    leader.reply(C, 1);
+    expect([leader.begun, leader.answers, leader.reads.deadline]).toEqual([[], [], Number.POSITIVE_INFINITY]);
+    leader.decided = 8;
+    leader.reads.proceed();
+    leader.reply(B, 2);
+    expect(leader.answers).toEqual([{ reads: [1], height: 8 }]);
+  });
+
+  it("A leader that steps down refuses all waiting reads", () => {
+    const leader = new Leader();
+    leader.reads.add(1);
+    leader.reads.add(2);
+    leader.reads.drop();
+    leader.reply(B, 1);
+    expect(leader.answers).toEqual([{ reads: [1, 2], height: undefined }]);
+  });
+});
+
+describe("heartbeat rounds", () => {
+  it("Only producers and rounds that were started count, and the leader counts itself", () => {
+    const { rounds } = new Leader();
+    rounds.begin();
+    rounds.answered(STRANGER, 1, 1_000);
+    expect(rounds.confirmed(SETS)).toBe(0);
+    rounds.answered(B, 9, 1_000);
+    expect(rounds.confirmed(SETS)).toBe(0);
+    rounds.answered(B, 1, 1_000);
+    expect(rounds.confirmed(SETS)).toBe(1);
+  });
+
+  it("A late answer to an older round has no effect", () => {
+    const { rounds } = new Leader();
+    rounds.begin();
+    rounds.begin();
+    rounds.answered(B, 2, 1_000);
+    rounds.answered(B, 1, 1_001);
+    expect(rounds.confirmed(SETS)).toBe(2);
+  });
+});

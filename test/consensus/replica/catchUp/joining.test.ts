@@ -1,0 +1,228 @@
+/** A node that joins gives up nothing that it may have promised, and depends on no single neighbour. */
+import { expect, it } from "vitest";
+import { partHash, snapshotRootOf } from "../../../../chain/snapshot.ts";
+import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
+import {
+  ANCHOR_PATIENCE_MS,
+  BLOCKS_AWAITED_MS,
+  JOIN_STUCK_MS,
+  PART_WORTH_MS,
+  PIECE_TIMEOUT_MS,
+  SYNC_LIMITS,
+} from "../../../../consensus/sync/constants.ts";
+import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { Joining } from "../../../../consensus/replica/catchUp/joining.ts";
+import { naiveChild, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
+
+const genesis = testGenesis();
+const chain = [naiveGenesis(genesis)];
+for (let i = 1; i <= 20; i++) chain.push(naiveChild(genesis, chain[i - 1]));
+/** There is a block each millisecond: block 15 is the newest whose transactions cannot come again after block 20. */
+const EXPIRY_AHEAD_MS = 4;
+const PEER = "aa".repeat(32);
+const PART = Uint8Array.of(1, 2, 3);
+const { id, block } = chain[20];
+const { view } = block.header;
+const root = snapshotRootOf(20, id, partHash(PART));
+const offerOf = (firstHeight) => ({
+  signed: { root, signatures: [] },
+  header: block.header,
+  firstHeight,
+  chain: { ends: [], newest: { height: 20, id } },
+});
+
+const blockAt = (height, time = 0) => ({ height, block: { header: { time } } });
+const OWN = { committed: blockAt(3), greatest: { view, height: 3 } };
+
+/** Makes a node that has got an offer, the hashes of all parts and the answer of its disk. */
+function begin({
+  firstHeight = 15,
+  own = OWN,
+  deniedMs,
+  joinBlocks = 5,
+  everyMs = 1,
+  isProducer = true,
+  chains = {},
+} = {}) {
+  const effects = [];
+  const sent = [];
+  const clock = { now: 0 };
+  const core = {
+    start: {
+      genesis: { limits: { expiryAheadMs: EXPIRY_AHEAD_MS } },
+      snapshots: { joinBlocks, everyMs },
+    },
+    syncLimits: SYNC_LIMITS,
+    now: () => clock.now,
+    ledger: {
+      isFormerSet: () => false,
+      get committed() {
+        return own.committed;
+      },
+      nodes: () => [own.greatest],
+      isProducer: () => isProducer,
+    },
+    finality: { newest: undefined },
+    effects: { add: ({ kind }) => effects.push(kind), log: () => undefined },
+  };
+  const shown = {
+    anchor: block.header,
+    producersSince: 0,
+    fits: () => true,
+    has: () => true,
+    hasReplaced: () => false,
+    leave: () => undefined,
+    ...chains,
+  };
+  const joining = new Joining(
+    core,
+    { fault: (_, what) => effects.push(what) },
+    { toNeighbour: (_, __, payload) => sent.push(decodePayload(genesis.chainId, payload).value.request) },
+    { connections: () => new Map([[PEER, { peerHeight: 20 }]]) },
+    shown,
+  );
+  if (deniedMs !== undefined) joining.consider(4, true);
+  clock.now += deniedMs ?? 0;
+  joining.consider(20, deniedMs !== undefined);
+  joining.offered(PEER, { height: 0, piece: PIECE.offer }, offerOf(firstHeight));
+  joining.pieceArrived(PEER, { height: 20, piece: PIECE.hashes, content: partHash(PART) });
+  if (effects.includes("join")) joining.ready(Uint8Array.of(0));
+  joining.work();
+  return { effects, chains: shown, joining, own, clock, asked: () => sent.at(-1) };
+}
+
+/** The neighbour gives the blocks that it was asked for. */
+function giveBlocks({ joining, asked }) {
+  const { from, to, anchorId } = asked();
+  expect([to, anchorId]).toEqual([20, id]);
+  const blocks = chain.slice(from).map((each) => each.block);
+  const payload = encodeRangeResponsePayload(blocks, { from, anchorHeight: 20, path: [] });
+  joining.rangeArrived(PEER, decodePayload(genesis.chainId, payload).value.response);
+  joining.work();
+  // The parts come when the disk has the blocks.
+  expect(asked().piece ?? 0).toBeLessThan(PIECE.parts);
+  joining.blocksKept();
+  joining.work();
+}
+
+function givePart({ joining }) {
+  joining.pieceArrived(PEER, { height: 20, piece: PIECE.parts, content: PART });
+  joining.partKept(0);
+  joining.work();
+}
+
+it("A snapshot replaces the blocks below it, and no more blocks are taken meanwhile", () => {
+  const node = begin({ own: { ...OWN, greatest: { view, height: 19 } } });
+  giveBlocks(node);
+  expect(node.joining.isInstalling).toBe(false);
+  givePart(node);
+  expect(node.effects).toEqual(["join", "keepBlocks", "keepPart", "install"]);
+  expect(node.joining.isInstalling).toBe(true);
+});
+
+it.each([
+  ["of its view and not below it", { view, height: 20 }, undefined, false],
+  ["of a later view, however low", { view: view + 1, height: 4 }, undefined, false],
+  ["of an earlier view, however high", { view: view - 1, height: 99 }, undefined, true],
+  ["above it, and a later one is decided", { view, height: 30 }, { view, height: 31 }, true],
+  ["above it and above what is decided", { view, height: 32 }, { view, height: 31 }, false],
+])(
+  "A node with a block %s installs a snapshot only if that block cannot become irreversible",
+  (_, greatest, decided, begins) => {
+    const node = begin({ own: { ...OWN } });
+    giveBlocks(node);
+    node.own.greatest = greatest;
+    node.chains.anchor = decided ?? node.chains.anchor;
+    givePart(node);
+    expect(node.effects).toEqual(["join", "keepBlocks", "keepPart", ...(begins ? ["install"] : [])]);
+    expect(node.joining.isActive).toBe(begins);
+  },
+);
+
+it("A snapshot that is false, though producers have signed it, is not taken again, and the next one is", () => {
+  const node = begin();
+  giveBlocks(node);
+  givePart(node);
+  node.joining.isFalse("a false state");
+  expect(node.effects.slice(-2)).toEqual(["install", "invalidSnapshot"]);
+  expect([node.joining.isInstalling, node.joining.isActive]).toEqual([false, true]);
+  expect(node.asked()).toMatchObject({ height: 0, piece: PIECE.offer });
+  const offered = (offer) => {
+    node.joining.offered(PEER, { height: 0, piece: PIECE.offer }, offer);
+    node.clock.now = node.joining.deadline;
+    node.joining.tick();
+    return node.asked();
+  };
+  const other = { ...offerOf(15), signed: { root: snapshotRootOf(20, id, partHash(PART.with(0, 9))), signatures: [] } };
+  expect(offered(other)).toMatchObject({ height: 20, piece: PIECE.hashes });
+  node.joining.isFalse("late"); // is of no snapshot that is here
+  expect(node.joining.isActive).toBe(true);
+
+  const again = begin();
+  giveBlocks(again);
+  givePart(again);
+  again.joining.isFalse("a false state");
+  again.joining.offered(PEER, { height: 0, piece: PIECE.offer }, offerOf(15));
+  again.clock.now = again.joining.deadline;
+  again.joining.tick();
+  again.joining.work();
+  expect(again.joining.isActive).toBe(false);
+});
+
+it("A node whose operator wants no snapshots takes one only as a producer, when nobody has the next blocks", () => {
+  const joins = (isProducer, deniedMs) =>
+    begin({ isProducer, deniedMs, joinBlocks: Infinity, everyMs: Infinity }).effects.includes("join");
+  expect([joins(true), joins(true, BLOCKS_AWAITED_MS), joins(false, BLOCKS_AWAITED_MS)]).toEqual([false, true, false]);
+});
+
+it.each([1, 14, 16, 20])("A neighbour that names a wrong first block for its snapshot is blamed: %d", (firstHeight) => {
+  const node = begin({ firstHeight });
+  giveBlocks(node);
+  expect(node.effects).toEqual(["join", "invalidSnapshot"]);
+  expect(node.asked()).toMatchObject({ height: 0, piece: PIECE.offer });
+});
+
+it("A node looks for another snapshot when nobody has the blocks that go with the first one", () => {
+  const node = begin();
+  const payload = encodeRangeResponsePayload([], { from: 15, anchorHeight: 20, path: [] });
+  node.joining.rangeArrived(PEER, decodePayload(genesis.chainId, payload).value.response);
+  expect(node.joining.isStuck).toBe(false);
+  for (let ticks = 0; node.clock.now < JOIN_STUCK_MS; ticks++) {
+    expect(ticks).toBeLessThan(100);
+    expect(node.joining.deadline).toBeGreaterThan(node.clock.now);
+    node.clock.now = node.joining.deadline;
+    expect(node.joining.isStuck).toBe(node.clock.now >= PIECE_TIMEOUT_MS);
+    node.joining.tick();
+    node.joining.work();
+  }
+  expect(node.joining.isStuck).toBe(false);
+  expect(node.asked()).toMatchObject({ height: 0, piece: PIECE.offer });
+});
+
+it("A snapshot that is only a few blocks ahead is not fetched", () => {
+  const joins = (behindMs, deniedMs) =>
+    begin({ own: { ...OWN, committed: blockAt(3, block.header.time - behindMs) }, deniedMs }).effects.includes("join");
+  expect(joins(PART_WORTH_MS)).toBe(true);
+  expect(joins(PART_WORTH_MS - 1)).toBe(false);
+  expect(joins(PART_WORTH_MS - 1, BLOCKS_AWAITED_MS - 1)).toBe(false);
+  expect(joins(PART_WORTH_MS - 1, BLOCKS_AWAITED_MS)).toBe(true);
+});
+
+it("A node leaves a snapshot when its own chain has come as far", () => {
+  const node = begin({ own: { ...OWN } });
+  node.own.committed = blockAt(20);
+  node.joining.work();
+  expect(node.joining.isActive).toBe(false);
+});
+
+it("A snapshot is given up when its block is not proven to be on the chosen chain", () => {
+  const other = begin({ chains: { has: () => false } });
+  expect(other.effects).toEqual(["join", "invalidSnapshot"]);
+  let left = 0;
+  const unknown = begin({ chains: { has: () => undefined, leave: () => left++ } });
+  expect(unknown.effects).toEqual(["join"]);
+  unknown.clock.now = unknown.joining.deadline;
+  unknown.joining.tick();
+  expect([unknown.clock.now, left]).toEqual([ANCHOR_PATIENCE_MS, 1]);
+  expect(unknown.asked()).toMatchObject({ height: 0, piece: PIECE.offer });
+});

@@ -1,0 +1,205 @@
+/** Choice of a chain by a node that is far behind, when neighbours tell it of blocks that nobody has. */
+import { expect, it } from "vitest";
+import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
+import { CHAINS_HEARD_MS, PROOF_AGAIN_MS, UNFETCHABLE_SHUN_MS } from "../../../../consensus/replica/constants.ts";
+import { ShownChains } from "../../../../consensus/replica/catchUp/shownChains.ts";
+import { KEYS } from "../../../fixtures/naiveChain.ts";
+
+const SECOND = makeConfiguration(KEYS.slice(1, 4));
+
+function chainOf(height, ...ends) {
+  const newest = { height, id: `block ${height}`, historyRoot: "", bytes: Uint8Array.of(height % 256) };
+  return {
+    newest,
+    ends: ends.map((at) => ({ height: at, id: `block ${at}`, next: SECOND, isJoint: false, signers: [KEYS[0]] })),
+  };
+}
+
+/** Neighbours, each with the height of its newest block, and whether the node trusts a block. */
+class Bench {
+  now = 0;
+  committed = { height: 5, setsAfter: "first" };
+  asked = [];
+  halted = [];
+  ahead = new Map();
+  /** Blocks that neighbours have proven: `height of anchor`. */
+  past = new Map();
+  /** Does a chain have the trusted block, by the height of its newest one? Empty: no block is trusted. */
+  trusted = new Map();
+  chains = new ShownChains(
+    {
+      start: { oldest: { producerSets: [] } },
+      syncLimits: { farBehindBlocks: 10 },
+      kit: { trustsProducers: false },
+      ledger: { committed: this.committed, irreversible: { setsAfter: "first" } },
+      now: () => this.now,
+      effects: { log: () => undefined, halt: (why, certificates) => this.halted.push({ why, certificates }) },
+    },
+    { toNeighbour: (peer) => this.asked.push(peer) },
+    { irreversibleIdAt: (height) => `block ${height}` },
+    { idAt: (height, { height: of }) => this.past.get(`${height} of ${of}`) },
+    { isAwaited: true, isIn: ({ height }) => (this.trusted.size === 0 ? true : this.trusted.get(height)) },
+  );
+
+  constructor(...peers) {
+    for (const peer of peers) this.link(peer);
+  }
+  link(peer, height = 1_000) {
+    this.chains.peerUp(peer);
+    this.ahead.set(peer, height);
+    this.look();
+  }
+  /** @returns height of the block up to which the node catches up */
+  look(planned = this.committed.height) {
+    this.chains.look(this.ahead, planned);
+    return this.chains.anchor?.height;
+  }
+  pass(ms) {
+    this.now += ms;
+    return this.look();
+  }
+}
+
+it("A node chooses no chain before all neighbours had two seconds, and then the highest one", () => {
+  const bench = new Bench("liar", "honest");
+  expect(bench.asked).toEqual(["liar", "honest"]);
+  bench.chains.received("liar", chainOf(900));
+  expect(bench.pass(CHAINS_HEARD_MS - 1)).toBeUndefined();
+  bench.chains.received("honest", chainOf(800));
+  expect(bench.look()).toBeUndefined();
+  expect(bench.chains.deadline).toBe(CHAINS_HEARD_MS);
+  expect(bench.pass(1)).toBe(900);
+});
+
+it("A node does not wait longer for a silent neighbour, or when all have answered", () => {
+  const slow = new Bench("a", "b");
+  slow.chains.received("a", chainOf(800));
+  expect(slow.pass(CHAINS_HEARD_MS)).toBe(800);
+  const linked = new Bench();
+  linked.chains.peerUp("a");
+  linked.now = CHAINS_HEARD_MS;
+  linked.ahead.set("a", 1_000);
+  linked.look();
+  linked.chains.received("a", chainOf(800));
+  expect(linked.look()).toBe(800);
+});
+
+it("A node leaves a chain of former producers when a neighbour shows where they ended [J1]", () => {
+  const bench = new Bench("liar");
+  bench.chains.received("liar", chainOf(900));
+  expect(bench.pass(CHAINS_HEARD_MS)).toBe(900);
+  bench.link("honest");
+  bench.chains.received("honest", chainOf(100, 40));
+  expect(bench.look()).toBe(100);
+  expect(bench.chains.fits(chainOf(950))).toBe(false);
+  expect(bench.chains.fits(chainOf(950, 40))).toBe(true);
+});
+
+it("A node that has committed a change of the producers and not executed it halts for no proof of a later one", () => {
+  const bench = new Bench("early", "late");
+  bench.chains.received("early", chainOf(800, 40, 60));
+  bench.committed.setsAfter = "second";
+  bench.chains.received("late", chainOf(900, 60));
+  expect(bench.pass(CHAINS_HEARD_MS)).toBe(800);
+  expect(bench.halted).toEqual([]);
+});
+
+it("Chains that were asked for before a change of the producers are compared without that change", () => {
+  const bench = new Bench("early", "late");
+  bench.chains.received("early", chainOf(800, 40, 60));
+  expect(bench.pass(CHAINS_HEARD_MS)).toBe(800);
+  bench.chains.producersChanged(41);
+  bench.chains.received("late", chainOf(900, 60));
+  bench.look();
+  expect(bench.chains.fits(chainOf(700, 40, 60))).toBe(true);
+  expect(bench.chains.hasReplaced(chainOf(700, 40, 60))).toBe(false);
+  expect(bench.chains.hasReplaced(chainOf(50, 40))).toBe(true);
+  expect(bench.halted).toEqual([]);
+  const other = chainOf(900, 40, 60);
+  expect(bench.chains.fits({ ...other, ends: other.ends.map((end) => ({ ...end, id: "another block" })) })).toBe(false);
+});
+
+it("A higher block does not replace the anchor while its blocks still come", () => {
+  const bench = new Bench("liar", "honest");
+  bench.chains.received("honest", chainOf(800));
+  expect(bench.pass(CHAINS_HEARD_MS)).toBe(800);
+  bench.chains.received("liar", chainOf(1_000_000));
+  expect(bench.look(700)).toBe(800);
+  expect(bench.look(800)).toBe(1_000_000);
+});
+
+it("A neighbour that shows blocks that nobody has is believed last [J2]", () => {
+  const bench = new Bench("liar", "honest");
+  bench.chains.received("honest", chainOf(800));
+  bench.chains.received("liar", chainOf(900));
+  expect(bench.pass(CHAINS_HEARD_MS)).toBe(900);
+  let lost = 0;
+  for (let height = 901; height < 1_000; height++) {
+    if (bench.chains.anchor.height !== 800) {
+      lost++;
+      bench.chains.leave();
+    }
+    bench.chains.received("liar", chainOf(height % 2 === 0 ? 900 : height));
+    bench.pass(UNFETCHABLE_SHUN_MS / 50);
+    expect(bench.chains.anchor.height).toBe(800);
+  }
+  expect(lost).toBe(1);
+  // If nobody else is ahead, even a doubtful neighbour is believed.
+  expect(bench.look(800)).toBeGreaterThan(900);
+});
+
+it("A node asks a silent neighbour again at growing intervals, and others when they have many more blocks", () => {
+  const bench = new Bench("silent", "honest");
+  bench.chains.received("honest", chainOf(800));
+  bench.asked.length = 0;
+  for (let seconds = 0; seconds < 60; seconds++) bench.pass(1_000);
+  expect(new Set(bench.asked)).toEqual(new Set(["silent"]));
+  expect(bench.asked.length).toBeLessThan(7);
+  bench.asked.length = 0;
+  bench.ahead.set("honest", 805);
+  bench.now += PROOF_AGAIN_MS;
+  bench.look(800);
+  expect(bench.asked).not.toContain("honest");
+  bench.ahead.set("honest", 900);
+  bench.look(800);
+  expect(bench.asked).toContain("honest");
+});
+
+it("A node halts when one producer set has signed two changes, unless one chain has the trusted block", () => {
+  const ends = { right: 40, wrong: 50 };
+  const bench = new Bench("a", "b");
+  bench.chains.received("a", chainOf(800, ends.right));
+  bench.chains.received("b", chainOf(900, ends.wrong));
+  bench.pass(CHAINS_HEARD_MS);
+  expect(bench.halted).toHaveLength(1);
+  for (const height of Object.values(ends)) expect(bench.halted[0].why).toContain(`block ${height}, signed by `);
+  expect(bench.halted[0].certificates).toHaveLength(2);
+  const trusting = new Bench("a", "b");
+  trusting.trusted.set(800, true).set(900, false);
+  trusting.chains.received("a", chainOf(800, ends.right));
+  trusting.chains.received("b", chainOf(900, ends.wrong));
+  expect(trusting.pass(CHAINS_HEARD_MS)).toBe(800);
+  expect(trusting.halted).toEqual([]);
+});
+
+it("A snapshot's block is looked for on the chosen chain, below or above its newest block", () => {
+  const bench = new Bench("a");
+  bench.chains.received("a", chainOf(800));
+  bench.pass(CHAINS_HEARD_MS);
+  const at = (height, id = `block ${height}`) => bench.chains.has({ height, id, historyRoot: "" });
+  expect(at(700)).toBeUndefined();
+  bench.past.set("700 of 800", "block 700").set("800 of 810", "block 800").set("800 of 820", "another");
+  expect([at(700), at(700, "another"), at(810), at(820)]).toEqual([true, false, true, false]);
+});
+
+it("A node halts when its own chain was continued by former producers", () => {
+  const bench = new Bench("honest");
+  bench.committed.height = 60;
+  bench.chains.received("honest", chainOf(800, 40));
+  expect(bench.halted).toEqual([]);
+  const own = chainOf(800, 40);
+  bench.chains.received("honest", { ...own, ends: [{ ...own.ends[0], id: "another" }] });
+  expect(bench.halted[0].why).toMatch(
+    /block 40 is block 40 here, and block 40 another, signed by .* makes .* the producers/,
+  );
+});

@@ -1,0 +1,102 @@
+/** Evidence against producers: on disk, of this node's engine, and sent again. */
+import { describe, expect, it } from "vitest";
+import { lookupOf } from "../../../../chain/producers/producerSets.ts";
+import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
+import { decodeEvidence, evidenceOfVotes } from "../../../../consensus/bft/evidence.ts";
+import { voteDigest } from "../../../../consensus/bft/messages.ts";
+import { sha256Hex } from "../../../../base/hash.ts";
+import { utf8 } from "../../../../base/bytes.ts";
+import { EVIDENCE_EVERY_MS } from "../../../../consensus/replica/constants.ts";
+import { EvidenceStore, NO_EVIDENCE } from "../../../../consensus/replica/peers/evidenceStore.ts";
+import { FakeSignatures } from "../../../../tools/sim/world/fakeSignatures.ts";
+
+const CHAIN_ID = sha256Hex(utf8("chain"));
+const keys = new FakeSignatures();
+const [liar, honest] = ["liar", "honest"].map((name) => keys.makeKey(name)) as [string, string];
+const configuration = makeConfiguration([liar, honest]);
+
+function piece(signer: string, of = signer): Uint8Array {
+  const [first, second] = ["a", "b"].map((name) => {
+    const vote = { view: 1, height: 1, id: sha256Hex(utf8(name)) };
+    return { commit: false, vote, signature: keys.sign(signer, voteDigest(CHAIN_ID, false, vote)) };
+  }) as [Parameters<typeof evidenceOfVotes>[1], Parameters<typeof evidenceOfVotes>[2]];
+  return evidenceOfVotes(of, first, second, []);
+}
+
+function open() {
+  const done = { accused: [] as string[], said: [] as string[], other: [] as string[] };
+  const now = { at: 0 };
+  const { isProducer: isKnown } = lookupOf(configuration);
+  const core = {
+    start: { verify: (claim) => keys.verify(claim) },
+    now: () => now.at,
+    kit: { decodeEvidence: (bytes, isProducer = isKnown) => decodeEvidence(bytes, CHAIN_ID, { isProducer }) },
+    effects: {
+      persistEvidence: () => done.other.push("persist"),
+      add: ({ kind }) => done.other.push(kind),
+      log: (level, _, message) => done.said.push(`${level} ${message}`),
+    },
+  };
+  const transport = {
+    broadcast: () => done.other.push("broadcast"),
+    toNeighbour: (peer) => done.other.push(`to ${peer}`),
+  };
+  const sync = { connections: () => new Map([["peer", {}]]) };
+  const store = new EvidenceStore(core, transport, sync, { accuse: (producer) => done.accused.push(producer) });
+  return { store, done, now };
+}
+
+function restored(...kept: readonly Uint8Array[]) {
+  const { store, done } = open();
+  store.restore(kept);
+  return { ...done, held: store.all.map(({ producer }) => producer) };
+}
+
+describe("Evidence on disk", () => {
+  it("Valid evidence on disk accuses the producer, and is neither written nor sent again", () => {
+    expect(restored(piece(liar))).toEqual({ accused: [liar], held: [liar], said: [], other: [] });
+  });
+
+  it.each<[string, Uint8Array]>([
+    ["whose signatures are another's", piece(liar, honest)],
+    ["that does not decode", utf8("evidence")],
+  ])("Evidence on disk %s accuses nobody, and is logged", (_, bytes) => {
+    const said = ["error evidence on disk is not valid"];
+    expect(restored(bytes)).toEqual({ accused: [], held: [], said, other: [] });
+    expect(restored(bytes, piece(liar)).accused).toEqual([liar]);
+  });
+
+  it("Evidence on disk accuses a former producer, too", () => {
+    const gone = keys.makeKey("gone");
+    expect(restored(piece(gone)).accused).toEqual([gone]);
+  });
+});
+
+describe("Evidence that the engine finds", () => {
+  it("New evidence is kept, written and sent once", () => {
+    const { store, done } = open();
+    for (let i = 0; i < 2; i++) store.found(piece(liar));
+    expect(done).toMatchObject({ accused: [liar], other: ["persist", "evidence", "broadcast"] });
+  });
+
+  it("Evidence against an unknown producer is ignored, and invalid evidence is logged as a bug", () => {
+    const { store, done } = open();
+    store.found(piece(keys.makeKey("gone")));
+    expect(done).toEqual({ accused: [], said: [], other: [] });
+    store.found(utf8("evidence"));
+    expect(done).toEqual({ accused: [], said: [`error ${NO_EVIDENCE}`], other: [] });
+  });
+});
+
+it("All evidence is sent to the neighbours again at each interval", () => {
+  const { store, done, now } = open();
+  expect(store.deadline).toBe(Number.POSITIVE_INFINITY);
+  store.restore([piece(liar)]);
+  expect(store.deadline).toBe(EVIDENCE_EVERY_MS);
+  for (const at of [EVIDENCE_EVERY_MS - 1, EVIDENCE_EVERY_MS, EVIDENCE_EVERY_MS + 1]) {
+    now.at = at;
+    store.tick();
+  }
+  expect(done.other).toEqual(["to peer"]);
+  expect(store.deadline).toBe(2 * EVIDENCE_EVERY_MS);
+});

@@ -1,0 +1,156 @@
+import { describe, expect, it } from "vitest";
+import { PeerScore } from "../../../../consensus/replica/peers/peerScore.ts";
+import { FAULT_CLASSES, FAULT_WEIGHTS, type FaultClass } from "../../../../consensus/replica/peers/faults.ts";
+import {
+  DUPLICATES_BEYOND_REASON,
+  FAULT_REPORT_EVERY_MS,
+  REQUESTS_AT_ONCE,
+  SCORE_BOUND,
+  SCORE_HALF_LIFE_MS,
+  SCORED_PEERS_MAX,
+  SLOWED_REQUESTS_A_SECOND,
+} from "../../../../consensus/replica/constants.ts";
+
+const [PRODUCER, PEER, OTHER] = ["producer", "peer", "other"] as const;
+const GRAVE = FAULT_CLASSES.filter((each) => FAULT_WEIGHTS[each] >= SCORE_BOUND);
+
+class Node {
+  now = 1_000;
+  readonly disconnected: [string, string][] = [];
+  readonly reported: unknown[] = [];
+  readonly peerScore = new PeerScore({
+    now: () => this.now,
+    ledger: { isProducer: (peer) => peer === PRODUCER },
+    effects: {
+      disconnect: (peer, reason) => void this.disconnected.push([peer, reason]),
+      log: (_, __, message, { peer, fault }) => void this.reported.push([message, peer, fault]),
+    },
+  });
+  constructor() {
+    for (const peer of [PRODUCER, PEER, OTHER]) this.peerScore.peerUp(peer);
+  }
+  fault(peer: string, what: FaultClass, times = 1): void {
+    for (let i = 0; i < times; i++) this.peerScore.fault(peer, what, "why");
+  }
+  /** Sends many requests at once. @returns the number of those that are answered */
+  admitted(peer: string, requests: number): number {
+    return Array.from({ length: requests }, () => this.peerScore.allows(peer, false)).filter(Boolean).length;
+  }
+}
+
+describe("Scores of peers", () => {
+  it.each(GRAVE)(
+    "A fault of class %s costs a non-producer its link at once, and slows a producer, which is reported",
+    (what) => {
+      const node = new Node();
+      node.fault(PEER, what);
+      expect(node.disconnected).toEqual([[PEER, what === "undecodable" ? "undecodable" : "misbehaviour"]]);
+      node.fault(PRODUCER, what, 50);
+      expect(node.disconnected).toHaveLength(1);
+      expect(node.reported).toEqual([["a producer misbehaves", PRODUCER, what]]);
+      expect([node.peerScore.isSlowed(PRODUCER), node.peerScore.isSlowed(OTHER)]).toEqual([true, false]);
+    },
+  );
+
+  it("An undecodable frame on the chain lane closes also a producer's link, so that the stream begins anew", () => {
+    const node = new Node();
+    node.peerScore.fault(PRODUCER, "undecodable", "why", "chain");
+    expect(node.disconnected).toEqual([[PRODUCER, "undecodable"]]);
+  });
+
+  it("Lesser faults add up: half the bound slows a peer, and the bound costs its link", () => {
+    const node = new Node();
+    node.fault(PEER, "refusedMessage", 4);
+    expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([false, []]);
+    node.fault(PEER, "refusedMessage");
+    expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([true, []]);
+    node.fault(PEER, "refusedMessage", 5);
+    expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
+  });
+
+  it("A score halves in each half-life, so rare faults never cost a link", () => {
+    const node = new Node();
+    node.fault(PEER, "refusedMessage", 8);
+    node.now += SCORE_HALF_LIFE_MS;
+    expect(node.peerScore.score(PEER)).toBeCloseTo(40);
+    for (let hour = 0; hour < 100; hour++) {
+      node.fault(PEER, "refusedMessage", 4);
+      node.now += SCORE_HALF_LIFE_MS;
+    }
+    expect(node.disconnected).toEqual([]);
+    node.now += 8 * SCORE_HALF_LIFE_MS;
+    expect(node.peerScore.score(PEER)).toBe(0);
+  });
+
+  it("A score outlives the link and decays in bounded time, and the number of scores is bounded", () => {
+    const node = new Node();
+    node.fault(PEER, "badSignature", 1_000);
+    node.peerScore.peerDown(PEER);
+    node.peerScore.peerUp(PEER);
+    expect(node.peerScore.isSlowed(PEER)).toBe(true);
+    node.now += 2 * SCORE_HALF_LIFE_MS + 1;
+    expect(node.peerScore.isSlowed(PEER)).toBe(false);
+    for (let i = 0; i < 2 * SCORED_PEERS_MAX; i++) node.fault(`peer ${i}`, "unrequested");
+    expect(node.peerScore.scored).toBe(SCORED_PEERS_MAX);
+  });
+
+  it("A burst of requests is served, and a flood costs its sender the link", () => {
+    const node = new Node();
+    expect([node.admitted(PEER, REQUESTS_AT_ONCE), node.disconnected]).toEqual([REQUESTS_AT_ONCE, []]);
+    expect(node.admitted(PEER, SCORE_BOUND)).toBe(0);
+    expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
+    expect([node.admitted(OTHER, 10), node.peerScore.score(OTHER)]).toEqual([10, 0]);
+  });
+
+  it("A request that costs as much as several ones counts as so many", () => {
+    const node = new Node();
+    let allowed = 0;
+    while (node.peerScore.allows(PEER, false, 16)) allowed++;
+    expect(allowed).toBe(Math.floor(REQUESTS_AT_ONCE / 16));
+  });
+
+  it("A slowed peer that asks at an ordinary rate commits no fault, and is forgiven", () => {
+    const node = new Node();
+    node.fault(PEER, "refusedMessage", 6);
+    expect(node.peerScore.isSlowed(PEER)).toBe(true);
+    for (let seconds = 0; seconds < SCORE_HALF_LIFE_MS / 1_000; seconds++) {
+      node.now += 1_000;
+      node.admitted(PEER, 2 * SLOWED_REQUESTS_A_SECOND);
+    }
+    expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([false, []]);
+  });
+
+  it("A slowed peer gets fewer requests per second answered", () => {
+    const node = new Node();
+    node.fault(PRODUCER, "invalidBlock");
+    node.admitted(PRODUCER, REQUESTS_AT_ONCE);
+    node.now += 1_000;
+    expect(node.admitted(PRODUCER, 1_000)).toBe(SLOWED_REQUESTS_A_SECOND);
+  });
+
+  it("Duplicates are a fault when there are many more than news explains", () => {
+    const node = new Node();
+    for (let i = 0; i < 10 * DUPLICATES_BEYOND_REASON; i++) {
+      node.peerScore.news();
+      for (const peer of [PEER, OTHER]) node.peerScore.duplicate(peer);
+    }
+    expect(node.peerScore.score(PEER)).toBe(0);
+    for (let i = 0; i <= 10 * DUPLICATES_BEYOND_REASON + 10; i++) node.peerScore.duplicate(PEER);
+    expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
+    expect(node.peerScore.score(OTHER)).toBe(0);
+  });
+
+  it("Overload is counted, and adds nothing to a score", () => {
+    const node = new Node();
+    node.fault(PEER, "overload", 1_000);
+    expect([node.peerScore.score(PEER), node.peerScore.counts.overload]).toEqual([0, 1_000]);
+  });
+
+  it("Faults of one producer are logged at most once per interval", () => {
+    const node = new Node();
+    node.fault(PRODUCER, "badSignature", 100);
+    node.now += FAULT_REPORT_EVERY_MS;
+    node.fault(PRODUCER, "badSignature");
+    expect(node.reported).toHaveLength(2);
+  });
+});

@@ -1,0 +1,56 @@
+/** Comparison of two chains by the last blocks that their former producer sets certified. */
+import { expect, it } from "vitest";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { conflictOf, type SetEnd, type ShownChain } from "../../../consensus/sync/shownChain.ts";
+import { KEYS } from "../../fixtures/naiveChain.ts";
+
+const SECOND = makeConfiguration(KEYS.slice(1, 4));
+const THIRD = makeConfiguration(KEYS.slice(2, 5));
+const FALSE = makeConfiguration(KEYS.slice(0, 1));
+
+const end = (height: number, next = SECOND, { isJoint = false, id = `${height}` } = {}): SetEnd => ({
+  height,
+  id,
+  next,
+  isJoint,
+  signers: [],
+});
+const chain = (newest: number, ...ends: readonly SetEnd[]): ShownChain => ({
+  ends,
+  newest: { height: newest, id: `${newest}`, historyRoot: "" },
+});
+
+/** Conflict between two chains. The result must not depend on their order. */
+function found(first: ShownChain, second: ShownChain): string {
+  const verdicts = [conflictOf(first, second), conflictOf(second, first)].map((conflict) => {
+    if (conflict === undefined) return "fits";
+    return conflict.kind === "changes" ? "changes" : conflict.wrong;
+  });
+  const opposite = { first: "second", second: "first", fits: "fits", changes: "changes" }[verdicts[1] ?? "fits"];
+  expect(verdicts[0]).toBe(opposite);
+  return verdicts[0] as string;
+}
+
+it("A producer set that has signed its own end decides nothing above it", () => {
+  expect(found(chain(1_000_000), chain(129, end(10)))).toBe("first");
+  expect(found(chain(500, end(10)), chain(90, end(10), end(40, THIRD)))).toBe("first");
+});
+
+it("A chain that shows fewer changes does not conflict, because its node may only be behind", () => {
+  expect(found(chain(9), chain(129, end(10)))).toBe("fits");
+  expect(found(chain(10), chain(129, end(10)))).toBe("fits");
+  expect(found(chain(39, end(10)), chain(90, end(10), end(40, THIRD)))).toBe("fits");
+  expect(found(chain(200), chain(129))).toBe("fits");
+});
+
+it("A change can be shown by its first block, or by a later one that both sets have signed", () => {
+  expect(found(chain(90, end(10)), chain(95, end(12, SECOND, { isJoint: true })))).toBe("fits");
+  expect(found(chain(90, end(10)), chain(95, end(12)))).toBe("changes");
+  expect(found(chain(90, end(10)), chain(95, end(10, SECOND, { id: "other" })))).toBe("changes");
+});
+
+it("Two different changes signed by one set are a conflict, regardless of their heights", () => {
+  expect(found(chain(129, end(10)), chain(500, end(17, FALSE)))).toBe("changes");
+  expect(found(chain(129, end(10)), chain(500, end(5, FALSE)))).toBe("changes");
+  expect(found(chain(129, end(10), end(40, THIRD)), chain(500, end(10), end(41, FALSE)))).toBe("changes");
+});

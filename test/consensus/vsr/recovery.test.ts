@@ -1,0 +1,257 @@
+/** View changes and recovery of replicas that lost their records (docs/protocol.md, section 6). */
+import { describe, expect, it } from "vitest";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
+import type { BlockRef } from "../../../chain/block/header.ts";
+import type { Ledger } from "../../../chain/ledger.ts";
+import { jointSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { Incarnations } from "../../../consensus/vsr/incarnations.ts";
+import type { Incarnation, RecoveryResponse } from "../../../consensus/vsr/messages.ts";
+import { Recovery, RecoveryExchange } from "../../../consensus/vsr/recovery.ts";
+import { primaryOf } from "../../../consensus/leading/headerRules.ts";
+import { StartViewChanges, DoViewChanges } from "../../../consensus/vsr/viewChange.ts";
+import { KEYS, testGenesis } from "../../fixtures/naiveChain.ts";
+
+const { configuration } = testGenesis();
+const [A, B, C] = configuration.producers as [string, string, string];
+const [D, E] = KEYS.slice(3) as [string, string];
+const SETS = singleSet(configuration);
+const ref = (view: number, height: number) => ({ view, height, id: "00".repeat(32) });
+/** Ledger that knows every block, with one producer set. */
+const LEDGER = {
+  get: () => ({ sets: SETS, setsAfter: SETS }),
+  head: { ...ref(2, 7), sets: SETS, setsAfter: SETS },
+} as unknown as Pick<Ledger, "get" | "head">;
+const NEVER = new Incarnations([]);
+
+describe("requests for another view (StartViewChange)", () => {
+  it("The agreed view is the highest one that a majority has recently requested", () => {
+    const requests = new StartViewChanges();
+    requests.record(A, 5, 100);
+    expect(requests.agreed(SETS, 0)).toBe(-1);
+    requests.record(B, 7, 200);
+    expect(requests.agreed(SETS, 0)).toBe(5);
+    expect(requests.agreed(SETS, 150)).toBe(-1);
+    requests.record(C, 6, 210);
+    expect(requests.agreed(SETS, 150)).toBe(6);
+    requests.withdraw(C);
+    expect(requests.agreed(SETS, 150)).toBe(-1);
+  });
+
+  it("A request for a lower view replaces one for a higher view", () => {
+    const requests = new StartViewChanges();
+    requests.record(A, 9, 100);
+    requests.record(A, 5, 200);
+    requests.record(B, 5, 200);
+    expect(requests.agreed(SETS, 150)).toBe(5);
+  });
+});
+
+describe("messages of a view change (DoViewChange) [V1] [V2]", () => {
+  const doViewChange = (head: BlockRef, incarnations = NEVER, sets = SETS) => ({
+    head,
+    config: sets.hash,
+    incarnations,
+  });
+  const AGAIN = new Incarnations([{ replica: B, number: 77 }]);
+
+  it("The new head is the best one of a majority that includes the primary", () => {
+    const messages = new DoViewChanges();
+    messages.record(B, doViewChange(ref(2, 9)));
+    messages.record(C, doViewChange(ref(3, 4)));
+    expect(messages.best(A, SETS)).toBeUndefined();
+    messages.record(A, doViewChange(ref(1, 20)));
+    // A majority knows the committed blocks, whatever the third replica holds.
+    expect(messages.best(A, SETS)).toMatchObject(ref(2, 9));
+  });
+
+  it("Majorities of all deciding sets are needed", () => {
+    const five = singleSet(makeConfiguration([A, B, C, D, E]));
+    const joint = jointSets(configuration, makeConfiguration([D, E]), 1);
+    for (const [sets, best] of [
+      [five, 3],
+      [joint, undefined],
+    ] as const) {
+      const messages = new DoViewChanges();
+      messages.record(A, doViewChange(ref(1, 20), NEVER, sets));
+      messages.record(B, doViewChange(ref(2, 9), NEVER, sets));
+      messages.record(C, doViewChange(ref(3, 4), NEVER, sets));
+      expect(messages.best(A, sets)?.view).toBe(best);
+    }
+  });
+
+  it("A message from other producer sets counts when its sender's head has reached the same sets", () => {
+    const joint = jointSets(configuration, makeConfiguration([A, B, C, D]), 1);
+    const messages = new DoViewChanges();
+    messages.record(A, doViewChange(ref(1, 5)));
+    messages.record(B, doViewChange(ref(1, 5)));
+    messages.record(C, doViewChange(ref(1, 7), NEVER, joint));
+    expect(messages.best(A, SETS)).toMatchObject(ref(1, 5));
+    expect(messages.best(A, joint)).toBeUndefined();
+    messages.record(B, doViewChange(ref(1, 6), NEVER, joint));
+    expect(messages.best(A, joint)).toMatchObject(ref(1, 7));
+  });
+
+  it("A message does not count if its sender has lost its record since, and somebody knows it", () => {
+    const messages = new DoViewChanges();
+    messages.record(A, doViewChange(ref(1, 1)));
+    messages.record(B, doViewChange(ref(1, 1)));
+    expect(messages.best(A, SETS)).toBeDefined();
+    // A has answered a recovery of B.
+    messages.record(A, doViewChange(ref(1, 1), AGAIN));
+    expect(messages.best(A, SETS)).toBeUndefined();
+    messages.record(B, doViewChange(ref(1, 8), AGAIN));
+    expect(messages.best(A, SETS)).toMatchObject(ref(1, 8));
+    // An old message of B arrives late.
+    messages.record(B, doViewChange(ref(1, 9)));
+    expect(messages.best(A, SETS)).toMatchObject(ref(1, 8));
+  });
+});
+
+describe("recovery of a replica [V2]", () => {
+  const answer = (view: number, head?: number, nonce = 5, replica = A, incarnations: Incarnation[] = []) => ({
+    replica,
+    nonce,
+    view,
+    ...(head === undefined ? {} : { head: ref(view, head) }),
+    incarnations,
+  });
+  // First view from 3 on in which a replica is the primary.
+  const viewOf = (key: string): number => [3, 4, 5].find((view) => primaryOf(SETS, view) === key) as number;
+
+  /** Recovery of A that has heard of no earlier nonce, and asks with 5. */
+  function recovery(withOthers = false): RecoveryExchange {
+    const exchange = new RecoveryExchange(LEDGER, A, 5, withOthers);
+    exchange.answered(C, answer(viewOf(B), undefined, 0));
+    exchange.answered(B, answer(viewOf(B), 9, 0));
+    return exchange;
+  }
+
+  it("The recovery needs a majority of the others, including the primary of the highest view", () => {
+    const exchange = recovery();
+    expect(exchange.answered(C, answer(viewOf(B)))).toBeUndefined();
+    expect(exchange.answered(B, answer(viewOf(B), 9))).toEqual({ view: viewOf(B), head: ref(viewOf(B), 9) });
+  });
+
+  it("The primary of an earlier view is not enough", () => {
+    const exchange = recovery();
+    expect(exchange.answered(C, answer(viewOf(B) + 3))).toBeUndefined();
+    expect(exchange.answered(B, answer(viewOf(B), 9))).toBeUndefined();
+    expect(exchange.answered(B, answer(viewOf(B) + 3, 12))).toMatchObject({ view: viewOf(B) + 3 });
+  });
+
+  it("Own answers, and answers for other replicas or earlier nonces, do not count", () => {
+    const exchange = recovery();
+    expect(exchange.answered(A, answer(viewOf(A), 9))).toBeUndefined();
+    expect(exchange.answered(B, answer(viewOf(B), 9, 4))).toBeUndefined();
+    expect(exchange.answered(B, answer(viewOf(B), 9, 5, C))).toBeUndefined();
+    expect(exchange.answered(C, answer(viewOf(B)))).toBeUndefined();
+  });
+
+  it("If others have lost their records too, all remaining replicas must answer", () => {
+    const alone = recovery();
+    alone.asked(C);
+    expect(alone.answered(B, answer(viewOf(C)))).toBeUndefined();
+    const confirmed = recovery(true);
+    expect(confirmed.answered(B, answer(viewOf(C)))).toBeUndefined();
+    confirmed.asked(C);
+    expect(confirmed.answered(B, answer(viewOf(C)))).toEqual({ view: viewOf(C), head: ref(2, 7) });
+    expect(confirmed.answered(B, answer(viewOf(B), 9))).toEqual({ view: viewOf(B), head: ref(viewOf(B), 9) });
+  });
+
+  it("Without a primary of the highest view, the report of an earlier primary counts", () => {
+    const confirmed = recovery(true);
+    expect(confirmed.answered(B, answer(viewOf(B), 9))).toBeUndefined();
+    const view = viewOf(B) + 1;
+    expect(confirmed.answered(C, answer(view))).toEqual({ view, head: ref(viewOf(B), 9) });
+  });
+
+  it("The nonce is greater than all that a majority has heard, whatever the clock shows", () => {
+    const exchange = new RecoveryExchange(LEDGER, A, 40);
+    expect(exchange.nonce).toBe(0);
+    expect(exchange.answered(C, answer(viewOf(B), undefined, 0))).toBeUndefined();
+    expect(exchange.answered(B, answer(viewOf(B), 9, 40))).toBeUndefined();
+    expect(exchange.nonce).toBe(41);
+    expect(exchange.answered(B, answer(viewOf(B), 9, 41))).toBeUndefined();
+    expect(exchange.answered(C, answer(viewOf(B), undefined, 41))).toBeDefined();
+  });
+
+  it("The recovery begins again if a replica that answers later knows a greater nonce", () => {
+    const exchange = recovery();
+    expect(exchange.answered(C, answer(viewOf(B)))).toBeUndefined();
+    expect(exchange.answered(B, answer(viewOf(B), 9, 40))).toBeUndefined();
+    expect(exchange.nonce).toBe(41);
+    expect(exchange.answered(B, answer(viewOf(B), 9, 41))).toBeUndefined();
+  });
+});
+
+describe("incarnations after a recovery [V2]", () => {
+  const NONCE = 50;
+  interface Answered {
+    readonly to: string;
+    readonly answer: RecoveryResponse;
+  }
+
+  /** Replica without records of others, in a view whose block 9 is here. It adds its answers to `answers`. */
+  function replica(self: string, answers: Answered[] = [], withOthers = false): Recovery {
+    const host = {
+      self,
+      now: () => NONCE,
+      ledger: { ...LEDGER, isProducer: () => true },
+      persistRecord: () => undefined,
+      multicast: () => undefined,
+      unicast: (to: string, { content }: { content: RecoveryResponse }) => void answers.push({ to, answer: content }),
+    };
+    return new Recovery(host as unknown as ConstructorParameters<typeof Recovery>[0], [], withOthers);
+  }
+
+  /** Answer to a recovery of A from a replica that remembers these incarnations. */
+  function answerTo(nonce: number, head: BlockRef | undefined, remembered: readonly Incarnation[]): RecoveryResponse {
+    const answers: Answered[] = [];
+    const remembering = replica(B, answers);
+    for (const { replica: other, number } of remembered) remembering.incarnations.raise(other, number);
+    remembering.answer(A, nonce, 3, head);
+    expect(answers[0]?.to).toBe(A);
+    return answers[0]?.answer as RecoveryResponse;
+  }
+
+  /** The others have heard of no earlier recovery. */
+  function begin(recovering: Recovery): void {
+    recovering.begin();
+    recovering.answered(C, answerTo(0, undefined, []));
+    recovering.answered(B, answerTo(0, ref(3, 9), []));
+  }
+
+  const OF_C = { replica: C, number: 7 };
+
+  it("An answer contains all incarnations that its signer knows, including the asking replica's", () => {
+    expect(answerTo(NONCE, undefined, [OF_C]).incarnations).toEqual([OF_C, { replica: A, number: NONCE }]);
+  });
+
+  it("The recovered replica knows the incarnations of all answers that count", () => {
+    const recovering = replica(A);
+    begin(recovering);
+    expect(recovering.answered(B, answerTo(NONCE, undefined, [OF_C]))).toBeUndefined();
+    expect(recovering.answered(C, answerTo(NONCE, ref(3, 9), [OF_C, { replica: D, number: 2 }]))).toBeDefined();
+    expect([A, C, D].map((key) => recovering.incarnations.of(key))).toEqual([NONCE, 7, 2]);
+  });
+
+  it("The recovered replica knows the incarnations even if no primary is left", () => {
+    const recovering = replica(A, [], true);
+    begin(recovering);
+    recovering.asked(C);
+    expect(recovering.answered(B, answerTo(NONCE, undefined, [OF_C]))).toBeDefined();
+    expect(recovering.incarnations.of(C)).toBe(7);
+  });
+
+  it("An answer does not count if its signer has lost its record since", () => {
+    const recovering = replica(A);
+    begin(recovering);
+    expect(recovering.answered(B, answerTo(NONCE, undefined, []))).toBeUndefined();
+    const ofB = { replica: B, number: 8 };
+    expect(recovering.answered(C, answerTo(NONCE, ref(3, 9), [OF_C, ofB]))).toBeUndefined();
+    // B answers again and includes its new incarnation.
+    expect(recovering.answered(B, answerTo(NONCE, undefined, [ofB]))).toBeDefined();
+  });
+});
+
+it("The test chain has three producers", () => expect(KEYS.length).toBeGreaterThanOrEqual(3));

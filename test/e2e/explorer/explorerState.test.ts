@@ -1,0 +1,128 @@
+/**
+ * Values and evidence on the explorer page in Chromium: the page verifies values, and saves what other people can check. The
+ * chain began under Raft and goes on under BFT.
+ */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import type { Browser, Page } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { utf8 } from "../../../base/bytes.ts";
+import { ENGINE_RULES } from "../../../chain/versions.ts";
+import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
+import { builtFile } from "../../../src/http/routes/explorerRoutes.ts";
+import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
+import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
+import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
+import { answerOf } from "../../fixtures/commandLine.ts";
+import { ServedChain } from "../../fixtures/lyingServer.ts";
+import { appOf, FakeNode } from "../../http/fakeNode.ts";
+
+const root = mkdtempSync(join(tmpdir(), "cairn-explorer-state-"));
+const [proof, genesis, pageFile] = ["proof.json", "genesis.json", "proof.html"].map((name) => join(root, name)) as [
+  string,
+  string,
+  string,
+];
+let browser: Browser;
+let server: Server;
+let chain: ServedChain;
+let key = "";
+
+describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undefined ? WITHOUT_CHROMIUM : ""}`, () => {
+  beforeAll(async () => {
+    const changes = [
+      { height: 1, producers: [0, 1, 2], rulesVersion: ENGINE_RULES },
+      { height: 9, producers: [0, 1, 2, 3], engine: "bft" as const },
+    ];
+    await makeChain(join(root, "chain"), { ...SMALL_CHAIN, reversible: 0, blocks: 16, changes });
+    chain = new ServedChain(join(root, "chain"), chainGenesis("raft"));
+    const state = StateReader.open(join(root, "chain"));
+    const node = new FakeNode(chainGenesis("raft"));
+    const [entry] = state.range(Uint8Array.of(0), undefined, 1);
+    state.close();
+    key = Buffer.from(entry?.key ?? "").toString();
+    node.put(utf8(key), Uint8Array.from(entry?.value.subarray(8) ?? []));
+    const directory = ChainDirectory.open(join(root, "chain"));
+    const evidence = directory.evidence();
+    directory.close();
+    node.evidence = () => evidence as never;
+    const app = await appOf(node);
+    // The chain answers for its proofs, and the node for the rest.
+    server = createServer(({ url = "/" }, response) => {
+      void (url.startsWith("/v1/proofs") ? chain.answer(url) : app.inject(url)).then((answer) => {
+        if ("body" in answer && "statusCode" in answer)
+          response.writeHead(answer.statusCode, answer.headers as Record<string, string>).end(answer.rawPayload);
+        else response.writeHead(answer.status, { "content-type": "application/json" }).end(JSON.stringify(answer.body));
+      });
+    });
+    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    browser = await openBrowser();
+    writeFileSync(genesis, JSON.stringify(chainGenesis("raft").value));
+    writeFileSync(pageFile, builtFile("proof.html")?.bytes ?? "");
+  });
+  afterAll(async () => {
+    await browser?.close();
+    server?.close();
+    chain?.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  async function opened(address: string): Promise<Page> {
+    const page = await browser.newPage();
+    page.setDefaultTimeout(30_000);
+    await page.goto(address);
+    return page;
+  }
+
+  /** What the page that checks files says of the saved one. */
+  async function judged(): Promise<string> {
+    const page = await opened(pathToFileURL(pageFile).href);
+    await page.locator("#chosen").setInputFiles([genesis, proof]);
+    await page.locator("#shown .outcome").waitFor();
+    const said = await page.locator("#shown").innerText();
+    await page.close();
+    return said;
+  }
+
+  it("A value, and the absence of a key, are verified on the page, and their saved proofs by everybody", async () => {
+    const { port } = server.address() as AddressInfo;
+    for (const [name, offline, command] of [
+      [key, `${key} was `, `the value of ${key}`],
+      ["missing", "missing did not exist", "there is no key missing"],
+    ] as const) {
+      const page = await opened(`http://127.0.0.1:${port}/#/key/${encodeURIComponent(name)}`);
+      await page.getByRole("button", { name: "Verify" }).click();
+      await expect
+        .poll(() => page.locator("#result").innerText())
+        .toMatch(
+          /^verified after block 16 of chain \w+\. It was decided by bft, reliable if .* none lied up to block 9$/,
+        );
+      const saving = page.waitForEvent("download");
+      await page.getByRole("button", { name: "Save proof" }).click();
+      await (await saving).saveAs(proof);
+      await page.close();
+      expect(await judged()).toContain(offline);
+      const { status, out } = await answerOf(["kv", "verify", proof, "--genesis", genesis], root);
+      expect([status, out]).toEqual([0, expect.stringContaining(command)]);
+    }
+    const forged = readFileSync(proof, "utf8").replace(/"tree": "../, '"tree": "AA');
+    writeFileSync(proof, forged);
+    expect(await judged()).toMatch(/^Not proven: tree /);
+  });
+
+  it("Saved evidence against a producer whom the genesis does not name needs nothing but the genesis", async () => {
+    const { port } = server.address() as AddressInfo;
+    const page = await opened(`http://127.0.0.1:${port}/#/producers`);
+    const saving = page.waitForEvent("download");
+    await page.getByRole("button", { name: "Save evidence" }).click();
+    await (await saving).saveAs(proof);
+    await page.close();
+    expect(await judged()).toMatch(/^Proven: a producer lied/);
+    const { status, out } = await answerOf(["audit", "verify", proof, "--genesis", genesis], root);
+    expect([status, out]).toEqual([0, expect.stringContaining("a producer lied")]);
+  });
+});

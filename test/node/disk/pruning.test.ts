@@ -1,0 +1,58 @@
+import { expect, it } from "vitest";
+import { makePruning } from "../../../src/node/disk/disk.ts";
+import { toStoredBlock } from "../../../chain/stored.ts";
+import { naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
+
+const genesis = testGenesis({ expiryAheadMs: 1_000 });
+const line = [naiveGenesis(genesis)];
+for (let i = 1; i <= 1_000; i++) line.push(naiveChild(genesis, line.at(-1)!, { time: genesis.time + 10 * i }));
+
+/** A pruning that has looked once which blocks may go. */
+function pruning(keepBlocks: number, applied: number, asked = applied, proven: number | undefined = applied) {
+  const byHeight = (height: number) => line[height] && toStoredBlock(line[height].block);
+  const { expiryAheadMs } = genesis.limits;
+  const chain = { file: "chain.db", firstHeight: () => 1, byHeight };
+  const made = makePruning(chain, { keepBlocks, expiryAheadMs, lowestAsked: () => asked, lowestProven: () => proven });
+  expect(made.next()).toBeUndefined();
+  made.look(applied);
+  return made;
+}
+
+it("blocks are deleted a few at a time, up to those that are kept", () => {
+  const made = pruning(300, 1_000);
+  expect([made.next(), made.next(), made.next(), made.next(), made.next()]).toEqual([201, 401, 601, 701, undefined]);
+  expect(made.first).toBe(701);
+});
+
+it("blocks whose transactions could come again stay, however few the operator wants", () => {
+  const made = pruning(10, 1_000);
+  while (made.next() !== undefined);
+  // Block 1,000 has the time 10,000, so transactions that expire after 9,000 may still come.
+  expect(made.first).toBe(899);
+});
+
+it("blocks that the node may still read stay, and a short chain stays whole", () => {
+  const made = pruning(300, 1_000, 450);
+  while (made.next() !== undefined);
+  expect(made.first).toBe(450);
+  for (const whole of [pruning(300, 1_000, -20), pruning(2_000, 1_000), pruning(300, 0)]) {
+    expect([whole.next(), whole.first]).toEqual([undefined, undefined]);
+  }
+});
+
+it("blocks that go with a proven snapshot stay, and without a snapshot all blocks do", () => {
+  const made = pruning(300, 1_000, 1_000, 600);
+  while (made.next() !== undefined);
+  expect(made.first).toBe(600);
+  const none = pruning(300, 1_000);
+  expect(none.next()).toBe(201);
+  const chain = { file: "chain.db", firstHeight: () => 1, byHeight: (at: number) => toStoredBlock(line[at]!.block) };
+  const unproven = makePruning(chain, {
+    keepBlocks: 1,
+    expiryAheadMs: 0,
+    lowestAsked: () => 1_000,
+    lowestProven: () => undefined,
+  });
+  unproven.look(1_000);
+  expect(unproven.next()).toBeUndefined();
+});

@@ -1,0 +1,205 @@
+/** What a node calls a problem. Every answer about its health follows from this one function. */
+import { describe, expect, test } from "vitest";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { jointSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import type { ProducerState, ReplicaStatus } from "../../../consensus/replica/types.ts";
+import { type HealthFacts, healthOf, syncState } from "../../../src/node/health/health.ts";
+
+const DAY_MS = 24 * 3_600_000;
+const NOW = 1_800_000_000_000;
+const KEYS = ["a", "b", "c", "d", "e"].map((name) => name.repeat(64));
+const [A, B, C, D, E] = KEYS as [string, string, string, string, string];
+
+const active = (key: string): ProducerState => ({ key, state: "active", since: NOW, heardAt: NOW });
+const silent = (key: string): ProducerState => ({
+  ...active(key),
+  state: "faulty",
+  because: "silent",
+  heardAt: NOW - 42_000,
+});
+
+type ReplicaChanges = Partial<Omit<ReplicaStatus, "engine">> & { readonly engine?: Partial<ReplicaStatus["engine"]> };
+
+function replicaOf({ engine, ...changes }: ReplicaChanges = {}): ReplicaStatus {
+  const block = { view: 1, height: 100, id: A, time: NOW };
+  return {
+    engine: { view: 1, leader: A, status: "follower", ...engine },
+    head: block,
+    irreversible: block,
+    sync: { state: "synced", target: 100 },
+    diskMs: 3,
+    clockAheadMs: 0,
+    mempool: { count: 0, bytes: 0 },
+    peers: [{ peer: B, phase: "idle", height: 100, score: 0, slowed: false }] as unknown as ReplicaStatus["peers"],
+    producers: [active(B), active(C)],
+    halted: undefined,
+    ...changes,
+  } as ReplicaStatus;
+}
+
+/** A producer of three that sees the others and has no problem, but for these changes. */
+function look(changes: Partial<HealthFacts> = {}) {
+  const health = healthOf({
+    self: A,
+    engine: "raft",
+    replica: replicaOf(),
+    sets: singleSet(makeConfiguration([A, B, C])),
+    nameOf: (key) => `node ${key[0]}`,
+    reached: new Set([B, C]),
+    notVoting: new Map(),
+    now: NOW,
+    quietMs: 0,
+    undecidedMs: 0,
+    readyWithinBlocks: 10,
+    ...changes,
+  });
+  return { ...health, codes: health.problems.map(({ code }) => code) };
+}
+
+test("A producer that sees all others and decides with them has no problem", () => {
+  const { problems, notReadyBecause, stalledBecause, notVotingBecause, quorum } = look();
+  expect([problems, notReadyBecause, stalledBecause, notVotingBecause]).toEqual([[], undefined, undefined, undefined]);
+  expect(quorum).toEqual({ producers: 3, needed: 2, up: 3, voting: 3, spare: 1 });
+});
+
+describe("One more failure stops the chain", () => {
+  test("if a producer is silent", () => {
+    const { codes, problems, notReadyBecause } = look({ replica: replicaOf({ producers: [active(B), silent(C)] }) });
+    expect(codes).toEqual(["NO_SPARE_PRODUCER", "PRODUCER_SILENT"]);
+    expect(problems[1]).toMatchObject({ message: "node c has been silent for 42 s", facts: { producer: C } });
+    expect(notReadyBecause).toBeUndefined();
+  });
+
+  test("if a producer runs, but says that it does not vote", () => {
+    const { codes, problems } = look({ notVoting: new Map([[C, "recovering"]]) });
+    expect(codes).toEqual(["NO_SPARE_PRODUCER", "PRODUCER_NOT_VOTING"]);
+    expect(problems[1]?.message).toBe("node c runs, but does not vote: recovering");
+  });
+
+  test.each([
+    ["recovering", { replica: replicaOf({ engine: { status: "recovering" } }) }, "NOT_VOTING"],
+    ["the disk is full", { diskFault: "the disk is full" }, "DISK_FAULT"],
+    ["900 blocks behind", { replica: replicaOf({ sync: { state: "syncing", target: 1_000 } }) }, "BEHIND"],
+    ["halted", { replica: replicaOf({ halted: "two truths" }) }, "HALTED"],
+  ] as const)("if this producer itself does not vote: %s", (why, changes, code) => {
+    const { codes, notVotingBecause } = look(changes);
+    expect(notVotingBecause).toBe(why);
+    expect(codes).toEqual(expect.arrayContaining([code, "NO_SPARE_PRODUCER"]));
+  });
+
+  test("It is no problem of a set that was made to tolerate no failure", () => {
+    const { codes, quorum } = look({
+      sets: singleSet(makeConfiguration([A])),
+      reached: new Set(),
+      replica: replicaOf({ producers: [], peers: [] }),
+    });
+    expect([codes, quorum.spare]).toEqual([[], 0]);
+  });
+});
+
+describe("The minority side of a partition", () => {
+  const cutOff = { reached: new Set<string>(), quietMs: 60_000 };
+
+  test("is not ready, and is not called synced", () => {
+    const { codes, notReadyBecause, quorum } = look(cutOff);
+    expect(codes).toEqual(["QUORUM_UNREACHABLE"]);
+    expect(notReadyBecause).toBe("too few producers are reachable: 2 of 3 producers are needed, 1 is up");
+    expect(syncState({ quorum }, "synced")).toBe("searching");
+    expect(syncState(look(), "synced")).toBe("synced");
+  });
+
+  test("is the same for a follower that reaches one producer", () => {
+    expect(look({ ...cutOff, self: D, reached: new Set([C]) }).codes).toEqual(["QUORUM_UNREACHABLE"]);
+  });
+
+  test("has a majority of the old producers, but not of those that replace them", () => {
+    const sets = jointSets(makeConfiguration([A, B, C]), makeConfiguration([A, D, E]), 90);
+    expect(look({ sets }).quorum).toEqual({ producers: 3, needed: 2, up: 1, voting: 1, spare: -1 });
+    expect(look({ sets }).codes).toEqual(["QUORUM_UNREACHABLE"]);
+  });
+});
+
+test("A chain whose producers are reachable and do not vote stands still, and its nodes stay ready for readers", () => {
+  const { codes, notReadyBecause } = look({ notVoting: new Map([B, C].map((key) => [key, "recovering"])) });
+  expect([codes[0], notReadyBecause]).toEqual(["QUORUM_NOT_VOTING", undefined]);
+});
+
+test("A producer that lied counts for no majority, although it is up", () => {
+  const liar: ProducerState = { ...active(C), state: "faulty", because: "twoVotes" };
+  const { codes, quorum } = look({ replica: replicaOf({ producers: [active(B), liar] }) });
+  expect([codes, quorum.up, quorum.voting]).toEqual([["NO_SPARE_PRODUCER", "PRODUCER_LIED"], 3, 2]);
+});
+
+test("A node that fetches its first blocks onto a full disk names the disk", () => {
+  const joining = { height: 90, parts: 3, held: 3, peers: 1 };
+  const replica = replicaOf({ sync: { state: "syncing", target: 100, joining } });
+  expect(look({ replica, quietMs: 60_000 }).stalledBecause).toBeUndefined();
+  expect(look({ replica, diskFault: "the disk is full" }).stalledBecause).toBe("the disk is full");
+});
+
+test.each([
+  ["is valid for long", 90, 60, []],
+  ["ends soon", 90, 13, ["CERTIFICATE_EXPIRES"]],
+  ["lives for six days, and has four left", 6, 4, []],
+  ["lives for six days, and has one left", 6, 1, ["CERTIFICATE_EXPIRES"]],
+  ["has expired", 90, -1, ["CERTIFICATE_EXPIRED"]],
+])("A certificate that %s", (_, days, left, codes) => {
+  const validTo = NOW + left * DAY_MS;
+  expect(look({ certificate: { validFrom: validTo - days * DAY_MS, validTo } }).codes).toEqual(codes);
+});
+
+test("Clock, disk and free space are problems beyond their limits", () => {
+  const found = look({
+    replica: replicaOf({ clockAheadMs: -2_500, diskMs: 1_200 }),
+    disk: { freeBytes: 1e9, totalBytes: 100e9 },
+  });
+  expect(found.problems.map(({ message }) => message)).toEqual([
+    "the disk is nearly full: 1000 MB are free",
+    "the disk is slow: up to 1.2 s for a write",
+    "this machine's clock is 2.5 s behind the other producers'",
+  ]);
+  expect(look({ disk: { freeBytes: 50e9, totalBytes: 2_000e9 } }).codes).toEqual([]);
+});
+
+describe("One sentence sums the health up", () => {
+  const sets = singleSet(makeConfiguration([A, B, C, D]));
+  const bft = { engine: "bft", sets, quietMs: 46_000 } as const;
+  const producers = [active(B), silent(C), silent(D)];
+
+  test("with the age of the last block, and how many producers take part", () => {
+    expect(look({ now: NOW + 400 }).summary).toEqual({
+      state: "healthy",
+      text: "Healthy: the last block was decided 0.4 s ago, 3 of 3 producers take part",
+    });
+    expect(look({ now: NOW + 3 * 3_600_000 }).summary.text).toContain("decided 3 h ago");
+  });
+
+  test("with who is missing, what is needed, and what to do, when nothing is decided", () => {
+    const { summary } = look({ ...bft, replica: replicaOf({ producers }), undecidedMs: 46_000 });
+    expect(summary).toEqual({
+      state: "stalled",
+      text: "Nothing has been decided for 46 s: 2 of 4 producers are silent, 3 are needed",
+      action: "Start node c and node d, or repair the network.",
+      code: "QUORUM_UNREACHABLE",
+    });
+  });
+
+  test("without a time, when nothing waits to be decided", () => {
+    const { summary } = look({ ...bft, replica: replicaOf({ producers }) });
+    expect(summary.text).toMatch(/^Nothing can be decided: 2 of 4/);
+  });
+
+  test("with the worst problem, and a notice is none", () => {
+    expect(look({ diskFault: "the disk is full" }).summary).toMatchObject({ state: "failing", code: "DISK_FAULT" });
+    expect(look({ replica: replicaOf({ diskMs: 300 }) }).summary.state).toBe("attention");
+    const stopped: ProducerState = { ...active(D), state: "stopped" };
+    const replica = replicaOf({ producers: [active(B), active(C), stopped, active(E)] });
+    const five = singleSet(makeConfiguration([A, B, C, D, E]));
+    expect(look({ sets: five, reached: new Set([B, C, E]), replica }).summary.state).toBe("healthy");
+  });
+});
+
+test("Transactions that wait for 10 s are a problem, even if nobody can say why", () => {
+  expect(look({ undecidedMs: 9_000 }).codes).toEqual([]);
+  expect(look({ undecidedMs: 10_000 }).codes).toEqual(["UNDECIDED"]);
+});

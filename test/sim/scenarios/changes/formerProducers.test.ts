@@ -1,0 +1,413 @@
+/**
+ * Former producers that lie with all their keys (docs/protocol.md, section 4, "Former producers"). Under BFT the chain
+ * begins with node 0 alone, and later has the producers 0 to 3. So node 0 is one liar of four now, and a quorum of the
+ * first set.
+ */
+import { describe, expect, it } from "vitest";
+import { concatBytes } from "../../../../base/bytes.ts";
+import { sha256Hex } from "../../../../base/hash.ts";
+import { type BlockRef, headerMessage } from "../../../../chain/block/header.ts";
+import { ENGINE_RULES } from "../../../../chain/versions.ts";
+import type { SnapshotRoot } from "../../../../chain/snapshot.ts";
+import { encodeQuorumCertificate, timeoutEntry } from "../../../../consensus/bft/certificates.ts";
+import { viewChangeDigest } from "../../../../consensus/bft/messages.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import {
+  decodePayload,
+  encodeCertificatePayload,
+  encodeReadIndexReply,
+  encodeSnapshotRoot,
+} from "../../../../consensus/messages.ts";
+import { SnapshotServer } from "../../../../consensus/replica/catchUp/snapshotServer.ts";
+import { rootDigest, signedRootMessage } from "../../../../consensus/snapshotProof.ts";
+import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
+import type { Lane } from "../../../../net/types.ts";
+import { certificateBy } from "../../../../tools/sim/oracles/lightClient.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster, type ClusterOptions, lieToolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
+import { SnapshotDisk } from "../../../../tools/sim/world/snapshots.ts";
+
+const HONEST = [1, 2, 3];
+
+/** A chain that node 0 has begun alone, and whose producers are 0 to 3 at the end. */
+function grown(options: ClusterOptions = {}): { readonly cluster: Cluster; readonly liar: ScriptedPeer } {
+  const cluster = Cluster.open(1, { engine: "bft", followers: 3, changes: "proposed", ...options });
+  for (let i = 0; i < 5; i++) cluster.commit(0);
+  cluster.change(0, [0, 1, 2, 3], 60_000);
+  for (let i = 0; i < 10; i++) cluster.commit(1);
+  cluster.settle();
+  const liar = cluster.scriptPeer(0);
+  for (const to of HONEST) {
+    liar.connect(to);
+    liar.answerStart(to);
+  }
+  return { cluster, liar };
+}
+
+/** A false certificate of the first set, which is node 0 alone, for another block 1. */
+function forged(
+  cluster: Cluster,
+  commit: boolean,
+  fields: { readonly view?: number },
+): { readonly ref: BlockRef; readonly bytes: Uint8Array } {
+  const { oracles } = cluster.simulation;
+  const { header } = oracles.block(oracles.finality.idAt(1) as string);
+  const headerBytes = headerMessage.encode({ ...header, time: header.time + 1, ...fields });
+  const ref = { view: fields.view ?? header.view, height: 1, id: sha256Hex(headerBytes) };
+  const { signature } = lieToolkitOf(cluster, 0).vote(commit, ref);
+  return { ref, bytes: encodeQuorumCertificate(commit, headerBytes, [{ signer: 0, signature }]) };
+}
+
+/** Drops a frame that carries a node's signature for a snapshot. */
+function withoutSnapshotRoot(lane: Lane, parts: readonly Uint8Array[]): (readonly Uint8Array[])[] {
+  const payload = lane === "urgent" ? decodeEnvelope(concatBytes(...parts))?.payload : undefined;
+  const decoded = payload && decodePayload("", payload);
+  return decoded?.ok === true && decoded.value.kind === "snapshotRoot" ? [] : [parts];
+}
+
+/** Each honest producer gets transactions decided, whoever leads. */
+function goesOn(cluster: Cluster, meanwhile = (): void => undefined): void {
+  const { finality } = cluster.simulation.oracles;
+  for (let i = 0; i < 12; i++) {
+    const before = finality.height;
+    cluster.submit(HONEST[i % 3] as number);
+    const isDecided = (): boolean => {
+      meanwhile();
+      return finality.height > before;
+    };
+    cluster.until("the transaction is decided", isDecided, 60_000);
+  }
+}
+
+describe("former producers under BFT", () => {
+  it.each([
+    ["a commit of another block 1", true, {}],
+    ["a prepare of a block 1 in a view to come", false, { view: 1_000_000 }],
+  ])("They cannot stop others, or get into their vote records, by %s", (_, commit, fields) => {
+    const { cluster, liar } = grown({ settings: { tenureBlocks: 5 } });
+    const { ref, bytes } = forged(cluster, commit, fields);
+    for (const to of HONEST) liar.unicast(to, "urgent", encodeCertificatePayload(bytes));
+    goesOn(cluster);
+    for (const index of HONEST) {
+      const record = bftRecordMessage.decode(cluster.node(index).disk.record as Uint8Array);
+      expect(record.ok && record.value.highQc.id).not.toBe(ref.id);
+      expect(cluster.status(index).engine.status).not.toBe("halted");
+    }
+  });
+
+  it("They cannot halt a node that has only the first blocks by a commit of another block 1 [P2]", () => {
+    const syncLimits = { farBehindBlocks: 8, rangeBlocks: 4, rangeBytes: 16 * 1024, pullRanges: 2 };
+    const { cluster, liar } = grown({ followers: 4, syncLimits });
+    const newcomer = 4;
+    cluster.crash(newcomer);
+    cluster.loseDisk(newcomer);
+    cluster.start(newcomer);
+    liar.connect(newcomer);
+    liar.unicast(newcomer, "urgent", encodeCertificatePayload(forged(cluster, true, {}).bytes));
+    const { finality } = cluster.simulation.oracles;
+    cluster.until("it has caught up", () => cluster.height(newcomer) >= finality.height, 30_000);
+  });
+
+  it("They cannot prevent the next view with view changes that report a false certificate", () => {
+    const { cluster, liar } = grown({ settings: { tenureBlocks: 2 } });
+    const asked = new Set<number>();
+    goesOn(cluster, () => {
+      const view = 1 + Math.max(...HONEST.map((index) => cluster.status(index).engine.view));
+      if (asked.has(view)) return;
+      asked.add(view);
+      const { ref, bytes } = forged(cluster, false, { view: view - 1 });
+      for (const to of HONEST) liar.signed(to, { kind: "viewChange", content: { view, highQc: ref } }, bytes);
+    });
+    expect(asked.size).toBeGreaterThan(2);
+  });
+
+  it("They get no vote for a first block of a view with their false certificate, so no height has two decided blocks", () => {
+    const { cluster, liar } = grown({ settings: { tenureBlocks: 6 } });
+    const view = (): number => cluster.status(1).engine.view;
+    while (view() % 4 !== 2 || cluster.leader !== 2) cluster.commit(1);
+    cluster.settle();
+    const parent = cluster.head(1);
+    // View `next - 1` was never opened. A block that is certified in it is higher than all others.
+    const next = view() + 2;
+    const { ref, bytes } = forged(cluster, false, { view: next - 1 });
+    const { keys, genesis } = cluster.simulation;
+    // The honest producers ask for the next view, as after a timeout, and report a lower certificate than the liar.
+    const { lastCommitted } = recordOf(cluster, 1);
+    const reports = [0, 1, 2].map((signer) => {
+      const highQc = signer === 0 ? ref : (lastCommitted as BlockRef);
+      const key = cluster.node(signer).key;
+      return { signer, highQc, signature: keys.sign(key, viewChangeDigest(genesis.chainId, { view: next, highQc })) };
+    });
+    const entry = timeoutEntry(next, reports, bytes);
+    const block = lieToolkitOf(cluster, 0).emptyChild(parent, next, {}, { entry });
+    for (const to of HONEST) liar.say(to, "chain", blockFrame(block));
+    cluster.advance(500);
+    for (const index of HONEST) expect(recordOf(cluster, index).lastPrepared?.id).not.toBe(block.id);
+    goesOn(cluster);
+  });
+
+  it("They cannot stop others by signing another state for an old snapshot", () => {
+    const cluster = Cluster.closed(1, { engine: "bft", followers: 3, changes: "proposed", snapshots: true });
+    const { simulation } = cluster;
+    const made: SnapshotRoot[] = [];
+    simulation.listeners.push({
+      stepped: (_, input) => {
+        if (input.kind === "snapshotMade") made.push(input.root);
+      },
+    });
+    cluster.startAll();
+    // Node 0 alone signs a snapshot while it decides alone, and tells nobody.
+    cluster.intercept(0, withoutSnapshotRoot);
+    cluster.elect();
+    while (made.length < 4) {
+      cluster.commit(0);
+      cluster.advance(500);
+    }
+    cluster.change(0, [0, 1, 2, 3], 60_000);
+    const liar = cluster.scriptPeer(0);
+    const root = { ...(made[0] as SnapshotRoot), root: "ab".repeat(32) };
+    const signature = lieToolkitOf(cluster, 0).sign(rootDigest(simulation.genesis.chainId, root));
+    for (const to of HONEST) {
+      liar.connect(to);
+      liar.answerStart(to);
+      liar.unicast(to, "urgent", encodeSnapshotRoot({ root, signatures: [{ signer: liar.key, signature }] }));
+    }
+    cluster.advance(60_000);
+    for (const index of HONEST) expect(cluster.status(index).halted).toBeUndefined();
+  });
+
+  it("They have no effect through vote records of earlier releases, because nodes remove false certificates at the start", () => {
+    const { cluster, liar } = grown({ settings: { tenureBlocks: 5 } });
+    const { ref, bytes } = forged(cluster, false, { view: 1_000_000 });
+    for (const index of HONEST) liar.disconnect(index);
+    for (const index of HONEST) {
+      cluster.crash(index);
+      const record = recordOf(cluster, index);
+      cluster.node(index).disk.loseRecord(bftRecordMessage.encode({ ...record, highQc: ref, highQcBytes: bytes }));
+    }
+    for (const index of HONEST) cluster.start(index);
+    goesOn(cluster);
+    for (const index of HONEST) expect(recordOf(cluster, index).highQc.view).toBeLessThan(1_000_000);
+  });
+});
+
+function recordOf(
+  cluster: Cluster,
+  index: number,
+): Extract<ReturnType<typeof bftRecordMessage.decode>, { ok: true }>["value"] {
+  const record = bftRecordMessage.decode(cluster.node(index).disk.record as Uint8Array);
+  if (!record.ok) throw new Error(record.error.detail);
+  return record.value;
+}
+
+// A new node joins soon after a change of the producers. The only snapshots are older than the change, and the first
+// set (node 0) signs a false state for a true block. Node 0 is the only liar among the present producers.
+
+const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
+const NEWCOMER = 4;
+const FALSE_KEY = "~false";
+
+/** A chain that node 0 decides alone, and one node that has never run. */
+function foundedAlone(rules: number, snapshotsEveryMs: number): Cluster {
+  const cluster = Cluster.open(1, {
+    engine: "bft",
+    rules,
+    followers: 4,
+    changes: "proposed",
+    snapshots: true,
+    snapshotsEveryMs,
+    joinBlocks: 20,
+    syncLimits: LIMITS,
+  });
+  cluster.crash(NEWCOMER);
+  cluster.grow(0, 40);
+  cluster.advance(61_000);
+  cluster.grow(0, 20);
+  cluster.settle();
+  cluster.advance(3_000);
+  return cluster;
+}
+
+/** Node 0 signs a snapshot of a state that the chain never had. */
+function falseSnapshot(cluster: Cluster): SnapshotDisk {
+  const { oracles, genesis } = cluster.simulation;
+  const { disk, stateDisk, key } = cluster.node(0);
+  const { height } = stateDisk;
+  const id = oracles.finality.idAt(height) as string;
+  const state = stateDisk.copy();
+  state.apply({ height, id, changes: [{ key: FALSE_KEY, value: Uint8Array.of(1) }], blocks: [] });
+  const made = new SnapshotDisk().make({ height, id, changes: [], blocks: [] }, disk, state, 60_000);
+  const root = made.newest as SnapshotRoot;
+  const signature = lieToolkitOf(cluster, 0).sign(rootDigest(genesis.chainId, root));
+  made.proven(height, signedRootMessage.encode({ root, signatures: [{ signer: key, signature }] }));
+  return made;
+}
+
+/** Starts the new node, to which node 0 offers the snapshot, and waits until it has the whole chain. */
+function joinsBeside(cluster: Cluster, made: SnapshotDisk): void {
+  const { simulation } = cluster;
+  const liar = cluster.scriptPeer(0);
+  const toNeighbour = (_: string, __: string, payload: Uint8Array) => void liar.unicast(NEWCOMER, "bulk", payload);
+  const server = new SnapshotServer(
+    made.store(600_000, 20, () => false),
+    { toNeighbour },
+  );
+  cluster.start(NEWCOMER);
+  liar.connect(NEWCOMER);
+  const isThere = (): boolean => cluster.height(NEWCOMER) >= simulation.oracles.finality.height;
+  for (let ms = 0, heard = liar.heard.length; ms < 40_000 && !isThere(); ms += 10) {
+    for (; heard < liar.heard.length; heard++) {
+      const { from, lane, frame } = liar.heard[heard] as (typeof liar.heard)[number];
+      const payload = from === NEWCOMER && lane === "bulk" ? decodeEnvelope(frame)?.payload : undefined;
+      const decoded = payload && decodePayload(simulation.genesis.chainId, payload);
+      if (decoded?.ok === true && decoded.value.kind === "snapshotRequest")
+        server.serve(cluster.node(NEWCOMER).key, decoded.value.request);
+    }
+    cluster.advance(10);
+  }
+  expect(cluster.node(NEWCOMER).stateDisk.reader().get(FALSE_KEY)).toBeUndefined();
+  expect(isThere()).toBe(true);
+}
+
+it("A new node accepts no state that only former producers have signed", { timeout: 60_000 }, () => {
+  const cluster = foundedAlone(1, 600_000);
+  const made = falseSnapshot(cluster);
+  cluster.change(0, [0, 1, 2, 3], 60_000);
+  cluster.grow(1, 30);
+  cluster.settle();
+  joinsBeside(cluster, made);
+});
+
+it("A new node takes another snapshot after one that the producers have signed and that is false [T6]", () => {
+  const cluster = foundedAlone(3, 30_000);
+  const told: string[] = [];
+  cluster.simulation.listeners.push({
+    stepped: (_, input) => {
+      if (input.kind === "snapshotFalse") told.push(input.why);
+    },
+  });
+  joinsBeside(cluster, falseSnapshot(cluster));
+  expect(told).toHaveLength(1);
+  expect(cluster.simulation.oracles.snapshots.joined).toBe(1);
+});
+
+// Messages of a removed producer, or of an attacker with its key, under Raft and VSR (docs/protocol.md, "Former
+// producers").
+
+const LAST = 2 ** 48; // VIEW_MAX
+
+it.each([
+  ["raft", "heartbeat", 1_000_000],
+  ["raft", "heartbeat", LAST],
+  ["raft", "vote", LAST],
+  ["vsr", "commitNotice", LAST],
+  ["vsr", "heartbeatReply", LAST],
+  ["vsr", "doViewChange", LAST],
+] as const)("%s: A %s of view %i from a former producer stops nobody", (engine, kind, view) => {
+  const cluster = Cluster.open(4, { engine, changes: "proposed" });
+  cluster.commit(0);
+  cluster.change(0, [0, 1, 2]);
+  for (let i = 0; i < 5; i++) cluster.commit(1);
+  cluster.settle();
+  const former = cluster.scriptPeer(3);
+  for (const to of [0, 1, 2]) {
+    former.connect(to);
+    const { key } = cluster.node(to);
+    const { id, height } = cluster.head(to);
+    const head = { view: 1, height, id };
+    const contents = {
+      heartbeat: { view, round: 1, irreversibleHeight: 0 },
+      vote: { view, candidate: key, granted: false, preVote: true },
+      commitNotice: { view, round: 1, irreversibleHeight: 0, height: 0 },
+      heartbeatReply: { view, round: 1 },
+      doViewChange: { view, head, incarnations: [], primary: key, config: cluster.head(to).setsAfter.hash },
+    };
+    former.signed(to, { kind, content: contents[kind] } as never);
+    former.disconnect(to);
+  }
+  cluster.advance(100);
+  let error: unknown;
+  try {
+    for (let i = 0; i < 3; i++) cluster.commit(i);
+    cluster.settle();
+    // Another leader takes no harm either.
+    const leader = cluster.leader;
+    cluster.crash(leader);
+    cluster.elect(leader, 20_000);
+    cluster.commit(cluster.leader);
+  } catch (thrown) {
+    error = thrown;
+  }
+  expect(error).toBeUndefined();
+});
+
+it("Under Raft a linearizable read does not depend on a former producer", () => {
+  const cluster = Cluster.open(4, { changes: "proposed" });
+  cluster.commit(0);
+  cluster.change(0, [0, 1, 2]);
+  for (let i = 0; i < 5; i++) cluster.commit(1);
+  cluster.settle();
+  const [reader] = cluster.others(cluster.leader, 3) as [number];
+  const former = cluster.scriptPeer(3);
+  cluster.cutOff(reader);
+  cluster.commit(cluster.leader, 3);
+  cluster.advance(1_000);
+  former.connect(reader);
+  former.signed(reader, {
+    kind: "heartbeat",
+    content: { view: cluster.status(reader).engine.view + 1, round: 1, irreversibleHeight: 0 },
+  });
+  cluster.read(reader);
+  cluster.advance(5);
+  for (const { from, lane, frame } of former.heard) {
+    const payload = from === reader && lane === "urgent" ? decodeEnvelope(frame)?.payload : undefined;
+    const { genesis, keys } = cluster.simulation;
+    const decoded = payload && decodePayload(genesis.chainId, payload);
+    if (decoded?.ok !== true || decoded.value.kind !== "readIndex") continue;
+    const answer = { reader: cluster.node(reader).key, number: decoded.value.number, height: 1 };
+    former.unicast(
+      reader,
+      "urgent",
+      encodeReadIndexReply(genesis.chainId, former.key, answer, (digest) => keys.sign(former.key, digest)),
+    );
+  }
+  cluster.advance(1_000);
+});
+
+// After a change of the engine, too, former producers can sign anything at their old heights. Here all of them lie, and
+// their certificates are valid by the rules of their engine.
+
+it.each([
+  ["bft", "raft"],
+  ["bft", "vsr"],
+  ["raft", "bft"],
+] as const)("All producers of the time of %s together cannot stop %s [P1] [P2]", (from, to) => {
+  const cluster = Cluster.open(4, { engine: from, rules: ENGINE_RULES, changes: "proposed", followers: 3 });
+  const present = [4, 5, 6];
+  for (let i = 0; i < 3; i++) cluster.commit(0);
+  cluster.propose(0, present, to);
+  const decide = (): boolean => present.every((index) => cluster.node(index).engine === to);
+  cluster.until("others decide by another engine", decide, 15_000);
+  cluster.commit(4, 3);
+  cluster.settle();
+  for (const index of [1, 2, 3]) cluster.crash(index);
+  const former = cluster.scriptPeer(0);
+  const { oracles, keys, genesis } = cluster.simulation;
+  const { header } = oracles.block(oracles.finality.idAt(2) as string);
+  const { view } = cluster.status(4).engine;
+  for (const each of [header.view, view + 1, 1_000_000]) {
+    const other = { ...header, view: each, time: header.time + 1 };
+    const bytes = certificateBy(genesis, other, genesis.configuration.producers, (key, digest) =>
+      keys.sign(key, digest),
+    );
+    for (const index of present) {
+      former.connect(index);
+      former.unicast(index, "urgent", encodeCertificatePayload(bytes));
+    }
+  }
+  cluster.advance(1_000);
+  for (const index of present) cluster.commit(index);
+  expect(present.map((index) => cluster.status(index).halted)).toEqual([undefined, undefined, undefined]);
+  expect(cluster.status(4).engine.view).toBeLessThan(view + 10);
+});

@@ -1,0 +1,540 @@
+/** BFT: votes, view changes, tenures, early votes, and producers that lie. All oracles check these runs, too. */
+import { describe, expect, it } from "vitest";
+import { concatBytes } from "../../../../base/bytes.ts";
+import { lookupOf } from "../../../../chain/producers/producerSets.ts";
+import { decodeQuorumCertificate, handoffEntry } from "../../../../consensus/bft/certificates.ts";
+import { CONSENSUS_DEFAULTS, EARLY_VOTE_LIFE_MS } from "../../../../consensus/constants.ts";
+import { decodePayload, encodeBlockRequest, encodeVotes } from "../../../../consensus/messages.ts";
+import type { Effect } from "../../../../consensus/replica/types.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { assertConflictNoticed } from "../../../../tools/sim/oracles/convergence.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { runSimulation } from "../../../../tools/sim/run.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster, letLie, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+
+const view = (cluster: Cluster, index: number): number => cluster.status(index).engine.view;
+
+/** Time that each message takes, in ms. Everything else takes next to nothing. */
+const DELAY_MS = 10;
+const EVEN = {
+  ...NO_FAULTS,
+  latency: { lowMs: DELAY_MS, highMs: DELAY_MS, jitter: 0, tailChance: 0, tailMs: 0 },
+  disk: { typicalMs: 0.01, capMs: 0.02 },
+};
+
+describe("finality", () => {
+  it("Every producer decides a block after three message delays when nothing fails", () => {
+    const cluster = openBftCluster(4, { faults: EVEN });
+    cluster.advance(2_000);
+    const { leader } = cluster;
+    const height = cluster.height(leader);
+    cluster.submit(leader);
+    const tookMs = cluster.others().map(() => 0);
+    const began = cluster.simulation.nowMs;
+    cluster.until(
+      "all have it",
+      () => {
+        for (const index of cluster.others())
+          if (cluster.height(index) > height) tookMs[index] ||= cluster.simulation.nowMs - began;
+        return tookMs.every((each) => each > 0);
+      },
+      200,
+    );
+    for (const each of tookMs) expect(Math.floor(each / DELAY_MS)).toBe(3);
+  });
+});
+
+describe("votes", () => {
+  it("A producer that gets the commits before the prepares decides the block", () => {
+    const cluster = openBftCluster(4, { faults: EVEN });
+    const deaf = 3;
+    for (const index of cluster.others(deaf)) {
+      cluster.intercept(index, (lane, parts, to) =>
+        to === deaf && lane === "urgent" ? without("prepares", cluster, parts) : [parts],
+      );
+    }
+    cluster.commit(0, 2);
+    const decided = cluster.height(0);
+    cluster.until("it has decided, too", () => cluster.height(deaf) >= decided, 1_000);
+  });
+
+  it("A producer that gets the certificate before its block decides the block", () => {
+    const cluster = openBftCluster(4);
+    cluster.simulation.network.clog(3);
+    cluster.commit(0, 2);
+    const before = cluster.height(3);
+    cluster.advance(200);
+    expect(cluster.height(3)).toBe(before);
+    cluster.simulation.network.unclog(3);
+    cluster.settle();
+    expect(cluster.height(3)).toBe(cluster.height(0));
+  });
+});
+
+/** Leaves votes of one kind out of a frame. */
+function without(
+  kind: "prepares" | "commits",
+  cluster: Cluster,
+  parts: readonly Uint8Array[],
+): readonly (readonly Uint8Array[])[] {
+  const opened = decodeEnvelope(concatBytes(...parts));
+  const decoded = opened && decodePayload(cluster.simulation.genesis.chainId, opened.payload);
+  if (decoded?.ok !== true || decoded.value.kind !== "votes") return [parts];
+  const { signer, votes } = decoded.value.votes;
+  const others = votes.filter(({ commit }) => commit === (kind === "prepares"));
+  return others.length === 0 ? [] : [encodeEnvelope(opened!.envelope, encodeVotes({ signer, votes: others }))];
+}
+
+describe("view changes", () => {
+  it("A crash of the leader costs one view, and the next leader decides the transactions of the others", () => {
+    const cluster = openBftCluster(4);
+    const old = cluster.leader;
+    const before = view(cluster, old);
+    cluster.crash(old);
+    const [id] = cluster.submit(cluster.others(old)[0] as number) as [string];
+    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 8_000);
+    cluster.settle();
+    for (const index of cluster.up) expect(view(cluster, index)).toBe(before + 1);
+  });
+
+  it("After a leader died on an idle network, the next transaction is sent to all producers at once, and the broken link speeds up the view change", () => {
+    const cluster = openBftCluster(4, { followers: 1 });
+    const old = cluster.leader;
+    const before = view(cluster, old);
+    cluster.advance(2_000);
+    cluster.crash(old);
+    cluster.advance(5_000);
+    expect(view(cluster, cluster.up[0] as number)).toBe(before);
+    for (const [at, views] of [
+      [cluster.others(old)[0] as number, 1],
+      [4, 2],
+    ] as const) {
+      const [id] = cluster.submit(at) as [string];
+      // The bound of 5 s is longer than the 2 s after which a transaction is forwarded again, and shorter than a view
+      // timeout.
+      expect(cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 5_000)).toBeLessThan(500);
+      cluster.settle();
+      for (const index of cluster.up) expect(view(cluster, index)).toBe(before + views);
+      if (views === 2) break;
+      cluster.start(old);
+      cluster.settle();
+      cluster.crash(cluster.leader);
+      cluster.advance(5_000);
+    }
+  });
+
+  it("A view change while a block is being produced loses no transaction and executes none twice", () => {
+    const cluster = openBftCluster(4);
+    const old = cluster.leader;
+    const ids = cluster.submit(old, 3_000);
+    cluster.until("the leader is at it", () => cluster.node(old).replica.ledger.isProducing, 1_000);
+    cluster.cutOff(old);
+    const more = cluster.submit(cluster.others(old)[1] as number);
+    cluster.until(
+      "another view is open",
+      () => cluster.simulation.leader() !== old && cluster.placeOf(more[0] as string) !== undefined,
+      15_000,
+    );
+    cluster.heal();
+    cluster.settle();
+    for (const id of [...ids, ...more]) expect(cluster.placeOf(id)).toBeDefined();
+  });
+
+  it("When the next two leaders fail during a view change, the third one leads", () => {
+    const cluster = openBftCluster(7);
+    const old = cluster.leader;
+    const before = view(cluster, old);
+    cluster.crash(old);
+    cluster.crash((before + 1) % 7);
+    const [id] = cluster.submit((before + 3) % 7) as [string];
+    cluster.until("a view change is under way", () => view(cluster, (before + 3) % 7) > before, 5_000);
+    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 20_000);
+    expect(view(cluster, (before + 3) % 7)).toBe(before + 2);
+    cluster.startAll();
+    cluster.settle();
+  });
+
+  it("A new view begins above all decided blocks, although a liar reports too low a block", () => {
+    // Node 2 lies, so that all three others are needed.
+    const cluster = openBftCluster(4, { byzantine: 1 });
+    const [liar] = cluster.simulation.liars.map(({ index }) => index) as [number];
+    letLie(cluster, liar, "staleReports");
+    const old = cluster.leader;
+    expect(old).not.toBe(liar);
+    for (let i = 0; i < 4; i++) cluster.commit(old);
+    const decided = cluster.height(old);
+    cluster.crash(old);
+    const [witness] = cluster.others(old, liar) as [number];
+    const [id] = cluster.submit(witness) as [string];
+    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 20_000);
+    expect(cluster.placeOf(id)?.height).toBeGreaterThan(decided);
+    expect(cluster.status(witness).producers.find(({ key }) => key === cluster.node(liar).key)).toMatchObject({
+      state: "faulty",
+      because: "a view change that reports less than was committed",
+    });
+  });
+
+  it("An idle network does not grow while one producer asks for other views all the time", () => {
+    const cluster = openBftCluster(4, { byzantine: 1 });
+    letLie(cluster, cluster.simulation.liars[0]?.index as number, "viewChanges");
+    cluster.advance(1_000);
+    const [first] = cluster.simulation.honest.map(({ index }) => index) as [number];
+    const [before, height] = [view(cluster, first), cluster.head(first).height];
+    cluster.advance(30_000);
+    for (const { index } of cluster.simulation.honest)
+      expect([view(cluster, index), cluster.head(index).height]).toEqual([before, height]);
+  });
+});
+
+describe("a producer that makes two blocks", () => {
+  it("All nodes detect a producer that makes two blocks, remember it after a restart, and tell new nodes", () => {
+    const cluster = openBftCluster(4, { seed: 4, byzantine: 1, followers: 1 });
+    const liar = cluster.leader;
+    const [one, follower] = [cluster.others(liar)[0] as number, 4];
+    cluster.crash(follower);
+    letLie(cluster, liar, "bothBlocks");
+    cluster.commit(one, 3);
+    const accused = (index: number): boolean =>
+      cluster
+        .status(index)
+        .producers.some(({ key, because }) => key === cluster.node(liar).key && (because ?? "silent") !== "silent");
+    const honest = cluster.others(liar, follower);
+    cluster.until("all know", () => honest.every(accused), 2_000);
+    cluster.crash(one);
+    cluster.start(one);
+    expect(accused(one)).toBe(true);
+    cluster.start(follower);
+    cluster.until("who was away knows", () => accused(follower), 2_000);
+  });
+
+  it("A node keeps only two blocks of one producer in one place, unless it asked for more", () => {
+    const cluster = openBftCluster(4, { seed: 4, byzantine: 1 });
+    const liar = cluster.leader;
+    const victim = cluster.others(liar)[0] as number;
+    const toolkit = lieToolkitOf(cluster, liar);
+    const parent = cluster.head(victim);
+    const scripted = cluster.scriptPeer(liar);
+    scripted.connect(victim);
+    const made = Array.from({ length: 10 }, (_, i) =>
+      toolkit.emptyChild(parent, parent.view, { time: parent.block.header.time + 1 + i }),
+    );
+    for (const block of made) scripted.say(victim, "chain", blockFrame(block));
+    const { ledger } = cluster.node(victim).replica;
+    expect(made.filter(({ id }) => ledger.get(id) !== undefined).length).toBe(2);
+  });
+});
+
+describe("more liars than BFT tolerates", () => {
+  /** Two of four producers lie. Each of the others sees its own chain, which the liars help to decide. */
+  it("Two liars of four make the others decide two chains. A node halts with both certificates as soon as they meet", () => {
+    const cluster = Cluster.closed(4, { engine: "bft", seed: 4, byzantine: 2 });
+    const liars = cluster.simulation.liars.map(({ index }) => index);
+    const honest = cluster.others(...liars) as [number, number];
+    const [leader] = liars as [number];
+    expect(leader).toBe(1);
+    const halts: Extract<Effect, { kind: "halt" }>[] = [];
+    cluster.simulation.listeners.push({
+      stepped: (_, __, effects) => {
+        for (const effect of effects) if (effect.kind === "halt") halts.push(effect);
+      },
+    });
+    cluster.part([honest[0]], [honest[1]]);
+    for (const index of honest) cluster.start(index);
+    const scriptedPeers = liars.map((index) => cluster.scriptPeer(index));
+    for (const [i, index] of honest.entries()) {
+      const entry = handoffEntry(new Uint8Array(0));
+      const zero = cluster.head(index);
+      const block = lieToolkitOf(cluster, leader).emptyChild(
+        zero,
+        1,
+        { time: zero.block.header.time + 1 + i },
+        { entry },
+      );
+      const ref = { view: 1, height: 1, id: block.id };
+      for (const [at, scripted] of scriptedPeers.entries()) {
+        scripted.connect(index);
+        scripted.answerStart(index);
+        if (at === 0) scripted.say(index, "chain", blockFrame(block));
+        const toolkit = lieToolkitOf(cluster, scripted.index);
+        scripted.unicast(index, "urgent", toolkit.votes([toolkit.vote(false, ref), toolkit.vote(true, ref)]));
+      }
+      cluster.until("the liars and this one have decided it", () => cluster.height(index) === 1, 1_000);
+    }
+    const [a, b] = honest.map((index) => cluster.head(index).id);
+    expect(a).not.toBe(b);
+    cluster.heal();
+    cluster.until("it is found out", () => halts.length > 0, 10_000);
+    assertConflictNoticed(cluster.simulation);
+    const [halt] = halts as [(typeof halts)[0]];
+    expect(halt.why).toContain("FINALITY_CONFLICT");
+    const { chainId, configuration } = cluster.simulation.genesis;
+    const context = {
+      chainId,
+      ...lookupOf(configuration),
+      genesis: { view: 0, height: 0, id: cluster.simulation.genesisBlock.id },
+    };
+    const proven = halt.certificates.map((bytes) => {
+      const certificate = decodeQuorumCertificate(bytes, context);
+      if (!certificate.ok) throw new Error(certificate.error.detail);
+      expect(certificate.value.claims.every((claim) => cluster.simulation.keys.verify(claim))).toBe(true);
+      return certificate.value.ref.id;
+    });
+    expect(new Set(proven)).toEqual(new Set([a, b]));
+  });
+
+  it(
+    "Whatever two of four producers do, no node crashes, and the others notice contradicting decisions",
+    { tags: "long", timeout: 60_000 },
+    () => {
+      for (const seed of [1, 4, 9]) {
+        const faults = { seed, engine: "bft", producers: 4, byzantine: 2, faults: "lossy", durationMs: 4_000 } as const;
+        expect(runSimulation(faults).violation).toBeUndefined();
+      }
+    },
+  );
+});
+
+it("A follower that was away takes a block at once that its neighbours have only prepared", () => {
+  const cluster = openBftCluster(4, { followers: 1 });
+  cluster.commit(0, 3);
+  cluster.settle();
+  cluster.crash(4);
+  // Nobody hears a commit, so the next block stays prepared.
+  for (const index of cluster.up)
+    cluster.intercept(index, (lane, parts) => (lane === "urgent" ? without("commits", cluster, parts) : [parts]));
+  const decided = cluster.height(0);
+  cluster.submit(0);
+  cluster.advance(100);
+  expect(cluster.up.map((index) => [cluster.height(index), cluster.head(index).height])).toEqual(
+    Array(4).fill([decided, decided + 1]),
+  );
+  cluster.start(4);
+  cluster.until("the follower has it", () => cluster.head(4).height > decided, 1_000);
+});
+
+it("A follower beside producers that know of a decision from votes hears of it at once", () => {
+  const cluster = Cluster.open(4, { engine: "bft", followers: 1, wired: (a, b) => Math.abs(a - b) === 1 });
+  cluster.settle();
+  for (let i = 0; i < 10; i++) {
+    const begun = cluster.simulation.nowMs;
+    cluster.commit(4);
+    expect(cluster.simulation.nowMs - begun).toBeLessThan(500);
+  }
+});
+
+it("A producer that missed all commits and the certificate of the last block gets the certificate within seconds", () => {
+  const cluster = openBftCluster(4);
+  cluster.settle();
+  const late = cluster.others(cluster.leader)[0]!;
+  for (const other of cluster.others(late)) {
+    cluster.intercept(other, (lane, parts, to) => {
+      const { kind, votes } = readWire(lane, parts);
+      return to === late && (kind === "quorum" || (kind === "votes" && votes[0].commit)) ? [] : [parts];
+    });
+  }
+  cluster.commit(cluster.leader);
+  expect(cluster.height(late)).toBeLessThan(cluster.height(cluster.leader));
+  for (const other of cluster.others(late)) cluster.node(other).hostile = undefined;
+  // Their votes are not repeated, since they have decided the block.
+  cluster.until("it decides the block", () => cluster.height(late) === cluster.height(cluster.leader), 3_000);
+});
+
+// Tenures: a leader closes its view itself, and one that does not is replaced.
+
+const leadersView = (cluster: Cluster): number => cluster.status(cluster.leader).engine.view;
+/** Under this load some block is nearly always undecided. */
+const BUSY = { ...NO_WORKLOAD, transactionsPerSecond: 400 };
+
+describe("a tenure", () => {
+  it(
+    "A view ends after its active time: the leader closes it and hands over, without a view change",
+    { tags: "long" },
+    () => {
+      const cluster = openBftCluster(4, { workload: BUSY, settings: { tenureMs: 500 } });
+      const said: string[] = [];
+      cluster.simulation.listeners.push({
+        stepped: (_, __, effects) => {
+          for (const effect of effects) if (effect.kind === "log") said.push(effect.message);
+        },
+      });
+      cluster.underLoad(() => cluster.advance(5_000));
+      expect(leadersView(cluster)).toBeGreaterThan(3);
+      expect(leadersView(cluster)).toBeLessThan(12);
+      expect(said).not.toContain("asks for another view");
+    },
+  );
+
+  it("The next leader takes over when the closing block's certificate comes before the others' votes [B3]", () => {
+    const [leader, next] = [1, 2];
+    const cluster = openBftCluster(4, { settings: { tenureBlocks: 4 } });
+    const late: (() => void)[] = [];
+    let isLate = true;
+    for (const index of cluster.others(next))
+      cluster.intercept(index, (lane, parts, to) => {
+        if (!isLate || to !== next || lane !== "urgent") return [parts];
+        const frame = concatBytes(...parts);
+        if (decodeEnvelope(frame)?.source === cluster.node(leader).key) return [parts];
+        late.push(() => cluster.node(index).say(next, lane, [frame]));
+        return [];
+      });
+    do {
+      cluster.commit(leader);
+      cluster.advance(20);
+    } while (!cluster.node(next).replica.ledger.irreversible.block.header.closing);
+    expect(view(cluster, next)).toBe(1);
+    isLate = false;
+    for (const send of late) send();
+    cluster.until("the next view is open", () => view(cluster, leader) === 2, 100);
+  });
+
+  it("A view does not end while there is nothing to decide", () => {
+    const cluster = openBftCluster(4, { settings: { tenureMs: 500 } });
+    cluster.advance(60_000);
+    expect(leadersView(cluster)).toBe(1);
+  });
+
+  it.each([
+    ["blocks", { tenureBlocks: 5 }, { tenureBlocks: 1_000_000 }],
+    ["active time", { tenureMs: 500 }, { tenureMs: 1_000_000 }],
+  ])("A leader that goes on beyond its %s is replaced after a margin", { tags: "long" }, (_, settings, its) => {
+    const FIRST = 1;
+    const cluster = openBftCluster(4, {
+      workload: BUSY,
+      settings,
+      settingsOf: (index) => (index === FIRST ? its : {}),
+    });
+    expect(cluster.leader).toBe(FIRST);
+    cluster.underLoad(() =>
+      cluster.until("another leads", () => (cluster.simulation.leader() ?? FIRST) !== FIRST, 10_000),
+    );
+  });
+});
+
+// Producers skip leaders that are known to be gone without waiting for a view timeout (docs/protocol.md, section 4).
+
+const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
+
+it("When the next three leaders of ten crash together, the others decide within a view timeout", () => {
+  const cluster = openBftCluster(10);
+  const { view } = cluster.status(cluster.leader).engine;
+  for (const turn of [0, 1, 2]) cluster.crash((view + turn) % 10);
+  const began = cluster.simulation.nowMs;
+  cluster.commit(cluster.up[0] as number);
+  expect(cluster.simulation.nowMs - began).toBeLessThan(viewTimeoutMs);
+});
+
+it.each([1, 2, 3, 4])(
+  "A new leader that restarts before it has opened its view asks for the next one (seed %i)",
+  (seed) => {
+    const cluster = openBftCluster(4, { seed });
+    for (const index of [0, 1, 2, 3]) cluster.commit(index);
+    cluster.settle();
+    const { view } = cluster.status(0).engine;
+    const next = (view + 1) % 4;
+    cluster.crash(cluster.leader);
+    for (const index of cluster.up) cluster.submit(index);
+    cluster.until("the next leader asks for its view", () => cluster.status(next).engine.view > view, 10_000);
+    for (const index of cluster.up) cluster.crash(index);
+    cluster.advance(100);
+    cluster.startAll();
+    const began = cluster.simulation.nowMs;
+    cluster.commit(next);
+    expect(cluster.simulation.nowMs - began).toBeLessThan(viewTimeoutMs);
+  },
+);
+
+describe("a quiet network", () => {
+  it("Each producer tells each other once a second that it is there, and does so sooner when something changes", () => {
+    let frames = 0;
+    const cluster = openBftCluster(4, { faults: EVEN, listener: { sent: () => void frames++ } });
+    cluster.advance(5_000);
+    const framesIn = (ms: number): number => {
+      frames = 0;
+      cluster.advance(ms);
+      return frames;
+    };
+    // Notices and routes come on top of the summaries: 12 a second.
+    const quiet = framesIn(10_000);
+    expect(quiet).toBeGreaterThanOrEqual(10 * 12);
+    expect(quiet).toBeLessThan(30 * 12);
+    cluster.cutOff(cluster.leader);
+    cluster.submit(cluster.others(cluster.leader)[0]!);
+    expect(framesIn(1_000)).toBeGreaterThan(1.5 * (quiet / 10));
+  });
+});
+
+// Early votes: votes that overtake their block are kept, because no vote is repeated here (docs/protocol.md, section
+// 4).
+
+/** Three of four producers are a quorum. Summaries come only every 20 s, so that nothing repeats a vote. */
+const QUIET = { engine: "bft", settings: { heartbeatMs: 10_000, viewTimeoutMs: 120_000 } } as const;
+const VOTES = 39;
+
+const early = (cluster: Cluster, index: number): number => cluster.status(index).sizes["earlyVotes"] as number;
+/** The cluster has an open view. */
+function open(): { cluster: Cluster; leader: number; others: number[] } {
+  const cluster = Cluster.open(4, QUIET);
+  cluster.advance(1_000);
+  const { leader } = cluster;
+  return { cluster, leader, others: cluster.others(leader) };
+}
+
+describe("votes that arrive before their block", () => {
+  it("A node keeps these votes, and can go on as soon as the block arrives", () => {
+    const { cluster, leader, others } = open();
+    const [late, , gone] = others as [number, number, number];
+    cluster.crash(gone);
+    cluster.simulation.network.clog(late);
+    cluster.submit(leader);
+    cluster.advance(500);
+    expect(early(cluster, late)).toBe(2);
+    expect(cluster.head(leader).height).toBe(cluster.height(leader) + 1);
+    const { counted } = cluster.status(late).earlyVotes;
+    cluster.simulation.network.unclog(late);
+    cluster.until("the block is decided", () => cluster.height(leader) === cluster.head(leader).height, 100);
+    expect(early(cluster, late)).toBe(0);
+    expect(cluster.status(late).earlyVotes).toMatchObject({ counted: counted + 2, dropped: 0, expired: 0 });
+    cluster.until(
+      "on all",
+      () => cluster.up.every((index) => cluster.height(index) === cluster.head(leader).height),
+      100,
+    );
+  });
+
+  it("A node forgets these votes after a while", () => {
+    const { cluster, leader, others } = open();
+    const [late, , gone] = others as [number, number, number];
+    cluster.crash(gone);
+    cluster.simulation.network.clog(late);
+    cluster.submit(leader);
+    cluster.advance(500);
+    cluster.cutOff(leader);
+    cluster.advance(EARLY_VOTE_LIFE_MS + 2 * QUIET.settings.heartbeatMs);
+    expect(early(cluster, late)).toBe(0);
+    expect(cluster.status(late).earlyVotes.expired).toBeGreaterThan(0);
+  });
+});
+
+describe("a peer that lacks a block", () => {
+  it("A node that asks for a block gets the votes for it again, together with the block", () => {
+    const { cluster, leader, others } = open();
+    const [voter, gone, asks] = others as [number, number, number];
+    cluster.crash(gone);
+    const scripted = cluster.scriptPeer(asks);
+    scripted.connect(voter);
+    cluster.submit(leader);
+    cluster.advance(500);
+    const { id, height } = cluster.head(voter);
+    expect(height).toBe(cluster.height(voter) + 1);
+    scripted.heard.length = 0;
+    scripted.say(voter, "chain", encodeBlockRequest(id));
+    cluster.advance(100);
+    const kinds = scripted.heard.map(({ lane, frame }) =>
+      lane === "urgent" ? frame[2 + 256 * (frame[0] as number) + (frame[1] as number)] : 0,
+    );
+    expect(kinds.filter((kind) => kind === VOTES)).toHaveLength(1);
+    expect(scripted.heard.some(({ lane }) => lane === "chain")).toBe(true);
+  });
+});

@@ -1,0 +1,54 @@
+/** When a leader makes certificates under Raft and VSR, and of which signatures [S14]. */
+import { describe, expect, it } from "vitest";
+import { Dice } from "../../../../tools/sim/world/dice.ts";
+import { MissigningProducer } from "../../../../tools/sim/byzantine/liar.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+/** Longer than a leader waits until it makes the next certificate, writes it down and sends a heartbeat. */
+const SOON_MS = 300;
+
+/** Ids of the blocks whose certificates a node has written down since this call. */
+function certifiedOn(cluster: Cluster, index: number): ReadonlySet<string> {
+  const ids = new Set<string>();
+  cluster.simulation.listeners.push({
+    persisted: (node, { irreversible }) => {
+      for (const each of [irreversible, irreversible?.below])
+        if (node.index === index && each !== undefined && each.certificate.length > 0) ids.add(each.id);
+    },
+  });
+  return ids;
+}
+
+describe.each(["raft", "vsr"] as const)("certificates of a leader, %s", (engine) => {
+  it("A busy leader certifies some blocks, and soon the last one, also on its disk", () => {
+    const cluster = Cluster.open(3, { engine });
+    const { leader } = cluster;
+    const certified = certifiedOn(cluster, leader);
+    cluster.grow(leader, 20);
+    cluster.advance(SOON_MS);
+    expect(certified).toContain(cluster.head(leader).id);
+    expect(certified.size).toBeLessThan(15);
+  });
+
+  it("A wrong signature holds up the certificate and not the block, until the leader gets a right one", () => {
+    const cluster = Cluster.open(3, { engine });
+    const { leader, simulation } = cluster;
+    const [signer, absent] = cluster.others(leader) as [number, number];
+    const { key } = cluster.node(signer);
+    cluster.crash(absent);
+    cluster.advance(SOON_MS);
+    const certified = certifiedOn(cluster, leader);
+    const missigning = new MissigningProducer(signer, 1, simulation.genesis.chainId, new Dice(1));
+    cluster.intercept(signer, (lane, parts) => missigning.instead(lane, parts));
+    simulation.oracles.mayBeAccused(key);
+    cluster.commit(leader);
+    cluster.advance(SOON_MS);
+    const { id } = cluster.head(leader);
+    expect([cluster.height(leader), [...certified]]).toEqual([cluster.head(leader).height, []]);
+    expect(cluster.height(signer)).toBeLessThan(cluster.height(leader));
+    missigning.healed();
+    cluster.advance(SOON_MS);
+    expect([...certified]).toEqual([id]);
+    expect(cluster.height(signer)).toBe(cluster.height(leader));
+  });
+});

@@ -1,0 +1,383 @@
+/** Elections under Raft: quorums, crashes, partitions and competing candidates. All oracles check these runs, too. */
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { describe, expect, it } from "vitest";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+describe("quorum", () => {
+  it.each([
+    [1, 0],
+    [2, 0],
+    [3, 1],
+    [4, 1],
+    [5, 2],
+    [6, 2],
+    [7, 3],
+  ])("%d producers decide with %d of them down, and not with one more", (producers, tolerated) => {
+    const cluster = Cluster.open(producers);
+    for (const victim of cluster.others(cluster.leader).slice(0, tolerated)) cluster.crash(victim);
+    cluster.commit(cluster.elect());
+    cluster.advance(200);
+    const victim = cluster.up.find((index) => index !== cluster.leader) ?? cluster.leader;
+    cluster.crash(victim);
+    const [survivor] = cluster.up;
+    if (survivor !== undefined) {
+      const height = cluster.height(survivor);
+      cluster.submit(survivor);
+      cluster.advance(10_000);
+      expect(cluster.height(survivor)).toBe(height);
+      expect(cluster.simulation.leader()).toBeUndefined();
+    }
+    cluster.startAll();
+    cluster.settle();
+  });
+
+  it("Two equal halves have no leader, and lose nothing when the partition ends", () => {
+    const cluster = Cluster.open(4);
+    cluster.commit(0);
+    cluster.part([0, 1], [2, 3]);
+    cluster.advance(8_000);
+    expect(cluster.simulation.leader()).toBeUndefined();
+    const height = Math.max(...cluster.up.map((index) => cluster.height(index)));
+    const ids = cluster.up.flatMap((index) => cluster.submit(index));
+    cluster.advance(5_000);
+    for (const index of cluster.up) expect(cluster.height(index)).toBeLessThanOrEqual(height);
+    cluster.heal();
+    cluster.elect();
+    cluster.settle();
+    for (const id of ids) expect(cluster.placeOf(id)).toBeDefined();
+  });
+});
+
+describe("crashes", () => {
+  it(
+    "Random producers crash every 10 s for 5 minutes: acknowledged transactions stay, and the chain goes on",
+    { tags: "long" },
+    () => {
+      const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
+      const { dice, workload } = cluster.simulation;
+      cluster.underLoad(() => {
+        for (let round = 0; round < 30; round++) {
+          const victims = dice.shuffled(cluster.others()).slice(0, dice.integer(1, 5));
+          for (const victim of victims) cluster.crash(victim, dice.chance(0.5));
+          cluster.advance(dice.between(0, 9_000));
+          const before = workload.counts.irreversible;
+          cluster.startAll();
+          cluster.advance(10_000 - (cluster.simulation.nowMs % 10_000));
+          if (round % 5 === 4) {
+            cluster.elect();
+            cluster.until("the chain goes on", () => workload.counts.irreversible > before, 10_000);
+          }
+        }
+      });
+      expect(workload.counts.irreversible).toBeGreaterThan(300);
+    },
+  );
+
+  it("Another leader is there soon after a crash with broken links, and within two timeouts and a vote after a silent one", () => {
+    for (const [silent, boundMs] of [
+      [false, 300],
+      [true, 2_000],
+    ] as const) {
+      const cluster = Cluster.open(3);
+      const old = cluster.leader;
+      cluster.crash(old, silent);
+      cluster.until("another leader", () => cluster.simulation.leader() !== undefined, boundMs);
+      expect(cluster.leader).not.toBe(old);
+    }
+  });
+
+  it(
+    "Acknowledged transactions survive when power fails on all machines again and again, with unsynced writes lost",
+    { tags: "long" },
+    () => {
+      const cluster = Cluster.open(3, {
+        seed: 11,
+        followers: 1,
+        workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 },
+      });
+      cluster.underLoad(() => {
+        for (let round = 0; round < 15; round++) {
+          cluster.advance(1_500);
+          for (const index of cluster.others()) cluster.crash(index, true);
+          cluster.startAll();
+        }
+        cluster.advance(2_000);
+      });
+      expect(cluster.simulation.workload.counts.irreversible).toBeGreaterThan(100);
+    },
+  );
+
+  it("A single producer loses no transaction that it has acknowledged", () => {
+    const cluster = Cluster.open(1, { seed: 12, workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 } });
+    cluster.underLoad(() => {
+      for (let round = 0; round < 15; round++) {
+        cluster.advance(2_000);
+        cluster.crash(0);
+        cluster.start(0);
+      }
+    });
+    expect(cluster.simulation.workload.counts.irreversible).toBeGreaterThan(100);
+  });
+});
+
+describe("start of all producers at once", () => {
+  /** Longest time of a decision, in ms: a link takes 1 ms one way, and a disk 0.5 to 5 ms. */
+  const AT_ONCE_MS = 100;
+  const link = (cluster: Cluster): void => {
+    const isLinked = (index: number): boolean => cluster.status(index).peers.length === cluster.up.length - 1;
+    cluster.until("all are linked", () => cluster.up.every(isLinked), 1_000);
+  };
+  const electAtOnce = (cluster: Cluster): number => {
+    link(cluster);
+    return cluster.elect(undefined, AT_ONCE_MS);
+  };
+
+  it.each([1, 2, 3, 5])(
+    "%d producers soon have a leader, in a new chain and after all were down",
+    { tags: "long" },
+    (producers) => {
+      for (let seed = 1; seed <= 5; seed++) {
+        const cluster = Cluster.closed(producers, { seed });
+        cluster.startAll();
+        electAtOnce(cluster);
+        for (let round = 0; round < 3; round++) {
+          cluster.commit(cluster.leader, 2);
+          const { leader } = cluster;
+          const { view } = cluster.status(leader).engine;
+          for (const index of cluster.others()) cluster.crash(index, true);
+          for (const index of cluster.simulation.dice.shuffled(cluster.others())) {
+            cluster.start(index);
+            cluster.advance(3);
+          }
+          expect(electAtOnce(cluster)).toBe(leader);
+          expect(cluster.status(leader).engine.view).toBe(view + 1);
+        }
+        cluster.settle();
+      }
+    },
+  );
+
+  it.each([
+    ["raft", 3],
+    ["vsr", 3],
+    ["bft", 4],
+  ] as const)(
+    "%s decides at once, also after the leader of an idle network has restarted",
+    { tags: "long" },
+    (engine, producers) => {
+      for (let seed = 1; seed <= 5; seed++) {
+        const cluster = Cluster.closed(producers, { engine, seed });
+        cluster.startAll();
+        for (const crashed of [cluster.others(), [1], cluster.others()]) {
+          link(cluster);
+          const [id] = cluster.submit(0) as [string];
+          cluster.until("a transaction is decided", () => cluster.placeOf(id) !== undefined, AT_ONCE_MS);
+          cluster.advance(2_000);
+          for (const index of crashed) cluster.crash(index, true);
+          for (const index of crashed) cluster.start(index);
+        }
+        cluster.settle();
+      }
+    },
+  );
+
+  it(
+    "A former leader that restarts with the rest of a majority leaves the lead to the present leader",
+    { tags: "long" },
+    () => {
+      for (let seed = 1; seed <= 10; seed++) {
+        const cluster = Cluster.open(5, { seed });
+        const old = cluster.leader;
+        cluster.commit(old);
+        cluster.crash(old);
+        const leader = cluster.elect(old);
+        cluster.commit(leader);
+        const { view } = cluster.status(leader).engine;
+        const [one, other] = cluster.others(old, leader) as [number, number];
+        for (const index of [one, other]) cluster.crash(index, true);
+        for (const index of [old, one, other]) cluster.start(index);
+        cluster.advance(3_000);
+        expect(cluster.leader).toBe(leader);
+        expect(cluster.status(leader).engine.view).toBe(view);
+        cluster.settle();
+      }
+    },
+  );
+});
+
+describe("partitions", () => {
+  it("The undecided blocks of a leader that was cut off are replaced by those of the new leader", () => {
+    const cluster = Cluster.open(3, { settings: { electionTimeoutMs: 400 } });
+    const old = cluster.leader;
+    cluster.cutOff(old);
+    const [lost] = cluster.submit(old);
+    cluster.until("a block that nobody hears of", () => cluster.head(old).height > cluster.height(old), 1_000);
+    const abandoned = cluster.head(old).id;
+    cluster.commit(cluster.elect(old), 3);
+    cluster.until("the old one gives up", () => cluster.status(old).engine.status !== "leader", 1_000);
+    cluster.heal();
+    cluster.settle();
+    const { chain } = cluster.node(old).replica;
+    cluster.until("its block is dropped", () => chain.highestAncestorOf(abandoned) === undefined, 1_000);
+    // The transaction of the lost block is still decided, because the node that accepted it keeps it.
+    expect(cluster.placeOf(lost as string)).toBeDefined();
+  });
+
+  it("A leader that is not heard is replaced, and steps down when it hears of the new one", () => {
+    const cluster = Cluster.open(5);
+    const mute = cluster.leader;
+    for (const other of cluster.others(mute)) cluster.block(mute, other);
+    const leader = cluster.elect(mute, 6_000);
+    cluster.commit(leader);
+    expect(cluster.status(mute).engine.status).not.toBe("leader");
+    cluster.heal();
+    cluster.settle();
+  });
+
+  it("A leader that hears nobody steps down, because no quorum answers", () => {
+    const cluster = Cluster.open(5);
+    const deaf = cluster.leader;
+    for (const other of cluster.others(deaf)) cluster.block(other, deaf);
+    const { electionTimeoutMs } = cluster.simulation.settings;
+    cluster.until("it gives up", () => cluster.status(deaf).engine.status !== "leader", 2 * electionTimeoutMs);
+    cluster.commit(cluster.elect(deaf, 6_000));
+    cluster.heal();
+    cluster.settle();
+  });
+
+  it("A node that returns from a partition does not disturb the leader, and the view stays the same", () => {
+    const cluster = Cluster.open(3);
+    const { leader } = cluster;
+    const away = cluster.others(leader)[0] as number;
+    cluster.cutOff(away);
+    cluster.advance(8_000);
+    cluster.commit(leader);
+    const { view } = cluster.status(leader).engine;
+    // The node asked for pre-votes all the time and never raised its view.
+    expect(cluster.status(away).engine.view).toBe(view);
+    cluster.heal();
+    cluster.settle();
+    expect(cluster.leader).toBe(leader);
+    expect(cluster.status(leader).engine.view).toBe(view);
+  });
+});
+
+describe("candidates", () => {
+  it("Two candidates do not compete for ever: a later view has a leader", () => {
+    for (let seed = 1; seed <= 20; seed++) {
+      // Candidates collide often with equal timeouts and a slow network.
+      const latency = { lowMs: 20, highMs: 40, jitter: 0.5, tailChance: 0, tailMs: 0 };
+      const cluster = Cluster.open(4, { seed, settings: { brokenLinkJitterMs: 0 } });
+      cluster.simulation.network.profile = { ...cluster.simulation.profile, latency };
+      cluster.crash(cluster.leader);
+      cluster.until("a leader", () => cluster.simulation.leader() !== undefined, 5_000);
+    }
+  });
+
+  it("When two elected candidates crash before they open their views, the third one leads", () => {
+    const cluster = Cluster.open(7);
+    for (let round = 0; round < 2; round++) {
+      const old = cluster.leader;
+      cluster.crash(old);
+      cluster.until("a leader", () => cluster.simulation.leader() !== undefined, 3_000);
+    }
+    cluster.commit(cluster.elect());
+    cluster.startAll();
+    cluster.settle();
+  });
+
+  it("A candidate whose chain is behind gets no vote, however high its view is [S1]", () => {
+    const cluster = Cluster.open(3);
+    const { leader } = cluster;
+    const [behind, other] = cluster.others(leader) as [number, number];
+    // The node gets votes, but no blocks.
+    cluster.simulation.network.clog(behind);
+    cluster.commit(leader, 3);
+    const irreversible = cluster.height(leader);
+    expect(cluster.head(behind).height).toBeLessThan(irreversible);
+    cluster.crash(leader);
+    cluster.until("a leader", () => cluster.simulation.leader() !== undefined, 3_000);
+    expect(cluster.leader).toBe(other);
+    cluster.heal();
+    cluster.startAll();
+    cluster.settle();
+  });
+});
+
+describe("leaders", () => {
+  it("A leader without followers stops producing and steps down", () => {
+    const cluster = Cluster.open(3);
+    const { leader } = cluster;
+    cluster.commit(leader);
+    for (const other of cluster.others(leader)) cluster.crash(other, true);
+    cluster.until("it steps down", () => cluster.simulation.leader() === undefined, 1_000);
+    const { id } = cluster.head(leader);
+    cluster.submit(leader, 5);
+    cluster.advance(10_000);
+    expect(cluster.head(leader).id).toBe(id);
+    cluster.startAll();
+    cluster.settle();
+  });
+
+  it("A leader that hears of a higher view while it fills a block gives the block up. Its transactions are decided later, once", () => {
+    const cluster = Cluster.open(4);
+    const { leader } = cluster;
+    const usurper = cluster.scriptPeer(cluster.others(leader)[0] as number);
+    usurper.connect(leader);
+    cluster.advance(200);
+    const ids = cluster.submit(leader, 5_000);
+    cluster.until("it is filling a block", () => cluster.node(leader).replica.ledger.isProducing, 1_000);
+    const { view } = cluster.status(leader).engine;
+    // The reply has a higher view, like one of a leader that was elected behind a partition.
+    usurper.signed(leader, { kind: "heartbeatReply", content: { view: view + 1, round: 1 } });
+    cluster.until("it follows", () => cluster.status(leader).engine.status !== "leader", 100);
+    cluster.until("it gives the block up", () => !cluster.node(leader).replica.ledger.isProducing, 10);
+    cluster.elect();
+    cluster.settle();
+    for (const id of ids) expect(cluster.placeOf(id)).toBeDefined();
+  });
+
+  it("An idle leader that gets a transaction after a long time keeps its view, even with a slow disk", () => {
+    const cluster = Cluster.open(3, { faults: { ...NO_FAULTS, disk: { typicalMs: 150, capMs: 400 } } });
+    const { view } = cluster.status(cluster.leader).engine;
+    for (let i = 0; i < 10; i++) {
+      cluster.advance(10_000);
+      cluster.commit(i % 3);
+    }
+    expect(cluster.simulation.oracles.views.highestView).toBe(view);
+  });
+});
+
+// Memory of a producer that has led.
+
+setFlagsFromString("--expose-gc");
+const collect = runInNewContext("gc") as () => void;
+
+it("A former leader with an undecided block does not keep the following blocks in memory", async () => {
+  const cluster = Cluster.open(3);
+  const old = cluster.leader;
+  const [asked, other] = cluster.others(old) as [number, number];
+  const { height } = cluster.head(old);
+  cluster.submit(asked);
+  cluster.until("the leader has a block of what was passed on", () => cluster.head(old).height > height, 1_000);
+  // The others get the block, and their acks are lost.
+  cluster.block(asked, old);
+  cluster.block(other, old);
+  cluster.until("another one leads", () => ![old, undefined].includes(cluster.simulation.leader()), 10_000);
+  cluster.heal();
+  cluster.settle();
+  const later: WeakRef<object>[] = [];
+  for (let i = 0; i < 20; i++) {
+    cluster.commit(cluster.leader);
+    later.push(new WeakRef(cluster.head(old)));
+  }
+  for (let i = 0; i < 3; i++) {
+    cluster.advance(1_000); // until the state database has what they changed
+    cluster.commit(cluster.leader);
+  }
+  await new Promise((resolve) => void setImmediate(resolve)); // a new WeakRef holds its object until then
+  collect();
+  expect(later.filter((each) => each.deref() !== undefined)).toHaveLength(0);
+});

@@ -1,0 +1,238 @@
+/**
+ * Fairness under BFT: a lying leader cannot keep a transaction out for long or delay the others, and no correct leader
+ * is suspected.
+ * @module-tag long
+ */
+import { describe, expect, it } from "vitest";
+import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
+import type { Block } from "../../../../chain/block/block.ts";
+import { encodeList } from "../../../../chain/block/byteList.ts";
+import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
+import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
+import { voteDigest } from "../../../../consensus/bft/messages.ts";
+import { CONSENSUS_DEFAULTS, FORWARD_AGAIN_MS } from "../../../../consensus/constants.ts";
+import {
+  decodeSyncMessage,
+  encodeCertificatePayload,
+  encodeTransactionForward,
+} from "../../../../consensus/messages.ts";
+import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
+import type { LieName } from "../../../../tools/sim/byzantine/producer.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { type Cluster, letLie, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+/** With seed 4 the liar leads the first view. */
+const LIED_TO = { seed: 4, byzantine: 1 };
+/**
+ * Longest time, in ms, from the moment at which all producers know a transaction to its decision, whatever the leader
+ * does.
+ */
+const DECIDED_MS = 2 * CONSENSUS_DEFAULTS.viewTimeoutMs;
+
+const view = (cluster: Cluster, index: number): number => cluster.status(index).engine.view;
+
+/** A transaction that the workload of the simulator does not count. */
+function transaction(
+  cluster: Cluster,
+  payload: Uint8Array,
+  nonce: number,
+): { readonly id: string; readonly bytes: Uint8Array } {
+  const expiresAt = cluster.node(0).timeMs + 50_000;
+  const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16).fill(nonce), expiresAt });
+  const id = toHex(transactionId(bytes));
+  cluster.simulation.oracles.transactions.submitted(id);
+  return { id, bytes };
+}
+
+describe("a lying leader", () => {
+  it.each<[string, LieName]>([
+    ["some transactions", "favours"],
+    ["all but its own", "censorship"],
+  ])("A leader leaves out %s: the next leader decides them", (_, how) => {
+    const cluster = openBftCluster(4, LIED_TO);
+    const liar = cluster.leader;
+    letLie(cluster, liar, how);
+    const [one] = cluster.others(liar) as [number];
+    const since = new Map<string, number>();
+    let longestMs = 0;
+    const look = (): void => {
+      for (const [id, from] of since) {
+        if (cluster.placeOf(id) === undefined) continue;
+        longestMs = Math.max(longestMs, cluster.simulation.nowMs - from);
+        since.delete(id);
+      }
+    };
+    const first = cluster.height(one);
+    for (let i = 0; i < 60; i++) {
+      for (const id of cluster.submit(one)) since.set(id, cluster.simulation.nowMs);
+      cluster.submit(liar);
+      cluster.advance(50);
+      look();
+      // The lying leader makes progress all the time.
+      if (cluster.leader === liar) expect(cluster.height(one)).toBeGreaterThanOrEqual(first + i);
+    }
+    cluster.until("all are decided", () => (look(), since.size === 0), FORWARD_AGAIN_MS + DECIDED_MS);
+    expect(longestMs).toBeGreaterThan(FORWARD_AGAIN_MS);
+    expect(longestMs).toBeLessThan(FORWARD_AGAIN_MS + DECIDED_MS);
+    expect(cluster.leader).not.toBe(liar);
+  });
+
+  it("Other producers still watch over a transaction when 64 failing ones are in front of it", () => {
+    const cluster = openBftCluster(4, LIED_TO);
+    const liar = cluster.leader;
+    letLie(cluster, liar, "censorship");
+    const honest = cluster.others(liar);
+    const failing = Array.from(
+      { length: 64 },
+      (_, i) => transaction(cluster, new Uint8Array(20).fill(255), i + 1).bytes,
+    );
+    const toolkit = lieToolkitOf(cluster, liar);
+    for (const to of honest) toolkit.tell(to, "bulk", encodeTransactionForward(encodeList(failing)));
+    cluster.advance(100);
+    const [id] = cluster.submit(honest[0] as number) as [string];
+    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, FORWARD_AGAIN_MS + DECIDED_MS);
+    expect(cluster.leader).not.toBe(liar);
+  });
+
+  it("The next leader skips blocks that a lying leader has put on top of the certified chain", () => {
+    const windowBlocks = 8;
+    const cluster = openBftCluster(4, { ...LIED_TO, settings: { windowBlocks } });
+    const liar = cluster.leader;
+    const honest = cluster.others(liar) as [number, number, number];
+    cluster.commit(honest[0]);
+    const { block } = cluster.head(honest[0]);
+    // The tower has as many blocks as a node accepts without asking for them. Blocks above it would be too far ahead.
+    const tower = cluster.blockMaker.chain(block, block.header.view, liar, 3 * windowBlocks);
+    const scripted = cluster.scriptPeer(liar);
+    for (const index of honest) scripted.connect(index);
+    cluster.submit(honest[0]);
+    const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
+    cluster.until("somebody asks for another view", () => honest.some(asks), 5_000);
+    for (const each of tower) for (const index of honest) scripted.say(index, "chain", blockFrame(each));
+    expect(Math.max(...honest.map((index) => cluster.head(index).height))).toBe(tower.at(-1)?.header.height);
+    cluster.until("what waits is decided", () => cluster.simulation.workload.counts.irreversible === 2, 2_000);
+    expect(cluster.height(honest[0])).toBeLessThan(tower[2]?.header.height as number);
+  });
+
+  it("The next view opens above a lying leader's many blocks, which are prepared and not decided", () => {
+    const windowBlocks = 8;
+    const cluster = openBftCluster(4, { ...LIED_TO, settings: { windowBlocks } });
+    const liar = cluster.leader;
+    const honest = cluster.others(liar) as [number, number, number];
+    cluster.commit(honest[0]);
+    const { block } = cluster.head(honest[0]);
+    const tower = cluster.blockMaker.chain(block, block.header.view, liar, 3 * windowBlocks);
+    const top = tower.at(-1) as Block;
+    const { genesis, keys } = cluster.simulation;
+    const digest = voteDigest(genesis.chainId, false, { ...top.header, id: top.id });
+    const { producers } = genesis.configuration;
+    const signatures = producers.slice(0, 3).map((key, signer) => ({ signer, signature: keys.sign(key, digest) }));
+    const scripted = cluster.scriptPeer(liar);
+    for (const index of honest) scripted.connect(index);
+    cluster.submit(honest[0]);
+    // From this moment on the producers commit nothing of the liar's view.
+    const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
+    cluster.until("all ask for another view", () => honest.every(asks), 5_000);
+    for (const each of tower) for (const index of honest) scripted.say(index, "chain", blockFrame(each));
+    const certificate = encodeCertificatePayload(encodeQuorumCertificate(false, top.headerBytes, signatures));
+    for (const index of honest) scripted.unicast(index, "urgent", certificate);
+    cluster.until("what waits is decided", () => cluster.simulation.workload.counts.irreversible === 2, 10_000);
+    expect(cluster.height(honest[0])).toBeGreaterThan(top.header.height);
+  });
+
+  it("A lying leader that ends a change of the producers with an uncertified block does not decide who leads next", () => {
+    const cluster = openBftCluster(4, { ...LIED_TO, followers: 1 });
+    const liar = cluster.leader;
+    /** These blocks close the liar's view. After the first of them it is silent. */
+    const late: { to: number; parts: readonly Uint8Array[] }[] = [];
+    let isSilent = false;
+    cluster.node(liar).hostile = {
+      index: liar,
+      garbles: true,
+      instead: (lane, parts, to) => {
+        const sent = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
+        const isLast = sent?.ok === true && sent.value.kind === "block" && sent.value.block.header.closing;
+        isSilent ||= isLast;
+        if (isLast) late.push({ to, parts });
+        return isSilent ? [] : [parts];
+      },
+      healed: () => undefined,
+    };
+    cluster.propose(0, [4, 3, 2, 0]);
+    const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
+    cluster.until("the others ask for another view", () => [0, 2, 3].every(asks), 5_000);
+    for (const { to, parts } of late) cluster.node(liar).say(to, "chain", parts);
+    cluster.changed([4, 3, 2, 0], 10_000, [liar]);
+  });
+});
+
+describe("a correct leader", () => {
+  it.each([
+    ["idle", NO_WORKLOAD],
+    ["busy", { ...NO_WORKLOAD, transactionsPerSecond: 20 }],
+  ])("Nobody suspects a leader that is %s and did not know of a transaction: the others tell it", (_, workload) => {
+    const cluster = openBftCluster(4, { followers: 1, workload });
+    const { leader } = cluster;
+    const before = view(cluster, leader);
+    cluster.simulation.beginWorkload();
+    const payload = encodeKvPayload([{ kind: "put", key: utf8("untold"), value: utf8("") }]);
+    const { id, bytes } = transaction(cluster, payload, 3);
+    const scripted = cluster.scriptPeer(4);
+    for (const index of cluster.others(leader, 4)) {
+      scripted.connect(index);
+      scripted.unicast(index, "bulk", encodeTransactionForward(encodeList([bytes])));
+    }
+    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 1_000);
+    cluster.advance(2_000);
+    expect(cluster.others(4).map((index) => view(cluster, index))).toEqual([before, before, before, before]);
+  });
+
+  it("Nobody suspects a leader whose blocks are full while transactions wait behind many others", () => {
+    const latency = { lowMs: 50, highMs: 50, jitter: 0, tailChance: 0, tailMs: 0 };
+    const cluster = openBftCluster(4, {
+      faults: { ...NO_FAULTS, latency },
+      settings: { windowBlocks: 4, blockTransactions: 10 },
+    });
+    const { leader } = cluster;
+    const before = view(cluster, leader);
+    const ids = cluster.submit(cluster.others(leader)[0] as number, 1_200);
+    const isDecided = (): boolean => cluster.placeOf(ids.at(-1) as string) !== undefined;
+    const tookMs = cluster.until("all are decided", isDecided, 10_000);
+    expect(tookMs).toBeGreaterThan(FORWARD_AGAIN_MS + DECIDED_MS);
+    expect(view(cluster, leader)).toBe(before);
+  });
+});
+
+it("A producer that alone waits for another view gives its transactions to the leader of the others", () => {
+  const cluster = openBftCluster(4);
+  const { leader } = cluster;
+  const [alone] = cluster.others(leader) as [number];
+  cluster.advance(1_000);
+  cluster.submit(alone);
+  cluster.simulation.network.breakLink(alone, leader);
+  cluster.until("it asks for another view", () => cluster.status(alone).engine.status === "candidate", 1_000);
+  cluster.advance(5_000);
+  expect(cluster.others(alone).map((index) => view(cluster, index))).toEqual([1, 1, 1]);
+  for (let i = 0; i < 3; i++) {
+    const [id] = cluster.submit(alone) as [string];
+    cluster.until("it is decided at once", () => cluster.placeOf(id) !== undefined, 500);
+  }
+});
+
+it("A former producer whose lost record was confirmed gives its transactions to the present leader", () => {
+  const cluster = openBftCluster(4, { changes: true });
+  const { leader } = cluster;
+  const [former] = cluster.others(leader) as [number];
+  cluster.change(leader, cluster.others(former));
+  cluster.commit(leader);
+  cluster.crash(former);
+  cluster.node(former).damageDisk("confirmed");
+  cluster.start(former);
+  expect(cluster.status(former).engine.status).toBe("observer");
+  expect(view(cluster, former)).toBeGreaterThan(view(cluster, leader));
+  for (let i = 0; i < 3; i++) {
+    const [id] = cluster.submit(former) as [string];
+    cluster.until("it is decided at once", () => cluster.placeOf(id) !== undefined, 500);
+  }
+});

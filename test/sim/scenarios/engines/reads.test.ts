@@ -1,0 +1,138 @@
+/**
+ * Linearizable reads [R2] (docs/protocol.md, section 5). The oracle checks at each answer that the read missed nothing.
+ */
+import { describe, expect, it } from "vitest";
+import { utf8 } from "../../../../base/bytes.ts";
+import { encodeTransaction } from "../../../../chain/block/transaction.ts";
+import { CERTIFICATES_EVERY_MS, READ_PATIENCE_MS } from "../../../../consensus/replica/constants.ts";
+import { LINKS_SETTLE_MS } from "../../../../consensus/sync/constants.ts";
+import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+describe("linearizable reads", () => {
+  it("Every node answers them, also one that is no producer", () => {
+    const cluster = Cluster.open(3, { followers: 1 });
+    cluster.commit(cluster.leader, 20);
+    cluster.advance(500);
+    for (const index of cluster.up) {
+      const { seen } = cluster.reads;
+      cluster.read(index);
+      cluster.until("the read is answered", () => cluster.reads.seen > seen, 100);
+    }
+    expect(cluster.reads).toEqual({ seen: 4, refused: 0 });
+  });
+
+  it("Another node than the leader answers a read right after a write, without waiting for the next certificate", () => {
+    const cluster = Cluster.open(3, { engine: "vsr" });
+    const { leader } = cluster;
+    const [reader] = cluster.others(leader) as [number];
+    // The first blocks find the tree of links.
+    cluster.commit(leader);
+    cluster.advance(LINKS_SETTLE_MS + 500);
+    for (let i = 0; i < 10; i++) {
+      cluster.commit(leader);
+      const { seen } = cluster.reads;
+      cluster.read(reader);
+      cluster.until("the read is answered", () => cluster.reads.seen > seen, CERTIFICATES_EVERY_MS / 2);
+    }
+  });
+
+  it("A single producer answers by itself", () => {
+    const cluster = Cluster.open(1);
+    cluster.read(0);
+    expect(cluster.reads.seen).toBe(1);
+  });
+
+  it("Many reads share one round of heartbeats", () => {
+    let heartbeats = 0;
+    const cluster = Cluster.open(3, { followers: 1 });
+    cluster.commit(cluster.leader);
+    cluster.advance(500);
+    cluster.simulation.listeners.push({
+      sent: (node, _, lane, parts) => {
+        if (node.index === cluster.leader && lane === "urgent" && parts.at(-1)?.[0] === 19) heartbeats++;
+      },
+    });
+    for (let i = 0; i < 500; i++) for (const index of cluster.up) cluster.read(index);
+    cluster.until("all are answered", () => cluster.reads.seen === 2000, 100);
+    // Each of the two followers gets a heartbeat for a round that has begun before, one for the reads, and some of the
+    // idle time.
+    expect(heartbeats).toBeLessThanOrEqual(2 * 4);
+  });
+
+  it("A leader that was cut off refuses reads, and the readers of the majority see the newest blocks", () => {
+    const cluster = Cluster.open(3);
+    const old = cluster.leader;
+    cluster.commit(old);
+    cluster.cutOff(old);
+    cluster.read(old);
+    const leader = cluster.elect(old);
+    cluster.commit(leader, 5);
+    cluster.read(old);
+    for (const index of cluster.others(old)) cluster.read(index);
+    cluster.until("the majority's are answered", () => cluster.reads.seen === 2, 1_000);
+    cluster.advance(READ_PATIENCE_MS + 1_000);
+    expect(cluster.reads).toEqual({ seen: 2, refused: 2 });
+    cluster.heal();
+    cluster.settle();
+    cluster.read(old);
+    cluster.until("it reads again", () => cluster.reads.seen === 3, 1_000);
+  });
+
+  it("A new leader answers only when a block of its own view is decided", () => {
+    const cluster = Cluster.open(3);
+    const old = cluster.leader;
+    const [near, far] = cluster.others(old) as [number, number];
+    cluster.commit(old, 3);
+    // The successor has acknowledged a block, and does not hear that it is decided.
+    cluster.block(old, near);
+    cluster.commit(old, 3);
+    cluster.unblock(old, near);
+    cluster.crash(old);
+    cluster.read(near);
+    cluster.read(far);
+    cluster.elect(old);
+    cluster.until("both are answered", () => cluster.reads.seen === 2, READ_PATIENCE_MS);
+  });
+
+  it("Nodes refuse reads in time when there is no quorum, and a read that waits on a follower survives a restart of the leader", () => {
+    const cluster = Cluster.open(3);
+    const old = cluster.leader;
+    const [a, b] = cluster.others(old) as [number, number];
+    cluster.crash(a);
+    cluster.crash(b);
+    cluster.read(old);
+    cluster.advance(READ_PATIENCE_MS + 100);
+    expect(cluster.reads).toEqual({ seen: 0, refused: 1 });
+    cluster.startAll();
+    const leader = cluster.elect();
+    const reader = cluster.others(leader)[0] as number;
+    cluster.crash(leader);
+    cluster.read(reader);
+    cluster.until("it is answered by the next leader", () => cluster.reads.seen === 1, READ_PATIENCE_MS);
+  });
+});
+
+// Submitters whose answer was lost ask again, and always get one (docs/protocol.md, section 4, "Transactions").
+
+it("A lost transaction that is submitted again after its expiry is reported as expired, also on an idle chain", () => {
+  const cluster = Cluster.open(3);
+  const { leader } = cluster;
+  const { workload } = cluster.simulation;
+  cluster.cutOff(leader);
+  const bytes = encodeTransaction({
+    payload: encodeKvPayload([{ kind: "put", key: utf8("k"), value: utf8("v") }]),
+    nonce: new Uint8Array(16),
+    expiresAt: cluster.node(leader).timeMs + 100,
+  });
+  workload.submit(cluster.node(leader), [bytes]);
+  cluster.crash(leader);
+  cluster.heal();
+  const next = cluster.elect(leader);
+  cluster.advance(2_000);
+  const [follower] = cluster.others(leader, next) as [number];
+  const { height } = cluster.head(next).block.header;
+  workload.submit(cluster.node(follower), [bytes]);
+  cluster.until("it is told", () => workload.counts.expired === 1, 1_000);
+  expect(cluster.head(next).height).toBe(height + 1);
+});

@@ -1,0 +1,166 @@
+/**
+ * The broadcast of blocks and certificates along a tree of links (docs/network.md, "Broadcast"), and its cost for each
+ * block.
+ */
+import { describe, expect, it } from "vitest";
+import { CERTIFICATES_EVERY_MS } from "../../../../consensus/replica/constants.ts";
+import { LINKS_SETTLE_MS } from "../../../../consensus/sync/constants.ts";
+import { measureBroadcast, regularGraph, type BroadcastRow } from "../../../../tools/bench/broadcast.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+type Pairs = readonly (readonly [number, number])[];
+
+const mesh = (nodes: number): Pairs =>
+  Array.from({ length: nodes }, (_, a) => Array.from({ length: a }, (_, b) => [b, a] as const)).flat();
+/** Node 0 is the only producer, and the only neighbour of every other node. */
+const star = (nodes: number): Pairs => Array.from({ length: nodes - 1 }, (_, i) => [0, i + 1] as const);
+
+const run = (nodes: number, producers: number, pairs: Pairs, floods = false, seed = 5): BroadcastRow =>
+  measureBroadcast({ nodes, producers, pairs, floods, seed, seconds: 1, transactionBytes: 500 });
+
+/**
+ * Largest number of copies of a block that a node may get on average: one of a hundred blocks may cross one link too
+ * many.
+ */
+const COPIES_MAX = 1.01;
+
+describe("broadcast of blocks", () => {
+  it.each([
+    ["a mesh of three producers", 3, 3, mesh(3)],
+    ["a mesh of four producers", 4, 4, mesh(4)],
+    ["followers with links to everybody", 8, 3, mesh(8)],
+    ["twelve nodes of four links", 12, 3, regularGraph(12, 4, 3, 2)],
+  ])(
+    "%s: Each node gets one copy of a block, also soon after the leader crashed and came back",
+    { tags: "long" },
+    (_name, nodes, producers, pairs) => {
+      const { stable, afterChange, afterReturn } = run(nodes, producers, pairs, false, 50);
+      expect(stable.blocks).toBeGreaterThan(20);
+      expect(stable.copiesANode).toBeLessThanOrEqual(COPIES_MAX);
+      expect(stable.mostOnALink).toBe(1);
+      // The links come up one after the other, and each of them carries some unneeded copies at first. How many depends on
+      // the seed: with eight nodes, blocks need 2 to 14 others before them until each goes to every node once.
+      expect(afterChange.blocksUntilStable).toBeLessThanOrEqual(15);
+      for (const { copiesANode } of [afterChange, afterReturn]) expect(copiesANode).toBeLessThanOrEqual(1.3);
+    },
+  );
+
+  it("A star has no link to prune", () => {
+    const simulated = run(6, 1, star(6)).stable;
+    expect([simulated.copiesANode, simulated.mostOnALink]).toEqual([1, 1]);
+  });
+
+  it(
+    "A small mesh decides as fast as with flooding, because the leader's blocks arrive over one or two links",
+    { tags: "long" },
+    () => {
+      const [flooded, tree] = [run(4, 4, mesh(4), true), run(4, 4, mesh(4))];
+      expect(flooded.stable.copiesANode).toBeGreaterThan(1.9);
+      for (const phase of ["stable", "afterChange"] as const) {
+        expect(tree[phase].irreversibleMs).toBeLessThanOrEqual(1.1 * flooded[phase].irreversibleMs);
+        // Flooding sends a block over all links at once, and two fast links can be a shorter way than a slow one.
+        expect(tree[phase].everywhereMs).toBeLessThanOrEqual(1.1 * flooded[phase].everywhereMs + 1);
+      }
+    },
+  );
+});
+
+// Certificates when a leader makes one block after the other (docs/network.md, "Broadcast").
+
+/** First bytes of a graft and of a prune. */
+const TREE_CHANGES = [57, 58];
+
+it.each(["raft", "vsr"])(
+  "%s: Every node writes down new certificates again and again, so that it can prove its blocks",
+  { tags: "long" },
+  (engine) => {
+    const cluster = Cluster.open(3, { engine, followers: 1 });
+    const { simulation, leader } = cluster;
+    const newest = new Map();
+    const writtenAt = new Map();
+    let longestMs = 0;
+    const commitFor = (ms) => {
+      for (const end = simulation.nowMs + ms; simulation.nowMs < end;) cluster.commit(leader);
+    };
+    commitFor(LINKS_SETTLE_MS + 500);
+    simulation.listeners.push({
+      stepped: ({ index }, _, effects) => {
+        for (const effect of effects) {
+          if (effect.kind !== "persist" || effect.irreversible === undefined) continue;
+          const { irreversible } = effect;
+          const height = irreversible.certificate.length > 0 ? irreversible.height : irreversible.below?.height;
+          if (height === undefined) continue;
+          expect(height).toBeGreaterThan(newest.get(index) ?? 0);
+          newest.set(index, height);
+          longestMs = Math.max(longestMs, simulation.nowMs - (writtenAt.get(index) ?? simulation.nowMs));
+          writtenAt.set(index, simulation.nowMs);
+        }
+      },
+    });
+    commitFor(1_000);
+    expect(newest.size).toBe(4);
+    expect(longestMs).toBeLessThan(5 * CERTIFICATES_EVERY_MS);
+  },
+);
+
+it(
+  "The broadcast tree stays the same while a leader makes one block after the other, and each node passes certificates on",
+  { tags: "long" },
+  () => {
+    for (const seed of [2, 3]) {
+      const cluster = Cluster.open(3, { seed, followers: 2 });
+      const { simulation, leader } = cluster;
+      const commitFor = (ms) => {
+        for (const end = simulation.nowMs + ms; simulation.nowMs < end;) cluster.commit(leader);
+      };
+      commitFor(LINKS_SETTLE_MS + 500);
+      let changes = 0;
+      simulation.listeners.push({
+        sent: (_, __, lane, parts) => {
+          if (lane === "urgent" && TREE_CHANGES.includes(parts.at(-1)?.[0])) changes++;
+        },
+      });
+      commitFor(1_500);
+      expect(changes).toBe(0);
+    }
+  },
+);
+
+// Cost of small blocks in messages and virtual time. A change that adds a message or a write to each block fails here.
+// `cairn bench cost` measures real nodes.
+
+const BLOCKS = 50;
+const SETTLED_MS = 2_000;
+
+it.each([
+  // One block to each of the two followers, and one ack from each.
+  ["raft", 3, 4],
+  ["vsr", 3, 4],
+  // Each producer also sends two votes to each other one, and a certificate now and then.
+  ["bft", 4, 28],
+] as const)(
+  "%s, %d producers, one transaction after the other: A block costs at most %d frames, and one write at each node",
+  { tags: "long" },
+  (engine, producers, most) => {
+    let frames = 0;
+    let writes = 0;
+    const cluster = Cluster.open(producers, {
+      engine,
+      listener: { sent: () => void frames++, persisted: () => void writes++ },
+    });
+    cluster.settle();
+    // The first blocks find the tree of links, and neighbours exchange more messages until it is stable.
+    for (const until = cluster.simulation.nowMs + SETTLED_MS; cluster.simulation.nowMs < until;)
+      cluster.commit(cluster.leader);
+    frames = writes = 0;
+    const began = cluster.simulation.nowMs;
+    for (let i = 0; i < BLOCKS; i++) cluster.commit(cluster.leader);
+    // Heartbeats and news of routes depend on time and not on blocks.
+    const idle = cluster.simulation.nowMs - began;
+    const [inBlocks, written] = [frames, writes];
+    frames = 0;
+    cluster.advance(idle);
+    expect((inBlocks - frames) / BLOCKS).toBeLessThanOrEqual(most + 0.5);
+    expect(written / BLOCKS / producers).toBeLessThanOrEqual(engine === "bft" ? 2.5 : 1.5);
+  },
+);

@@ -1,0 +1,236 @@
+/**
+ * Nodes that are far behind fetch ranges of blocks from several peers (docs/protocol.md, section 3), which may stall,
+ * crash or lie.
+ * @module-tag long
+ */
+import { describe, expect, it } from "vitest";
+import { concatBytes } from "../../../../base/bytes.ts";
+import { decodeBlock } from "../../../../chain/block/block.ts";
+import { elementAt } from "../../../../chain/block/byteList.ts";
+import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
+import { CHAINS_HEARD_MS, GAP_BLOCKS } from "../../../../consensus/replica/constants.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
+import type { Lane } from "../../../../net/types.ts";
+import { falselySigned } from "../../../../tools/sim/byzantine/liar.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { comeToRest } from "../../../../tools/sim/run.ts";
+import { calmNetwork, Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
+import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+
+const LIMITS = { farBehindBlocks: 32, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
+const FOLLOWER = 3;
+
+/** Records what the follower receives and logs. */
+class Watched {
+  streamed = 0;
+  pulls = 0;
+  /** The others have the whole chain. */
+  isBehind = false;
+}
+
+/** Three producers with `blocks` blocks; node 3, the follower, is down and has none of them. */
+function farBehind(
+  blocks: number,
+  options: ClusterOptions = {},
+  down: readonly number[] = [FOLLOWER],
+): { cluster: Cluster; watched: Watched } {
+  const watched = new Watched();
+  const cluster = Cluster.open(3, {
+    followers: 1,
+    syncLimits: LIMITS,
+    ...options,
+    listener: {
+      stepped: (node, input, effects) => {
+        if (node.index !== FOLLOWER) return;
+        if (input.kind === "received" && input.lane === "chain") {
+          const message = readWire("chain", [input.frame]);
+          if (message.kind === "block") watched.streamed++;
+        }
+        for (const effect of effects)
+          if (effect.kind === "log" && effect.message.includes("far behind")) watched.pulls++;
+        const { sync, sizes, head } = node.replica.status();
+        if ((sizes["pullRanges"] ?? 0) > 0) expect(sync.state).toBe("syncing");
+        if (head.height === 0 && watched.isBehind) expect(sync.state).not.toBe("synced");
+      },
+    },
+  });
+  for (const each of down) cluster.crash(each);
+  while (cluster.simulation.oracles.finality.height < blocks) cluster.commit(cluster.leader);
+  watched.isBehind = true;
+  return { cluster, watched };
+}
+
+/**
+ * Falsifies the signatures of the blocks up to a height in a range. The hashes of the blocks do not cover them, so that
+ * the range still looks right.
+ */
+function withFalseSignatures(lane: Lane, parts: readonly Uint8Array[], upTo: number): readonly Uint8Array[] {
+  const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;
+  const decoded = opened && decodePayload("", opened.payload);
+  if (decoded?.ok !== true || decoded.value.kind !== "rangeResponse") return parts;
+  const { blocks, proof } = decoded.value.response;
+  const lies = Array.from({ length: blocks.count }, (_, index) => {
+    const block = decodeBlock(elementAt(blocks, index));
+    if (!block.ok) throw new Error(block.error.code);
+    const { height } = block.value.header;
+    return height <= upTo && height % 10 === 5 ? falselySigned(block.value) : block.value;
+  });
+  return encodeEnvelope(opened!.envelope, encodeRangeResponsePayload(lies, proof));
+}
+
+function caughtUp(cluster: Cluster, boundMs = 30_000): void {
+  cluster.until(
+    "it has caught up",
+    () => cluster.height(FOLLOWER) >= cluster.simulation.oracles.finality.height,
+    boundMs,
+  );
+}
+
+describe("a follower that is far behind", () => {
+  it(
+    "It fetches old blocks in ranges and gets new ones as a stream, and no block twice",
+    { tags: "long", timeout: 120_000 },
+    () => {
+      const { cluster, watched } = farBehind(2_100, { syncLimits: undefined as never });
+      cluster.start(FOLLOWER);
+      caughtUp(cluster);
+      expect(watched.pulls).toBe(1);
+      // Only blocks inside the window are streamed, by at most three producers.
+      expect(watched.streamed).toBeLessThanOrEqual(3 * 256);
+      cluster.simulation.run(comeToRest(cluster.simulation));
+    },
+  );
+
+  it(
+    "It catches up while the chain grows, and fetches ranges again when it falls behind again",
+    { tags: "long", timeout: 60_000 },
+    () => {
+      const { cluster, watched } = farBehind(200, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 60 } });
+      cluster.simulation.beginWorkload();
+      cluster.start(FOLLOWER);
+      cluster.advance(4_000);
+      expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
+      expect(watched.pulls).toBe(1);
+      cluster.simulation.network.clog(FOLLOWER);
+      cluster.cutOff(FOLLOWER);
+      cluster.advance(12_000);
+      cluster.simulation.network.clearAll();
+      cluster.advance(8_000);
+      expect(watched.pulls).toBeGreaterThan(1);
+      expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
+      cluster.simulation.endWorkload();
+      cluster.simulation.run(comeToRest(cluster.simulation));
+    },
+  );
+
+  it("It goes on with other peers when one peer stalls or crashes", { timeout: 60_000 }, () => {
+    const { cluster, watched } = farBehind(600);
+    const [stalled, dying] = cluster.others(cluster.leader, FOLLOWER) as [number, number];
+    cluster.start(FOLLOWER);
+    cluster.until("the pull is under way", () => cluster.height(FOLLOWER) >= 32, 10_000);
+    // The paused node stays connected, and nothing that it sends arrives.
+    cluster.node(stalled).pause(60_000);
+    cluster.until("it goes on without it", () => cluster.height(FOLLOWER) >= 300, 10_000);
+    cluster.crash(dying, true);
+    cluster.until("it goes on without both", () => cluster.height(FOLLOWER) >= 560, 20_000);
+    expect(watched.pulls).toBe(1);
+    cluster.start(dying);
+    caughtUp(cluster);
+  });
+
+  it("It accepts nothing from a peer that lies, and does not need that peer", { timeout: 60_000 }, () => {
+    const { cluster } = farBehind(300, { followers: 2, faults: { ...NO_FAULTS, lies: true } });
+    cluster.until("the liar has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
+    cluster.start(FOLLOWER);
+    caughtUp(cluster);
+    cluster.settle();
+  });
+
+  it("It streams no blocks that it has not checked, and a node behind it gets all blocks", { timeout: 60_000 }, () => {
+    // Node 4 is the only source of the follower, and its blocks have the right hashes. Node 5 is linked to the follower
+    // only.
+    const [source, below] = [4, 5];
+    const { cluster } = farBehind(300, { followers: 3 }, [FOLLOWER, below]);
+    cluster.intercept(source, (lane, parts) => [withFalseSignatures(lane, parts, 200)]);
+    cluster.part([FOLLOWER], [0, 1, 2, source]);
+    cluster.part([below], [0, 1, 2, source]);
+    cluster.start(FOLLOWER);
+    cluster.start(below);
+    cluster.advance(2_000);
+    cluster.join([FOLLOWER], [source]);
+    cluster.until("the follower streams to who is below it", () => cluster.height(below) > 0, 10_000);
+    expect(cluster.height(FOLLOWER)).toBeLessThan(200);
+    cluster.until(
+      "it has caught up",
+      () => cluster.height(below) >= cluster.simulation.oracles.finality.height,
+      60_000,
+    );
+    expect(cluster.simulation.oracles.finality.height).toBe(cluster.height(FOLLOWER));
+  });
+
+  it("It calls itself synced only when it has the blocks of a lone peer that has no certificate", () => {
+    const { cluster } = farBehind(100, { followers: 2 });
+    cluster.until("the source has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
+    cluster.crash(4);
+    cluster.part([FOLLOWER, 4], [0, 1, 2]);
+    cluster.start(4);
+    cluster.start(FOLLOWER);
+    cluster.until("it is synced", () => cluster.status(FOLLOWER).sync.state === "synced", 10_000);
+    expect(cluster.status(FOLLOWER).head.height).toBe(cluster.head(4).height);
+  });
+
+  it.each([
+    ["goes on", true],
+    ["falls silent meanwhile", false],
+  ])(
+    "It soon gets the blocks that it dropped while it chose a chain, whether the chain %s",
+    { tags: "long", timeout: 120_000 },
+    (_, goesOn) => {
+      const late = 4;
+      const calm = calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 });
+      const cluster = Cluster.open(4, calm);
+      cluster.simulation.beginWorkload();
+      cluster.advance(1_000);
+      cluster.crash(late);
+      cluster.advance(1_500);
+      cluster.start(late);
+      cluster.advance(1_500);
+      if (!goesOn) cluster.simulation.endWorkload();
+      const isThere = (): boolean => cluster.height(0) - cluster.height(late) < GAP_BLOCKS;
+      cluster.until("it has caught up", isThere, CHAINS_HEARD_MS);
+    },
+  );
+
+  it("After a crash it continues with the blocks on its disk", { timeout: 60_000 }, () => {
+    const { cluster, watched } = farBehind(600);
+    let before = 0;
+    for (const at of [48, 150, 300, 450]) {
+      cluster.start(FOLLOWER);
+      // The follower keeps the blocks, and hears again that the last of them are irreversible.
+      expect(cluster.head(FOLLOWER).height).toBeGreaterThanOrEqual(before);
+      cluster.until(`it is at ${at}`, () => cluster.height(FOLLOWER) >= at, 20_000);
+      before = cluster.height(FOLLOWER);
+      cluster.crash(FOLLOWER, true);
+    }
+    cluster.start(FOLLOWER);
+    caughtUp(cluster);
+    expect(watched.pulls).toBe(5);
+    cluster.simulation.run(comeToRest(cluster.simulation));
+  });
+
+  it("It reports that no peer has the blocks when that is so", { timeout: 60_000 }, () => {
+    // The chain is longer than what is asked for at once, so that requests are under way when the node is cut off.
+    const { cluster } = farBehind(300);
+    cluster.start(FOLLOWER);
+    cluster.until("the pull is under way", () => cluster.height(FOLLOWER) >= 16, 10_000);
+    cluster.cutOff(FOLLOWER);
+    cluster.advance(10_000);
+    const { sync } = cluster.status(FOLLOWER);
+    expect([sync.state, sync.stalledBecause]).toEqual([
+      "syncing",
+      "no connected peer serves the blocks that come next",
+    ]);
+    cluster.heal();
+    caughtUp(cluster);
+  });
+});

@@ -1,0 +1,231 @@
+/**
+ * New nodes start from a snapshot that producers have signed (docs/protocol.md, section 8), and then behave as if they
+ * had replayed the chain.
+ * @module-tag long
+ */
+import { describe, expect, it } from "vitest";
+import { concatBytes } from "../../../../base/bytes.ts";
+import { decodePayload, encodeSnapshotPiece } from "../../../../consensus/messages.ts";
+import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { Dice } from "../../../../tools/sim/world/dice.ts";
+import { falseBeginning, falsePiece } from "../../../../tools/sim/byzantine/liar.ts";
+import { NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
+const NEWCOMER = 3;
+/** Longer than a transaction can wait, so that a new node does not need the blocks from before. */
+const EXPIRY_MS = 61_000;
+
+/** Three producers whose chain has old blocks, newer ones and a proven snapshot. Node 3 is down and has nothing. */
+function longChain(options = {}) {
+  const cluster = Cluster.open(3, { followers: 1, syncLimits: LIMITS, snapshots: true, ...options });
+  cluster.crash(NEWCOMER);
+  const grow = (blocks) => cluster.grow(cluster.leader, blocks);
+  grow(50);
+  cluster.advance(EXPIRY_MS);
+  grow(60);
+  cluster.advance(5_000);
+  cluster.commit(cluster.leader);
+  cluster.advance(5_000);
+  const joined = () => cluster.simulation.oracles.snapshots.joined;
+  const caughtUp = (boundMs = 30_000) =>
+    cluster.until(
+      "it has caught up",
+      () => cluster.height(NEWCOMER) >= cluster.simulation.oracles.finality.height,
+      boundMs,
+    );
+  return { cluster, joined, caughtUp, grow };
+}
+
+/** Replaces each piece of a snapshot that node 4 sends by the result of `lieFor`, or drops it. */
+function lie(cluster, lieFor) {
+  const node = cluster.node(4);
+  cluster.simulation.oracles.distrust(node.key);
+  cluster.intercept(node.index, (lane, parts) => {
+    const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;
+    const decoded = opened && decodePayload("", opened.payload);
+    if (decoded?.ok !== true || decoded.value.kind !== "snapshotPiece") return [parts];
+    const said = lieFor(decoded.value.piece);
+    return said === undefined ? [] : [encodeEnvelope(opened.envelope, said)];
+  });
+}
+
+describe("a node that is far behind", () => {
+  it(
+    "It starts from a snapshot and the newest blocks, and gets the same state as all others",
+    { timeout: 60_000 },
+    () => {
+      const { cluster, joined, caughtUp, grow } = longChain();
+      cluster.start(NEWCOMER);
+      caughtUp();
+      expect(joined()).toBe(1);
+      expect(cluster.node(NEWCOMER).disk.firstHeight).toBeGreaterThan(40);
+      grow(5);
+      cluster.settle();
+    },
+  );
+
+  it("A transaction that it accepts while it joins gets into the chain", { timeout: 60_000 }, () => {
+    const { cluster, joined } = longChain();
+    // The leader does not get the transaction before the node begins with the snapshot.
+    cluster.intercept(NEWCOMER, (_lane, parts) => {
+      const opened = decodeEnvelope(concatBytes(...parts));
+      const decoded = opened && decodePayload("", opened.payload);
+      return joined() === 0 && decoded?.ok === true && decoded.value.kind === "transactionForward" ? [] : [parts];
+    });
+    cluster.start(NEWCOMER);
+    cluster.until("it joins", () => cluster.status(NEWCOMER).sync.joining !== undefined, 10_000);
+    const id = cluster.write(NEWCOMER, "early");
+    expect(joined()).toBe(0);
+    const isDecided = () => cluster.simulation.oracles.transactions.placeOf(id) !== undefined;
+    cluster.until("the transaction is in the chain", isDecided, 30_000);
+    expect(joined()).toBe(1);
+  });
+
+  it("It replays the chain when no node has a snapshot", { timeout: 60_000 }, () => {
+    const { cluster, joined, caughtUp } = longChain({ snapshots: false });
+    cluster.start(NEWCOMER);
+    caughtUp();
+    expect(joined()).toBe(0);
+    expect(cluster.node(NEWCOMER).disk.firstHeight).toBe(1);
+  });
+
+  it(
+    "It starts from a snapshot when all nodes have deleted the blocks that it lacks, however few these are",
+    { timeout: 60_000 },
+    () => {
+      const { cluster, joined, caughtUp, grow } = longChain({ prunes: () => 1, joinBlocks: 1_000 });
+      for (let periods = 0; periods < 5; periods++) {
+        grow(5);
+        cluster.advance(5_000);
+      }
+      cluster.start(NEWCOMER);
+      caughtUp(90_000);
+      expect(joined()).toBe(1);
+      cluster.settle();
+    },
+  );
+
+  it("It reports its progress, and resumes with what it has when it is killed meanwhile", { timeout: 60_000 }, () => {
+    const { cluster, joined, caughtUp } = longChain();
+    const seen = [];
+    for (let kills = 0; kills < 10; kills++) {
+      cluster.start(NEWCOMER);
+      const isUnderWay = () => (cluster.status(NEWCOMER).sync.joining?.held ?? 0) > kills || joined() > 0;
+      cluster.until("a part more is here", isUnderWay, 10_000);
+      seen.push(cluster.status(NEWCOMER).sync.joining?.held ?? 0);
+      if (joined() > 0) break;
+      cluster.crash(NEWCOMER);
+    }
+    if (!cluster.node(NEWCOMER).isUp) cluster.start(NEWCOMER);
+    caughtUp();
+    expect(joined()).toBe(1);
+    expect(seen.length).toBeGreaterThan(2);
+    cluster.settle();
+  });
+
+  it("It accepts no false piece of a snapshot, and gets the pieces from other nodes", { timeout: 60_000 }, () => {
+    const { cluster, joined, caughtUp } = longChain({ followers: 2 });
+    const dice = new Dice(1);
+    lie(cluster, (piece) => falsePiece(piece, dice));
+    cluster.start(NEWCOMER);
+    caughtUp(60_000);
+    expect(joined()).toBe(1);
+    cluster.settle();
+  });
+
+  it(
+    "It notices a false list of the blocks that it needs with the snapshot, and asks other nodes",
+    { timeout: 60_000 },
+    () => {
+      const { cluster, joined, caughtUp } = longChain({ followers: 2 });
+      const dice = new Dice(1);
+      const isOffer = ({ piece, content }) => piece === PIECE.offer && content.length > 0;
+      lie(cluster, (piece) =>
+        encodeSnapshotPiece(isOffer(piece) ? { ...piece, content: falseBeginning(piece.content, dice) } : piece),
+      );
+      cluster.part([NEWCOMER], [0, 1, 2]);
+      cluster.start(NEWCOMER);
+      cluster.advance(500);
+      cluster.heal();
+      caughtUp(60_000);
+      expect(joined()).toBe(1);
+      cluster.settle();
+    },
+  );
+
+  it.each(["replays", "joins"])(
+    "A node that %s only accepts a chain that has the trusted block",
+    { timeout: 60_000 },
+    (how) => {
+      const trusted = { height: 20, id: "ab".repeat(32) };
+      const options = { snapshots: how === "joins", trustedBy: (index) => (index === NEWCOMER ? trusted : undefined) };
+      const wrong = longChain(options);
+      wrong.cluster.start(NEWCOMER);
+      wrong.cluster.advance(20_000);
+      expect(wrong.cluster.height(NEWCOMER)).toBe(0);
+      expect(wrong.cluster.status(NEWCOMER).sync.stalledBecause).toMatch(
+        /shows that the trusted block is in its chain/,
+      );
+      const right = longChain(options);
+      trusted.id = right.cluster.simulation.oracles.finality.idAt(20);
+      right.cluster.start(NEWCOMER);
+      right.caughtUp();
+      expect(right.joined()).toBe(how === "joins" ? 1 : 0);
+    },
+  );
+
+  it("A producer that lost its disk joins by a snapshot and takes part again", { timeout: 60_000 }, () => {
+    const { cluster, joined, grow } = longChain({ engine: "vsr", prunes: () => 1 });
+    const [lost] = cluster.others(cluster.leader, NEWCOMER);
+    cluster.crash(lost);
+    cluster.loseDisk(lost);
+    cluster.start(lost);
+    const takesPart = () => joined() === 1 && cluster.status(lost).engine.status === "follower";
+    cluster.until("it has joined, and takes part again", takesPart, 30_000);
+    cluster.start(NEWCOMER);
+    grow(3);
+    cluster.settle();
+  });
+
+  it("It accepts a snapshot of a later producer set than the one that it knows", { timeout: 60_000 }, () => {
+    const { cluster, joined, caughtUp, grow } = longChain({ followers: 2, changes: "proposed" });
+    cluster.simulation.propose(cluster.leader, [0, 1, 2, 4]);
+    cluster.until("the set has changed", () => cluster.head(0).setsAfter.current.producers.length === 4, 20_000);
+    grow(20);
+    cluster.advance(5_000);
+    grow(3);
+    cluster.advance(5_000);
+    cluster.start(NEWCOMER);
+    caughtUp();
+    expect(joined()).toBe(1);
+    cluster.settle();
+  });
+});
+
+it("A snapshot is made in each period, also while many blocks are made", { tags: "long", timeout: 60_000 }, () => {
+  const workload = { ...NO_WORKLOAD, transactionsPerSecond: 100 };
+  const cluster = Cluster.open(3, { snapshots: true, workload });
+  const { oracles, snapshotsEveryMs } = cluster.simulation;
+  const periods = 5;
+  cluster.simulation.beginWorkload();
+  cluster.advance(periods * snapshotsEveryMs);
+  expect(oracles.snapshots.proven).toBeGreaterThanOrEqual(3 * (periods - 2));
+  cluster.simulation.endWorkload();
+});
+
+it("A producer whose disk needs longer than a period does not keep the others from having proven snapshots", () => {
+  const slow = 1;
+  const periodMs = 4_000;
+  const storingOf = (index) => (index === slow ? { takesPeriods: 1.5 } : {});
+  const cluster = Cluster.open(3, { snapshots: true, snapshotsEveryMs: periodMs, snapshotHabitsOf: storingOf });
+  cluster.crash(2);
+  cluster.elect();
+  for (let steps = 0; steps < 60; steps++) {
+    cluster.commit(0);
+    cluster.advance(periodMs / 5);
+  }
+  for (const index of [0, slow]) expect(cluster.node(index).snapshotDisk.lowestNeeded).toBeDefined();
+});

@@ -1,0 +1,46 @@
+/** Blocks that an operator rejects on one node (docs/protocol.md, section 2): this takes back no promise. */
+import { describe, expect, it } from "vitest";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+describe.each(["raft", "vsr"] as const)("a rejected block under %s", (engine) => {
+  it("A producer that acknowledged it elects nobody who lacks it [S6]", () => {
+    const cluster = Cluster.open(3, { engine });
+    const first = cluster.leader;
+    const [voter, other] = cluster.others(first) as [number, number];
+    cluster.commit(first);
+    cluster.advance(500);
+    cluster.cutOff(other);
+    const [id] = cluster.submit(first) as [string];
+    cluster.until("the first two have decided it", () => cluster.placeOf(id) !== undefined, 2_000);
+    // The voter has acknowledged the block, and does not know that it is decided.
+    cluster.cutOff(voter);
+    cluster.node(voter).reject();
+    expect(cluster.head(voter).height).toBe((cluster.placeOf(id) as { height: number }).height - 1);
+    cluster.crash(first);
+    cluster.join([voter], [other]);
+    cluster.advance(10_000);
+    expect(cluster.simulation.leader()).toBeUndefined();
+    cluster.node(voter).accept();
+    cluster.crash(voter);
+    cluster.heal();
+    cluster.startAll();
+    cluster.settle();
+  });
+
+  it("A leader that made it gives up its view, and makes no second block at its height", () => {
+    const cluster = Cluster.open(3, { engine });
+    const first = cluster.leader;
+    cluster.commit(first);
+    cluster.part([first], cluster.others(first));
+    cluster.submit(first);
+    cluster.advance(50);
+    const { height, view } = cluster.head(first);
+    cluster.node(first).reject();
+    expect(cluster.status(first).engine.status).not.toBe("leader");
+    cluster.submit(first);
+    cluster.advance(2_000);
+    expect(cluster.head(first)).toMatchObject({ height: height - 1, view });
+    cluster.heal();
+    cluster.settle();
+  });
+});

@@ -1,0 +1,120 @@
+/** Files of snapshots that producers have signed. */
+import { cpSync, mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeAll, describe, expect, it } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { verifyKept } from "../../src/inspect/verifyKept.ts";
+import { createKvApplication } from "../../src/kv/kv.ts";
+import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
+import { beginCheck, installSnapshot } from "../../src/snapshot/installSnapshot.ts";
+import { ProvenCheck } from "../../src/snapshot/snapshotCheck.ts";
+import { readSnapshot, type SnapshotRecord, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
+import { proofFile, snapshotDir, snapshotFile } from "../../src/storage/storedSnapshot.ts";
+import { bestSnapshot, completeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import {
+  chainOf,
+  directoryOf,
+  fillNode,
+  proofOf,
+  scratch,
+  snapshotOf,
+  startIn,
+  transactionOf,
+} from "../node/filledNode.ts";
+
+const BLOCKS = 240;
+const root = scratch();
+const source = join(root, "source");
+const kv = createKvApplication();
+
+/** Gives a node a snapshot that this key has signed. */
+function prove(dir: string, key: Pick<NodeKey, "publicKey" | "sign">): void {
+  mkdirSync(snapshotDir(dir), { recursive: true });
+  const { root: made } = snapshotOf(dir, BLOCKS, snapshotFile(dir, BLOCKS));
+  writeFileSync(proofFile(dir, BLOCKS), proofOf(made, chainOf(dir).chainId, key));
+}
+
+beforeAll(async () => {
+  await fillNode(source, BLOCKS, { "p2p.listen": "127.0.0.1:0" });
+  prove(source, directoryOf(source).key);
+});
+
+async function recordsOf(dir = source): Promise<SnapshotRecord[]> {
+  const records: SnapshotRecord[] = [];
+  for await (const record of readSnapshot(writeSnapshot(bestSnapshot(dir)))) records.push(record);
+  return records;
+}
+
+async function* from(records: readonly SnapshotRecord[]): AsyncGenerator<SnapshotRecord, void, undefined> {
+  yield* records;
+}
+
+async function check(records: readonly SnapshotRecord[]): Promise<ProvenCheck> {
+  const reader = from(records);
+  const opened = await beginCheck(reader, () => kv);
+  if (!(opened instanceof ProvenCheck)) throw new Error("it is not proven");
+  for await (const record of reader) opened.take(record);
+  opened.end();
+  return opened;
+}
+
+it("a proven snapshot is checked by the genesis alone", async () => {
+  expect(await check(await recordsOf())).toMatchObject({ height: BLOCKS, blocks: 122, entries: 3 * BLOCKS + 1 });
+});
+
+it("a node that is made of a proven snapshot continues the chain, and gives the snapshot to others", async () => {
+  const dir = join(root, "restored");
+  const node = { key: generateNodeKey(), settings: { "p2p.listen": "127.0.0.1:0" } };
+  const options = { node, applicationOf: () => kv, onProgress: () => undefined };
+  expect(await installSnapshot(dir, from(await recordsOf()), options)).toMatchObject({ ok: true });
+  expect(await verifyKept(dir, kv, () => undefined)).toMatchObject({ ok: true, blocks: 122 });
+  expect(await recordsOf(dir)).toEqual(await recordsOf());
+  const running = await startIn(dir);
+  expect(running.api.status()).toMatchObject({ irreversible: { height: BLOCKS }, node: { role: "follower" } });
+  expect(running.api.read(utf8("first"), "irreversible")).toBeDefined();
+  await running.stop();
+});
+
+it("a backup has writes after the proven snapshot, although their state is not signed", async () => {
+  const kindOf = async (dir: string) => (await completeSnapshot(dir).next()).value?.kind;
+  expect(await kindOf(source)).toBe("offer");
+  const dir = join(root, "later");
+  cpSync(source, dir, { recursive: true });
+  const node = await startIn(dir);
+  await expect.poll(() => node.api.status().consensus.leader).toBeTruthy();
+  const [late] = await node.api.submit([transactionOf("late", Date.now() + 20_000)], "irreversible", 10_000);
+  expect(late).toMatchObject({ status: "irreversible" });
+  await node.stop();
+  expect(await kindOf(dir)).toBe("head");
+});
+
+describe("a proven snapshot is refused", () => {
+  it("when somebody else has signed it", async () => {
+    const dir = join(root, "forged");
+    cpSync(source, dir, { recursive: true });
+    prove(dir, generateNodeKey());
+    await expect(recordsOf(dir).then(check)).rejects.toThrow("no quorum of the producers has signed it");
+  });
+
+  it.each([
+    [
+      "a part is changed",
+      "part",
+      (bytes: Uint8Array) => void (bytes[bytes.length - 1]! ^= 1),
+      "not what the producers",
+    ],
+    ["a block is changed", "block", (bytes: Uint8Array) => void (bytes[100]! ^= 1), "block|decode"],
+  ])("when %s", async (_, kind, change, words) => {
+    const records = structuredClone(await recordsOf());
+    const record = records.findLast((each) => each.kind === kind)!;
+    change((record.kind === "part" ? record.part : (record as { block: Uint8Array }).block) as Uint8Array);
+    await expect(check(records)).rejects.toThrow(new RegExp(words));
+  });
+
+  it("when a block is missing", async () => {
+    const records = await recordsOf();
+    const blocks = records.filter(({ kind }) => kind === "block");
+    for (const missing of [blocks[0], blocks[50], blocks.at(-1)])
+      await expect(check(records.filter((each) => each !== missing))).rejects.toThrow("block");
+  });
+});

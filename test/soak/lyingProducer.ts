@@ -1,0 +1,109 @@
+/**
+ * `node lyingProducer.ts start DIR --each SECONDS --tenure BLOCKS [--lies NAME,...]` runs a producer with the product's
+ * replica, disk and links, and lies between replica and links. It tells one lie after the other, over and over: those
+ * that are named, or all that the simulator knows. Standard error says which.
+ */
+import { performance } from "node:perf_hooks";
+import { parseArgs } from "node:util";
+import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
+import { LinkLayer } from "../../net/link/layer.ts";
+import type { Lane } from "../../net/types.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import { createKvApplication } from "../../src/kv/kv.ts";
+import { toGenesis } from "../../src/directory/genesisFile.ts";
+import { Replica } from "../../consensus/replica/replica.ts";
+import { ByzantineProducer, LIE_NAMES, type LieName } from "../../tools/sim/byzantine/producer.ts";
+import { LieToolkit } from "../../tools/sim/byzantine/toolkit.ts";
+import { Dice } from "../../tools/sim/world/dice.ts";
+import { readDirectory, serveNode } from "../../tools/network/serveNode.ts";
+
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: {
+    each: { type: "string", default: "8" },
+    tenure: { type: "string", default: "100" },
+    lies: { type: "string" },
+  },
+});
+const flags = { "consensus.tenureBlocks": { flag: "--tenure", value: Number(values.tenure) } };
+const directory = readDirectory(positionals[1] ?? "", { flags });
+const { key } = directory;
+const genesis = toGenesis(directory.genesis);
+const { producers } = genesis.configuration;
+
+/** Producers in their order, then other nodes that frames went to. */
+const nodes = producers.map((each, index) => ({ index, key: each, isProducer: true }));
+
+function indexOf(peer: string): number {
+  const known = nodes.find((each) => each.key === peer);
+  if (known !== undefined) return known.index;
+  nodes.push({ index: nodes.length, key: peer, isProducer: false });
+  return nodes.length - 1;
+}
+
+// The liar stands between the product's replica and its links.
+
+const send = Reflect.get(LinkLayer.prototype, "send") as LinkLayer["send"];
+const step = Reflect.get(Replica.prototype, "step") as Replica["step"];
+const running: { links?: LinkLayer; replica?: Replica } = {};
+
+LinkLayer.prototype.send = function (this: LinkLayer, to: string, lane: Lane, parts: readonly Uint8Array[]): boolean {
+  running.links = this;
+  let sent = true;
+  for (const each of liar.instead(lane, parts, indexOf(to))) sent = send.call(this, to, lane, each) && sent;
+  return sent;
+};
+
+Replica.prototype.step = function (this: Replica, input, now) {
+  running.replica = this;
+  if (!liar.hears(input)) return [];
+  const effects = step.call(this, input, now);
+  liar.stepped(input, effects);
+  return effects;
+};
+
+const liar = new ByzantineProducer(
+  new LieToolkit(
+    {
+      sign: (digest) => key.sign(digest),
+      chainId: genesis.chainId,
+      nodes,
+      producers,
+      genesis: { view: 0, height: 0, id: makeGenesisBlock(genesis, createKvApplication()).block.id },
+    },
+    {
+      index: indexOf(key.publicKey),
+      key: key.publicKey,
+      get isUp() {
+        return running.replica !== undefined;
+      },
+      get replica() {
+        return running.replica as Replica;
+      },
+      say: (to, lane, parts) => {
+        const peer = nodes[to]?.key;
+        if (peer !== undefined && running.links !== undefined)
+          send.call(running.links, peer, lane, [concatBytes(...parts)]);
+      },
+    },
+    new Dice(Date.now() >>> 0),
+  ),
+  {
+    get now() {
+      return performance.now() * 1000;
+    },
+    schedule: (at, run) => void setTimeout(run, Math.max(0, at / 1000 - performance.now())),
+  },
+);
+
+await serveNode(directory);
+
+const eachMs = Number(values.each) * 1000;
+const lies = LIE_NAMES.filter((name) => values.lies === undefined || values.lies.split(",").includes(name));
+function lieOn(turn: number): void {
+  const name = lies[turn % lies.length] as LieName;
+  process.stderr.write(`lies: ${name}\n`);
+  liar.begin(name, eachMs);
+  setTimeout(() => lieOn(turn + 1), eachMs);
+}
+lieOn(0);

@@ -1,0 +1,233 @@
+/**
+ * A network of node processes under load while something is done to it. In the end every transaction that was answered
+ * `irreversible` has to be in every chain once.
+ */
+import type { EngineName } from "../../chain/genesis.ts";
+import { LoadClient, type LoadTransaction, makeTransaction } from "../../tools/network/load.ts";
+import {
+  type NetworkOptions,
+  type NetworkProcesses,
+  type NodeProcess,
+  poll,
+  withNetwork,
+} from "../../tools/network/processes.ts";
+import { differences, readStopped } from "../../tools/network/stoppedNodes.ts";
+
+/** Options of all soaks. Each uses some of them. */
+export interface SoakOptions {
+  readonly engine: EngineName;
+  readonly producers: number;
+  readonly followers: number;
+  /** How often the soak does its harm. */
+  readonly times: number;
+  readonly seconds: number;
+  /** Length of the chain that is there at the beginning. */
+  readonly blocks: number;
+  readonly transactions: number;
+  /** Directory of a stopped node, whose chain is used in place of a new one. */
+  readonly dir: string;
+  /** The first of the ports that the nodes listen on. */
+  readonly port: number;
+  /** Tells how far the soak is. */
+  readonly note: (text: string) => void;
+}
+
+export interface SoakReport {
+  /** Measured values by their names. */
+  readonly figures: Readonly<Record<string, number | string>>;
+  /** Broken promises. A soak without any has passed. */
+  readonly faults: readonly string[];
+  /** Why this machine cannot run the soak. */
+  readonly skipped?: string;
+}
+
+/** Number of transactions that a client submits together. */
+export const BATCH = 50;
+const LOOK_EVERY_MS = 10;
+/** A network that decides nothing for this long is stuck, also on a busy machine. */
+const STUCK_AFTER_MS = 180_000;
+
+export interface LoadOptions {
+  /** Number of transactions in a request; default {@link BATCH}. */
+  readonly batch?: number;
+  /** Pause of each client between two requests, ms. */
+  readonly restMs?: number;
+  /** Makes the next transaction; the default puts 256 bytes under a random key. */
+  readonly transaction?: () => LoadTransaction;
+}
+
+/** One client for each of some nodes, with one request under way at a time. */
+export class Load {
+  /** Ids of the transactions that were answered `irreversible`. */
+  readonly acknowledged = new Set<string>();
+  /** Time that each request took until all of its transactions were irreversible, ms. */
+  readonly latenciesMs: number[] = [];
+  /** Time from the first request with a batch until all of it was irreversible, ms. Nodes that went down do not count. */
+  readonly waitsMs: number[] = [];
+  /** Ids of the transactions that will never be in the chain, as a node has said. */
+  readonly expired = new Set<string>();
+  readonly #options: Required<LoadOptions>;
+  readonly #workers: readonly Promise<void>[];
+  #isRunning = true;
+  #newest = { submittedAt: 0, answeredAt: 0 };
+
+  constructor(nodes: readonly NodeProcess[], options: LoadOptions = {}) {
+    const transaction = (): LoadTransaction => makeTransaction({ bytes: 256, keys: "random" }, Date.now());
+    this.#options = { batch: BATCH, restMs: 0, transaction, ...options };
+    this.#workers = nodes.map((node) => this.#work(node));
+  }
+
+  /** Submits to a node that is about to be stopped, and waits only until it has accepted. */
+  async acceptAt(node: NodeProcess): Promise<void> {
+    const client = new LoadClient(node.url);
+    for (const { id, status } of await client.batch(this.#newBatch(), "accepted", 10_000)) {
+      if (status === "accepted") this.acknowledged.add(id);
+    }
+    client.close();
+  }
+
+  async stop(): Promise<void> {
+    this.#isRunning = false;
+    await Promise.all(this.#workers);
+  }
+
+  async someAcknowledged(count: number): Promise<void> {
+    const target = this.acknowledged.size + count;
+    await poll(
+      `${count} more irreversible transactions`,
+      STUCK_AFTER_MS,
+      async () => this.acknowledged.size >= target || undefined,
+    );
+  }
+
+  /** Waits for the first answer to a request that was sent after a time. Returns when it came. */
+  nextAnswerSubmittedAfter(time: number): Promise<number> {
+    return poll("an irreversible transaction", STUCK_AFTER_MS, async () =>
+      this.#newest.submittedAt > time ? this.#newest.answeredAt : undefined,
+    );
+  }
+
+  /** Returns the longest time without an irreversible transaction while `work` goes on, ms. */
+  async longestPauseMs(work: () => Promise<void>): Promise<number> {
+    let longest = 0;
+    let count = this.acknowledged.size;
+    let since = performance.now();
+    const timer = setInterval(() => {
+      const now = performance.now();
+      longest = Math.max(longest, now - since);
+      if (this.acknowledged.size === count) return;
+      count = this.acknowledged.size;
+      since = now;
+    }, LOOK_EVERY_MS);
+    try {
+      await work();
+    } finally {
+      clearInterval(timer);
+    }
+    return Math.round(longest);
+  }
+
+  #newBatch(): LoadTransaction[] {
+    return Array.from({ length: this.#options.batch }, this.#options.transaction);
+  }
+
+  async #work(node: NodeProcess): Promise<void> {
+    const client = new LoadClient(node.url);
+    // A node that was killed may have taken the batch or not, so the same transactions are submitted again.
+    let batch: LoadTransaction[] = [];
+    let tries = 0;
+    let begunAt: number | undefined;
+    while (this.#isRunning) {
+      if (batch.length === 0 || tries > 3) {
+        batch = this.#newBatch();
+        tries = 0;
+        begunAt = performance.now();
+      }
+      tries++;
+      const submittedAt = performance.now();
+      const results = await client.batch(batch, "irreversible", 10_000).catch(() => undefined);
+      if (results === undefined) {
+        begunAt = undefined;
+        await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
+        continue;
+      }
+      const answeredAt = performance.now();
+      const decided = results.filter(({ status }) => status === "irreversible");
+      for (const { id } of decided) this.acknowledged.add(id);
+      for (const { id, status } of results) if (status === "expired") this.expired.add(id);
+      if (decided.length === batch.length) this.latenciesMs.push(answeredAt - submittedAt);
+      if (decided.length > 0 && submittedAt > this.#newest.submittedAt) this.#newest = { submittedAt, answeredAt };
+      for (const { id, status } of results) if (status === "inChain") this.acknowledged.add(id);
+      batch = batch.filter(({ id }) => !this.acknowledged.has(id));
+      if (batch.length === 0 && begunAt !== undefined) this.waitsMs.push(answeredAt - begunAt);
+      if (this.#options.restMs > 0) await new Promise((resolve) => setTimeout(resolve, this.#options.restMs));
+    }
+    client.close();
+  }
+}
+
+/** A loaded network, and what a soak finds out about it. */
+export interface Scene extends SoakReport {
+  readonly network: NetworkProcesses;
+  /** The honest nodes: they get the load, and their chains are compared in the end. */
+  readonly nodes: readonly NodeProcess[];
+  readonly load: Load;
+  readonly figures: Record<string, number | string>;
+  readonly faults: string[];
+}
+
+interface LoadedNetwork extends Omit<NetworkOptions, "dir"> {
+  /** Starts the network and returns the honest nodes; the default starts all. */
+  readonly start?: (network: NetworkProcesses) => Promise<readonly NodeProcess[]>;
+  readonly load?: LoadOptions;
+}
+
+/**
+ * Starts a network, does `harm` to it under load, waits until all nodes are equal and idle, and checks their files.
+ * @param harm may return a further check of the stopped nodes' files
+ */
+export function underLoad(
+  { start = startAll, load: loadOptions, ...options }: LoadedNetwork,
+  harm: (scene: Scene) => Promise<void | (() => Promise<void>)>,
+): Promise<SoakReport> {
+  return withNetwork(options, async (network) => {
+    const nodes = await start(network);
+    await network.awaitLeader();
+    const load = new Load(nodes, loadOptions);
+    const scene: Scene = { network, nodes, load, figures: {}, faults: [] };
+    try {
+      await load.someAcknowledged(2 * BATCH);
+      const checkFiles = await harm(scene);
+      await load.someAcknowledged(2 * BATCH);
+      await load.stop();
+      const { height } = await network.awaitEqual();
+      Object.assign(scene.figures, { acknowledged: load.acknowledged.size, height });
+      scene.faults.push(...(await endFaults(nodes, load)));
+      await checkFiles?.();
+      return { figures: scene.figures, faults: scene.faults };
+    } finally {
+      void load.stop();
+    }
+  });
+}
+
+async function startAll(network: NetworkProcesses): Promise<readonly NodeProcess[]> {
+  await network.startAll();
+  return network.nodes;
+}
+
+/** Stops nodes as planned. Returns what is wrong with how they ended and with their chains. */
+async function endFaults(nodes: readonly NodeProcess[], { acknowledged, expired }: Load): Promise<string[]> {
+  const ends = await Promise.all(nodes.map((node) => node.end("SIGTERM")));
+  const faults = nodes.flatMap(({ node }, i) => (ends[i] === 0 ? [] : [`${node.name} ended with ${ends[i]}`]));
+  const stopped = nodes.map(({ node }) => readStopped(node.name, node.dir));
+  faults.push(...differences(stopped));
+  for (const { name, transactions } of stopped) {
+    const lost = [...acknowledged].filter((id) => !transactions.has(id));
+    if (lost.length > 0) faults.push(`${name}: ${lost.length} acknowledged transactions are lost, ${lost[0]} first`);
+    const late = [...expired].filter((id) => transactions.has(id));
+    if (late.length > 0) faults.push(`${name}: has ${late.length} transactions that had expired, ${late[0]} first`);
+    if (transactions.repeated > 0) faults.push(`${name}: ${transactions.repeated} transactions more than once`);
+  }
+  return faults;
+}

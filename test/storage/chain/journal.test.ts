@@ -1,0 +1,301 @@
+/** The journal after a crash: torn at any byte, damaged, or in reused room. */
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import fc from "fast-check";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { replayJournalIfPossible } from "../../../src/storage/chain/journalReplay.ts";
+import {
+  Journal,
+  journalFile,
+  type LeftWrites,
+  readJournal,
+  type JournalNote,
+} from "../../../src/storage/chain/journal.ts";
+import {
+  block,
+  CHAIN_ID,
+  crashedAfter,
+  makeChain,
+  openChain,
+  removeDirectory,
+  temporaryDirectory,
+} from "../fixtures.ts";
+
+let dir: string;
+let file: string;
+beforeEach(() => {
+  dir = temporaryDirectory();
+  file = journalFile(dir);
+});
+afterEach(() => removeDirectory(dir));
+
+const writeOf = (number: number, bytes = 40 + 7 * (number % 5)): Buffer => Buffer.alloc(bytes, `write ${number};`);
+
+/** A journal whose events can be awaited. */
+class Opened {
+  durable = 0;
+  fulls = 0;
+  readonly journal: Journal;
+  readonly #from: number;
+  #waiting: (() => void)[] = [];
+
+  constructor(settled = 0) {
+    this.#from = settled;
+    const happened = (): void => this.#waiting.splice(0).forEach((go) => go());
+    this.journal = new Journal(file, CHAIN_ID, settled, {
+      onDurable: (number) => {
+        this.durable = number;
+        happened();
+      },
+      onFull: () => {
+        this.fulls++;
+        happened();
+      },
+      onError: (error) => expect.unreachable(error.message),
+    });
+  }
+
+  get note(): JournalNote {
+    return { salt: this.journal.salt, from: this.#from };
+  }
+
+  async until(holds: () => boolean): Promise<void> {
+    while (!holds()) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+  }
+  async append(number: number, write = writeOf(number)): Promise<void> {
+    this.journal.append(number, write);
+    await this.until(() => this.durable >= number);
+  }
+}
+
+/** Reads a journal with these bytes, when chain.db notes a journal with this salt. */
+function found(bytes: Buffer, salt: Buffer, settled = 0): Pick<LeftWrites, "writes" | "lost"> {
+  const at = join(dir, "found");
+  writeFileSync(at, bytes);
+  const { writes, lost } = readJournal(at, CHAIN_ID, settled, { salt, from: 0 });
+  return { writes, lost };
+}
+
+describe("a journal after a crash", () => {
+  const LAST = 6;
+  let whole: Buffer;
+  /** Positions of the last byte of each write, by number. */
+  let ends: number[];
+  const salt = (): Buffer => whole.subarray(0, 16);
+
+  beforeEach(async () => {
+    const opened = new Opened();
+    for (let number = 1; number <= LAST; number++) await opened.append(number);
+    whole = readFileSync(file);
+    ends = Array.from({ length: LAST + 1 }, (_, number) =>
+      number === 0 ? 0 : whole.indexOf(writeOf(number)) + writeOf(number).length,
+    );
+  });
+
+  test("all writes that chain.db lacks are read in order", () => {
+    for (let settled = 0; settled <= LAST; settled++) {
+      const { writes, lost } = found(whole, salt(), settled);
+      expect(writes).toEqual(Array.from({ length: LAST - settled }, (_, i) => writeOf(settled + i + 1)));
+      expect(lost).toBeUndefined();
+    }
+  });
+
+  test("a torn last write is dropped without an alarm, whatever is in its place", { tags: "long" }, () => {
+    const before = ends[LAST - 1] as number;
+    const end = ends[LAST] as number;
+    for (let cut = before; cut <= end; cut++) {
+      for (const torn of [
+        whole.subarray(0, cut),
+        Buffer.from(whole).fill(0, cut),
+        Buffer.from(whole).fill(0xa5, cut),
+      ]) {
+        const { writes, lost } = found(torn, salt());
+        expect([writes.length, lost]).toEqual([cut === end ? LAST : LAST - 1, undefined]);
+      }
+    }
+  });
+
+  test("a damaged record in the middle is reported as lost, and no later one is taken", () => {
+    for (let number = 1; number < LAST; number++) {
+      const rotten = Buffer.from(whole);
+      const at = (ends[number] as number) - 3;
+      rotten[at] = (rotten[at] as number) ^ 1;
+      const { writes, lost } = found(rotten, salt());
+      expect([writes.length, lost]).toEqual([number - 1, number]);
+    }
+  });
+
+  test("a flipped bit before the last write never loses a write silently", { tags: "long" }, () => {
+    for (let at = 0; at < (ends[LAST - 1] as number); at++) {
+      const rotten = Buffer.from(whole);
+      rotten[at] = (rotten[at] as number) ^ 1;
+      const { writes, lost } = found(rotten, salt());
+      expect(lost ?? writes.length, `byte ${at}`).toBe(lost === undefined ? LAST : writes.length + 1);
+    }
+  });
+
+  test("a journal of another chain has no writes for this one", () => {
+    writeFileSync(file, whole);
+    expect(readJournal(file, "cd".repeat(32), 0)).toMatchObject({ writes: [], lost: undefined });
+  });
+
+  test("a chain.db that is older than the journal is not taken for a complete one", () => {
+    const later = Buffer.from(whole).fill(0, 16, ends[2]);
+    expect(found(later, salt(), 0)).toEqual({ writes: [], lost: 1 });
+    expect(found(later, salt(), 2).writes).toHaveLength(LAST - 2);
+  });
+});
+
+test("bytes in a write that look like a journal are not read as one", async () => {
+  const foreign = new Opened();
+  await foreign.append(1, Buffer.from("foreign"));
+  await foreign.append(2, Buffer.from("foreign"));
+  const bytes = readFileSync(file).subarray(0, 400);
+  const opened = new Opened();
+  await opened.append(1, bytes);
+  const torn = readFileSync(file);
+  torn[40] = (torn[40] as number) ^ 1;
+  expect(found(torn, opened.journal.salt)).toEqual({ writes: [], lost: undefined });
+});
+
+test("the room of a journal is used again, also under constant load, and its size is bounded", async () => {
+  const opened = new Opened();
+  const mib = Buffer.alloc(1024 * 1024, 1);
+  let number = 0;
+  for (let i = 0; i < 40; i++) {
+    opened.journal.append(++number, mib);
+    await opened.until(() => opened.durable === number || opened.fulls > 0);
+    if (opened.fulls === 0) continue;
+    expect(opened.durable).toBe(number - 1);
+    opened.fulls = 0;
+    opened.journal.settled(opened.durable);
+    await opened.until(() => opened.durable === number);
+  }
+  expect(statSync(file).size).toBeLessThanOrEqual(17 * 1024 * 1024);
+  expect(readJournal(file, CHAIN_ID, number - 1, opened.note).writes).toHaveLength(1);
+});
+
+test(
+  "whenever the process dies, the journal has exactly the durable writes that chain.db lacks",
+  { tags: "long" },
+  async () => {
+    const step = fc.record({ appends: fc.integer({ min: 0, max: 4 }), bytes: fc.nat(300), settles: fc.boolean() });
+    await fc.assert(
+      fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+        const opened = new Opened();
+        let number = 0;
+        let settled = 0;
+        for (const { appends, bytes, settles } of steps) {
+          for (let i = 0; i < appends; i++) opened.journal.append(++number, writeOf(number, bytes));
+          await opened.until(() => opened.durable === number);
+          if (settles) opened.journal.settled((settled = number - (number > settled ? bytes % 2 : 0)));
+          const { writes, lost } = readJournal(file, CHAIN_ID, settled, opened.note);
+          expect([writes.length, lost]).toEqual([number - settled, undefined]);
+        }
+        opened.journal.close(true);
+      }),
+      { numRuns: 40 },
+    );
+  },
+);
+
+test("a power loss that keeps only some sectors of a write loses no confirmed write", { tags: "long" }, async () => {
+  const SECTOR = 512;
+  const opened = new Opened();
+  let number = 0;
+  for (const settled of [0, 7]) {
+    if (settled > 0) opened.journal.settled(settled); // its room is used again
+    while (number < settled + 3) await opened.append(++number, writeOf(number, 700));
+    const before = readFileSync(file);
+    // The first leaves at once, the others together when it is on the disk: they are what is being written.
+    const durable = number + 1;
+    for (let i = 0; i < 4; i++) opened.journal.append(++number, writeOf(number, 900));
+    await opened.until(() => opened.durable === number);
+    const after = readFileSync(file);
+    after.copy(before, 0, 0, after.indexOf(writeOf(durable, 900)) + 900);
+    const sectors = Math.ceil(8_000 / SECTOR);
+    fc.assert(
+      fc.property(fc.array(fc.boolean(), { minLength: sectors, maxLength: sectors }), (kept) => {
+        const torn = Buffer.from(before);
+        for (const [sector, isKept] of kept.entries()) {
+          if (isKept) after.copy(torn, sector * SECTOR, sector * SECTOR, (sector + 1) * SECTOR);
+        }
+        const { writes, lost } = found(torn, opened.journal.salt, settled);
+        expect(lost).toBeUndefined();
+        expect(writes.length).toBeGreaterThanOrEqual(durable - settled);
+        for (const [i, write] of writes.entries()) {
+          const at = settled + i + 1;
+          expect(write).toEqual(writeOf(at, at < durable ? 700 : 900));
+        }
+      }),
+      { numRuns: 200 },
+    );
+  }
+});
+
+test(
+  "a torn write in reused room raises no alarm, because the newest record before it stays",
+  { tags: "long" },
+  async () => {
+    const opened = new Opened();
+    for (let number = 1; number <= 4; number++) await opened.append(number);
+    for (let number = 5; number <= 9; number++) {
+      opened.journal.settled(number - 1);
+      const before = readFileSync(file);
+      await opened.append(number);
+      const after = readFileSync(file);
+      const begin = after.findIndex((byte, at) => byte !== before[at]);
+      for (let cut = begin + 1; cut < after.indexOf(writeOf(number)) + 20; cut++) {
+        const torn = Buffer.concat([after.subarray(0, cut), before.subarray(cut)]);
+        expect(found(torn, opened.journal.salt, number - 1)).toEqual({ writes: [], lost: undefined });
+      }
+    }
+  },
+);
+
+test("a write that is longer than the journal's room is whole after a crash", async () => {
+  const opened = new Opened();
+  const large = writeOf(1, 17 * 1024 * 1024);
+  await opened.append(1, large);
+  expect(readJournal(file, CHAIN_ID, 0, opened.note).writes[0]?.equals(large)).toBe(true);
+  opened.journal.append(2, writeOf(2));
+  await opened.until(() => opened.fulls === 1);
+  opened.journal.settled(1);
+  await opened.until(() => opened.durable === 2);
+  expect(readJournal(file, CHAIN_ID, 1, opened.note)).toMatchObject({ writes: [writeOf(2)], lost: undefined });
+});
+
+test("a deleted journal that a power loss brings back changes nothing", async () => {
+  const chain = makeChain();
+  const copy = await crashedAfter(chain, [{ blocks: [block(1)], record: Buffer.from("record:1") }]);
+  const journal = readFileSync(journalFile(copy));
+  const { store } = await openChain(copy);
+  store.persist({ token: 1, blocks: [], record: Buffer.from("record:2") });
+  await store.close();
+  writeFileSync(journalFile(copy), journal);
+  const next = await openChain(copy);
+  expect(next.store.reader.meta().record).toEqual({ verdict: "ok", bytes: Buffer.from("record:2") });
+  expect(next.told.lost).toEqual([]);
+  await next.store.close();
+  for (const made of [chain, copy]) removeDirectory(made);
+});
+
+test("a node that has lost a confirmed write has no vote record, and reports that", async () => {
+  const chain = makeChain();
+  const writes = [1, 2, 3].map((height) => ({ blocks: [block(height)], record: Buffer.from(`record:${height}`) }));
+  const copy = await crashedAfter(chain, writes);
+  const journal = readFileSync(journalFile(copy));
+  const at = journal.indexOf("record:2");
+  journal[at] = 0;
+  writeFileSync(journalFile(copy), journal);
+  // Who only looks leaves it as it is.
+  replayJournalIfPossible(copy);
+  expect(existsSync(journalFile(copy))).toBe(true);
+  const reopened = await openChain(copy);
+  expect(reopened.told.lost).toEqual([journalFile(copy)]);
+  expect(reopened.store.reader.meta().record.verdict).toBe("missing");
+  expect([...reopened.store.reader.blocksAbove(0)]).toHaveLength(1);
+  await reopened.store.close();
+  removeDirectory(copy);
+  removeDirectory(chain);
+});
