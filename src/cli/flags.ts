@@ -1,31 +1,43 @@
 /** How commands are declared: the files that do their work, examples, and options that several of them have. */
-import type { Command } from "commander";
-import type { SettingName } from "../directory/settings.ts";
+import type { Command, CommandUnknownOpts } from "@commander-js/extra-typings";
 import type { ExitStatus } from "./error.ts";
 
 /** The node that commands ask if none is named: the first one of a network on this machine. */
 export const DEFAULT_URL = "http://127.0.0.1:26601";
 
-/** Gets the arguments of a command, its options, and the name of the command. */
-type CommandFunction = (...given: never[]) => ExitStatus | Promise<ExitStatus>;
+type Status = ExitStatus | Promise<ExitStatus>;
 
 /**
- * Makes the action of a command from a function of another file. The file is loaded when the command runs: asking a node
- * for a value should not load a database.
+ * Compares the function of a command with its declaration: `unknown` if they fit, and else a type that says what differs.
+ * The names of flags are compared both ways, since an optional flag that nobody declares would be assignable.
  */
-export type Runs = <N extends string>(
-  load: () => Promise<Readonly<Record<NoInfer<N>, CommandFunction>>>,
-  name: N,
-) => (...given: unknown[]) => Promise<void>;
+type Fits<Run, Args extends unknown[], Flags, More extends unknown[]> = Run extends (...given: infer Taken) => Status
+  ? None<"readsUndeclaredFlag", Exclude<keyof Taken[Args["length"]], keyof Flags>> &
+      None<"ignoresDeclaredFlag", Exclude<keyof Flags, keyof Taken[Args["length"]]>> &
+      ([...Args, Flags, ...More] extends Taken ? unknown : { mustTake: [...Args, Flags, ...More] })
+  : never;
+
+type None<Fault extends string, Names> = [Names] extends [never] ? unknown : Record<Fault, Names>;
+
+/**
+ * Makes the action of a command from a function of another file. The function gets the arguments of the command, its
+ * flags, and `more`. The file is loaded when the command runs: asking a node for a value should not load a database.
+ */
+export type Runs = <Module, Name extends keyof Module, Given extends unknown[], More extends unknown[]>(
+  load: () => Promise<Module>,
+  name: Name &
+    NoInfer<Given extends [...infer Args, infer Flags, unknown] ? Fits<Module[Name], Args, Flags, More> : never>,
+  ...more: More
+) => (...given: Given) => Promise<void>;
 
 /** @param finish gets the exit status of the command */
 export function runsWith(finish: (status: ExitStatus) => void): Runs {
-  return (load, name) =>
+  return (load, name, ...more) =>
     async (...given) => {
-      const command = given.at(-1) as Command;
-      const run = (await load())[name] as (...given: unknown[]) => ReturnType<CommandFunction>;
+      const command = given.at(-1) as CommandUnknownOpts;
+      const run = (await load())[name] as (...given: unknown[]) => Status;
       // commander gives an option that a command shares with the one above it to the upper one.
-      finish(await run(...command.processedArgs, command.optsWithGlobals(), command.name()));
+      finish(await run(...command.processedArgs, command.optsWithGlobals(), ...more));
     };
 }
 
@@ -39,36 +51,18 @@ export function collect(value: string, before: readonly string[] | undefined): s
   return [...(before ?? []), value];
 }
 
-/** Flags of `start` and `config show` that are short for `--set NAME=VALUE`. */
-export const SETTING_FLAGS: readonly {
-  readonly flag: string;
-  readonly option: string;
-  readonly name: SettingName;
-  readonly about: string;
-}[] = [
-  { flag: "--name", option: "name", name: "node.name", about: "name of the node" },
-  { flag: "--listen", option: "listen", name: "p2p.listen", about: "where peers connect to: HOST:PORT or a multiaddr" },
-  { flag: "--http", option: "http", name: "http.listen", about: "where HTTP is served: HOST:PORT" },
-  { flag: "--token", option: "token", name: "http.token", about: "bearer token for requests that write" },
-  {
-    flag: "--trust",
-    option: "trust",
-    name: "node.trustedBlock",
-    about: "HEIGHT:ID of a block that the chain must have",
-  },
-  { flag: "--log-level", option: "logLevel", name: "log.level", about: "debug, info, warn or error" },
-  { flag: "--log-format", option: "logFormat", name: "log.format", about: "text or json" },
-];
-
-export interface SettingOptions {
-  readonly peer?: readonly string[];
-  readonly set?: readonly string[];
-  readonly [option: string]: unknown;
-}
-
-export function withSettingFlags(command: Command): Command {
-  for (const { flag, about } of SETTING_FLAGS) command.option(`${flag} <value>`, about);
+/** Declares the flags of `start`, `doctor` and `config show` that change settings. */
+export function withSettingFlags(command: Command) {
   return command
+    .option("--name <value>", "name of the node")
+    .option("--listen <value>", "where peers connect to: HOST:PORT or a multiaddr")
+    .option("--http <value>", "where HTTP is served: HOST:PORT")
+    .option("--token <value>", "bearer token for requests that write")
+    .option("--trust <value>", "HEIGHT:ID of a block that the chain must have")
+    .option("--log-level <value>", "debug, info, warn or error")
+    .option("--log-format <value>", "text or json")
     .option("--peer <address>", "a node to connect to; may be repeated", collect)
     .option("--set <name=value>", "any setting of config.toml; may be repeated", collect);
 }
+
+export type SettingOptions = Readonly<ReturnType<ReturnType<typeof withSettingFlags>["opts"]>>;

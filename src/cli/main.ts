@@ -1,5 +1,5 @@
 /** The command `cairn`: its command line, and how it ends. */
-import { Command, CommanderError } from "commander";
+import { Command, CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
 import { VERSION } from "../node/version.ts";
 import { messageOf } from "../system/systemError.ts";
 import { addClientCommands } from "./clientCommands.ts";
@@ -109,7 +109,7 @@ complete -o filenames -F _cairn cairn`);
 }
 
 /** Words that may follow a command and those below it, each by its path, such as " kv put"; "" is the program itself. */
-function wordsAfter(command: Command, path = ""): [path: string, words: string[]][] {
+function wordsAfter(command: CommandUnknownOpts, path = ""): [path: string, words: string[]][] {
   const options = command.options.flatMap(({ long }) => long ?? []);
   const words = [...command.commands.map((each) => each.name()), ...options, "--help"];
   return [[path, words], ...command.commands.flatMap((each) => wordsAfter(each, `${path} ${each.name()}`))];

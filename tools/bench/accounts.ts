@@ -4,23 +4,15 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Command } from "commander";
+import { Command } from "@commander-js/extra-typings";
 import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
 import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { LoadClient, type LoadTransaction } from "../network/load.ts";
 import { NetworkProcesses } from "../network/processes.ts";
-import { integer, integers, machine, parse, quantile, round } from "./common.ts";
+import { type FlagsOf, integer, integers, machine, parse, quantile, round } from "./common.ts";
 import { type Limits, measureLimits } from "./limits.ts";
 import { makeProject, PACKAGE, signOperations } from "./project.ts";
 import { measureThroughput, type ThroughputRow } from "./throughput.ts";
-
-interface Flags {
-  readonly seconds: number;
-  readonly repeat: number;
-  readonly inflight: readonly number[];
-  readonly basePort: number;
-  readonly json?: boolean;
-}
 
 interface Row {
   readonly inFlight: number;
@@ -36,12 +28,8 @@ const ROUNDED_UP = 4;
 /** Typical size of a signed transfer in bytes. */
 const TRANSFER_BYTES = 350;
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = new Command("bench accounts")
+function makeCommand() {
+  return new Command("bench accounts")
     .description("Measures signed transfers per second between accounts, checked and executed by three producers.")
     .option("--seconds <n>", "seconds of each measurement", integer(1, 600), 5)
     .option("--repeat <n>", "measurements for each row; the report has the median", integer(1, 99), 3)
@@ -54,9 +42,19 @@ export async function run(argv: readonly string[]): Promise<number> {
     .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_600)
     .option("--json", "print the report as JSON")
     .addHelpText("after", "\nExample:\n  cairn bench accounts --seconds 3 --inflight 256");
+}
+
+type Flags = FlagsOf<typeof makeCommand>;
+
+/**
+ * Runs the command.
+ * @returns the exit status
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
   const status = parse(command, argv);
   if (status !== undefined) return status;
-  const flags = command.opts<Flags>();
+  const flags = command.opts();
   const dir = makeScratch("cairn-accounts-");
   try {
     const limits = await measureLimits(dir);

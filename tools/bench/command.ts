@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Command } from "commander";
+import { Command } from "@commander-js/extra-typings";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { NetworkProcesses } from "../network/processes.ts";
@@ -12,7 +12,7 @@ import { type Usage, usageOf, usageText } from "../network/usage.ts";
 import { run as runAccounts } from "./accounts.ts";
 import { run as runBroadcast } from "./broadcast.ts";
 import { run as runBurst } from "./burst.ts";
-import { integer, integers, machine, parse, quantile, round } from "./common.ts";
+import { type FlagsOf, integer, integers, machine, oneOf, parse, quantile, round } from "./common.ts";
 import { run as runCost } from "./cost.ts";
 import { run as runEngines } from "./engines.ts";
 import { run as runFloor } from "./floor.ts";
@@ -25,18 +25,6 @@ import { run as runSnapshots } from "./snapshots.ts";
 import { run as runState } from "./state.ts";
 import { measureThroughput, type ThroughputRow } from "./throughput.ts";
 import { run as runVotes } from "./votes.ts";
-
-interface Flags {
-  readonly producers: number;
-  readonly seconds: number;
-  readonly repeat: number;
-  readonly inflight: readonly number[];
-  readonly sizes: readonly number[];
-  readonly requests: "single" | "batch" | "both";
-  readonly keys: "sequential" | "random" | "both";
-  readonly basePort: number;
-  readonly json?: boolean;
-}
 
 interface Report {
   readonly machine: Record<string, unknown>;
@@ -73,17 +61,11 @@ const OTHERS: Readonly<
 /** Time for which the nodes rest before their resources are read again, ms. */
 const REST_MS = 10_000;
 
-/**
- * Runs the command, or the benchmark that the first argument names.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const other = Object.hasOwn(OTHERS, argv[0] ?? "") ? OTHERS[argv[0] ?? ""] : undefined;
-  if (other !== undefined) return other.run(argv.slice(1));
+function makeCommand() {
   const list = Object.entries(OTHERS)
     .map(([name, { about }]) => `  cairn bench ${name.padEnd(11)}${about}`)
     .join("\n");
-  const command = new Command("bench")
+  return new Command("bench")
     .description("Measures irreversible transactions per second and their latency, in a network of real processes.")
     .option("--producers <n>", "number of producers", integer(1, 9), 3)
     .option("--seconds <n>", "seconds of each measurement", integer(1, 600), 5)
@@ -100,8 +82,18 @@ export async function run(argv: readonly string[]): Promise<number> {
       integers(100, 1_000_000),
       [256, 1024],
     )
-    .option("--requests <kind>", "single, batch or both: an HTTP request for each transaction, or for many", "both")
-    .option("--keys <kind>", "order of the written keys: sequential, random or both", "both")
+    .option(
+      "--requests <kind>",
+      "single, batch or both: an HTTP request for each transaction, or for many",
+      oneOf(["single", "batch", "both"]),
+      "both",
+    )
+    .option(
+      "--keys <kind>",
+      "order of the written keys: sequential, random or both",
+      oneOf(["sequential", "random", "both"]),
+      "both",
+    )
     .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_600)
     .option("--json", "print the report as JSON")
     .addHelpText(
@@ -114,9 +106,21 @@ Examples:
   cairn bench --seconds 3 --inflight 1,1024 --sizes 256
   cairn bench --json > report.json`,
     );
+}
+
+type Flags = FlagsOf<typeof makeCommand>;
+
+/**
+ * Runs the command, or the benchmark that the first argument names.
+ * @returns the exit status
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const other = Object.hasOwn(OTHERS, argv[0] ?? "") ? OTHERS[argv[0] ?? ""] : undefined;
+  if (other !== undefined) return other.run(argv.slice(1));
+  const command = makeCommand();
   const status = parse(command, argv);
   if (status !== undefined) return status;
-  const flags = command.opts<Flags>();
+  const flags = command.opts();
   const report = await measure(flags);
   process.stdout.write(flags.json ? `${JSON.stringify(report, null, 2)}\n` : table(report));
   return 0;

@@ -1,6 +1,17 @@
 /** Functions that several benchmarks use: flags, statistics and a description of the machine. */
 import { cpus, totalmem } from "node:os";
-import { type Command, InvalidArgumentError } from "commander";
+import { type CommandUnknownOpts, InvalidArgumentError } from "@commander-js/extra-typings";
+
+/** The flags of the command that a function declares. */
+export type FlagsOf<Declare extends () => CommandUnknownOpts> = Readonly<ReturnType<ReturnType<Declare>["opts"]>>;
+
+export function oneOf<const Word extends string>(words: readonly Word[]): (text: string) => Word {
+  return (text) => {
+    const word = words.find((each) => each === text);
+    if (word === undefined) throw new InvalidArgumentError(`must be one of ${words.join(", ")}`);
+    return word;
+  };
+}
 
 export function integer(min: number, max: number): (text: string) => number {
   return (text) => {
@@ -30,7 +41,7 @@ export function machine() {
  * @returns undefined on success. Otherwise the exit status: 0 after the help, or 2 after a wrong flag, which was
  * reported
  */
-export function parse(command: Command, argv: readonly string[]): 0 | 2 | undefined {
+export function parse(command: CommandUnknownOpts, argv: readonly string[]): 0 | 2 | undefined {
   command.exitOverride();
   try {
     command.parse([...argv], { from: "user" });

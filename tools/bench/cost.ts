@@ -5,22 +5,13 @@
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { Command } from "commander";
-import type { EngineName } from "../../chain/genesis.ts";
+import { Command } from "@commander-js/extra-typings";
+import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
-import { integer, machine, parse, round } from "./common.ts";
+import { integer, machine, oneOf, parse, round } from "./common.ts";
 import { ioBytes } from "../network/usage.ts";
 import { emptyTimes, nameOf, purposes, type Times, timesOf } from "./purposes.ts";
 import { measureThroughput, type ThroughputSettings } from "./throughput.ts";
-
-interface Flags {
-  readonly engine: EngineName;
-  readonly producers: number;
-  readonly seconds: number;
-  readonly warmUp: number;
-  readonly basePort: number;
-  readonly json: boolean;
-}
 
 interface Counts {
   readonly blocks: number;
@@ -44,26 +35,30 @@ const KINDS: readonly (Kind & { readonly name: string })[] = [
   { name: "joined", inFlight: 1_024, requests: "batch" },
 ];
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = new Command("bench cost")
+function makeCommand() {
+  return new Command("bench cost")
     .description(
       "Measures the processor time of a write for each purpose, and what each node needs for one\n" +
         "small block: processor time, frames, disk syncs and written bytes.",
     )
-    .option("--engine <name>", "engine: raft, vsr or bft", "raft")
+    .option("--engine <name>", "engine: raft, vsr or bft", oneOf(ENGINE_NAMES), "raft")
     .option("--producers <n>", "number of producers", integer(1, 31), 3)
     .option("--seconds <n>", "seconds of each measurement", integer(1, 600), 5)
     .option("--warm-up <n>", "seconds of load before it, so that V8 has compiled the code", integer(0, 600), 8)
     .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_700)
     .option("--json", "print the report as one line of JSON", false)
     .addHelpText("after", "\nExample:\n  cairn bench cost --engine bft --producers 4");
+}
+
+/**
+ * Runs the command.
+ * @returns the exit status
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
   const status = parse(command, argv);
   if (status !== undefined) return status;
-  const { engine, producers, seconds, warmUp, basePort, json } = command.opts<Flags>();
+  const { engine, producers, seconds, warmUp, basePort, json } = command.opts();
   await withNetwork({ producers, followers: 0, basePort, engine }, async (network) => {
     await Promise.all(network.nodes.map((node) => node.start([], PROFILED_NODE)));
     const cost = await measure(network, seconds, warmUp);

@@ -3,10 +3,10 @@
  * machine affects all of them.
  */
 import { join } from "node:path";
-import { Command, InvalidArgumentError } from "commander";
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { NetworkProcesses } from "../network/processes.ts";
-import { integer, integers, machine, parse, quantile, round } from "./common.ts";
+import { type FlagsOf, integer, integers, machine, parse, quantile, round } from "./common.ts";
 import { measureThroughput, type ThroughputRow } from "./throughput.ts";
 
 interface NetworkSpec {
@@ -14,27 +14,13 @@ interface NetworkSpec {
   readonly producers: number;
 }
 
-interface Flags {
-  readonly networks: readonly NetworkSpec[];
-  readonly seconds: number;
-  readonly repeat: number;
-  readonly inflight: readonly number[];
-  readonly bytes: number;
-  readonly basePort: number;
-  readonly json?: boolean;
-}
-
 interface Row extends NetworkSpec {
   readonly inFlight: number;
   readonly runs: readonly ThroughputRow[];
 }
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = new Command("bench engines")
+function makeCommand() {
+  return new Command("bench engines")
     .description("Compares Raft and BFT: irreversible transactions per second and their latency.")
     .option(
       "--networks <list>",
@@ -53,9 +39,19 @@ export async function run(argv: readonly string[]): Promise<number> {
     .option("--bytes <n>", "size of a transaction in bytes", integer(100, 60_000), 256)
     .option("--base-port <port>", "first port that the nodes use", integer(1024, 64_000), 27_000)
     .option("--json", "print the report as JSON");
+}
+
+type Flags = FlagsOf<typeof makeCommand>;
+
+/**
+ * Runs the command.
+ * @returns the exit status
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
   const status = parse(command, argv);
   if (status !== undefined) return status;
-  const flags = command.opts<Flags>();
+  const flags = command.opts();
   const rows = await measure(flags);
   process.stdout.write(
     flags.json ? `${JSON.stringify({ machine: machine(), settings: flags, rows }, null, 2)}\n` : table(flags, rows),

@@ -7,34 +7,33 @@ import { once } from "node:events";
 import { Agent, request } from "node:http";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Command } from "commander";
+import { Command } from "@commander-js/extra-typings";
 import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { integer, machine, parse, quantile, round } from "./common.ts";
-
-interface Flags {
-  readonly seconds: number;
-  readonly basePort: number;
-}
 
 const SERVER = fileURLToPath(new URL(`./floorServer.${import.meta.url.slice(-2)}`, import.meta.url));
 const SERVERS = ["leader", "follower", "follower"];
 const WRITE = Buffer.alloc(256, 1);
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = new Command("bench floor")
+function makeCommand() {
+  return new Command("bench floor")
     .description(
       "Measures a write that three processes of Node.js store, and that does nothing else:\n" +
         "no encryption, signatures, blocks or database.",
     )
     .option("--seconds <n>", "seconds of the measurement, after as many to warm up", integer(1, 600), 5)
     .option("--base-port <port>", "first port that the servers use", integer(1024, 65_000), 27_900);
+}
+
+/**
+ * Runs the command.
+ * @returns the exit status
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
   const status = parse(command, argv);
   if (status !== undefined) return status;
-  const { seconds, basePort } = command.opts<Flags>();
+  const { seconds, basePort } = command.opts();
   const dir = makeScratch("cairn-floor-");
   const ports = SERVERS.map((_, index) => String(basePort + index));
   const start = async (index: number) => {

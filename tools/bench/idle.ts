@@ -3,21 +3,12 @@
  * Processor times vary less than elapsed ones on a shared machine.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Command } from "commander";
-import type { EngineName } from "../../chain/genesis.ts";
+import { Command } from "@commander-js/extra-typings";
+import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, withNetwork } from "../network/processes.ts";
 import { type Usage, usageOf } from "../network/usage.ts";
-import { integer, machine, parse, quantile, round } from "./common.ts";
-
-interface Flags {
-  readonly engine: EngineName;
-  readonly producers: number;
-  readonly starts: number;
-  readonly rest: number;
-  readonly seconds: number;
-  readonly basePort: number;
-}
+import { integer, machine, oneOf, parse, quantile, round } from "./common.ts";
 
 interface Start {
   /** Time until a write is irreversible, ms. */
@@ -29,23 +20,27 @@ interface Start {
 const WRITE = { bytes: 256, keys: "sequential" } as const;
 const PATIENCE_MS = 60_000;
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = new Command("bench idle")
+function makeCommand() {
+  return new Command("bench idle")
     .description("Measures how long a new network takes to start, and what its nodes need while nothing happens.")
-    .option("--engine <name>", "engine: raft, vsr or bft", "raft")
+    .option("--engine <name>", "engine: raft, vsr or bft", oneOf(ENGINE_NAMES), "raft")
     .option("--producers <n>", "number of producers", integer(1, 31), 3)
     .option("--starts <n>", "number of networks, one after the other; the report has the medians", integer(1, 99), 5)
     .option("--rest <n>", "seconds between the start of the last network and the measurement", integer(0, 3_600), 10)
     .option("--seconds <n>", "seconds of the measurement", integer(1, 3_600), 20)
     .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_800)
     .addHelpText("after", "\nExample:\n  cairn bench idle --starts 9 --rest 60");
+}
+
+/**
+ * Runs the command.
+ * @returns the exit status
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
   const status = parse(command, argv);
   if (status !== undefined) return status;
-  const { engine, producers, starts, rest, seconds, basePort } = command.opts<Flags>();
+  const { engine, producers, starts, rest, seconds, basePort } = command.opts();
   const measured: Start[] = [];
   let idle: readonly Usage[] = [];
   while (measured.length < starts)

@@ -9,7 +9,7 @@ import { cpus } from "node:os";
 import { monitorEventLoopDelay, PerformanceObserver } from "node:perf_hooks";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { Command, InvalidArgumentError } from "commander";
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { z } from "zod";
 import {
   DEFAULT_LIMITS,
@@ -19,15 +19,7 @@ import {
   type LinkLimits,
   type PeerKey,
 } from "../../net/link/index.ts";
-import { parse, quantile, round } from "./common.ts";
-
-interface Flags {
-  readonly seconds: number;
-  readonly repeat: number;
-  readonly rtt: number;
-  readonly only?: readonly string[];
-  readonly json?: boolean;
-}
+import { type FlagsOf, parse, quantile, round } from "./common.ts";
 
 const FIGURES = ["p50Ms", "p90Ms", "p99Ms", "bulkMegabytesPerSecond"] as const;
 type Figure = (typeof FIGURES)[number];
@@ -39,12 +31,8 @@ interface Measured {
   readonly runs: readonly LanesRow[];
 }
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = new Command("bench lanes")
+function makeCommand() {
+  return new Command("bench lanes")
     .description(
       "Measures how much bulk transfer delays short messages on the same link, and how fast bulk transfer is.",
     )
@@ -61,9 +49,19 @@ export async function run(argv: readonly string[]): Promise<number> {
       "after",
       "\nExamples:\n  cairn bench lanes --repeat 5\n  cairn bench lanes --rtt 50 --only 'fixed 256 KiB;paced'",
     );
+}
+
+type Flags = FlagsOf<typeof makeCommand>;
+
+/**
+ * Runs the command.
+ * @returns the exit status
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
   const status = parse(command, argv);
   if (status !== undefined) return status;
-  const flags = command.opts<Flags>();
+  const flags = command.opts();
   const modes = MODES.filter(({ name }) => flags.only?.includes(name) ?? true);
   if (modes.length === 0) {
     process.stderr.write(`--only: unknown mode. The modes are: ${MODES.map(({ name }) => name).join("; ")}\n`);

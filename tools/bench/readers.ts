@@ -5,20 +5,11 @@
  */
 import { type ClientRequest, get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Command } from "commander";
+import { Command } from "@commander-js/extra-typings";
 import { fill, LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
 import { usageOf, usageText } from "../network/usage.ts";
-import { integer, machine, parse, round } from "./common.ts";
-
-interface Flags {
-  readonly seconds: number;
-  readonly streams: number;
-  readonly streamsLoad: number;
-  readonly pagesLoad: number;
-  readonly keys: number;
-  readonly basePort: number;
-}
+import { type FlagsOf, integer, machine, parse, round } from "./common.ts";
 
 const BATCH_MS = 20;
 const SAMPLE_MS = 250;
@@ -27,12 +18,8 @@ const ACCEPT_MS = 30_000;
 const PAGE_KEYS = 1_000;
 const SHAPE = { bytes: 256, keys: "random" } as const;
 
-/**
- * Runs the command.
- * @returns the exit status
- */
-export async function run(argv: readonly string[]): Promise<number> {
-  const command = new Command("bench readers")
+function makeCommand() {
+  return new Command("bench readers")
     .description("Measures the cost of event streams and lists of keys for the leader of three producers under load.")
     .option("--seconds <n>", "seconds of each measurement", integer(1, 600), 10)
     .option("--streams <n>", "number of event streams", integer(1, 200), 200)
@@ -44,9 +31,19 @@ export async function run(argv: readonly string[]): Promise<number> {
       "after",
       "\nExamples:\n  cairn bench readers --seconds 5 --streams 50\n  cairn bench readers --keys 1000000",
     );
+}
+
+type Flags = FlagsOf<typeof makeCommand>;
+
+/**
+ * Runs the command.
+ * @returns the exit status
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
   const status = parse(command, argv);
   if (status !== undefined) return status;
-  const flags = command.opts<Flags>();
+  const flags = command.opts();
   await withNetwork({ producers: 3, followers: 0, basePort: flags.basePort }, async (network) => {
     await network.startAll(["--log-level", "warn"]);
     process.stdout.write(`machine: ${JSON.stringify(machine())}\n`);
