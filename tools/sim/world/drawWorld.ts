@@ -1,0 +1,71 @@
+/** Draws the world of a run from its options. Nothing runs yet. */
+import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
+import { CONSENSUS_DEFAULTS } from "../../../consensus/constants.ts";
+import { SYNC_LIMITS } from "../../../consensus/sync/constants.ts";
+import { DEFAULT_WORKLOAD, drawScarceStorage, drawSyncLimits, drawWorkload, PROMPT_SNAPSHOTS } from "../profile.ts";
+import {
+  expiringInTime,
+  expiringWithin,
+  losingNothing,
+  profileOf,
+  type SimulationOptions,
+} from "../simulationOptions.ts";
+import { drawExecutionUs } from "./application.ts";
+import { Dice } from "./dice.ts";
+import type { DrawnWorld } from "./drawnWorld.ts";
+
+/** Range of the time between two snapshots, ms. */
+const SNAPSHOTS_EVERY_MS = [500, 4_000] as const;
+
+/** Range of the number of missing blocks from which nodes prefer a snapshot. */
+const JOIN_BLOCKS = [2, 40] as const;
+
+/** @param dice the generator of the run */
+export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
+  const { seed, producers, followers = 0, byzantine = 0, tested } = options;
+  const { disputes = false, heavy = false, prunes = false, scarce = false } = options;
+  const { workload: given = DEFAULT_WORKLOAD, syncLimits = SYNC_LIMITS } = options;
+
+  const anyProfile = profileOf(options.faults, dice.split());
+  const profile = disputes ? losingNothing(anyProfile) : anyProfile;
+  const workloadDice = dice.split();
+  const anyWorkload = given === "default" ? drawWorkload(workloadDice) : given;
+  const workload = disputes ? expiringInTime(anyWorkload) : anyWorkload;
+
+  const snapshotDice = new Dice(seed ^ 0x5a9);
+  const everyMs = scarce || options.snapshots === true ? snapshotDice.integer(...SNAPSHOTS_EVERY_MS) : undefined;
+  const joinBlocks = snapshotDice.integer(...JOIN_BLOCKS);
+  const pruningDice = new Dice(seed ^ 0x9e1d);
+  // Liars may delay a transaction for long, so it needs a long lifetime.
+  const expiresSoon = prunes !== false && byzantine === 0;
+  const expiryMs = expiresSoon ? pruningDice.integer(2_000, 8_000) : GENESIS_DEFAULTS.expiryAheadMs;
+  const nodeCount = producers + followers;
+  const scarcity = scarce ? drawScarceStorage(new Dice(seed ^ 0x5ca2), nodeCount, byzantine > 0, workload) : undefined;
+  const { expiryAheadMs = expiryMs, snapshotsEveryMs = options.snapshotsEveryMs ?? everyMs } = scarcity ?? {};
+
+  const settings = { ...CONSENSUS_DEFAULTS, ...options.settings };
+  return {
+    profile,
+    workload: expiringWithin(workload, expiryAheadMs),
+    tested,
+    past: tested === undefined ? options.past : undefined,
+    executionUs: heavy === true ? drawExecutionUs(new Dice(seed ^ 0x4ea7)) : heavy || undefined,
+    expiryAheadMs,
+    settings,
+    syncLimits: syncLimits === "default" ? drawSyncLimits(new Dice(~seed), scarce || prunes !== false) : syncLimits,
+    floods: options.floods === true,
+    maxPeers: options.maxPeers,
+    scarcity,
+    snapshotsEveryMs: everyMs && snapshotsEveryMs,
+    joinBlocks: options.joinBlocks ?? joinBlocks,
+    backsUp: options.backsUp ?? profile.restore.everyMs !== Infinity,
+    nodeAt: (index) => ({
+      settings: { ...settings, ...options.settingsOf?.(index) },
+      storing: scarcity?.storing[index] ?? { ...PROMPT_SNAPSHOTS, ...options.snapshotHabitsOf?.(index) },
+      trusted: options.trustedBy?.(index),
+    }),
+    snapshotDice,
+    workloadDice,
+    pruningDice,
+  };
+}

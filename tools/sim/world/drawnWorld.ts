@@ -1,0 +1,45 @@
+/** What a seed has drawn for a run besides its nodes: faults, workload, settings and storage. */
+import type { ConsensusSettings } from "../../../consensus/constants.ts";
+import type { TrustedRef } from "../../../consensus/replica/start.ts";
+import type { SyncLimits } from "../../../consensus/sync/constants.ts";
+import type { FaultProfile, ScarceStorage, SnapshotHabits, WorkloadProfile } from "../profile.ts";
+import type { ExecutionUs, TestedApplication } from "./application.ts";
+import type { Dice } from "./dice.ts";
+import type { Past } from "./past.ts";
+
+export interface DrawnWorld {
+  readonly profile: FaultProfile;
+  readonly workload: WorkloadProfile;
+  readonly tested: TestedApplication | undefined;
+  /** What the chain continues. Undefined: nothing. */
+  readonly past: Past | undefined;
+  /** Returns the time that the execution of a payload takes. Undefined: it takes none. */
+  readonly executionUs: ExecutionUs | undefined;
+  readonly expiryAheadMs: number;
+  readonly settings: ConsensusSettings;
+  readonly syncLimits: SyncLimits;
+  readonly floods: boolean;
+  /** Largest number of links of a node. Undefined: any number. */
+  readonly maxPeers: number | undefined;
+  /** Limits of storage when no node has to keep all blocks. Undefined: nodes keep them. */
+  readonly scarcity: ScarceStorage | undefined;
+  /** Time between two snapshots by the times in block headers, ms. Undefined: no node makes snapshots. */
+  readonly snapshotsEveryMs: number | undefined;
+  /** Number of missing blocks from which a node prefers a snapshot. */
+  readonly joinBlocks: number;
+  /** True when nodes keep backups. Copies take time, so they are made only where they are needed. */
+  readonly backsUp: boolean;
+  /** Returns what differs between the nodes. A scenario may change it before a node starts again. */
+  readonly nodeAt: (index: number) => DrawnNode;
+  /** Generators of their own for later draws, so that all other draws of a seed stay the same. */
+  readonly snapshotDice: Dice;
+  readonly workloadDice: Dice;
+  readonly pruningDice: Dice;
+}
+
+export interface DrawnNode {
+  readonly settings: ConsensusSettings;
+  readonly storing: SnapshotHabits;
+  /** The block that the node is configured to trust. */
+  readonly trusted: TrustedRef | undefined;
+}
