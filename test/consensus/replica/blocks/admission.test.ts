@@ -13,14 +13,14 @@ const [, A, B] = KEYS as [string, string, string];
 function make(isSurplus = false, state = { takesNoBlocks: false }) {
   const { ledger } = makeLedger(genesis);
   const sentBefore: [string, readonly string[]][] = [];
-  const engine = { headerSeen: () => undefined, isSurplus: () => isSurplus };
+  const engine = { headerSeen: () => undefined, bft: { isSurplus: () => isSurplus } };
   const sync = { sentBefore: (peers, { id }) => sentBefore.push([id, peers]) };
   const core = {
     start: { oldest: root, blocks: [] },
     ledger,
     finality: new Finality(ledger, undefined),
     effects: new StepEffects(() => 0),
-    kit: { proofOf: () => undefined },
+    kit: () => ({ proofOf: () => undefined }),
   };
   const later = { engine: () => engine, sync: () => sync, takesNoBlocks: () => state.takesNoBlocks };
   const admission = new Admission(core, later);

@@ -20,7 +20,10 @@ function judge(early: Block | undefined, forged: readonly string[], isKnown = tr
     headerRule: () => undefined,
     attachmentClaims: () => (isKnown ? ok(CLAIMS) : err({ code: "PRODUCERS_UNKNOWN", detail: "" })),
   } as unknown as EngineKit;
-  const late = new LateAttachments(kit, ({ key }) => !forged.includes(key));
+  const late = new LateAttachments(
+    () => kit,
+    ({ key }) => !forged.includes(key),
+  );
   if (early !== undefined) late.markUnchecked(early);
   return late.headerRule(block, { block: root.block, setsAfter: sets }, chain)?.code ?? "fine";
 }

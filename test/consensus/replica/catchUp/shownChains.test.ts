@@ -30,7 +30,7 @@ class Bench {
     {
       start: { oldest: { producerSets: [] } },
       syncLimits: { farBehindBlocks: 10 },
-      kit: { trustsProducers: false },
+      kit: () => ({ trustsProducers: false }),
       ledger: { committed: this.committed, irreversible: { setsAfter: "first" } },
       now: () => this.now,
       effects: { log: () => undefined, halt: (why, certificates) => this.halted.push({ why, certificates }) },

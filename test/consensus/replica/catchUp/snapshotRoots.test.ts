@@ -48,7 +48,7 @@ function make({ self = KEYS[0], made, newest = 0, since = 0 } = {}) {
     now: () => clock.now,
     certifiedHeight: () => newest,
     ledger: { isProducer: (key) => KEYS.includes(key), isFormerSet: () => false },
-    kit: { hasQuorum: hasMajority },
+    kit: () => ({ hasQuorum: hasMajority }),
     effects: {
       add: ({ height }) => done.proven.push(height),
       halt: (why) => done.halted.push(why),

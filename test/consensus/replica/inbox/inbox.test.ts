@@ -109,7 +109,7 @@ class Node {
   };
   readonly engine = {
     state: { status: "leader", leader: undefined },
-    isVoteNews: (_, { vote }) => vote.height > this.ledger.oldest.height,
+    bft: { isVoteNews: (_, { vote }) => vote.height > this.ledger.oldest.height },
   };
   readonly transport = new RoutedTransport({
     self: SELF,
@@ -129,7 +129,7 @@ class Node {
   readonly inbox = new Inbox(
     {
       start: { self: SELF, genesis },
-      kit: this.kit,
+      kit: () => this.kit,
       ledger: this.ledger,
       effects: this.effects,
       mempool: { get: (id) => (this.knownTransactions.has(id) ? {} : undefined) },

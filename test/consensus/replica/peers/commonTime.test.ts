@@ -44,7 +44,9 @@ class Nodes {
       clock: () => TRUE_TIME + this.#passedMs + (this.off[index] as number),
     };
     const effects = { log: (level, _, message) => void this.logged.push(`${level}: ${message}`) };
-    return new CommonTime({ self: this.#keys[index] }, clocks, effects, ledgerOf(sets), { hasQuorum: hasMajority });
+    return new CommonTime({ self: this.#keys[index] }, clocks, effects, ledgerOf(sets), () => ({
+      hasQuorum: hasMajority,
+    }));
   }
   restart(index: number): void {
     this.#times[index] = this.#start(index);
@@ -88,9 +90,9 @@ it("A quorum is ahead with the chain when it tells the chain's time, as earlier 
     irreversible: { block: { header: { time: TRUE_TIME + HOUR_MS } } },
   };
   const start = (key: string): CommonTime =>
-    new CommonTime({ self: key, genesis: { limits: { clockToleranceMs: 1_000 } } }, clocks, {}, ledger, {
+    new CommonTime({ self: key, genesis: { limits: { clockToleranceMs: 1_000 } } }, clocks, {}, ledger, () => ({
       hasQuorum: hasMajority,
-    });
+    }));
   const [leader, follower] = [start(self), start(other)];
   leader.heard(earlier, { clock: TRUE_TIME, time: TRUE_TIME });
   expect(leader.isQuorumAhead).toBe(false);
@@ -181,7 +183,7 @@ describe("The common time", () => {
     const check = (producers: ProducerSets, told: readonly string[]): void => {
       const clocks = { now: () => 0, clock: () => TRUE_TIME };
       const effects = { log: () => undefined };
-      const time = new CommonTime({ self: keys[2] }, clocks, effects, ledgerOf(producers), { hasQuorum });
+      const time = new CommonTime({ self: keys[2] }, clocks, effects, ledgerOf(producers), () => ({ hasQuorum }));
       for (const key of told) {
         const clock = [...liars, ...newLiars].includes(key) ? Number.MAX_SAFE_INTEGER : TRUE_TIME;
         time.heard(key, { clock, time: clock });

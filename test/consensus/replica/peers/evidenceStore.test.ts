@@ -30,7 +30,7 @@ function open() {
   const core = {
     start: { verify: (claim) => keys.verify(claim) },
     now: () => now.at,
-    kit: { decodeEvidence: (bytes, isProducer = isKnown) => decodeEvidence(bytes, CHAIN_ID, { isProducer }) },
+    kit: () => ({ decodeEvidence: (bytes, isProducer = isKnown) => decodeEvidence(bytes, CHAIN_ID, { isProducer }) }),
     effects: {
       persistEvidence: () => done.other.push("persist"),
       add: ({ kind }) => done.other.push(kind),

@@ -51,7 +51,7 @@ function makeNode(
   const engine = { state: { view: 1, leader: LEADER } };
   const core = {
     start: { self: SELF, genesis, application: toyApplication },
-    kit: { trustsProducers },
+    kit: () => ({ trustsProducers }),
     ledger,
     mempool,
     now: () => world.now,
