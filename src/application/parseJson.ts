@@ -67,6 +67,8 @@ function endOfDigits(text: string, start: number): number {
 
 /** Every number with at most so many digits is kept, unless it is out of range. */
 const SAFE_DIGITS = 15;
+/** Smallest number that has all bits of precision. */
+const NORMAL_MIN = 2 ** -1022;
 /** Digits to which a number can be written. */
 const DIGITS_MAX = 100;
 const SHOWN = 40;
@@ -80,6 +82,7 @@ function lostNumber(text: string, at: number): string | undefined {
   number.lastIndex = at;
   const [literal = ""] = number.exec(text) ?? [];
   const value = Number(literal);
+  if (literal.length <= SAFE_DIGITS && value >= NORMAL_MIN && value < Number.POSITIVE_INFINITY) return undefined;
   const digits = digitsOf(literal);
   const count = Math.max(1, literal.replace(/e.*|\./gi, "").replace(/^0+/, "").length);
   // Next to a power of two, the shortest form of a number is not a rounded one.
@@ -91,8 +94,8 @@ function lostNumber(text: string, at: number): string | undefined {
 
 /** Significant digits and exponent: `1234e-2` for 12.340. */
 function digitsOf(number: string): string {
-  const [, whole = "", fraction = "", exponent = "0"] = /^(\d+)\.?(\d*)(?:e([+-]?\d+))?$/i.exec(number) ?? [];
+  const [, whole = "", fraction = "", exponent = "0"] = /^(\d+)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(number) ?? [];
   const all = (whole + fraction).replace(/^0+/, "");
-  const digits = all.replace(/0+$/, "");
+  const digits = all.replace(/(?<!0)0+$/, "");
   return digits === "" ? "0" : `${digits}e${Number(exponent) - fraction.length + all.length - digits.length}`;
 }

@@ -2,7 +2,7 @@
  * Matches the backslashes before `u0000` and `ud83d` in JSON text. Their number is odd if that is the escape of a
  * character which PostgreSQL refuses: a NUL, or half of a surrogate pair.
  */
-const REFUSED = /\\+(?=u(?:0000|d[89a-f][\da-f]{2}))/g;
+const REFUSED = /(?<!\\)\\+(?=u(?:0000|d[89a-f][\da-f]{2}))/g;
 
 /**
  * JSON that every database takes. A character that PostgreSQL refuses becomes the text of its escape, `\u0000`. The

@@ -69,7 +69,7 @@ function partsOf(text: string): Parameters {
   const [user = "", ...password] = account.split(":");
   const places = authority.split(",").map((place) => /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(place) ?? refuseUrl());
   if (path.includes("@")) refuseUrl();
-  const parameters = query.split("&").map((each) => /^([^=]*)=?(.*)$/s.exec(each) as RegExpExecArray);
+  const parameters = query.split("&").map((each) => /^([^=]*)(?:=|$)(.*)/s.exec(each) as RegExpExecArray);
   return {
     ...namedParts({
       user: decoded(user),

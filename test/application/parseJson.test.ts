@@ -33,6 +33,8 @@ test.each([
   ["100000000000000000000000", true],
   ["1e400", false],
   ["1E-400", false],
+  ["1e308", true],
+  ["1.2345e-322", false],
   ["0e999", true],
   ["0.000", true],
 ])("The number %s is kept as it is written: %s", (number, isKept) => {

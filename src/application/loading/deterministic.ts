@@ -47,7 +47,7 @@ export function makeDeterministic(): void {
       name,
       (method) =>
         function (...given) {
-          return String(method.apply(this, given)).replace(/\(.*\)$/, "(Coordinated Universal Time)");
+          return String(method.apply(this, given)).replace(/\(.*/, "(Coordinated Universal Time)");
         },
     );
   }

@@ -59,7 +59,7 @@ export function messageText(message: MessageView): MessageText | undefined {
     case "certificate":
       return { shape: "yes", text: `${height} decided` };
     case "votes":
-      return { shape: "yes", text: label.toLowerCase().replace(/\d+\//g, "") };
+      return { shape: "yes", text: label.toLowerCase().replace(/(?<!\d)\d+\//g, "") };
     case "quorum":
       return { shape: "yes", text: `${height} ${label.startsWith("Prepare") ? "prepared" : "decided"}` };
     case "viewChange":
