@@ -18,7 +18,7 @@ export default defineConfig({
     maxWorkers: 2,
     // Node itself loads the sources, as it does outside of tests: there is no `vi.mock`.
     experimental: { viteModuleRunner: false, nodeLoader: false },
-    setupFiles: ["test/propertySeed.ts"],
+    setupFiles: ["test/setup.ts"],
     tags: [
       { name: "long", description: "Starts processes, or takes more than a second of processor time." },
       { name: "nightly", description: "Takes minutes. `.ci/run` leaves it out, `.ci/nightly` does not." },

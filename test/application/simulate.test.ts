@@ -1,14 +1,13 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, it } from "vitest";
+import { expect, it } from "vitest";
 import { z } from "zod";
 import { application, collection } from "../../src/application/index.ts";
 import { simulate } from "../../tools/sim/testing.ts";
 import { tickets } from "./tickets.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-simulate-"));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = scratchDirectory();
 
 it("simulate runs networks with faults, and a correct application passes", { tags: "long" }, () => {
   const report = simulate(tickets, {

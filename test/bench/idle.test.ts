@@ -1,10 +1,13 @@
 /** `cairn bench idle` completes and reports the start of a network, and its rest. */
 import { expect, it, vi } from "vitest";
 import { run } from "../../tools/bench/idle.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
 it("A start and a rest cost a node processor time and memory", { tags: "long" }, async () => {
   const written = vi.spyOn(process.stdout, "write").mockReturnValue(true);
-  const status = await run("--producers 1 --starts 1 --rest 0 --seconds 2 --base-port 24690".split(" "));
+  const status = await run(
+    `--producers 1 --starts 1 --rest 0 --seconds 2 --base-port ${await reservePorts()}`.split(" "),
+  );
   const text = written.mock.calls.map(([chunk]) => String(chunk)).join("");
   written.mockRestore();
   expect(status).toBe(0);

@@ -1,8 +1,7 @@
 /** The command line: its output and exit status. Tests of signals, pipes and nodes start it as a process. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer } from "node:net";
@@ -23,15 +22,15 @@ import { type HttpServer, startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { type Answer, answerOf } from "../fixtures/commandLine.ts";
 import { FakeNode, NOW, PRODUCER } from "../http/fakeNode.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const CLI = fileURLToPath(new URL("../../src/cli/run.ts", import.meta.url));
-const BASE_PORT = 28_400;
-const root = mkdtempSync(join(tmpdir(), "cairn-cli-"));
+const BASE_PORT = await reservePorts();
+const root = scratchDirectory();
 const running = new Set<ChildProcess>();
 
 afterAll(() => {
   for (const child of running) child.kill("SIGKILL");
-  rmSync(root, { recursive: true, force: true });
 });
 
 function launch(args: readonly string[], environment: Record<string, string> = {}): ChildProcess {
@@ -560,20 +559,20 @@ describe("cairn start as a process", { tags: "long" }, () => {
 
 describe("cairn devnet", { tags: "long" }, () => {
   const base = ["devnet", "--dir", "dev"];
-  const made = ["--producers", "1", "--followers", "1", "--base-port", String(BASE_PORT + 100)];
+  const made = ["--producers", "1", "--followers", "1", "--base-port", String(BASE_PORT + 20)];
 
   test("devnet makes a network, reports a node that dies, stops with status 0 by Ctrl-C or without a reader, and continues", async () => {
     const first = launch([...base, ...made, "--load", "50"]);
     let told = "";
     first.stderr!.on("data", (chunk: Buffer) => (told += chunk.toString()));
-    expect(await lineOf(first, "ready ")).toBe(`ready http://127.0.0.1:${BASE_PORT + 101}`);
-    const follower = `http://127.0.0.1:${BASE_PORT + 111}`;
+    expect(await lineOf(first, "ready ")).toBe(`ready http://127.0.0.1:${BASE_PORT + 21}`);
+    const follower = `http://127.0.0.1:${BASE_PORT + 31}`;
     await expect.poll(async () => (await status(follower)).irreversible.height, { timeout: 60_000 }).toBeGreaterThan(2);
     const { irreversible } = await status(follower);
     const [pid] = holderOf(join(root, "dev", "node1"));
     process.kill(pid, "SIGKILL");
     await expect.poll(() => status(follower).catch(() => "down")).toBe("down");
-    expect((await status(`http://127.0.0.1:${BASE_PORT + 101}`)).head.height).toBeGreaterThan(0);
+    expect((await status(`http://127.0.0.1:${BASE_PORT + 21}`)).head.height).toBeGreaterThan(0);
     // The message has to come before the devnet stops, since it does not report nodes that end with it.
     await expect
       .poll(() => told, { timeout: 60_000 })
@@ -610,7 +609,7 @@ describe("cairn devnet", { tags: "long" }, () => {
   });
 
   test("devnet refuses a used --base-port and makes nothing; without the flag it finds free ports", async () => {
-    const base = BASE_PORT + 200;
+    const base = await reservePorts();
     const server = createServer().listen(base + 11, "127.0.0.1");
     await once(server, "listening");
     const size = ["--producers", "1", "--followers", "1"];

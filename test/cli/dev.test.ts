@@ -1,15 +1,14 @@
 /** `cairn dev` beside a running node. `test/e2e/applications/newProject.test.ts` tests its normal work. */
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, it } from "vitest";
+import { expect, it } from "vitest";
 import { devCommand } from "../../src/cli/run/dev.ts";
 import { makeNetwork, readPlan } from "../../src/cli/setup/init.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { replayChain } from "../../tools/network/replayChain.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-dev-"));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = scratchDirectory();
 
 it("cairn dev refuses to replay a chain while a node runs on it, since the node's blocks would be lost", async () => {
   makeNetwork(dir, readPlan({ engine: "raft", producers: "1", followers: "0", basePort: "26600" }, "dev"));

@@ -1,28 +1,18 @@
 /** What `cairn doctor` finds before a node starts. */
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { contradictionsOf, type Finding, findingsOf, nodeVersion } from "../../src/cli/setup/doctor.ts";
 import { resolveConfig } from "../../src/directory/config.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import type { SettingName, SettingValue } from "../../src/directory/settings.ts";
+import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-doctor-"));
-afterAll(() => rmSync(root, { recursive: true }));
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, "close");
-  return port;
-}
+const root = scratchDirectory();
 
 /** A producer that others expect at `address`, and that listens at `listen`. */
 async function makeProducer(name: string, listen: string, { address = listen, isRecordLost = false } = {}) {
@@ -52,7 +42,7 @@ async function examined(dir: string, set: readonly string[] = []): Promise<Findi
 const of = (findings: readonly Finding[], check: string) => findings.filter((each) => each.check === check);
 
 test("A producer that others reach where they expect it is well, and its directory stays as it was", async () => {
-  const dir = await makeProducer("well", `127.0.0.1:${await freePort()}`);
+  const dir = await makeProducer("well", await reserveAddress());
   const findings = await examined(dir);
   expect(findings.filter(({ severity }) => severity === "critical")).toEqual([]);
   expect(of(findings, "address")).toEqual([
@@ -62,14 +52,14 @@ test("A producer that others reach where they expect it is well, and its directo
 });
 
 test("An address in the set of producers at which nobody listens is named", async () => {
-  const wrong = `127.0.0.1:${await freePort()}`;
-  const dir = await makeProducer("astray", `127.0.0.1:${await freePort()}`, { address: wrong });
+  const wrong = await reserveAddress();
+  const dir = await makeProducer("astray", await reserveAddress(), { address: wrong });
   const [address] = of(await examined(dir), "address");
   expect(address).toMatchObject({ severity: "warning", message: expect.stringMatching(`${wrong}.*ECONNREFUSED`) });
 });
 
 test("A producer without its vote record is told that it will not vote", async () => {
-  const dir = await makeProducer("forgetful", `127.0.0.1:${await freePort()}`, { isRecordLost: true });
+  const dir = await makeProducer("forgetful", await reserveAddress(), { isRecordLost: true });
   expect(of(await examined(dir), "vote record")[0]?.severity).toBe("warning");
 });
 
@@ -78,7 +68,7 @@ test("Another program at the address, or at the port of the node, is noticed", a
   await once(other, "listening");
   const taken = `127.0.0.1:${(other.address() as AddressInfo).port}`;
   try {
-    const elsewhere = await makeProducer("elsewhere", `127.0.0.1:${await freePort()}`, { address: taken });
+    const elsewhere = await makeProducer("elsewhere", await reserveAddress(), { address: taken });
     expect(of(await examined(elsewhere), "address")[0]?.message).toContain("something else answers");
     const late = await makeProducer("late", taken);
     expect(of(await examined(late), "address")[0]).toMatchObject({
@@ -91,7 +81,7 @@ test("Another program at the address, or at the port of the node, is noticed", a
 });
 
 test("Wrong settings, a missing directory and an unusable certificate are critical", async () => {
-  const dir = await makeProducer("wrong", `127.0.0.1:${await freePort()}`);
+  const dir = await makeProducer("wrong", await reserveAddress());
   expect(of(await examined(join(root, "none")), "directory")[0]).toMatchObject({ severity: "critical" });
   expect(of(await examined(dir, ["log.level=loud"]), "directory")[0]?.message).toContain("log.level");
   writeFileSync(join(dir, "tls.pem"), "no certificate");

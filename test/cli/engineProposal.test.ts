@@ -1,6 +1,5 @@
 /** `cairn producers propose --engine`: what operators are told before another engine decides. */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { EngineName } from "../../chain/genesis.ts";
@@ -13,6 +12,7 @@ import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { type Answer, answerOf } from "../fixtures/commandLine.ts";
 import { FakeNode } from "../http/fakeNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const KEYS = [7, 1, 2, 3].map((fill) => nodeKeyFromSeed(new Uint8Array(32).fill(fill)));
 const SET = KEYS.map(({ publicKey: key }, index) => ({ key, name: `node${index}`, address: "" }));
@@ -31,7 +31,7 @@ it.each([
 });
 
 describe("A proposal of another engine", () => {
-  const root = mkdtempSync(join(tmpdir(), "cairn-engine-proposal-"));
+  const root = scratchDirectory();
   let node: FakeNode;
   let server: Awaited<ReturnType<typeof startHttp>>;
 
@@ -44,7 +44,6 @@ describe("A proposal of another engine", () => {
   beforeEach(() => rmSync(join(root, "proposal.json"), { force: true }));
   afterAll(async () => {
     await server.close();
-    rmSync(root, { recursive: true, force: true });
   });
 
   /** Lets the node say who decides, by which engine and rules, and who has lied. */

@@ -4,9 +4,10 @@ import { expect, test } from "vitest";
 import { confirmLostRecord } from "../../src/cli/producers/lostRecord.ts";
 import { initCommand } from "../../src/cli/setup/init.ts";
 import { createNetwork } from "../../src/directory/network.ts";
-import { scratch } from "../node/filledNode.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const root = scratch();
+const BASE_PORT = await reservePorts();
+const root = scratchDirectory();
 
 test.each(["raft", "vsr", "bft"] as const)(
   "%s: a founder's lost record is confirmed only when the operator says that it is alone",
@@ -15,7 +16,7 @@ test.each(["raft", "vsr", "bft"] as const)(
       name: "test",
       engine,
       followers: 0,
-      basePort: 28_650,
+      basePort: BASE_PORT,
       hosts: ["127.0.0.1"],
       time: 1_700_000_000_000,
     };

@@ -1,9 +1,8 @@
 /** `cairn producers confirm-lost-record` on real files. */
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import type { EngineName } from "../../chain/genesis.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
@@ -22,14 +21,22 @@ import { createNetwork } from "../../src/directory/network.ts";
 import { voteRecordWarning } from "../../src/node/disk/restoreFromDisk.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { crashedAfter } from "../storage/fixtures.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-lost-"));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const BASE_PORT = await reservePorts();
+const root = scratchDirectory();
 let made = 0;
 
 function directory(engine: EngineName, producers: number): string {
   const dir = join(root, `net${made++}`);
-  const plan = { name: "test", engine, followers: 0, basePort: 28_650, hosts: ["127.0.0.1"], time: 1_700_000_000_000 };
+  const plan = {
+    name: "test",
+    engine,
+    followers: 0,
+    basePort: BASE_PORT,
+    hosts: ["127.0.0.1"],
+    time: 1_700_000_000_000,
+  };
   const network = createNetwork(dir, { ...plan, producers });
   if (!network.ok) throw new Error(network.error.messages.join("; "));
   return (network.value[1] as (typeof network.value)[0]).dir;

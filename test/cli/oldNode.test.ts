@@ -1,16 +1,14 @@
 /** The command `cairn`, installed for all (`npm install -g`) where Node.js is too old. */
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const prefix = realpathSync(mkdtempSync(join(tmpdir(), "cairn-old-node-")));
+const prefix = scratchDirectory();
 const command = join(prefix, "lib/node_modules/cairn-ledger/bin/cairn.js");
 const OLD = `Object.defineProperty(process, "versions", { value: { ...process.versions, node: "20.19.0" } })`;
-
-afterAll(() => rmSync(prefix, { recursive: true, force: true }));
 
 function cairn(...args: string[]) {
   const asOld = ["--import", `data:text/javascript,${encodeURIComponent(OLD)}`];

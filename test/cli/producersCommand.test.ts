@@ -1,6 +1,5 @@
 /** `cairn producers approve` and `propose`. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
@@ -16,8 +15,9 @@ import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { FakeNode, NOW, PRODUCER, testGenesis } from "../http/fakeNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-approve-"));
+const root = scratchDirectory();
 const file = join(root, "proposal.json");
 let keys: readonly string[];
 let unsigned: string;
@@ -52,7 +52,6 @@ beforeEach(() => {
 });
 afterAll(() => {
   vi.restoreAllMocks();
-  rmSync(root, { recursive: true, force: true });
 });
 
 const approversIn = (path: string): string[] => {

@@ -1,17 +1,17 @@
 /** What a command takes from the project in whose folder it runs: its package.json and its keys. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { makeNetwork, readPlan } from "../../src/cli/setup/init.ts";
 import { keyFileOf, privateKeyOf, publicKeyOf, withKeys, withNames } from "../../src/cli/setup/keyNames.ts";
 import { chosenApplication } from "../../src/cli/setup/project.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const before = process.cwd();
 let folder: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "cairn-project-"));
+  folder = scratchDirectory();
   mkdirSync(join(folder, "src"));
   writeFileSync(
     join(folder, "src", "application.ts"),
@@ -25,7 +25,6 @@ export default application("shop", {}).genesis(text, () => undefined);`,
 
 afterEach(() => {
   process.chdir(before);
-  rmSync(folder, { recursive: true });
 });
 
 function describe(cairn: unknown): void {

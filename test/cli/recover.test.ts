@@ -2,10 +2,9 @@
  * `cairn recover` on the directories of five producers with one chain. The nodes that answer run in this process.
  * @module-tag long
  */
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterEach, beforeAll, describe, expect, test } from "vitest";
 import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
 import { ENGINE_RULES } from "../../chain/versions.ts";
 import { newGenesis } from "../../src/cli/recover/recovery.ts";
@@ -23,10 +22,11 @@ import { writeStoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { chainGenesis, makeChain, PRODUCER_KEYS } from "../fixtures/makeChain.ts";
 import { ChainFiller } from "../../tools/network/chainFiller.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
+const BASE_PORT = await reservePorts();
 const TIME = 1_700_000_000_000;
-const root = mkdtempSync(join(tmpdir(), "cairn-recover-"));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = scratchDirectory();
 
 function directoryOf(dir: string) {
   const read = readNodeDirectory(join(root, dir), {});
@@ -60,7 +60,7 @@ async function fill(name: string, blocks: number, undecided: number): Promise<vo
 }
 
 beforeAll(async () => {
-  const plan = { name: "old", engine: "raft", producers: 5, followers: 0, basePort: 23_700, hosts: ["127.0.0.1"] };
+  const plan = { name: "old", engine: "raft", producers: 5, followers: 0, basePort: BASE_PORT, hosts: ["127.0.0.1"] };
   expect(createNetwork(join(root, "net"), { ...plan, engine: "raft", time: TIME })).toMatchObject({ ok: true });
   await fill("node3", 20, 0);
   await fill("node4", 20, 1);
@@ -185,7 +185,10 @@ describe("The new chain", () => {
   }
 
   const init = (name: string, ...more: readonly string[]) =>
-    answerOf(["init", name, "--genesis", "recovered/genesis.json", "--listen", "127.0.0.1:23760", ...more], root);
+    answerOf(
+      ["init", name, "--genesis", "recovered/genesis.json", "--listen", `127.0.0.1:${BASE_PORT + 60}`, ...more],
+      root,
+    );
 
   test("Nodes of the new chain begin with the state, also after state.db was deleted", { tags: "long" }, async () => {
     const key = ["--key", "net/node4/node.key", "--vote-record", "first"];
@@ -270,7 +273,7 @@ describe("The new chain", () => {
 });
 
 test("Under BFT a new chain continues the greatest certified block, since it may be irreversible", async () => {
-  const plan = { name: "bft", engine: "bft", producers: 4, followers: 0, basePort: 23_780, hosts: ["127.0.0.1"] };
+  const plan = { name: "bft", engine: "bft", producers: 4, followers: 0, basePort: BASE_PORT, hosts: ["127.0.0.1"] };
   expect(createNetwork(join(root, "bft"), { ...plan, engine: "bft", time: TIME })).toMatchObject({ ok: true });
   const producers = [0, 1, 2, 3].map((index) => `bft/node${index}`);
   const filler = await fillerOf("bft/node0", producers);
@@ -301,7 +304,10 @@ test("After a change from BFT to Raft an undecided block counts, and the new cha
   for (const [index, name] of names.entries()) {
     const dir = join(root, name);
     await makeChain(dir, { ...shape, engine: "bft", changes, reversible: index });
-    const settings = { "p2p.listen": `127.0.0.1:${23_795 + index}`, "p2p.peers": ["127.0.0.1:23796"] };
+    const settings = {
+      "p2p.listen": `127.0.0.1:${BASE_PORT + 80 + index}`,
+      "p2p.peers": [`127.0.0.1:${BASE_PORT + 81}`],
+    };
     const node = { genesis: chainGenesis("bft"), key: PRODUCER_KEYS.bft[index] as NodeKey, settings };
     expect(createNodeDirectory(`${dir}-files`, node).ok).toBe(true);
     for (const file of ["config.toml", "node.key"]) cpSync(join(`${dir}-files`, file), join(dir, file));

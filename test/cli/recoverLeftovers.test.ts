@@ -3,11 +3,10 @@
  * @module-tag long
  */
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { encodeTransaction } from "../../chain/block/transaction.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
@@ -16,10 +15,11 @@ import { readNodeDirectory } from "../../src/directory/directory.ts";
 import { createNetwork } from "../../src/directory/network.ts";
 import { ChainFiller } from "../../tools/network/chainFiller.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
+const BASE_PORT = await reservePorts();
 const TIME = 1_700_000_000_000;
-const root = mkdtempSync(join(tmpdir(), "cairn-recover-left-"));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = scratchDirectory();
 
 function directoryOf(dir: string) {
   const read = readNodeDirectory(join(root, dir), {});
@@ -64,7 +64,7 @@ beforeAll(() => {
     engine: "raft" as const,
     producers: 3,
     followers: 0,
-    basePort: 29_500,
+    basePort: BASE_PORT,
     hosts: ["127.0.0.1"],
   };
   expect(createNetwork(join(root, "net"), { ...plan, time: TIME })).toMatchObject({ ok: true });
@@ -133,7 +133,7 @@ test("recover refuses a node that has another result for a block that may be irr
 });
 
 test("recover takes the best block under BFT if no vote record says what was certified", { tags: "long" }, async () => {
-  const plan = { name: "bft", producers: 4, followers: 0, basePort: 29_540, hosts: ["127.0.0.1"] };
+  const plan = { name: "bft", producers: 4, followers: 0, basePort: BASE_PORT, hosts: ["127.0.0.1"] };
   expect(createNetwork(join(root, "bft"), { ...plan, engine: "bft", time: TIME })).toMatchObject({ ok: true });
   const filler = await ChainFiller.open({
     dir: join(root, "bft/node0"),

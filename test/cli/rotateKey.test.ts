@@ -7,10 +7,11 @@ import { missingFor } from "../../src/cli/operate/wait.ts";
 import { type NodeKey, readNodeKey, writeNodeKey } from "../../src/directory/keys.ts";
 import { makeChain, PRODUCER_KEYS, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
-import { directoryOf, fillNode, scratch } from "../node/filledNode.ts";
+import { directoryOf, fillNode } from "../node/filledNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 test("A node gets a new key and keeps the old one, unless the other producers could not decide without it", async () => {
-  const root = scratch();
+  const root = scratchDirectory();
   const dir = join(root, "node");
   await fillNode(dir, 6);
   const old = directoryOf(dir).key.publicKey;
@@ -20,7 +21,7 @@ test("A node gets a new key and keeps the old one, unless the other producers co
   const { status, out } = await answerOf(["keys", "rotate", "node", "--force", "--json"], root);
   const { key, formerFile, replace } = JSON.parse(out);
   expect([status, directoryOf(dir).key.publicKey]).toEqual([0, key]);
-  expect(replace).toBe(`${old.slice(0, 12)}=${key},node0,127.0.0.1:23601`);
+  expect(replace).toBe(`${old.slice(0, 12)}=${key},node0,${directoryOf(dir).config.p2p.listen}`);
   expect(readNodeKey(join(root, formerFile))).toMatchObject({ ok: true, value: { publicKey: old } });
   expect([statSync(join(dir, "node.key")).mode & 0o777, existsSync(join(dir, "node.key.new"))]).toEqual([0o600, false]);
   const again = JSON.parse((await answerOf(["keys", "rotate", "node", "--json"], root)).out);
@@ -28,7 +29,7 @@ test("A node gets a new key and keeps the old one, unless the other producers co
 });
 
 test("After a change of the engine, the others are counted by the new one", async () => {
-  const root = scratch();
+  const root = scratchDirectory();
   const change = { height: 9, producers: [0, 1, 2], engine: "bft" } as const;
   const upgrade = { height: 1, producers: [0, 1, 2], rulesVersion: ENGINE_RULES };
   await makeChain(join(root, "node"), { ...SMALL_CHAIN, reversible: 0, blocks: 16, changes: [upgrade, change] });

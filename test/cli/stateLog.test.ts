@@ -10,9 +10,11 @@ import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { createNetwork } from "../../src/directory/network.ts";
 import { ChainFiller } from "../../tools/network/chainFiller.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
-import { directoryOf, scratch, startIn } from "../node/filledNode.ts";
+import { directoryOf, startIn } from "../node/filledNode.ts";
+import { reserveAddress, reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const root = scratch();
+const BASE_PORT = await reservePorts();
+const root = scratchDirectory();
 const put = (key: string, time: number) =>
   encodeTransaction({
     payload: encodeKvPayload([{ kind: "put", key: utf8(key), value: utf8(key.padEnd(3_000, ".")) }]),
@@ -42,7 +44,7 @@ test(
       engine: "raft" as const,
       producers: 3,
       followers: 0,
-      basePort: 29_520,
+      basePort: BASE_PORT,
       hosts: ["127.0.0.1"],
     };
     expect(createNetwork(join(root, "net"), { ...plan, time: 1_700_000_000_000 })).toMatchObject({ ok: true });
@@ -61,7 +63,7 @@ test(
     await filler.close();
     const flags = ["--lost", "node1", "--lost", "node2", "--producer", "node0", "--confirm"];
     expect(await answerOf(["recover", "net/node0", ...flags], root)).toMatchObject({ status: 0 });
-    const key = ["--key", "net/node0/node.key", "--vote-record", "first", "--listen", "127.0.0.1:23613"];
+    const key = ["--key", "net/node0/node.key", "--vote-record", "first", "--listen", await reserveAddress()];
     expect(await answerOf(["init", "new", "--genesis", "recovered/genesis.json", ...key], root)).toMatchObject({
       status: 0,
     });

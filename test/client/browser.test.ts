@@ -2,13 +2,13 @@
  * The browser bundles, run without any global of Node.js. They submit to a node, read from it and verify its answers.
  */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { createContext, runInContext } from "node:vm";
 import { expect, test } from "vitest";
 import { NetworkProcesses } from "../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const BUILD = fileURLToPath(new URL("../../scripts/build-browser.mjs", import.meta.url));
 
@@ -34,8 +34,13 @@ test(
   "The browser bundles are small, and submit, read, stream and verify with nothing but web globals",
   { tags: "long" },
   async () => {
-    const dir = mkdtempSync(join(tmpdir(), "cairn-browser-"));
-    const network = NetworkProcesses.create({ dir: join(dir, "net"), producers: 1, followers: 0, basePort: 31_880 });
+    const dir = scratchDirectory();
+    const network = NetworkProcesses.create({
+      dir: join(dir, "net"),
+      producers: 1,
+      followers: 0,
+      basePort: await reservePorts(),
+    });
     try {
       const file = join(dir, "client.js");
       execFileSync(process.execPath, [BUILD, dir]);

@@ -1,13 +1,12 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { type ConfigSources, loadConfig, resolveConfig, sourceText } from "../../src/directory/config.ts";
 import { configTemplate, environmentName, SETTINGS } from "../../src/directory/settings.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-config-"));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = scratchDirectory();
 
 function resolve(text: string, sources: ConfigSources = {}) {
   const resolved = resolveConfig(text, "config.toml", sources);

@@ -1,7 +1,6 @@
 import {
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
@@ -9,9 +8,8 @@ import {
   writeFileSync,
   symlinkSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { raftRecordMessage } from "../../consensus/raft/record.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
@@ -24,9 +22,9 @@ import { createNetwork, isPortRangeValid } from "../../src/directory/network.ts"
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { testGenesis } from "../http/fakeNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-directory-"));
-afterAll(() => rmSync(root, { recursive: true }));
+const root = scratchDirectory();
 const key = generateNodeKey();
 
 describe("createNodeDirectory", () => {

@@ -1,8 +1,7 @@
 import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import {
   DEFAULT_LIMITS,
@@ -12,9 +11,9 @@ import {
   toGenesis,
 } from "../../src/directory/genesisFile.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-genesis-"));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = scratchDirectory();
 
 const KEYS = [1, 2].map((fill) => nodeKeyFromSeed(new Uint8Array(32).fill(fill)).publicKey);
 const producer = (index: number, changes: object = {}) => ({

@@ -1,14 +1,13 @@
-import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { generateKeyPairSync } from "node:crypto";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { fromHex, toHex } from "../../base/bytes.ts";
 import { generateNodeKey, isSecret, nodeKeyFromSeed, readNodeKey, writeNodeKey } from "../../src/directory/keys.ts";
 import { verifySignature, verifySignatureAsync, verifySignatures } from "../../src/system/signatures.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-keys-"));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = scratchDirectory();
 const bytes = (hex: string): Uint8Array => fromHex(hex) ?? new Uint8Array();
 
 // RFC 8032, section 7.1, test 3.

@@ -1,7 +1,6 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { signingDigest } from "../../chain/block/signing.ts";
 import type { KeptAddresses } from "../../net/transport/addressBook.ts";
 import { makeAddressRecord } from "../../net/transport/addressMessages.ts";
@@ -9,9 +8,9 @@ import { generateNodeKey } from "../../src/directory/keys.ts";
 import { KNOWN_PEERS_FILE, KnownPeers } from "../../src/directory/knownPeers.ts";
 import type { Logger } from "../../src/system/logging.ts";
 import { ownAddresses } from "../../src/node/nodeLinks.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-known-"));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = scratchDirectory();
 const file = join(dir, KNOWN_PEERS_FILE);
 const CHAIN = "ab".repeat(32);
 

@@ -1,12 +1,11 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { OFF_PEERS, OperatorList, REJECTED_BLOCKS } from "../../src/directory/operatorList.ts";
 import { appOf, FakeNode, PRODUCER } from "../http/fakeNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-rejected-"));
-afterAll(() => rmSync(dir, { recursive: true }));
+const dir = scratchDirectory();
 const [A, B] = ["a".repeat(64), "b".repeat(64)] as [string, string];
 
 test.each([REJECTED_BLOCKS, OFF_PEERS])(

@@ -6,9 +6,10 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LoadClient, makeTransaction } from "../../tools/network/load.ts";
 import { CAIRN, type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
 test("an auditor raises no alarm about nodes that differ in reversible blocks only, and they agree when they meet again", async () => {
-  await withNetwork({ producers: 3, followers: 0, basePort: 21_300 }, async (network) => {
+  await withNetwork({ producers: 3, followers: 0, basePort: await reservePorts() }, async (network) => {
     await network.startAll();
     const alone = await network.awaitLeader();
     const others = network.nodes.filter((node) => node !== alone);

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { runContract } from "../contract/run.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
 /** Documented errors that no request from outside leads to in a short time. The tests of src/http cause them. */
 const ELSEWHERE = [
@@ -37,7 +38,11 @@ const ELSEWHERE = [
 ];
 
 test("a node answers as its OpenAPI document says, whatever is asked, and serves on", async () => {
-  const { faults, requests, unseen } = await runContract({ basePort: 29_400, slow: false, note: () => undefined });
+  const { faults, requests, unseen } = await runContract({
+    basePort: await reservePorts(),
+    slow: false,
+    note: () => undefined,
+  });
   expect(faults).toEqual([]);
   expect(requests).toBeGreaterThan(800);
   expect(unseen.filter((name) => !ELSEWHERE.includes(name))).toEqual([]);

@@ -3,12 +3,12 @@ import { expect, test } from "vitest";
 import { soak } from "../soak/soak.ts";
 
 test.each([
-  ["kill-leader", "raft", 3, 2, 29_100],
-  ["kill-any", "bft", 4, 1, 28_300],
+  ["kill-leader", "raft", 3, 2],
+  ["kill-any", "bft", 4, 1],
 ] as const)(
   "%s, %s: all chains have what was acknowledged, once, also after kill -9 of all nodes",
-  async (name, engine, producers, times, port) => {
-    const { figures, faults } = await soak(name, { engine, producers, times, port });
+  async (name, engine, producers, times) => {
+    const { figures, faults } = await soak(name, { engine, producers, times });
     expect(faults).toEqual([]);
     expect(figures["strikes"]).toBe(times);
     expect(figures["acknowledged"]).toBeGreaterThan(500);

@@ -1,16 +1,26 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import Database from "better-sqlite3";
 import { expect, test } from "vitest";
 import { CAIRN, poll } from "../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 test("the nodes of a devnet end when the devnet is killed with kill -9", async () => {
-  const root = mkdtempSync(join(tmpdir(), "cairn-devnet-"));
-  const args = ["devnet", "--dir", join(root, "dev"), "--producers", "1", "--followers", "0", "--base-port", "21640"];
+  const root = scratchDirectory();
+  const args = [
+    "devnet",
+    "--dir",
+    join(root, "dev"),
+    "--producers",
+    "1",
+    "--followers",
+    "0",
+    "--base-port",
+    `${await reservePorts()}`,
+  ];
   const devnet = spawn(process.execPath, [CAIRN, ...args], { stdio: ["ignore", "pipe", "inherit"] });
   let node: number | undefined;
   try {
@@ -31,7 +41,7 @@ test("a node of a test ends when the process of the test is killed with kill -9"
   const module = new URL("../../tools/network/processes.ts", import.meta.url).href;
   const program = `
     import { withNetwork } from ${JSON.stringify(module)};
-    await withNetwork({ producers: 1, followers: 0, basePort: 21_620 }, async ({ nodes: [node] }) => {
+    await withNetwork({ producers: 1, followers: 0, basePort: await reservePorts() }, async ({ nodes: [node] }) => {
       await node.start();
       console.log(node.pid, node.node.dir);
       await new Promise((resolve) => setTimeout(resolve, 120_000));

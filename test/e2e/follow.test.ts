@@ -6,14 +6,14 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type BlockAnswer, CairnClient, type TransactionInput } from "../../src/client/index.ts";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { CAIRN, NodeProcess, poll } from "../../tools/network/processes.ts";
 import { POSTGRES, PostgresServer, WITHOUT_POSTGRES } from "../fixtures/postgres.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const PORT = 31_300;
+const PORT = await reservePorts();
 const KILLS = 4;
 
 let dir: string;
@@ -55,7 +55,7 @@ function makeNode(name: string, port: number): NodeProcess {
 }
 
 beforeAll(async () => {
-  dir = makeScratch("cairn-follow-");
+  dir = scratchDirectory();
   const node = makeNode("followed", PORT);
   await node.start(["--log-level", "warn"]);
   client = new CairnClient(node.url);
@@ -79,7 +79,6 @@ afterAll(async () => {
   for (const child of children) child.kill("SIGKILL");
   await Promise.all(nodes.map((node) => node.end("SIGKILL")));
   await postgres?.remove();
-  removeScratch(dir);
 });
 
 interface Running {

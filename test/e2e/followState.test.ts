@@ -7,11 +7,11 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { CairnClient, newSigner } from "../../src/client/index.ts";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { CAIRN, NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { POSTGRES, PostgresServer, WITHOUT_POSTGRES } from "../fixtures/postgres.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const BASE_PORT = 31_350;
+const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
 const KILLS = 4;
 
@@ -28,7 +28,7 @@ export default application("stock", { items: collection<object, [string, number]
   });
 `;
 
-const root = makeScratch("cairn-follow-state-");
+const root = scratchDirectory();
 const children = new Set<ChildProcess>();
 const nodes: NodeProcess[] = [];
 let postgres: PostgresServer;
@@ -62,7 +62,6 @@ afterAll(async () => {
   for (const child of children) child.kill("SIGKILL");
   await Promise.all(nodes.map((node) => node.end("SIGKILL")));
   await postgres?.remove();
-  removeScratch(root);
 });
 
 function follow(node: NodeProcess, database: string, ...flags: readonly string[]) {

@@ -1,20 +1,20 @@
 /** Strangers connect to both ports of a real node and send random bytes, endless headers or nothing. */
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { LoadClient, makeTransaction } from "../../tools/network/load.ts";
 import { NetworkProcesses, type NodeProcess } from "../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const PORT = 29_900;
+const PORT = await reservePorts();
 let root: string;
 let network: NetworkProcesses;
 let node: NodeProcess;
 
 beforeAll(async () => {
-  root = mkdtempSync(join(tmpdir(), "cairn-hostile-"));
+  root = scratchDirectory();
   network = NetworkProcesses.create({ dir: join(root, "net"), producers: 1, followers: 0, basePort: PORT });
   node = network.nodes[0] as NodeProcess;
   await node.start();
@@ -23,7 +23,6 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await network.endAll("SIGKILL");
-  rmSync(root, { recursive: true, force: true });
 });
 
 /** Opens a connection, writes `bytes`, and never closes it. Resolves when the bytes are out or the node cut it off. */

@@ -1,10 +1,9 @@
 /** A real nginx with packaging/nginx.conf in front of a node. */
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -12,11 +11,12 @@ import { startHttp, type HttpServer } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { poll } from "../../tools/network/processes.ts";
 import { FakeNode, JSON_HEADERS } from "../http/fakeNode.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const PORT = 21_790;
+const PORT = await reservePorts();
 const NAME = "chain.example.org";
 const isThere = spawnSync("nginx", ["-v"]).status === 0;
-const dir = mkdtempSync(join(tmpdir(), "cairn-nginx-"));
+const dir = scratchDirectory();
 const certificate = join(dir, "fullchain.pem");
 const node = new FakeNode();
 let http: HttpServer;
@@ -43,7 +43,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await end();
   await http?.close();
-  rmSync(dir, { recursive: true });
 });
 
 /** Returns the file with other ports and paths, so that nginx uses the scratch directory only. */

@@ -3,27 +3,31 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { CairnClient, newSigner } from "../../src/client/index.ts";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { VERSION_DEPENDENT_CHARACTERS } from "../../src/application/loading/deterministic.ts";
 import { CAIRN, NetworkProcesses, type NodeProcess } from "../../tools/network/processes.ts";
 import { ALLOWED_RELEASES, fetchReleases } from "../fixtures/nodeReleases.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
-const root = makeScratch("cairn-releases-");
+const BASE_PORT = await reservePorts();
+const root = scratchDirectory();
 let fetched: ReturnType<typeof fetchReleases>;
 beforeAll(() => {
   fetched = fetchReleases(join(root, "releases"), ALLOWED_RELEASES);
 }, 600_000);
-afterAll(() => removeScratch(root));
 
 test("a node runs under each allowed release of Node.js, also with the data that the others wrote", async ({
   skip,
 }) => {
   if (typeof fetched === "string") return skip(fetched);
-  const [node] = NetworkProcesses.create({ dir: join(root, "net"), producers: 1, followers: 0, basePort: 23_600 })
-    .nodes as [NodeProcess];
+  const [node] = NetworkProcesses.create({
+    dir: join(root, "net"),
+    producers: 1,
+    followers: 0,
+    basePort: BASE_PORT,
+  }).nodes as [NodeProcess];
   const client = new CairnClient(node.url);
   const written: string[] = [];
   try {
@@ -110,8 +114,8 @@ test("an application computes the same state in every time zone and language, an
     });
     return stdout + stderr;
   };
-  cairn(process.execPath, {}, "testnet", "net", "--producers", "1", "--followers", "0", "--base-port", "23650");
-  const [node] = NetworkProcesses.in(join(folder, "net"), 23_650).nodes as [NodeProcess];
+  cairn(process.execPath, {}, "testnet", "net", "--producers", "1", "--followers", "0", "--base-port", `${BASE_PORT}`);
+  const [node] = NetworkProcesses.in(join(folder, "net"), BASE_PORT).nodes as [NodeProcess];
   const client = new CairnClient(node.url);
   try {
     await node.start();

@@ -1,13 +1,15 @@
 /** The unit for systemd and the container file, tested as far as this machine allows. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { CAIRN, poll } from "../../tools/network/processes.ts";
+import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 
+const LISTEN = await reserveAddress();
+const HTTP = await reserveAddress();
 const packaging = (file: string): string => fileURLToPath(new URL(`../../packaging/${file}`, import.meta.url));
 const isThere = (program: string, ...args: string[]): boolean => spawnSync(program, args).status === 0;
 const NAMESPACES = ["-rpf", "--mount-proc", "--kill-child"];
@@ -26,19 +28,19 @@ function instruction(name: string, volume: string): string[] {
 test.skipIf(!isThere("unshare", ...NAMESPACES, "true"))(
   "the container's command runs as process 1, is found healthy, and stops at SIGTERM",
   async () => {
-    const dir = mkdtempSync(join(tmpdir(), "cairn-container-"));
+    const dir = scratchDirectory();
     const data = join(dir, "data");
     const node = (...words: readonly string[]): string[] => [process.execPath, CAIRN, ...words];
     const run = ([program, ...args]: string[], env = process.env) =>
       spawnSync(program!, args, { encoding: "utf8", env });
     let container: ChildProcess | undefined;
     try {
-      expect(run(node("init", data, "--listen", "127.0.0.1:21780", "--http", "127.0.0.1:21781")).status).toBe(0);
+      expect(run(node("init", data, "--listen", LISTEN, "--http", HTTP)).status).toBe(0);
       const [entry, ...command] = [...instruction("ENTRYPOINT", data), ...instruction("CMD", data)];
       expect(entry).toBe("cairn");
       container = spawn("unshare", [...NAMESPACES, ...node(...command)], { stdio: "ignore" });
       const [, ...health] = instruction("HEALTHCHECK", data);
-      const env = { ...process.env, CAIRN_URL: "http://127.0.0.1:21781" };
+      const env = { ...process.env, CAIRN_URL: `http://${HTTP}` };
       await poll("healthy", 60_000, async () => (run(node(...health), env).status === 0 ? true : undefined));
       const first = spawnSync("pgrep", ["-P", String(container.pid)], { encoding: "utf8" }).stdout.trim();
       process.kill(Number(first), "SIGTERM");

@@ -2,9 +2,10 @@ import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { LoadClient, makeTransaction } from "../../tools/network/load.ts";
 import { CAIRN, type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
 test("a link that was switched off stays off after kill -9, and brings the chain at once when it is switched on", async () => {
-  await withNetwork({ producers: 1, followers: 1, basePort: 21_000 }, async (network) => {
+  await withNetwork({ producers: 1, followers: 1, basePort: await reservePorts() }, async (network) => {
     const [producer, follower] = network.nodes as [NodeProcess, NodeProcess];
     const cairn = (...args: string[]) =>
       spawnSync(process.execPath, [CAIRN, ...args, "--url", follower.url], { encoding: "utf8" });

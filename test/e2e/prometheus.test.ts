@@ -5,8 +5,9 @@ import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { poll, withNetwork } from "../../tools/network/processes.ts";
 import { ALERTS, dashboardQueries } from "../fixtures/monitoring.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
-const PORT = 21_690;
+const PORT = await reservePorts();
 const isThere = spawnSync("promtool", ["--version"]).status === 0;
 
 test.skipIf(!isThere)("the alert rules are valid, and report what they are made for", () => {
@@ -23,7 +24,7 @@ interface Answer {
 }
 
 test.skipIf(!isThere)("every panel of the dashboard has something to show", async () => {
-  await withNetwork({ producers: 2, followers: 0, basePort: 21_600 }, async (network) => {
+  await withNetwork({ producers: 2, followers: 0, basePort: await reservePorts() }, async (network) => {
     await network.startAll();
     const dir = join(network.nodes[0]!.node.dir, "..", "prometheus");
     mkdirSync(dir);

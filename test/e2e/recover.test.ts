@@ -1,13 +1,12 @@
 /** Three of five real producers are lost with their disks, and a new chain continues where the old one ended. */
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { CAIRN, NetworkProcesses, NodeProcess, poll } from "../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-recover-"));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = scratchDirectory();
 
 function cairn(...args: string[]): { status: number | null; stdout: string; stderr: string } {
   return spawnSync(process.execPath, [CAIRN, ...args], { cwd: root, encoding: "utf8" });
@@ -20,7 +19,12 @@ function get(node: NodeProcess, key: string): { text: string; version: number } 
 }
 
 test("when three of five producers are lost, the others go on with a follower and keep the chain", async () => {
-  const network = NetworkProcesses.create({ dir: join(root, "net"), producers: 5, followers: 1, basePort: 24_700 });
+  const network = NetworkProcesses.create({
+    dir: join(root, "net"),
+    producers: 5,
+    followers: 1,
+    basePort: await reservePorts(),
+  });
   await network.startAll();
   const leader = await network.awaitLeader();
   for (const key of ["kept", "changed"]) expect(put(leader, key, "old")).toMatchObject({ status: 0 });

@@ -2,9 +2,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
 test("a node reads its settings at SIGHUP, opens no debugger at SIGUSR1, and ends cleanly at SIGQUIT", async () => {
-  await withNetwork({ producers: 1, followers: 0, basePort: 28_740 }, async (network) => {
+  await withNetwork({ producers: 1, followers: 0, basePort: await reservePorts() }, async (network) => {
     const node = network.nodes[0] as NodeProcess;
     await node.start();
     node.signal("SIGUSR1");

@@ -2,10 +2,10 @@
 import { expect, test } from "vitest";
 import { soak } from "../soak/soak.ts";
 
-test.each([["raft", 24_100]] as const)(
+test.each(["raft"] as const)(
   "%s: a network grows, replaces a dead producer and shrinks, and all chains have what was acknowledged, once",
-  async (engine, port) => {
-    const { figures, faults } = await soak("grow-shrink", { engine, port, producers: 5, times: 0 });
+  async (engine) => {
+    const { figures, faults } = await soak("grow-shrink", { engine, producers: 5, times: 0 });
     expect(faults).toEqual([]);
     expect(Object.keys(figures).filter((name) => name.endsWith("longest pause ms"))).toHaveLength(3);
     expect(figures["acknowledged"]).toBeGreaterThan(500);
@@ -14,7 +14,7 @@ test.each([["raft", 24_100]] as const)(
 );
 
 test("a client tells every outcome truly, and streams are gapless, while leaders are killed", async () => {
-  const { figures, faults } = await soak("client", { times: 2, transactions: 300, port: 31_840 });
+  const { figures, faults } = await soak("client", { times: 2, transactions: 300 });
   expect(faults).toEqual([]);
   expect(figures["irreversible"]).toBeGreaterThan(500);
 }, 600_000);

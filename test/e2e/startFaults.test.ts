@@ -1,15 +1,15 @@
 /** A wrong start of the built command gives one clear error that says what to do, and changes no data. */
 import { spawnSync } from "node:child_process";
-import { chmodSync, cpSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
 import { LoadClient, makeTransaction } from "../../tools/network/load.ts";
 import { CAIRN, NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const BASE_PORT = 29_300;
+const BASE_PORT = await reservePorts();
 /**
  * Longest time from the last message to the end of the process, ms. It is shorter than the second that libp2p would
  * take.
@@ -41,7 +41,7 @@ function copyOfMade(): string {
 }
 
 beforeAll(async () => {
-  root = mkdtempSync(join(tmpdir(), "cairn-start-"));
+  root = scratchDirectory();
   const network = NetworkProcesses.create({ dir: join(root, "net"), producers: 1, followers: 0, basePort: BASE_PORT });
   await network.startAll();
   const node = network.nodes[0] as NodeProcess;
@@ -53,8 +53,6 @@ beforeAll(async () => {
   await network.endAll();
   made = node.node.dir;
 }, 300_000);
-
-afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 describe("cairn start ends with status 3 or 2 and one error for", () => {
   test("a key that others can read", () => {
@@ -121,7 +119,7 @@ describe("cairn start ends with status 3 or 2 and one error for", () => {
   });
 
   test("HTTP open to the network without a token", () => {
-    const { status, stderr } = start(copyOfMade(), ["--http", "0.0.0.0:29999"]);
+    const { status, stderr } = start(copyOfMade(), ["--http", `0.0.0.0:${BASE_PORT + 80}`]);
     expect([2, 3]).toContain(status);
     expect(stderr).toMatch(/token/);
   });
@@ -133,7 +131,7 @@ describe("a running node", () => {
       dir: join(root, "second"),
       producers: 1,
       followers: 0,
-      basePort: BASE_PORT + 100,
+      basePort: BASE_PORT + 10,
     });
     const node = network.nodes[0] as NodeProcess;
     await node.start();
@@ -185,7 +183,7 @@ describe("a running node", () => {
       dir: join(root, "copied"),
       producers: 2,
       followers: 0,
-      basePort: BASE_PORT + 200,
+      basePort: BASE_PORT + 20,
     });
     await network.startAll();
     await network.awaitLeader();
@@ -194,9 +192,9 @@ describe("a running node", () => {
     cpSync(original.node.dir, dir, { recursive: true, filter: (file) => !/\/lock/.test(file) });
     const { status, stderr } = start(dir, [
       "--listen",
-      `127.0.0.1:${BASE_PORT + 250}`,
+      `127.0.0.1:${BASE_PORT + 50}`,
       "--http",
-      `127.0.0.1:${BASE_PORT + 251}`,
+      `127.0.0.1:${BASE_PORT + 51}`,
     ]);
     expect(status).not.toBe(0);
     expect(stderr).toMatch(/another node is running with the key/);
@@ -209,15 +207,15 @@ describe("a running node", () => {
       dir: join(root, "one"),
       producers: 2,
       followers: 0,
-      basePort: BASE_PORT + 400,
+      basePort: BASE_PORT + 60,
     });
     const other = NetworkProcesses.create({
       dir: join(root, "other"),
       producers: 1,
       followers: 0,
-      basePort: BASE_PORT + 500,
+      basePort: BASE_PORT + 70,
     });
-    await Promise.all([one.startAll(), other.startAll(["--peer", `127.0.0.1:${BASE_PORT + 400}`])]);
+    await Promise.all([one.startAll(), other.startAll(["--peer", `127.0.0.1:${BASE_PORT + 60}`])]);
     const [stranger] = other.nodes as [NodeProcess];
     const [target] = one.nodes as [NodeProcess];
     await poll("the refusal", 60_000, async () =>

@@ -5,18 +5,18 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { toBase64Url } from "../../base/base64url.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { LightClient } from "../../src/client/light/index.ts";
 import { KV_VERSION } from "../../src/kv/kv.ts";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { CAIRN, NetworkProcesses, poll, runProgram } from "../../tools/network/processes.ts";
 import { OtherRelease } from "../fixtures/otherRelease.ts";
 import { readAnswers, unpackStored } from "../stored/make.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
-const BASE_PORT = 32_400;
+const BASE_PORT = await reservePorts();
 const URL = `http://127.0.0.1:${BASE_PORT + 1}`;
 let root;
 /** An earlier release: this program without the newest versions of the rules. */
@@ -29,11 +29,9 @@ function cairn(program, ...args) {
 }
 
 beforeAll(() => {
-  root = makeScratch("cairn-upgrade-");
+  root = scratchDirectory();
   earlier = new OtherRelease(root);
 });
-
-afterAll(() => removeScratch(root));
 
 test("nodes are upgraded one by one, the producers vote for the version, and a node without it is told so", async () => {
   earlier.has({ KV_VERSION: 1, RULES_VERSION: 1 });

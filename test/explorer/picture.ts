@@ -9,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { NetworkProcesses } from "../../tools/network/processes.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "./browser.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
 const OUT = fileURLToPath(new URL("../../docs/explorer.png", import.meta.url));
 const MAX_BYTES = 200_000;
@@ -38,7 +39,13 @@ async function work(url: string): Promise<void> {
 }
 
 async function take(dir: string): Promise<void> {
-  const network = NetworkProcesses.create({ dir, engine: "bft", producers: 4, followers: 1, basePort: 31_500 });
+  const network = NetworkProcesses.create({
+    dir,
+    engine: "bft",
+    producers: 4,
+    followers: 1,
+    basePort: await reservePorts(),
+  });
   const browser = await openBrowser();
   try {
     await network.startAll();

@@ -1,6 +1,5 @@
 /** Collections as tables, in a real SQLite and a real PostgreSQL. */
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import * as fc from "fast-check";
@@ -14,6 +13,7 @@ import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
 import { Batch, type Target } from "../../src/follow/tables.ts";
 import { POSTGRES, PostgresServer, WITHOUT_POSTGRES } from "../fixtures/postgres.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const CHAIN = sha256Hex(utf8("chain"));
 
@@ -30,7 +30,7 @@ interface Databases {
 }
 
 function inSqlite(): Databases {
-  const dir = mkdtempSync(join(tmpdir(), "cairn-collections-"));
+  const dir = scratchDirectory();
   return {
     open: (name) => openSqlite(join(dir, name), CHAIN),
     query: async (name, text) => {

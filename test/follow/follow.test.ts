@@ -1,10 +1,9 @@
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { ClientError } from "../../src/client/index.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import { utf8 } from "../../base/bytes.ts";
@@ -13,6 +12,7 @@ import { Batch, TargetError, type Target } from "../../src/follow/tables.ts";
 import { follow, type FollowEvent } from "../../src/follow/follow.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const CHAIN = sha256Hex(utf8("chain"));
 const idOf = (name: string): string => sha256Hex(utf8(name));
@@ -62,8 +62,7 @@ function nodeOf(chain: ReturnType<typeof chainOf>, chainId = CHAIN) {
 }
 
 let dir: string;
-beforeEach(() => void (dir = mkdtempSync(join(tmpdir(), "cairn-follow-"))));
-afterEach(() => rmSync(dir, { recursive: true, force: true }));
+beforeEach(() => void (dir = scratchDirectory()));
 
 const rows = (file: string, text: string): unknown[] => {
   const connection = new Database(file, { readonly: true });

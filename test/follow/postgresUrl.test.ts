@@ -1,9 +1,10 @@
 /** How `cairn follow` reads the name of a PostgreSQL database. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir, userInfo } from "node:os";
+import { rmSync, writeFileSync } from "node:fs";
+import { userInfo } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { isPostgres, readPostgresUrl } from "../../src/follow/postgresUrl.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const wayOf = (text: string, env = {}) => readPostgresUrl(text, env).ways[0];
 const encryptions = (text: string, env = {}) => readPostgresUrl(text, env).ways.map(({ ssl }) => ssl);
@@ -66,7 +67,7 @@ test("sslmode means what it means to PostgreSQL", () => {
 });
 
 test("With a file of authorities, sslmode=require checks who has signed the certificate", () => {
-  const dir = mkdtempSync(join(tmpdir(), "cairn-pg-"));
+  const dir = scratchDirectory();
   const file = join(dir, "ca.pem");
   writeFileSync(file, "an authority");
   const checked = { ca: "an authority", checkServerIdentity: expect.any(Function) };

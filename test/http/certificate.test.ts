@@ -1,24 +1,23 @@
 /** HTTPS, with certificates that openssl makes for these tests. */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { get } from "node:https";
 import { connect as connectPlain } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, type TLSSocket } from "node:tls";
-import { afterAll, afterEach, expect, test } from "vitest";
+import { afterEach, expect, test } from "vitest";
 import { answerOf, clientOf } from "../../src/cli/client.ts";
 import type { CertificateState } from "../../src/node/api.ts";
 import { type HttpServer, startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { FakeNode } from "./fakeNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-certificate-"));
+const dir = scratchDirectory();
 const tls = { certificate: join(dir, "node.crt"), key: join(dir, "node.key") };
 let server: HttpServer | undefined;
 afterEach(() => server?.close());
-afterAll(() => rmSync(dir, { recursive: true }));
 
 function makeCertificate(name: string, days = 2): void {
   const files = ["-keyout", tls.key, "-out", tls.certificate];

@@ -13,9 +13,9 @@ import { toGenesis } from "../../src/directory/genesisFile.ts";
 import { createChainDatabase } from "../../src/storage/chain/chainSchema.ts";
 import type { StoredBlock } from "../../chain/stored.ts";
 import { makeBlock, testGenesis } from "../http/fakeNode.ts";
-import { scratch } from "../node/filledNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const root = scratch();
+const root = scratchDirectory();
 
 const genesis = testGenesis();
 const genesisBlock = makeGenesisBlock(toGenesis(genesis), createKvApplication()).block;

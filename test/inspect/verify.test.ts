@@ -2,24 +2,23 @@
  * `cairn inspect verify` on a small chain, and on copies in which one thing was changed.
  * @module-tag long
  */
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { runBitFlips } from "../soak/bitFlips.ts";
 import type { FaultKind, Report } from "../../src/inspect/report.ts";
 import { flipBit, type Table } from "../fixtures/flip.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { verifyDirectory } from "../../src/inspect/verifyDirectory.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-inspect-verify-"));
+const root = scratchDirectory();
 const original = join(root, "original");
 let copies = 0;
 
 beforeAll(() => makeChain(original, SMALL_CHAIN));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 function verify(dir: string): Promise<Report> {
   return verifyDirectory(dir, chainGenesis(), createKvApplication(), () => undefined);

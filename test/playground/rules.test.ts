@@ -1,16 +1,15 @@
 /** Rules that are switched off: their example runs break a rule in the code of the built page, and only there. */
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { rolldown } from "rolldown";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 import { switchedRules } from "../../scripts/switched-rules.mjs";
 import { type Description, readDescription, writeDescription } from "../../tools/playground/run/description.ts";
 import { PlaygroundRun } from "../../tools/playground/run/playgroundRun.ts";
 import { RULES } from "../../tools/playground/run/rules.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-rules-"));
+const dir = scratchDirectory();
 /** The class with the switches that the build of the page adds. */
 let Built: typeof PlaygroundRun;
 
@@ -22,7 +21,6 @@ beforeAll(async () => {
   await bundle.close();
   ({ PlaygroundRun: Built } = (await import(pathToFileURL(file).href)) as { PlaygroundRun: typeof PlaygroundRun });
 });
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 function described(text: string): Description {
   const read = readDescription(text);

@@ -3,16 +3,14 @@
 // @module-tag long
 
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const COMMAND = fileURLToPath(new URL("../../bin/cairn.js", import.meta.url));
-const caches = mkdtempSync(join(tmpdir(), "cairn-caches-"));
-
-afterAll(() => rmSync(caches, { recursive: true, force: true }));
+const caches = scratchDirectory();
 
 function help(cacheHome: string) {
   const env = { PATH: process.env["PATH"], XDG_CACHE_HOME: cacheHome };

@@ -1,17 +1,15 @@
 /** The compiled code of a node, which bin/compiledCode.js keeps for the next start. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const KEEPER = fileURLToPath(new URL("../../bin/compiledCode.js", import.meta.url));
-const dir = mkdtempSync(join(tmpdir(), "cairn-code-"));
+const dir = scratchDirectory();
 const modules = join(dir, "modules");
 const caches = join(dir, "caches");
-
-afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 function write(greeting: string): void {
   mkdirSync(modules, { recursive: true });

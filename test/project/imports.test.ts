@@ -3,11 +3,11 @@
 // @module-tag long
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const SCRIPT = fileURLToPath(new URL("../../scripts/check-imports.mjs", import.meta.url));
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
@@ -92,8 +92,7 @@ const NOT_DETERMINISTIC: readonly (readonly [source: string, why: string])[] = [
 
 const DETERMINISTIC_FOLDERS = ["base", "chain", "net/transport", "consensus/raft", "consensus/replica"];
 
-const root = mkdtempSync(join(tmpdir(), "cairn-imports-"));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = scratchDirectory();
 
 /** A tree that keeps the rule, but for what is planted in it. */
 function plant(name: string, planted: Readonly<Record<string, string>>): string {

@@ -3,11 +3,11 @@
 // @module-tag long
 
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test } from "vitest";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 interface Lock {
   readonly packages: Record<string, Record<string, unknown>>;
@@ -24,10 +24,8 @@ const read = <T>(file: string): T => JSON.parse(readFileSync(join(REPOSITORY, fi
 let folder: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "cairn-lock-"));
+  folder = scratchDirectory();
 });
-
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 function check(
   lock: Lock,

@@ -1,12 +1,12 @@
 /** The mutations of test/mutations fit the code. Whoever changes a text that one replaces changes it there, too. */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { MUTATIONS } from "../mutations/mutations.ts";
 import { occurrences } from "../mutations/runner.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 /** Rules of docs/protocol.md, and areas of the code. */
 const TAGS = [
@@ -107,7 +107,7 @@ describe("mutations", () => {
   });
 
   it("A mutation uses no name that is not defined, because anything would find that", () => {
-    const directory = mkdtempSync(join(tmpdir(), "cairn-mutations-"));
+    const directory = scratchDirectory();
     try {
       for (const [index, { file, find, replace }] of MUTATIONS.flatMap(({ edits }) => edits).entries()) {
         const changed = readFileSync(rootFile(file), "utf8").replace(find, () => replace);

@@ -11,7 +11,8 @@ import { takeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { makeChain } from "../fixtures/makeChain.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
-import { scratch, startIn } from "../node/filledNode.ts";
+import { startIn } from "../node/filledNode.ts";
+import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 
 /** Block 6 proposes the other engine, and block 7 is the last one of the first engine. */
 const CHANGE = 6;
@@ -28,7 +29,7 @@ describe.each([
     ["is the first one of the new engine", CHANGE + 2, next],
     ["follows that", CHANGE + 3, next],
   ] as const)("A node continues from a snapshot whose newest block %s", async (_, blocks, running) => {
-    const root = scratch();
+    const root = scratchDirectory();
     const [source, dir] = [join(root, "source"), join(root, "node")];
     const changes = [
       { height: 3, producers: PRODUCERS, rulesVersion: ENGINE_RULES },
@@ -37,7 +38,7 @@ describe.each([
     const sizes = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 1, reversible: 0, signed: false };
     // A snapshot has the blocks of the last minute, and one more.
     await makeChain(source, { engine, blocks, changes, ...sizes, blockIntervalMs: 61_000 });
-    const settings = { "p2p.listen": "127.0.0.1:24480", "http.listen": "127.0.0.1:24481" };
+    const settings = { "p2p.listen": await reserveAddress(), "http.listen": await reserveAddress() };
     const node = { key: generateNodeKey(), settings };
     const options = { node, applicationOf: () => kv, onProgress: () => undefined };
     expect(await installSnapshot(dir, takeSnapshot(source), options)).toMatchObject({ ok: true });

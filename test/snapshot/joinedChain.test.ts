@@ -22,10 +22,11 @@ import { chainGenesis, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { naiveStateHash } from "../fixtures/naiveTree.ts";
 import { ServedChain } from "../fixtures/lyingServer.ts";
-import { chainOf, scratch } from "../node/filledNode.ts";
+import { chainOf } from "../node/filledNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const BLOCKS = 400;
-const root = scratch();
+const root = scratchDirectory();
 const whole = join(root, "whole");
 /** The last one is under way. */
 const heights = [3, 17, 150, 260, 300, 399];

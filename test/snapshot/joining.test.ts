@@ -11,14 +11,15 @@ import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import type { RunningNode } from "../../src/node/startTypes.ts";
 import { verifyKept } from "../../src/inspect/verifyKept.ts";
-import { directoryOf, fillNode, scratch, startIn, transactionOf } from "../node/filledNode.ts";
+import { directoryOf, fillNode, startIn, transactionOf } from "../node/filledNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const BLOCKS = 6_000;
-const root = scratch();
+const root = scratchDirectory();
 const source = join(root, "source");
 
 let producer: RunningNode;
-const settings = { "p2p.listen": "127.0.0.1:23601", "storage.snapshotSeconds": 1 };
+const settings = { "storage.snapshotSeconds": 1 };
 beforeAll(async () => {
   await fillNode(source, BLOCKS, settings);
   producer = await startIn(source);
@@ -36,7 +37,11 @@ it(
   { tags: "long" },
   async () => {
     const dir = join(root, "joiner");
-    const peers = { "p2p.listen": "127.0.0.1:0", "p2p.peers": ["127.0.0.1:23601"], "storage.snapshotSeconds": 1 };
+    const peers = {
+      "p2p.listen": "127.0.0.1:0",
+      "p2p.peers": [directoryOf(source).config.p2p.listen],
+      "storage.snapshotSeconds": 1,
+    };
     createNodeDirectory(dir, { genesis: directoryOf(source).genesis, key: generateNodeKey(), settings: peers });
     const node = await startIn(dir);
     const http = await startHttp(node.api, { host: "127.0.0.1", port: 0, token: undefined, log: SILENT });

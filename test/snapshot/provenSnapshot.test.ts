@@ -11,19 +11,11 @@ import { ProvenCheck } from "../../src/snapshot/snapshotCheck.ts";
 import { readSnapshot, type SnapshotRecord, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
 import { proofFile, snapshotDir, snapshotFile } from "../../src/storage/storedSnapshot.ts";
 import { bestSnapshot, completeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
-import {
-  chainOf,
-  directoryOf,
-  fillNode,
-  proofOf,
-  scratch,
-  snapshotOf,
-  startIn,
-  transactionOf,
-} from "../node/filledNode.ts";
+import { chainOf, directoryOf, fillNode, proofOf, snapshotOf, startIn, transactionOf } from "../node/filledNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const BLOCKS = 240;
-const root = scratch();
+const root = scratchDirectory();
 const source = join(root, "source");
 const kv = createKvApplication();
 

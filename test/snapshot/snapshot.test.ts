@@ -1,8 +1,7 @@
 /** Snapshots of a chain with two minutes of blocks, each half a second after the other. */
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
@@ -16,13 +15,13 @@ import { CHAIN_WRITER, chainFile } from "../../src/storage/chain/chainSchema.ts"
 import { ChainTables } from "../../src/storage/chain/chainTables.ts";
 import { openWriter } from "../../src/storage/connection.ts";
 import { fillNode, startIn } from "../node/filledNode.ts";
+import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 
 const BLOCKS = 240;
-const root = mkdtempSync(join(tmpdir(), "cairn-snapshot-"));
+const root = scratchDirectory();
 const source = join(root, "source");
 const kv = createKvApplication();
 let snapshot: Uint8Array;
-afterAll(() => rmSync(root, { recursive: true }));
 
 beforeAll(async () => {
   await fillNode(source, BLOCKS);
@@ -38,7 +37,7 @@ async function* inPieces(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, un
 let made = 0;
 async function install(bytes: Uint8Array) {
   const dir = join(root, `node${made++}`);
-  const settings = { "p2p.listen": "127.0.0.1:23611", "http.listen": "127.0.0.1:23612" };
+  const settings = { "p2p.listen": await reserveAddress(), "http.listen": await reserveAddress() };
   const node = { key: generateNodeKey(), settings };
   const options = { node, applicationOf: () => kv, onProgress: () => undefined };
   return { dir, result: await installSnapshot(dir, readSnapshot(inPieces(bytes)), options) };

@@ -12,11 +12,12 @@ import { NodeSnapshots } from "../../src/node/disk/snapshots.ts";
 import { Joining } from "../../src/snapshot/joining.ts";
 import { StoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
-import { chainOf, fillNode, scratch, snapshotOf } from "../node/filledNode.ts";
+import { chainOf, fillNode, snapshotOf } from "../node/filledNode.ts";
 import { useSmallDisk } from "../storage/smallDisk.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const BLOCKS = 20;
-const root = scratch();
+const root = scratchDirectory();
 const source = join(root, "source");
 const value = "x".repeat(900_000);
 beforeAll(() => fillNode(source, BLOCKS, {}, { a: value, b: value, c: value }));

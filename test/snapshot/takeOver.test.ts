@@ -12,10 +12,11 @@ import { StoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { finishTakeOver, takeOver } from "../../src/snapshot/takeOver.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { SILENT } from "../../src/system/logging.ts";
-import { chainOf, directoryOf, fillNode, proofOf, scratch, snapshotOf, startIn } from "../node/filledNode.ts";
+import { chainOf, directoryOf, fillNode, proofOf, snapshotOf, startIn } from "../node/filledNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const BLOCKS = 240;
-const root = scratch();
+const root = scratchDirectory();
 const source = join(root, "source");
 const file = join(root, "snapshot");
 const value = "x".repeat(900_000);

@@ -3,9 +3,10 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { resolveConfig } from "../../src/directory/config.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
-import { fillNode, scratch, startIn } from "../node/filledNode.ts";
+import { fillNode, startIn } from "../node/filledNode.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
-const dir = join(scratch(), "node");
+const dir = join(scratchDirectory(), "node");
 
 it("a node whose chain has another block than the one that its operator trusts does not start", async () => {
   const other = "ab".repeat(32);

@@ -5,9 +5,7 @@
  */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { createWriteStream, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { createWriteStream, rmSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
 import type { NodeStatus } from "../../src/api/node.ts";
@@ -15,6 +13,7 @@ import { createNetwork, type NetworkNode, nodePorts } from "../../src/directory/
 import { CAIRN, poll } from "../../tools/network/processes.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
 import { ip, type Kind, kindOfWires, makeWire, type Wire } from "./wires.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const run = promisify(execFile);
 const PRODUCERS = 5;
@@ -178,7 +177,7 @@ class Line {
 export async function disturbWires({ port, note }: SoakOptions): Promise<SoakReport> {
   const found = kindOfWires();
   if ("why" in found) return { figures: {}, faults: [], skipped: `networks cannot be made here: ${found.why}` };
-  const dir = mkdtempSync(join(tmpdir(), "cairn-namespaces-"));
+  const dir = scratchDirectory();
   const line = new Line(dir, port, found.kind);
   const figures: Record<string, string> = {};
   const everywhere = async (name: string, nodes: readonly number[]): Promise<void> => {

@@ -3,6 +3,7 @@ import { Command, Option } from "commander";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { integer } from "../../tools/bench/common.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
 interface Soak {
   /** Completes "It ...". */
@@ -126,7 +127,7 @@ const SOAKS = {
 export type SoakName = keyof typeof SOAKS;
 
 export const SOAK_NAMES = Object.keys(SOAKS) as SoakName[];
-const NOTHING: SoakOptions = {
+const NOTHING: Omit<SoakOptions, "port"> = {
   engine: "raft",
   producers: 4,
   followers: 1,
@@ -135,14 +136,16 @@ const NOTHING: SoakOptions = {
   blocks: 0,
   transactions: 0,
   dir: "",
-  port: 27_900,
   note: () => undefined,
 };
 
+/** Ports of a soak: those of up to 50 nodes, and above them those of the wires between namespaces. */
+const SOAK_PORTS = 590;
+
 /** Runs a soak with its defaults, but for what is given. */
-export function soak(name: SoakName, given: Partial<SoakOptions>): Promise<SoakReport> {
+export async function soak(name: SoakName, given: Partial<SoakOptions>): Promise<SoakReport> {
   const { defaults, run }: Soak = SOAKS[name];
-  return run({ ...NOTHING, ...defaults, ...given });
+  return run({ ...NOTHING, ...defaults, ...given, port: given.port ?? (await reservePorts(SOAK_PORTS)) });
 }
 
 /** Exit status when this machine can run none of the soaks. */
@@ -163,7 +166,7 @@ async function main(): Promise<number> {
     .option("--transactions <n>", "number of transactions (client: in flight at a time)", count)
     .option("--dir <dir>", "a stopped node, which is only read, in place of a new chain")
     .option("--names", "prints the names of all soaks")
-    .option("--port <n>", "first of the ports that the nodes listen on", integer(1_024, 60_000))
+    .option("--port <n>", "first of the ports that the nodes listen on (default: free ones)", integer(1_024, 60_000))
     .addHelpText("after", () => helpText())
     .parse();
   const names = command.args.includes("all") ? SOAK_NAMES : command.args;

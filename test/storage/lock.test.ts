@@ -3,13 +3,12 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test } from "vitest";
 import { acquireLock } from "../../src/storage/lock.ts";
-import { removeDirectory, temporaryDirectory } from "./fixtures.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 let dir: string;
-beforeEach(() => void (dir = temporaryDirectory()));
-afterEach(() => removeDirectory(dir));
+beforeEach(() => void (dir = scratchDirectory()));
 
 /** A process that takes the lock, forgets the object that stands for it, says so and stays. */
 async function spawnHolder() {

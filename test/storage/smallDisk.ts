@@ -2,12 +2,12 @@
 import { execFileSync } from "node:child_process";
 import { appendFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, afterEach, beforeEach, expect } from "vitest";
-import { removeDirectory, temporaryDirectory } from "./fixtures.ts";
+import { afterEach, beforeEach, expect } from "vitest";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 /** Mounts an empty disk before each test. Tests are to be skipped unless `isThere`. */
 export function useSmallDisk(megabytes: number) {
-  const dir = temporaryDirectory();
+  const dir = scratchDirectory();
   const mount = (): boolean => {
     try {
       execFileSync("mount", ["-t", "tmpfs", "-o", `size=${megabytes}m`, "cairn-test", dir], { stdio: "pipe" });
@@ -24,7 +24,6 @@ export function useSmallDisk(megabytes: number) {
     beforeEach(() => void mount());
     afterEach(() => void unmount());
   }
-  afterAll(() => removeDirectory(dir));
   return {
     dir,
     isThere,

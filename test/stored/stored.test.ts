@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import { CairnClient } from "../../src/client/index.ts";
-import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { CAIRN, type NodeProcess } from "../../tools/network/processes.ts";
 import { changeProducers, entryOf } from "../soak/producerChanges.ts";
 import { readAnswers, unpackStored } from "./make.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const HERE = fileURLToPath(new URL(".", import.meta.url));
 const RELEASES = readdirSync(HERE).filter((name) => /^\d/.test(name));
@@ -17,7 +17,7 @@ describe.each(RELEASES)("directories that release %s stored", (release) => {
   test.each(readdirSync(join(HERE, release)).map((file) => file.replace(".tar.gz", "")))(
     "%s: the nodes agree, answer as before, take a transaction, upgrade the rules, change their engine, and verify",
     async (kind) => {
-      const dir = makeScratch("cairn-stored-");
+      const dir = scratchDirectory();
       const network = unpackStored(release, kind, dir);
       const { irreversible, entries } = readAnswers(dir);
       try {
@@ -60,7 +60,6 @@ describe.each(RELEASES)("directories that release %s stored", (release) => {
         }
       } finally {
         await network.endAll("SIGKILL");
-        removeScratch(dir);
       }
     },
     600_000,

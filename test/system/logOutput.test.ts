@@ -3,19 +3,18 @@
  * @module-tag long
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, afterEach, expect, test } from "vitest";
+import { afterEach, expect, test } from "vitest";
 import { poll } from "../../tools/network/processes.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const PROGRAM = join(import.meta.dirname, "logProgram.ts");
-const dir = mkdtempSync(join(tmpdir(), "cairn-log-"));
+const dir = scratchDirectory();
 const children: ChildProcess[] = [];
 afterEach(() => {
   for (const child of children.splice(0)) child.kill("SIGKILL");
 });
-afterAll(() => rmSync(dir, { recursive: true }));
 
 /** Starts a process that writes this number of lines. @returns the process, and its message at the end */
 function begin(lines: number, stderr: "pipe" | number, command = process.execPath, args = [PROGRAM]) {

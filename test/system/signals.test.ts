@@ -1,20 +1,20 @@
 // @module-tag long
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { constants, tmpdir } from "node:os";
+import { existsSync, readFileSync } from "node:fs";
+import { constants } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterAll, afterEach, expect, test } from "vitest";
+import { afterEach, expect, test } from "vitest";
 import { CAIRN, poll } from "../../tools/network/processes.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const PROGRAM = join(import.meta.dirname, "signalsProgram.ts");
-const dir = mkdtempSync(join(tmpdir(), "cairn-signals-"));
+const dir = scratchDirectory();
 const children: ChildProcess[] = [];
 afterEach(() => {
   for (const child of children.splice(0)) child.kill("SIGKILL");
 });
-afterAll(() => rmSync(dir, { recursive: true }));
 
 /** Runs the program on a terminal that closes when its shell ends. @returns what it wrote, and its process id */
 async function onTerminal(name: string, prefix: string) {

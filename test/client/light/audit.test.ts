@@ -1,20 +1,10 @@
 /** `cairn audit` over real sockets, with nodes that agree, a node that lies, and nodes with two histories. */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import {
-  appendFileSync,
-  cpSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from "node:fs";
+import { appendFileSync, cpSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { once as onceEmitted } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
@@ -23,10 +13,11 @@ import type { Proofs } from "../../../src/node/reads/proofs.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const RUN = fileURLToPath(new URL("../../../src/cli/run.ts", import.meta.url));
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
-const root = mkdtempSync(join(tmpdir(), "cairn-audit-"));
+const root = scratchDirectory();
 const genesisFile = join(root, "genesis.json");
 const servers: Server[] = [];
 const chains: ServedChain[] = [];
@@ -60,7 +51,6 @@ beforeAll(async () => {
 afterAll(() => {
   for (const server of servers) server.close();
   for (const chain of chains) chain.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 async function listen(chain: ServedChain, lie?: Lie, proofs?: () => Proofs | undefined, token = ""): Promise<string> {

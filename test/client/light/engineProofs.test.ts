@@ -3,9 +3,8 @@
  * and say whom one has to trust.
  * @module-tag long
  */
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -25,8 +24,9 @@ import { chainGenesis, type ChainShape, makeChain } from "../../fixtures/makeCha
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { listen, ServedChain } from "../../fixtures/lyingServer.ts";
 import { withoutPauses } from "../virtual.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-engine-proofs-"));
+const root = scratchDirectory();
 const ENGINES = ["raft", "bft"] as const;
 type Engine = (typeof ENGINES)[number];
 const chains = {} as Record<`${Engine} ${"changed" | "kept"}`, ServedChain>;
@@ -58,7 +58,6 @@ beforeAll(async () => {
 });
 afterAll(() => {
   for (const chain of Object.values(chains)) chain.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 describe.each([

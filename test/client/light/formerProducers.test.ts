@@ -3,8 +3,6 @@
  * accept what the first producer still signs for old heights.
  * @module-tag long
  */
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { checkEvidence, LightClient } from "../../../src/client/light/index.ts";
@@ -12,8 +10,9 @@ import { ALL_KEYS, chainGenesis, type ChainShape, makeChain } from "../../fixtur
 import { copiedHistory } from "../../fixtures/copiedHistory.ts";
 import { errorOf, type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
 import { withoutPauses } from "../virtual.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-former-"));
+const root = scratchDirectory();
 const HONEST = "http://honest";
 const LIAR = "http://liar";
 type Engine = "raft" | "bft";
@@ -46,7 +45,6 @@ beforeAll(async () => {
 });
 afterAll(() => {
   for (const chain of Object.values(chains)) chain.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 type Fetch = (url: string) => Promise<Response>;

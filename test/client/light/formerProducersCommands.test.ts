@@ -3,9 +3,8 @@
  * signed the proofs. Some are old and right, and some were made up later.
  */
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -13,9 +12,10 @@ import { verifyTransaction } from "../../../src/explorer/verify.ts";
 import { chainGenesis, type ChainShape, makeChain } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { type Lie, listen, ServedChain } from "../../fixtures/lyingServer.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
-const root = mkdtempSync(join(tmpdir(), "cairn-former-commands-"));
+const root = scratchDirectory();
 const genesis = join(root, "genesis.json");
 const producers = join(root, "producers.json");
 const servers = [createServer(), createServer()] as const;
@@ -42,7 +42,6 @@ beforeAll(async () => {
 });
 afterAll(() => {
   for (const each of [...servers, ...chains]) each.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 const run = (...args: readonly string[]) => answerOf(args, root);

@@ -1,6 +1,4 @@
 /** The light client with honest nodes, and with every lie that docs/proofs.md mentions. */
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { provenSets } from "../../../consensus/proofs/provenSets.ts";
@@ -18,8 +16,9 @@ import {
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { errorOf, type Lie, refused, type Served, ServedChain } from "../../fixtures/lyingServer.ts";
 import { withoutPauses } from "../virtual.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-light-"));
+const root = scratchDirectory();
 const HONEST = "http://honest";
 const LIAR = "http://liar";
 const chains = {} as Record<"raft" | "bft" | "fork" | "changedRaft" | "changedBft", ServedChain>;
@@ -48,7 +47,6 @@ beforeAll(async () => {
 });
 afterAll(() => {
   for (const chain of Object.values(chains)) chain.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 interface Nodes {

@@ -2,8 +2,6 @@
  * The light client with nodes of two histories, which change the producers in two ways. Other nodes only seem to have a
  * second history: one is behind, one is down for some time, and one answers another question.
  */
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Proofs } from "../../../src/node/reads/proofs.ts";
@@ -11,8 +9,9 @@ import { checkEvidence, type ForkEvidence, LightClient } from "../../../src/clie
 import { chainGenesis, type ChainShape, makeChain, type SetChange } from "../../fixtures/makeChain.ts";
 import { errorOf, type Lie, refused, ServedChain } from "../../fixtures/lyingServer.ts";
 import { withoutPauses } from "../virtual.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-forks-"));
+const root = scratchDirectory();
 const OURS = "http://ours";
 const THEIRS = "http://theirs";
 type Engine = "raft" | "bft";
@@ -54,7 +53,6 @@ beforeAll(async () => {
 });
 afterAll(() => {
   for (const chain of Object.values(chains)) chain.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 type Fetch = (url: string) => Promise<Response>;

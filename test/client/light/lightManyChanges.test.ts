@@ -2,10 +2,8 @@
  * Cost for a light client of following a chain whose producers have changed often (docs/proofs.md).
  * @module-tag long
  */
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
 import { createKvApplication } from "../../../src/kv/kv.ts";
 import { toGenesis } from "../../../src/directory/genesisFile.ts";
@@ -15,11 +13,11 @@ import { LightClient } from "../../../src/client/light/index.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
 import { type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const CHANGES = 50;
 const URL_OF_IT = "http://node";
-const root = mkdtempSync(join(tmpdir(), "cairn-changes-"));
-afterAll(() => rmSync(root, { recursive: true, force: true }));
+const root = scratchDirectory();
 
 /**
  * Four of six keys every four blocks, in an order that is always new, since a set that returns would prove a head by

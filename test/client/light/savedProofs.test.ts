@@ -4,9 +4,8 @@
  * Raft and has four under BFT, so nothing holds without the changes of the producers.
  */
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -17,10 +16,11 @@ import { chainGenesis, makeChain } from "../../fixtures/makeChain.ts";
 import { type Answer, answerOf } from "../../fixtures/commandLine.ts";
 import { listen, ServedChain } from "../../fixtures/lyingServer.ts";
 import { FakeNode } from "../../http/fakeNode.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
-const root = mkdtempSync(join(tmpdir(), "cairn-saved-proofs-"));
+const root = scratchDirectory();
 const dir = join(root, "chain");
 const genesis = join(dir, "genesis.json");
 const producers = join(root, "producers.json");
@@ -83,7 +83,6 @@ beforeAll(async () => {
 afterAll(() => {
   server.close();
   chain.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 interface Given {

@@ -1,7 +1,6 @@
 /** Values that the light client accepts, and every lie about the state that docs/proofs.md mentions. */
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -22,9 +21,10 @@ import { answerOf } from "../../fixtures/commandLine.ts";
 import { type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
 import { rangeOf } from "../../fixtures/naiveChain.ts";
 import { naiveStateHash } from "../../fixtures/naiveTree.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
-const root = mkdtempSync(join(tmpdir(), "cairn-state-proofs-"));
+const root = scratchDirectory();
 const SHAPE = {
   ...SMALL_CHAIN,
   reversible: 0,
@@ -52,7 +52,6 @@ beforeAll(async () => {
 });
 afterAll(() => {
   for (const chain of Object.values(chains)) chain.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 function open(nodes: Readonly<Record<string, (url: string) => Promise<Response>>>): Promise<LightClient> {

@@ -3,15 +3,14 @@ import { spawnSync } from "node:child_process";
 import { copyFileSync, cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { CairnClient, newSigner } from "../../../src/client/index.ts";
-import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
 import { CAIRN, NetworkProcesses, poll } from "../../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
-const BASE_PORT = 23_500;
+const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
-const root = makeScratch("cairn-application-");
-afterAll(() => removeScratch(root));
+const root = scratchDirectory();
 
 /** The second version gives accounts a limit for each transfer. */
 const SECOND = `import { application, collection, event, fail } from "cairn-ledger/application";
@@ -48,10 +47,10 @@ function cairn(cwd: string, ...args: readonly string[]): { status: number | null
   return { status, text: stdout + stderr };
 }
 
-const NIGHTLY = { tags: "nightly", timeout: 600_000 };
+const OPTIONS = { timeout: 600_000 };
 test(
   "producers vote for a new version of an application, which changes stored accounts; a node without it stops and says so",
-  NIGHTLY,
+  OPTIONS,
   async () => {
     const project = join(root, "bank");
     const src = join(project, "src");

@@ -3,17 +3,16 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { codeOfApplications, loadApplication } from "../../../src/application/loading/loadApplication.ts";
 import { parseGenesisText } from "../../../src/directory/genesisFile.ts";
-import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
 import { UpgradeTrials } from "../../../src/node/upgradeTrials.ts";
 import { CAIRN, NetworkProcesses, poll } from "../../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
-const BASE_PORT = 23_800;
+const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
-const root = makeScratch("cairn-migration-");
-afterAll(() => removeScratch(root));
+const root = scratchDirectory();
 
 const FILE = "src/application.ts";
 const write = (name: string, text: string): void => writeFileSync(join(root, name), text);

@@ -3,21 +3,21 @@
  * Node.js that the package allows, and under the one that npm installs for the project.
  */
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, expect, test } from "vitest";
 import { poll, runProgram } from "../../../tools/network/processes.ts";
 import { ALLOWED_RELEASES, fetchReleases } from "../../fixtures/nodeReleases.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
-const root = mkdtempSync(join(tmpdir(), "cairn-new-"));
-const URL_OF_NODE = "http://127.0.0.1:23461";
+const root = scratchDirectory();
+const BASE_PORT = await reservePorts();
+const URL_OF_NODE = `http://127.0.0.1:${BASE_PORT + 1}`;
 let dev: ChildProcess | undefined;
 afterAll(() => {
   dev?.kill("SIGKILL");
-  rmSync(root, { recursive: true, force: true });
 });
 
 /** Time for a program that asks the registry for packages, or simulates networks, ms. */
@@ -75,7 +75,7 @@ export default (async ({ as, keyOf, query }) => {
   const types = join(REPOSITORY, "node_modules", ".bin", "tsc");
   await run(project, newest, types, "-p", ".");
 
-  dev = spawn(join(newest, "cairn"), ["dev", "--base-port", "23460"], {
+  dev = spawn(join(newest, "cairn"), ["dev", "--base-port", `${BASE_PORT}`], {
     cwd: project,
     env: { ...process.env, PATH: `${newest}:${process.env["PATH"]}` },
     stdio: ["ignore", "pipe", "inherit"],

@@ -5,17 +5,16 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import Database from "better-sqlite3";
 import { afterAll, expect, test } from "vitest";
-import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
 import { CAIRN, poll, runProgram } from "../../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
-const BASE_PORT = 23_850;
+const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
-const root = makeScratch("cairn-supply-");
+const root = scratchDirectory();
 const project = join(root, "supply");
 let dev: ChildProcess | undefined;
 afterAll(async () => {
   dev?.kill("SIGKILL");
-  removeScratch(root);
 });
 
 cpSync(join(REPOSITORY, "examples", "supply"), project, { recursive: true });

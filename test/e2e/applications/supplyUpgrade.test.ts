@@ -6,16 +6,15 @@ import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import type second from "../../../examples/supply/src/application.ts";
 import { CairnClient, newSigner } from "../../../src/client/index.ts";
-import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
 import { CAIRN, NetworkProcesses, poll } from "../../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
-const BASE_PORT = 23_750;
+const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
-const root = makeScratch("cairn-supply-upgrade-");
-afterAll(() => removeScratch(root));
+const root = scratchDirectory();
 
 const FIRST = 'export { default } from "./version1.ts";\n';
 const THIRD = `import before from "./version2.ts";
@@ -30,7 +29,7 @@ const FOURTH = `import before from "./version2.ts";
 export default before.nextVersion({}, { shipments: (shipment) => ({ ...shipment, goods: "cheddar" }) }, { version: 4 });
 `;
 
-const OPTIONS = { tags: "nightly", timeout: 900_000 };
+const OPTIONS = { timeout: 900_000 };
 
 test("an application gets new versions under load, and one whose migration throws does no harm", OPTIONS, async () => {
   const project = join(root, "supply");

@@ -3,10 +3,9 @@
  * which check failed, and shows all that comes from a server as text.
  */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Browser, Page } from "playwright-core";
@@ -24,9 +23,10 @@ import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
 import { FakeNode } from "../../http/fakeNode.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 const PATIENCE_MS = 60_000;
-const root = mkdtempSync(join(tmpdir(), "cairn-explorer-"));
+const root = scratchDirectory();
 let browser: Browser | undefined;
 
 beforeAll(async () => {
@@ -34,7 +34,6 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await browser?.close();
-  rmSync(root, { recursive: true, force: true });
 });
 
 /** Opens a page, and records its errors and requests. */
@@ -75,11 +74,12 @@ describe.skipIf(CHROMIUM === undefined)(
   `the explorer page${CHROMIUM === undefined ? ` (${WITHOUT_CHROMIUM})` : ""}`,
   () => {
     it.each([
-      ["raft", 3, 31_600],
-      ["bft", 4, 31_650],
+      ["raft", 3],
+      ["bft", 4],
     ] as const)(
       "%s: shows the chain as it grows, finds a block and a transaction, verifies it from the genesis; nothing becomes markup",
-      async (engine, producers, basePort) => {
+      async (engine, producers) => {
+        const basePort = await reservePorts();
         const network = NetworkProcesses.create({ dir: join(root, engine), engine, producers, followers: 0, basePort });
         try {
           await network.startAll();

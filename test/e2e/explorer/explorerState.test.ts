@@ -2,10 +2,9 @@
  * Values and evidence on the explorer page in Chromium: the page verifies values, and saves what other people can check. The
  * chain began under Raft and goes on under BFT.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Browser, Page } from "playwright-core";
@@ -20,8 +19,9 @@ import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { ServedChain } from "../../fixtures/lyingServer.ts";
 import { appOf, FakeNode } from "../../http/fakeNode.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
-const root = mkdtempSync(join(tmpdir(), "cairn-explorer-state-"));
+const root = scratchDirectory();
 const [proof, genesis, pageFile] = ["proof.json", "genesis.json", "proof.html"].map((name) => join(root, name)) as [
   string,
   string,
@@ -68,7 +68,6 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
     await browser?.close();
     server?.close();
     chain?.close();
-    rmSync(root, { recursive: true, force: true });
   });
 
   async function opened(address: string): Promise<Page> {

@@ -8,11 +8,12 @@ import type { Config } from "../../../src/directory/config.ts";
 import { startNode } from "../../../src/node/startNode.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
-import { directoryOf, fillNode, scratch, snapshotOf } from "../filledNode.ts";
+import { directoryOf, fillNode, snapshotOf } from "../filledNode.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const BLOCKS = 240;
 const DELETABLE = ["state.db", "index.db", "known-peers.json"];
-const root = scratch();
+const root = scratchDirectory();
 const source = join(root, "source");
 
 /** The node has deleted old blocks, and has a snapshot in their place. */

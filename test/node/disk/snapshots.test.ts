@@ -23,10 +23,11 @@ import { CHAIN_WRITER, chainFile } from "../../../src/storage/chain/chainSchema.
 import { openWriter } from "../../../src/storage/connection.ts";
 import { StateReader, STATE_FORMAT, stateFile } from "../../../src/storage/derived/stateDatabase.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
-import { chainOf, fillNode, scratch, snapshotOf, startIn, transactionOf } from "../filledNode.ts";
+import { chainOf, fillNode, snapshotOf, startIn, transactionOf } from "../filledNode.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const BLOCKS = 240;
-const root = scratch();
+const root = scratchDirectory();
 const source = join(root, "source");
 beforeAll(() => fillNode(source, BLOCKS, { "storage.snapshotSeconds": 1, "p2p.listen": "127.0.0.1:0" }));
 

@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
@@ -8,8 +7,9 @@ import { State } from "../../../chain/state/state.ts";
 import { growTree } from "../../../chain/state/stateRoot.ts";
 import { keepTree, keptTree } from "../../../src/node/disk/treeFile.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
-const dir = mkdtempSync(join(tmpdir(), "cairn-tree-"));
+const dir = scratchDirectory();
 afterEach(() => rmSync(join(dir, "state.tree"), { force: true }));
 
 /** A ledger whose state has 1,000 entries after block 7. */

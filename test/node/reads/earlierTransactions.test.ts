@@ -10,9 +10,9 @@ import { sha256 } from "../../../base/hash.ts";
 import { EarlierCollector, EarlierTransactions } from "../../../src/node/reads/earlierTransactions.ts";
 import { FIRST_STATE_FILE } from "../../../src/directory/firstStateFile.ts";
 import { writeStoredSnapshot } from "../../../src/storage/storedSnapshot.ts";
-import { scratch } from "../filledNode.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
-const root = scratch();
+const root = scratchDirectory();
 
 const idOf = (name: string): Uint8Array => sha256(utf8(name));
 const CHAINS = ["ab".repeat(32), "cd".repeat(32)] as const;

@@ -9,16 +9,16 @@ import { startHttp } from "../../../src/http/server.ts";
 import { proofFile, snapshotDir, snapshotFile } from "../../../src/storage/storedSnapshot.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { directoryOf, openFiller, proofOf, scratch, snapshotOf, startIn } from "../filledNode.ts";
+import { directoryOf, openFiller, proofOf, snapshotOf, startIn } from "../filledNode.ts";
+import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 
 const BLOCKS = 240;
-const LISTEN = "127.0.0.1:23601";
-const root = scratch();
+const root = scratchDirectory();
 
 test("a client asks its other nodes whether the transaction failed", { tags: "long", timeout: 60_000 }, async () => {
   const dir = join(root, "source");
   // The newest blocks are of the last seconds, so that the transaction has not expired.
-  const filler = await openFiller(dir, { settings: { "p2p.listen": LISTEN }, time: Date.now() - 150_000 });
+  const filler = await openFiller(dir, { time: Date.now() - 150_000 });
   let failed = new Uint8Array(0);
   const failing = (time: number): Uint8Array[] => {
     failed = encodeTransaction({ payload: utf8("no operations"), nonce: new Uint8Array(16), expiresAt: time + 50_000 });
@@ -33,7 +33,16 @@ test("a client asks its other nodes whether the transaction failed", { tags: "lo
   const { key, genesis } = directoryOf(dir);
   writeFileSync(proofFile(dir, BLOCKS), proofOf(snapshot.root, genesis.chainId, key));
   expect(await answerOf(["snapshot", "create", "source", "--out", "file"], root)).toMatchObject({ status: 0 });
-  const restore = ["snapshot", "restore", "file", "joined", "--listen", "127.0.0.1:23615", "--peer", LISTEN];
+  const restore = [
+    "snapshot",
+    "restore",
+    "file",
+    "joined",
+    "--listen",
+    await reserveAddress(),
+    "--peer",
+    directoryOf(dir).config.p2p.listen,
+  ];
   expect((await answerOf(restore, root)).out).toContain("signed by");
 
   const running: { stop(): Promise<void> }[] = [];

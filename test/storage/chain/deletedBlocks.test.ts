@@ -13,12 +13,13 @@ import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import type { StoredDeletedIds } from "../../../src/storage/types.ts";
 import { decodeStored } from "../../../src/storage/chain/storedBlocks.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
-import { fillNode, scratch, startIn } from "../../node/filledNode.ts";
+import { fillNode, startIn } from "../../node/filledNode.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const BLOCKS = 240;
 /** Nodes keep the blocks of the last minute, which are half a second apart. */
 const FIRST = 119;
-const dir = join(scratch(), "node");
+const dir = join(scratchDirectory(), "node");
 let node: RunningNode;
 let ids: Record<"deleted" | "kept", string>;
 

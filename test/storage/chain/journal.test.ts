@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { replayJournalIfPossible } from "../../../src/storage/chain/journalReplay.ts";
 import {
   Journal,
@@ -11,23 +11,15 @@ import {
   readJournal,
   type JournalNote,
 } from "../../../src/storage/chain/journal.ts";
-import {
-  block,
-  CHAIN_ID,
-  crashedAfter,
-  makeChain,
-  openChain,
-  removeDirectory,
-  temporaryDirectory,
-} from "../fixtures.ts";
+import { block, CHAIN_ID, crashedAfter, makeChain, openChain, removeDirectory } from "../fixtures.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 let dir: string;
 let file: string;
 beforeEach(() => {
-  dir = temporaryDirectory();
+  dir = scratchDirectory();
   file = journalFile(dir);
 });
-afterEach(() => removeDirectory(dir));
 
 const writeOf = (number: number, bytes = 40 + 7 * (number % 5)): Buffer => Buffer.alloc(bytes, `write ${number};`);
 

@@ -20,16 +20,9 @@ import { NodeDisk } from "../../../src/node/disk/disk.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import { journalFile } from "../../../src/storage/chain/journal.ts";
-import {
-  CHAIN_ID,
-  crashedAfter,
-  makeChain,
-  openChain,
-  openDerived,
-  removeDirectory,
-  temporaryDirectory,
-} from "../fixtures.ts";
+import { CHAIN_ID, crashedAfter, makeChain, openChain, openDerived, removeDirectory } from "../fixtures.ts";
 import { derivedWrite } from "../sequence.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const record = (name: string) => ({ blocks: [], record: Buffer.from(name) });
 const LATEST = "vote 3";
@@ -67,7 +60,7 @@ async function start(then: readonly string[] = []): Promise<Start> {
 
 /** Moves files to a directory on another disk, with links in their old places. */
 function move(names: readonly string[]): void {
-  const disk = temporaryDirectory();
+  const disk = scratchDirectory();
   made.push(disk);
   for (const name of names) renameSync(join(dir, name), join(disk, name));
   symlinkSync(join(disk, "chain.db"), join(dir, "chain.db"));
@@ -149,7 +142,7 @@ test("an older journal of the same run does not go with a later chain.db", async
   await persist(1);
   const older = readFileSync(journalFile(chain));
   for (const token of [2, 3, 4]) await persist(token);
-  dir = temporaryDirectory();
+  dir = scratchDirectory();
   made.push(dir);
   for (const name of readdirSync(chain)) writeFileSync(join(dir, name), readFileSync(join(chain, name)));
   await store.close();

@@ -7,8 +7,9 @@ import { copyFileSync, mkdirSync, readFileSync, statSync, writeFileSync } from "
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
-import { makeChain, openChain, removeDirectory, temporaryDirectory } from "../fixtures.ts";
+import { makeChain, openChain, removeDirectory } from "../fixtures.ts";
 import { expectConsistent, sequenceWrite } from "../sequence.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const TOKENS = 24;
 const PAGE_BYTES = 8_192;
@@ -28,7 +29,7 @@ const logBytesAt: number[] = [0];
 
 beforeAll(async () => {
   dir = makeChain();
-  const copies = temporaryDirectory();
+  const copies = scratchDirectory();
   const { store, told } = await openChain(dir);
   for (let token = 1; token <= TOKENS; token++) {
     store.persist(sequenceWrite(token));
@@ -48,7 +49,7 @@ afterAll(() => removeDirectory(dir));
 
 /** The token that a directory with these files is at; throws when it is not consistent. */
 function openAsFound(database: Buffer, foundLog: Buffer): number {
-  const found = temporaryDirectory();
+  const found = scratchDirectory();
   mkdirSync(found, { recursive: true });
   writeFileSync(join(found, "chain.db"), database);
   writeFileSync(join(found, "chain.db-wal"), foundLog);
@@ -105,7 +106,7 @@ test("a checkpoint that ends after any page loses nothing, because the log still
 });
 
 test("a checkpointed file without its log is complete", () => {
-  const found = temporaryDirectory();
+  const found = scratchDirectory();
   copyFileSync(join(dir, "chain.db"), join(found, "chain.db"));
   const reader = ChainReader.open(found);
   expect(expectConsistent(reader)).toBe(TOKENS);

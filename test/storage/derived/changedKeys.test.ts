@@ -6,7 +6,8 @@ import type { Connection } from "../../../src/storage/connection.ts";
 import { openDerivedWriter } from "../../../src/storage/derived/derivedFile.ts";
 import { packDerivedWrite, unpackChanges, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
 import { STATE_FORMAT, stateFile, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
-import { blockId, CHAIN_ID, removeDirectory, temporaryDirectory } from "../fixtures.ts";
+import { blockId, CHAIN_ID } from "../fixtures.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const COLLECTIONS = ["items", "item", "few"];
 /** Other keys of the state are those of the chain, and of indexes. */
@@ -18,13 +19,12 @@ let dir: string;
 let connection: Connection;
 let keys: ChangedKeys;
 beforeEach(() => {
-  dir = temporaryDirectory();
+  dir = scratchDirectory();
   connection = openDerivedWriter(stateFile(dir), STATE_FORMAT, CHAIN_ID);
   keys = new ChangedKeys(connection, COLLECTIONS);
 });
 afterEach(() => {
   connection.close();
-  removeDirectory(dir);
 });
 
 function write(height: number, changes: Changes, tables = new StateTables(connection, keys)): void {

@@ -6,22 +6,22 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import type { DerivedStore } from "../../../src/storage/derived/derivedStore.ts";
 import { IndexReader } from "../../../src/storage/derived/indexReader.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
-import { blockId, openDerived, removeDirectory, temporaryDirectory } from "../fixtures.ts";
+import { blockId, openDerived, removeDirectory } from "../fixtures.ts";
 import { FLUSH_ENTRIES } from "../../../src/storage/derived/transactionIndex.ts";
 import type { Told } from "../fixtures.ts";
 import { derivedWrite, expectStateConsistent, transactionId, transactionIds } from "../sequence.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 let dir: string;
 let store: DerivedStore;
 let told: Told;
 
 beforeEach(async () => {
-  dir = temporaryDirectory();
+  dir = scratchDirectory();
   ({ store, told } = await openDerived(dir));
 });
 afterEach(async () => {
   await store.close();
-  removeDirectory(dir);
 });
 
 async function applyUpTo(height: number): Promise<void> {
@@ -125,7 +125,7 @@ test("a deleted index is filled again while new blocks are applied", async () =>
 });
 
 test("without an index there is no index.db, and one that is switched on later begins with block 1", async () => {
-  const other = temporaryDirectory();
+  const other = scratchDirectory();
   const off = await openDerived(other, { index: false });
   off.store.apply(derivedWrite(1));
   await off.told.until(1);

@@ -1,13 +1,13 @@
 import * as fc from "fast-check";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test } from "vitest";
 import { openDerivedWriter } from "../../../src/storage/derived/derivedFile.ts";
 import { packDerivedWrite, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
 import { StateReader, STATE_FORMAT, stateFile, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
-import { blockId, CHAIN_ID, removeDirectory, temporaryDirectory } from "../fixtures.ts";
+import { blockId, CHAIN_ID } from "../fixtures.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 let dir: string;
-beforeEach(() => void (dir = temporaryDirectory()));
-afterEach(() => removeDirectory(dir));
+beforeEach(() => void (dir = scratchDirectory()));
 
 /** Short keys over few bytes, so that they are often equal, prefixes of one another, or neighbours. */
 const key = fc

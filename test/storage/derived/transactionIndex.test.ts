@@ -7,19 +7,19 @@ import { INDEX_FORMAT, indexFile } from "../../../src/storage/derived/indexSegme
 import { FLUSH_ENTRIES, TransactionIndex } from "../../../src/storage/derived/transactionIndex.ts";
 import type { Connection } from "../../../src/storage/connection.ts";
 import type { TransactionPlace } from "../../../consensus/replica/types.ts";
-import { CHAIN_ID, removeDirectory, temporaryDirectory } from "../fixtures.ts";
+import { CHAIN_ID } from "../fixtures.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
 let dir: string;
 let connection: Connection;
 let index: TransactionIndex;
 
 beforeEach(() => {
-  dir = temporaryDirectory();
+  dir = scratchDirectory();
   open();
 });
 afterEach(() => {
   connection.close();
-  removeDirectory(dir);
 });
 
 function open(): void {
