@@ -9,7 +9,7 @@ import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();
 
-it("simulate runs networks with faults, and a correct application passes", { tags: "long" }, () => {
+it("simulate runs networks with faults, and a correct application passes", () => {
   const report = simulate(tickets, {
     seeds: 6,
     durationMs: 5_000,
@@ -30,25 +30,21 @@ const counter = application("counter", { counts: collection<number>() }).operati
   ({ by }, { counts }) => counts.set("all", (counts.get("all") ?? 0) + by),
 );
 
-it(
-  "A broken invariant is reported with its seed and block, and with a diagram of a smaller run",
-  { tags: "long" },
-  () => {
-    const diagram = join(dir, "failure.svg");
-    const run = () =>
-      simulate(counter, {
-        seeds: 3,
-        durationMs: 4_000,
-        diagram,
-        next: (random) => ({ add: { by: random.below(3) } }),
-        invariant: ({ counts }) => {
-          if ((counts.get("all") ?? 0) > 5) throw new Error("more than 5");
-        },
-      });
-    expect(run).toThrow(/^seed 1: the invariant holds after every block\nafter block \d+: more than 5\n {2}\{"add"/);
-    expect(readFileSync(diagram, "utf8")).toContain("<svg");
-  },
-);
+it("A broken invariant is reported with its seed and block, and with a diagram of a smaller run", () => {
+  const diagram = join(dir, "failure.svg");
+  const run = () =>
+    simulate(counter, {
+      seeds: 3,
+      durationMs: 4_000,
+      diagram,
+      next: (random) => ({ add: { by: random.below(3) } }),
+      invariant: ({ counts }) => {
+        if ((counts.get("all") ?? 0) > 5) throw new Error("more than 5");
+      },
+    });
+  expect(run).toThrow(/^seed 1: the invariant holds after every block\nafter block \d+: more than 5\n {2}\{"add"/);
+  expect(readFileSync(diagram, "utf8")).toContain("<svg");
+});
 
 it("An operation with a different second result is reported with the differing key", () => {
   let calls = 0;

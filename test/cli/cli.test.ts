@@ -136,20 +136,16 @@ describe("A node or file that cannot be reached or read gives status 3", () => {
   });
 });
 
-test(
-  "--timeout ends the wait for a node that never answers, and the error names the node",
-  { tags: "long" },
-  async () => {
-    const silent = createServer().listen(0, "127.0.0.1");
-    await once(silent, "listening");
-    const url = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
-    const began = performance.now();
-    const { status, err } = await cairnProcess(["kv", "put", "x", "y", "--timeout", "100", "--url", url]);
-    expect([status, err]).toEqual([3, `cairn: ${url}: no answer within 2100 ms\n`]);
-    expect(performance.now() - began).toBeLessThan(15_000);
-    silent.close();
-  },
-);
+test("--timeout ends the wait for a node that never answers, and the error names the node", async () => {
+  const silent = createServer().listen(0, "127.0.0.1");
+  await once(silent, "listening");
+  const url = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  const began = performance.now();
+  const { status, err } = await cairnProcess(["kv", "put", "x", "y", "--timeout", "100", "--url", url]);
+  expect([status, err]).toEqual([3, `cairn: ${url}: no answer within 2100 ms\n`]);
+  expect(performance.now() - began).toBeLessThan(15_000);
+  silent.close();
+});
 
 describe("A server that is no Cairn node", () => {
   const foreign = createHttpServer((_, response) => response.setHeader("content-type", "application/json").end("{}"));
@@ -284,7 +280,7 @@ describe("Commands that ask a node", () => {
     [["kv", "put", "a", "b", "--token", "s3cret"]],
     [["inspect", "URL", "summary"]],
     [["inspect", "URL", "export"]],
-  ])("The process of cairn %j ends when it has its answer", { tags: "long" }, async (args) => {
+  ])("The process of cairn %j ends when it has its answer", async (args) => {
     const command = args.map((arg) => (arg === "URL" ? server.url : arg));
     const { status, out, err } = await cairnProcess(command, "", { CAIRN_URL: server.url });
     expect([status, err]).toEqual([0, ""]);
@@ -396,49 +392,41 @@ describe("Commands that ask a node", () => {
     expect([refused.status, refused.err]).toEqual([1, expect.stringMatching(/401 UNAUTHORIZED.*CAIRN_TOKEN/)]);
   });
 
-  test(
-    "tx submit takes one transaction or many lines, and submits nothing if a line is wrong",
-    { tags: "long" },
-    async () => {
-      const environment = { CAIRN_URL: server.url, CAIRN_TOKEN: "s3cret" };
-      const put = '{"put":{"key":"a","value":"b"}}';
-      const one = await cairnProcess(["tx", "submit", "-", "--wait", "included"], put, environment);
-      expect([one.status, one.out]).toEqual([
-        0,
-        expect.stringMatching(/^[0-9a-f]{64} {2}irreversible at height 5, index 0\n$/),
+  test("tx submit takes one transaction or many lines, and submits nothing if a line is wrong", async () => {
+    const environment = { CAIRN_URL: server.url, CAIRN_TOKEN: "s3cret" };
+    const put = '{"put":{"key":"a","value":"b"}}';
+    const one = await cairnProcess(["tx", "submit", "-", "--wait", "included"], put, environment);
+    expect([one.status, one.out]).toEqual([
+      0,
+      expect.stringMatching(/^[0-9a-f]{64} {2}irreversible at height 5, index 0\n$/),
+    ]);
+    expect(node.submissions.at(-1)?.wait).toBe("included");
+    for (const none of ["", "[]", "5", "\n\n"]) {
+      const refused = await cairnProcess(["tx", "submit", "-"], none, environment);
+      expect([refused.status, refused.out, refused.err]).toEqual([
+        1,
+        "",
+        expect.stringMatching(/^cairn: standard input/),
       ]);
-      expect(node.submissions.at(-1)?.wait).toBe("included");
-      for (const none of ["", "[]", "5", "\n\n"]) {
-        const refused = await cairnProcess(["tx", "submit", "-"], none, environment);
-        expect([refused.status, refused.out, refused.err]).toEqual([
-          1,
-          "",
-          expect.stringMatching(/^cairn: standard input/),
-        ]);
-      }
-      writeFileSync(join(root, "lines"), `\ufeff\n${put}\r\n\n${put}`, "utf16le");
-      const lines = await cairn(["tx", "submit", "lines", "--json"], environment);
-      const said = lines.out.trimEnd().split("\n");
-      expect([lines.status, ...said.map((line) => JSON.parse(line).status)]).toEqual([
-        0,
-        "irreversible",
-        "irreversible",
-      ]);
-      const submitted = node.submissions.length;
-      writeFileSync(join(root, "wrong"), `${put}\n\n{"put":{}}\n${put},\n// the end\n[9007199254740993]\n`);
-      expect(await cairn(["tx", "submit", "wrong", "--json"], environment)).toEqual({
-        status: 1,
-        out: "",
-        err: `cairn: wrong line 3: put.key: missing
+    }
+    writeFileSync(join(root, "lines"), `\ufeff\n${put}\r\n\n${put}`, "utf16le");
+    const lines = await cairn(["tx", "submit", "lines", "--json"], environment);
+    const said = lines.out.trimEnd().split("\n");
+    expect([lines.status, ...said.map((line) => JSON.parse(line).status)]).toEqual([0, "irreversible", "irreversible"]);
+    const submitted = node.submissions.length;
+    writeFileSync(join(root, "wrong"), `${put}\n\n{"put":{}}\n${put},\n// the end\n[9007199254740993]\n`);
+    expect(await cairn(["tx", "submit", "wrong", "--json"], environment)).toEqual({
+      status: 1,
+      out: "",
+      err: `cairn: wrong line 3: put.key: missing
 cairn: wrong line 4: not JSON: "{\\"put\\":{\\"key\\":\\"a\\",\\"value\\":\\"b\\"}},"
 cairn: wrong line 5: not JSON: "// the end"
 cairn: wrong line 6: "[9007199254740993]" has the number 9007199254740993, which cannot be kept exactly: write it as text
 cairn: nothing was submitted; a file has one transaction, or one in each line
 `,
-      });
-      expect(node.submissions.length).toBe(submitted);
-    },
-  );
+    });
+    expect(node.submissions.length).toBe(submitted);
+  });
 
   test("If a node does not answer, the next URL of --url is asked", async () => {
     const dead = "http://127.0.0.1:1";
@@ -452,7 +440,7 @@ cairn: nothing was submitted; a file has one transaction, or one in each line
     expect([none.status, none.err]).toEqual([3, expect.stringContaining("cannot reach http://127.0.0.1:")]);
   });
 
-  test("kv watch prints changes until Ctrl-C", { tags: "long" }, async () => {
+  test("kv watch prints changes until Ctrl-C", async () => {
     const followed = new FakeNode();
     const operations = [
       { kind: "put", key: utf8("w/a"), value: utf8("1") },
@@ -504,7 +492,7 @@ cairn: nothing was submitted; a file has one transaction, or one in each line
   });
 });
 
-describe("cairn start as a process", { tags: "long" }, () => {
+describe("cairn start as a process", () => {
   test("A node serves, is inspected while it runs and afterwards, and stops with status 0", async () => {
     const http = `127.0.0.1:${BASE_PORT + 1}`;
     await cairn(["init", "n", "--listen", `127.0.0.1:${BASE_PORT}`, "--http", http]);
@@ -557,7 +545,7 @@ describe("cairn start as a process", { tags: "long" }, () => {
   });
 });
 
-describe("cairn devnet", { tags: "long" }, () => {
+describe("cairn devnet", () => {
   const base = ["devnet", "--dir", "dev"];
   const made = ["--producers", "1", "--followers", "1", "--base-port", String(BASE_PORT + 20)];
 

@@ -113,7 +113,7 @@ test.each([false, true])(
   },
 );
 
-test("propose names the nodes that stop meanwhile, and goes on when they are back", { tags: "long" }, async () => {
+test("propose names the nodes that stop meanwhile, and goes on when they are back", async () => {
   const node = new FakeNode();
   for (let height = 1; height < 9; height++) node.add();
   let server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT });

@@ -1,7 +1,4 @@
-/**
- * `cairn recover` on the directories of five producers with one chain. The nodes that answer run in this process.
- * @module-tag long
- */
+/** `cairn recover` on the directories of five producers with one chain. The nodes that answer run in this process. */
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeAll, describe, expect, test } from "vitest";
@@ -142,7 +139,7 @@ describe("cairn recover refuses after it has asked the other nodes", () => {
 describe("The new chain", () => {
   const flags = [...LOST, "--producer", "node4"];
 
-  test("recover makes one new chain, only with --confirm, and gives it the state", { tags: "long" }, async () => {
+  test("recover makes one new chain, only with --confirm, and gives it the state", async () => {
     await run("net/node3");
     const first = await recover("node4", ...flags);
     const found = JSON.parse((await recover("node4", ...flags, "--json")).out);
@@ -190,7 +187,7 @@ describe("The new chain", () => {
       root,
     );
 
-  test("Nodes of the new chain begin with the state, also after state.db was deleted", { tags: "long" }, async () => {
+  test("Nodes of the new chain begin with the state, also after state.db was deleted", async () => {
     const key = ["--key", "net/node4/node.key", "--vote-record", "first"];
     expect(await init("new", ...key)).toMatchObject({ status: 0, out: expect.stringContaining("a producer of chain") });
     const dir = join(root, "new");

@@ -1,7 +1,4 @@
-/**
- * `cairn recover` from the directory of a node that did not stop cleanly: it never leaves out blocks silently.
- * @module-tag long
- */
+/** `cairn recover` from the directory of a node that did not stop cleanly: it never leaves out blocks silently. */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -71,33 +68,29 @@ beforeAll(() => {
   for (const name of ["a", "b", "c", "d", "e"]) copy("net/node0", name);
 });
 
-test(
-  "recover refuses a directory without its journal, which may be the only file with the last blocks",
-  { tags: "long" },
-  async () => {
-    const filler = await open("a");
-    await filler.finish(
-      Array.from({ length: 20 }, () => filler.make(2)),
-      true,
-    );
-    filler.leaveReversible(Array.from({ length: 5 }, () => filler.make(2)));
-    let copies = 0;
-    const whole = async () => {
-      copy("a", `a-whole${++copies}`);
-      return (await found(`a-whole${copies}`)).height;
-    };
-    await expect.poll(whole, { timeout: 20_000 }).toBe(25);
-    copy("a", "a-killed");
-    await filler.close();
-    rmSync(join(root, "a-killed/chain.journal"));
-    expect(await found("a-killed")).toMatchObject({
-      status: 1,
-      err: expect.stringMatching(/chain\.journal, which is missing/),
-    });
-  },
-);
+test("recover refuses a directory without its journal, which may be the only file with the last blocks", async () => {
+  const filler = await open("a");
+  await filler.finish(
+    Array.from({ length: 20 }, () => filler.make(2)),
+    true,
+  );
+  filler.leaveReversible(Array.from({ length: 5 }, () => filler.make(2)));
+  let copies = 0;
+  const whole = async () => {
+    copy("a", `a-whole${++copies}`);
+    return (await found(`a-whole${copies}`)).height;
+  };
+  await expect.poll(whole, { timeout: 20_000 }).toBe(25);
+  copy("a", "a-killed");
+  await filler.close();
+  rmSync(join(root, "a-killed/chain.journal"));
+  expect(await found("a-killed")).toMatchObject({
+    status: 1,
+    err: expect.stringMatching(/chain\.journal, which is missing/),
+  });
+});
 
-test("recover finishes a join whose databases were not all moved yet", { tags: "long" }, async () => {
+test("recover finishes a join whose databases were not all moved yet", async () => {
   for (const [name, blocks] of [
     ["b", 20],
     ["c", 60],
@@ -132,7 +125,7 @@ test("recover refuses a node that has another result for a block that may be irr
   expect(await found("d")).toMatchObject({ err: expect.stringMatching(/block 21 .* has another result here/) });
 });
 
-test("recover takes the best block under BFT if no vote record says what was certified", { tags: "long" }, async () => {
+test("recover takes the best block under BFT if no vote record says what was certified", async () => {
   const plan = { name: "bft", producers: 4, followers: 0, basePort: BASE_PORT, hosts: ["127.0.0.1"] };
   expect(createNetwork(join(root, "bft"), { ...plan, engine: "bft", time: TIME })).toMatchObject({ ok: true });
   const filler = await ChainFiller.open({

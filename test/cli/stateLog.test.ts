@@ -37,7 +37,7 @@ const isApplied = (height: number) =>
 
 test(
   "a state.db that was deleted after kill -9 is rebuilt without the log of the old one",
-  { tags: "long", timeout: 60_000 },
+  { timeout: 60_000 },
   async () => {
     const plan = {
       name: "old",

@@ -258,7 +258,6 @@ describe.each<readonly [string, boolean, string[], () => Promise<Databases>]>([
 
 test.skipIf(POSTGRES === undefined)(
   "If a view keeps a column from getting another type, the error says what to do",
-  { tags: ["long"] },
   async () => {
     const server = new PostgresServer();
     try {

@@ -1,7 +1,4 @@
-/**
- * Temporary directories of commands are deleted when the command is interrupted.
- * @module-tag long
- */
+/** Temporary directories of commands are deleted when the command is interrupted. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";

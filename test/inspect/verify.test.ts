@@ -1,7 +1,4 @@
-/**
- * `cairn inspect verify` on a small chain, and on copies in which one thing was changed.
- * @module-tag long
- */
+/** `cairn inspect verify` on a small chain, and on copies in which one thing was changed. */
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
@@ -84,7 +81,7 @@ describe("One flipped bit is found, although the checksum was corrected", () => 
   });
 });
 
-test("One flipped bit in any column of any table is found with its place", { tags: "long" }, async () => {
+test("One flipped bit in any column of any table is found with its place", async () => {
   const { before, results, after } = await runBitFlips(original, () => undefined);
   expect(results.filter(({ isExact }) => !isExact)).toEqual([]);
   expect(results.length).toBe(40);

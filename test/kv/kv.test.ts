@@ -252,7 +252,7 @@ describe("kv payload encoding", () => {
     );
   });
 
-  it("A changed payload is refused, or is the only encoding of its content", { tags: "long" }, () => {
+  it("A changed payload is refused, or is the only encoding of its content", () => {
     const isStrict = (payload: Uint8Array): void => {
       const decoded = decodeKvPayload(payload);
       if (decoded.ok && !equalBytes(encodeKvPayload(decoded.value), payload)) {

@@ -15,13 +15,13 @@ describe("mutations", () => {
   it("The mutations of this file exist", () =>
     expect(FAST.filter((name) => MUTATIONS.every((each) => each.name !== name))).toEqual([]));
 
-  it("A sweep of unchanged sources finds nothing", { tags: "nightly", timeout: 300_000 }, async () =>
+  it("A sweep of unchanged sources finds nothing", { timeout: 300_000 }, async () =>
     expect((await runMutation(CONTROL)).how).toBe(""),
   );
 
   it.each(MUTATIONS.filter(({ name, check }) => check === "sweep" && SWEPT.has(name)))(
     "The simulator finds that $name [$tag]",
-    { tags: "nightly", timeout: 300_000 },
+    { timeout: 300_000 },
     async (mutation) => {
       const { caughtAt, how } = await runMutation(mutation);
       expect(caughtAt).toBeDefined();

@@ -1,7 +1,4 @@
-/**
- * The pace of the playground: people see soon what an example is about, and have time to read it.
- * @module-tag long
- */
+/** The pace of the playground: people see soon what an example is about, and have time to read it. */
 import { describe, expect, it } from "vitest";
 import { type Caption, WORDS_PER_MINUTE } from "../../tools/playground/page/captions.ts";
 import { Playback } from "../../tools/playground/page/playback.ts";

@@ -1,7 +1,4 @@
-/**
- * Examples of the playground: each run shows what the two sentences of its example say, under each engine.
- * @module-tag long
- */
+/** Examples of the playground: each run shows what the two sentences of its example say, under each engine. */
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../chain/genesis.ts";
 import { readDescription, writeDescription } from "../../tools/playground/run/description.ts";

@@ -1,7 +1,4 @@
-/**
- * Sentences of the playground: they tell correctly what happens in a run, and why.
- * @module-tag long
- */
+/** Sentences of the playground: they tell correctly what happens in a run, and why. */
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../chain/genesis.ts";
 import { Narrator } from "../../tools/playground/page/narrator.ts";

@@ -1,6 +1,4 @@
 // The import rule (scripts/check-imports.mjs) holds for this tree, and finds a planted fault of each kind.
-//
-// @module-tag long
 
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";

@@ -1,6 +1,4 @@
 // package-lock.json installs without a compiler and under npm 10 and 11 (scripts/check-lock.mjs says why each rule).
-//
-// @module-tag long
 
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";

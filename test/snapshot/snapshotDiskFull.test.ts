@@ -1,7 +1,4 @@
-/**
- * Snapshots on a full disk.
- * @module-tag long
- */
+/** Snapshots on a full disk. */
 import { cpSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
@@ -61,7 +58,7 @@ onDisk("a snapshot that has no room is left out, and leaves nothing; the next on
   await snapshots.stop();
 });
 
-onDisk("a node that joins waits for room, and goes on by itself", { tags: "long" }, async () => {
+onDisk("a node that joins waits for room, and goes on by itself", async () => {
   const file = join(root, "snapshot");
   const { root: made, hashes } = snapshotOf(source, BLOCKS, file);
   const dir = join(disk.dir, "node");

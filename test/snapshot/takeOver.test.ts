@@ -93,7 +93,7 @@ async function expectJoined(dir: string): Promise<void> {
   await node.stop();
 }
 
-it("a node that begins with a snapshot keeps its vote record", { tags: "long" }, async () => {
+it("a node that begins with a snapshot keeps its vote record", async () => {
   const dir = newNode();
   const promised = ChainReader.open(dir);
   const { record } = promised.meta();
@@ -123,7 +123,7 @@ it("a node is told when producers have signed what is no snapshot, and can begin
   await joining.stop();
 });
 
-it("a new attempt keeps the whole parts of the one before", { tags: "long" }, async () => {
+it("a new attempt keeps the whole parts of the one before", async () => {
   const dir = newNode();
   const { joining, next } = joiningOf(dir);
   joining.tell(joinEffect);
@@ -162,17 +162,13 @@ describe("a node that is killed while it changes its databases", () => {
     await node.stop();
   });
 
-  it.each([0, 1, 2, 3])(
-    "begins with the snapshot after it, when %i files are in their place",
-    { tags: "long" },
-    async (count) => {
-      const dir = copy();
-      renameSync(join(dir, "joining"), join(dir, "joined"));
-      mkdirSync(join(dir, "snapshots"));
-      const files = ["state.db", `snapshots/${BLOCKS}.proof`, "chain.db"];
-      for (const name of files.slice(0, count)) renameSync(join(dir, "joined", name), join(dir, name));
-      finishTakeOver(dir);
-      await expectJoined(dir);
-    },
-  );
+  it.each([0, 1, 2, 3])("begins with the snapshot after it, when %i files are in their place", async (count) => {
+    const dir = copy();
+    renameSync(join(dir, "joining"), join(dir, "joined"));
+    mkdirSync(join(dir, "snapshots"));
+    const files = ["state.db", `snapshots/${BLOCKS}.proof`, "chain.db"];
+    for (const name of files.slice(0, count)) renameSync(join(dir, "joined", name), join(dir, name));
+    finishTakeOver(dir);
+    await expectJoined(dir);
+  });
 });

@@ -26,26 +26,22 @@ async function spawnHolder() {
   return child;
 }
 
-test(
-  "a second process is refused with LOCKED and the id of the holder, also after a garbage collection there",
-  { tags: "long" },
-  async () => {
-    const holder = await spawnHolder();
-    try {
-      expect(() => acquireLock(dir)).toThrow(
-        expect.objectContaining({
-          code: "LOCKED",
-          message: expect.stringContaining(`process ${holder.pid}`) as string,
-        }),
-      );
-    } finally {
-      holder.kill("SIGKILL");
-      await once(holder, "exit");
-    }
-  },
-);
+test("a second process is refused with LOCKED and the id of the holder, also after a garbage collection there", async () => {
+  const holder = await spawnHolder();
+  try {
+    expect(() => acquireLock(dir)).toThrow(
+      expect.objectContaining({
+        code: "LOCKED",
+        message: expect.stringContaining(`process ${holder.pid}`) as string,
+      }),
+    );
+  } finally {
+    holder.kill("SIGKILL");
+    await once(holder, "exit");
+  }
+});
 
-test("the lock of a killed process is free at once", { tags: "long" }, async () => {
+test("the lock of a killed process is free at once", async () => {
   const holder = await spawnHolder();
   holder.kill("SIGKILL");
   await once(holder, "exit");

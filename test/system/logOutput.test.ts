@@ -1,7 +1,4 @@
-/**
- * The log of a real process whose standard error cannot be written.
- * @module-tag long
- */
+/** The log of a real process whose standard error cannot be written. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -158,28 +158,24 @@ describe("the duplicate window", () => {
     );
   });
 
-  it.each([1, 2, 3])(
-    "The window equals a plain list even if the ring wraps around (seed %d)",
-    { tags: "long" },
-    (seed) => {
-      // The ring starts with 1,024 places. Adding and expiring blocks in turn moves its start around; then it shrinks or
-      // grows.
-      const move = fc.array(fc.integer({ min: 100, max: 450 }), { minLength: 3, maxLength: 12 });
-      fc.assert(
-        fc.property(move, fc.nat(2), fc.nat(700), (counts, pops, last) => {
-          const commands: Command[] = counts.flatMap((count) => [
-            { kind: "push", count, step: 10, oneByOne: count % 2 === 0 },
-            { kind: "expire", part: 1, keep: 1 },
-          ]);
-          for (let i = 0; i < pops; i++) commands.push({ kind: "pop" });
-          commands.push({ kind: "push", count: last, step: 1, oneByOne: false }, { kind: "pop" });
-          commands.push({ kind: "push", count: 1_100, step: 1, oneByOne: true }, { kind: "pop" }, { kind: "pop" });
-          runAgainstModel(commands, seed, false);
-        }),
-        { numRuns: 15 },
-      );
-    },
-  );
+  it.each([1, 2, 3])("The window equals a plain list even if the ring wraps around (seed %d)", (seed) => {
+    // The ring starts with 1,024 places. Adding and expiring blocks in turn moves its start around; then it shrinks or
+    // grows.
+    const move = fc.array(fc.integer({ min: 100, max: 450 }), { minLength: 3, maxLength: 12 });
+    fc.assert(
+      fc.property(move, fc.nat(2), fc.nat(700), (counts, pops, last) => {
+        const commands: Command[] = counts.flatMap((count) => [
+          { kind: "push", count, step: 10, oneByOne: count % 2 === 0 },
+          { kind: "expire", part: 1, keep: 1 },
+        ]);
+        for (let i = 0; i < pops; i++) commands.push({ kind: "pop" });
+        commands.push({ kind: "push", count: last, step: 1, oneByOne: false }, { kind: "pop" });
+        commands.push({ kind: "push", count: 1_100, step: 1, oneByOne: true }, { kind: "pop" }, { kind: "pop" });
+        runAgainstModel(commands, seed, false);
+      }),
+      { numRuns: 15 },
+    );
+  });
 
   it("An id is found anywhere in a buffer, and an id that differs in one byte is not", () => {
     const window = new DuplicateWindow(7);

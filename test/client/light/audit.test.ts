@@ -157,39 +157,34 @@ it("An audit names every lie about a head, and follows the honest node", async (
   expect(text).toContain(`${urls["honest"]} current at 20`);
 });
 
-it(
-  "A running audit logs nodes that withhold blocks, go down and return, and SIGTERM ends it with status 0",
-  { tags: "long" },
-  async () => {
-    const honest = chains[0] as ServedChain;
-    shown = undefined;
-    let isDown = false;
-    urls["flaky"] = await listen(honest, (_, served) => (isDown ? { status: 503, body: {} } : served));
-    const nodes = ["honest", "grows", "flaky"].map((name) => urls[name] as string);
-    const args = [...nodes, "--genesis", genesisFile, "--dir", join(root, "long"), "--interval", "50"];
-    const child = spawn(process.execPath, [RUN, "audit", ...args], { env: { ...process.env, NO_COLOR: "1" } });
-    const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-    const until = async (...words: readonly string[]): Promise<void> => {
-      for (;;) {
-        const { value, done } = await lines.next();
-        if (done === true) throw new Error(`it ended before ${words.join()}`);
-        if (words.every((word) => value.includes(word))) return;
-      }
-    };
-    await until(`${nodes[1]} current`, `${nodes[2]} current`);
-    shown = honest.proofsUpTo(12);
-    await until(`${nodes[0]} current at 20`, `${nodes[1]} wentBack`);
-    shown = undefined;
-    isDown = true;
-    await until(`${nodes[1]} current`, `${nodes[2]} unreachable`);
-    isDown = false;
-    await until(`${nodes[1]} current`, `${nodes[2]} current`);
-    child.kill("SIGTERM");
-    const [status] = (await onceEmitted(child, "close")) as [number | null];
-    expect(status).toBe(0);
-  },
-  120_000,
-);
+it("A running audit logs nodes that withhold blocks, go down and return, and SIGTERM ends it with status 0", async () => {
+  const honest = chains[0] as ServedChain;
+  shown = undefined;
+  let isDown = false;
+  urls["flaky"] = await listen(honest, (_, served) => (isDown ? { status: 503, body: {} } : served));
+  const nodes = ["honest", "grows", "flaky"].map((name) => urls[name] as string);
+  const args = [...nodes, "--genesis", genesisFile, "--dir", join(root, "long"), "--interval", "50"];
+  const child = spawn(process.execPath, [RUN, "audit", ...args], { env: { ...process.env, NO_COLOR: "1" } });
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  const until = async (...words: readonly string[]): Promise<void> => {
+    for (;;) {
+      const { value, done } = await lines.next();
+      if (done === true) throw new Error(`it ended before ${words.join()}`);
+      if (words.every((word) => value.includes(word))) return;
+    }
+  };
+  await until(`${nodes[1]} current`, `${nodes[2]} current`);
+  shown = honest.proofsUpTo(12);
+  await until(`${nodes[0]} current at 20`, `${nodes[1]} wentBack`);
+  shown = undefined;
+  isDown = true;
+  await until(`${nodes[1]} current`, `${nodes[2]} unreachable`);
+  isDown = false;
+  await until(`${nodes[1]} current`, `${nodes[2]} current`);
+  child.kill("SIGTERM");
+  const [status] = (await onceEmitted(child, "close")) as [number | null];
+  expect(status).toBe(0);
+}, 120_000);
 
 it("An audit that finds two histories saves evidence that verifies, and that fails after a change of one byte", async () => {
   const { status, text } = await once("alarm", "honest", "fork");
@@ -208,19 +203,15 @@ it("An audit that finds two histories saves evidence that verifies, and that fai
   ]);
 });
 
-it(
-  "Evidence of two changes of the same producers passes the command and the Python script",
-  { tags: "long" },
-  async () => {
-    const { status, text } = await once("ways", "oneWay", "otherWay");
-    expect([status, text]).toEqual([1, expect.stringContaining("ALARM")]);
-    const file = join(root, "ways", "fork-6.json");
-    expect(readFileSync(file, "utf8")).toContain('"secondProducers"');
-    expect((await audit("verify", file, "--genesis", genesisFile)).status).toBe(0);
-    const python = spawnSync("python3", [PYTHON, "--genesis", genesisFile, file], { encoding: "utf8" });
-    if (python.error === undefined) expect([python.status, python.stdout]).toEqual([0, expect.stringContaining("ids")]);
-  },
-);
+it("Evidence of two changes of the same producers passes the command and the Python script", async () => {
+  const { status, text } = await once("ways", "oneWay", "otherWay");
+  expect([status, text]).toEqual([1, expect.stringContaining("ALARM")]);
+  const file = join(root, "ways", "fork-6.json");
+  expect(readFileSync(file, "utf8")).toContain('"secondProducers"');
+  expect((await audit("verify", file, "--genesis", genesisFile)).status).toBe(0);
+  const python = spawnSync("python3", [PYTHON, "--genesis", genesisFile, file], { encoding: "utf8" });
+  if (python.error === undefined) expect([python.status, python.stdout]).toEqual([0, expect.stringContaining("ids")]);
+});
 
 it("`cairn audit verify` does not read a file that is larger than any evidence", async () => {
   const file = join(root, "huge.json");

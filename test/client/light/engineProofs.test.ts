@@ -1,7 +1,6 @@
 /**
  * Proofs of a chain whose producers change its engine: they start from the genesis, name the engine that decided a block,
  * and say whom one has to trust.
- * @module-tag long
  */
 import { cpSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";

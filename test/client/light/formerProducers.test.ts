@@ -1,7 +1,6 @@
 /**
  * Light clients and a chain that began with one producer and has four now. A client that knows the change does not
  * accept what the first producer still signs for old heights.
- * @module-tag long
  */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -106,23 +106,19 @@ describe("tx verify", () => {
   });
 });
 
-it(
-  "check_proof.py refuses a proof signed by former producers, and says what to ask for",
-  { tags: "long" },
-  async () => {
-    const proof = join(root, "bare.json");
-    const { proof: bare } = JSON.parse(readFileSync(await saved(chains[1]!), "utf8")) as { readonly proof: unknown };
-    writeFileSync(proof, JSON.stringify(bare));
-    const [change] = JSON.parse(readFileSync(producers, "utf8")) as [unknown];
-    writeFileSync(join(root, "change.json"), JSON.stringify(change));
-    const python = (...more: readonly string[]) =>
-      spawnSync("python3", [PYTHON, "--genesis", genesis, ...more, proof], { encoding: "utf8" });
-    if (python().error !== undefined) return;
-    expect(python().status).toBe(0);
-    const { status, stdout } = python("--producers", join(root, "change.json"));
-    expect([status, stdout]).toEqual([1, expect.stringContaining("block 3 has replaced; ask a node for a new proof")]);
-  },
-);
+it("check_proof.py refuses a proof signed by former producers, and says what to ask for", async () => {
+  const proof = join(root, "bare.json");
+  const { proof: bare } = JSON.parse(readFileSync(await saved(chains[1]!), "utf8")) as { readonly proof: unknown };
+  writeFileSync(proof, JSON.stringify(bare));
+  const [change] = JSON.parse(readFileSync(producers, "utf8")) as [unknown];
+  writeFileSync(join(root, "change.json"), JSON.stringify(change));
+  const python = (...more: readonly string[]) =>
+    spawnSync("python3", [PYTHON, "--genesis", genesis, ...more, proof], { encoding: "utf8" });
+  if (python().error !== undefined) return;
+  expect(python().status).toBe(0);
+  const { status, stdout } = python("--producers", join(root, "change.json"));
+  expect([status, stdout]).toEqual([1, expect.stringContaining("block 3 has replaced; ask a node for a new proof")]);
+});
 
 it("The page of a node refuses a proof signed by former producers", async () => {
   const [today, forged] = chains as [ServedChain, ServedChain];

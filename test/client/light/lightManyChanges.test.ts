@@ -1,7 +1,4 @@
-/**
- * Cost for a light client of following a chain whose producers have changed often (docs/proofs.md).
- * @module-tag long
- */
+/** Cost for a light client of following a chain whose producers have changed often (docs/proofs.md). */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";

@@ -78,9 +78,8 @@ async function shown(
 }
 
 describe("proof vectors", () => {
-  it("The stored vectors are current; npm run generate proof-vectors writes them", { tags: "long" }, async () =>
-    expect(await makeVectors()).toBe(readFileSync(VECTORS_FILE, "utf8")),
-  );
+  it("The stored vectors are current; npm run generate proof-vectors writes them", async () =>
+    expect(await makeVectors()).toBe(readFileSync(VECTORS_FILE, "utf8")));
 
   it.each(cases)("$name", async (vector) => {
     const { proof, valid, shows } = vector;
@@ -91,7 +90,7 @@ describe("proof vectors", () => {
     expect(found).toMatchObject({ ...rest, ...(from === undefined ? {} : { fromId: from }) });
   });
 
-  it("A proof with any flipped bit is refused", { tags: "long" }, async () => {
+  it("A proof with any flipped bit is refused", async () => {
     const random = seededRandom(9162);
     for (const vector of cases.filter(({ valid }) => valid)) {
       const text = JSON.stringify(vector.proof);
@@ -107,7 +106,7 @@ describe("proof vectors", () => {
   });
 
   const hasPython = spawnSync("python3", ["--version"]).status === 0;
-  it.skipIf(!hasPython)("The Python verifier gives the same verdicts, also for flipped bits", { tags: "long" }, () => {
+  it.skipIf(!hasPython)("The Python verifier gives the same verdicts, also for flipped bits", () => {
     const { status, stdout } = spawnSync("python3", [PYTHON, "--vectors", VECTORS_FILE, "--flips", "4"], {
       encoding: "utf8",
     });

@@ -140,7 +140,7 @@ describe("A saved file", () => {
     expect(await verdicts(content, { changes: answer })).not.toContain(false);
   });
 
-  it("may be written again by an editor or a shell", { tags: "long" }, async () => {
+  it("may be written again by an editor or a shell", async () => {
     const value = parsed(saved.get("transaction, cairn") as string);
     const text = `${JSON.stringify(value, null, "\t").replaceAll("\n", "\r\n")}\r\n`;
     for (const bytes of [
@@ -152,7 +152,7 @@ describe("A saved file", () => {
       expect(await verdicts(bytes, { withPython: true })).not.toContain(false);
   });
 
-  it("gets the same verdict from the verifier in Python", { tags: "long" }, async () => {
+  it("gets the same verdict from the verifier in Python", async () => {
     for (const [name, content] of saved) {
       const changes = BARE.includes(name) ? producers : undefined;
       expect(await verdicts(content, { withPython: true, ...(changes && { changes }) }), name).not.toContain(false);

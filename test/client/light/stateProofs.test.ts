@@ -185,7 +185,7 @@ describe("proofs of the state", () => {
       expect(await verify()).toMatchObject({ status: 1, out: expect.stringContaining("not proven: entries") });
     });
 
-    it("The verifier in Python tells the value, too", { tags: "long" }, async () => {
+    it("The verifier in Python tells the value, too", async () => {
       await saved(key);
       const python = spawnSync("python3", [PYTHON, "--genesis", genesis, file], { encoding: "utf8" });
       if (python.error !== undefined) return;

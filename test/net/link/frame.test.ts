@@ -36,7 +36,7 @@ const payloadOf = (size: number, salt: number): Uint8Array =>
   new Uint8Array(size).map((_, i) => (i * 31 + salt) & 0xff);
 
 describe("reading frames", () => {
-  test("The same frames result, however the bytes are split", { tags: "long" }, () => {
+  test("The same frames result, however the bytes are split", () => {
     fc.assert(
       fc.property(sizes, cuts, (lengths, places) => {
         const payloads = lengths.map(payloadOf);
@@ -88,7 +88,7 @@ describe("the send queue", () => {
     return chunks;
   };
 
-  test("Messages come out as frames in order, in chunks of bounded size", { tags: "long" }, () => {
+  test("Messages come out as frames in order, in chunks of bounded size", () => {
     fc.assert(
       fc.property(sizes, cuts, (lengths, places) => {
         const box = new Outbox(10_000_000, () => undefined);

@@ -1,6 +1,4 @@
 // Peers that break the rules of the protocol. Each one loses its own connection, and nothing else happens.
-//
-// @module-tag long
 
 import { connect } from "node:net";
 import type { Socket } from "node:net";

@@ -1,6 +1,4 @@
 // Peers in their own processes that die, stop, or come back.
-//
-// @module-tag long
 
 import { afterEach, describe, expect, test } from "vitest";
 import type { LinkLimits } from "../../../net/link/index.ts";

@@ -56,18 +56,14 @@ describe("routes to all producers", () => {
       10,
       [...mesh(5), ...mesh(5).map(([a, b]): Edge => [a + 5, b + 5]), [4, 5] as Edge],
     ],
-  ])(
-    "In a network of the form %s, the shortest routes are found within one round trip",
-    { tags: "long" },
-    (_, nodes, edges) => {
-      const network = build(nodes, nodes, edges);
-      network.advance(2 * DELAY_MS * diameter(network));
-      expect(network.unreached).toEqual([]);
-      for (let from = 0; from < nodes; from++)
-        for (let to = 0; to < nodes; to++)
-          if (from !== to) expect(network.hops(from, to)).toBe(network.distance(from, to));
-    },
-  );
+  ])("In a network of the form %s, the shortest routes are found within one round trip", (_, nodes, edges) => {
+    const network = build(nodes, nodes, edges);
+    network.advance(2 * DELAY_MS * diameter(network));
+    expect(network.unreached).toEqual([]);
+    for (let from = 0; from < nodes; from++)
+      for (let to = 0; to < nodes; to++)
+        if (from !== to) expect(network.hops(from, to)).toBe(network.distance(from, to));
+  });
 
   it("A follower relays messages, but is no destination", () => {
     const network = build(3, 1, line(3));

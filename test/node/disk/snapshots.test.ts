@@ -118,36 +118,32 @@ it("a node that has caught up deletes what it has of a snapshot of others, also 
   await snapshots.stop();
 });
 
-it(
-  "a node makes a snapshot each period of the chain's time, and keeps the last two that are proven",
-  { tags: "long" },
-  async () => {
-    const dir = join(root, "running");
-    cpSync(source, dir, { recursive: true });
-    let node = await startIn(dir);
-    const seen = new Set<number>();
-    try {
-      for (let i = 0; seen.size < 4; i++) {
-        const transaction = transactionOf(`running${i}`, node.api.now());
-        await node.api.submit([transaction], "irreversible", 5_000);
-        for (const name of readdirSync(join(dir, "snapshots"))) if (name.endsWith(".proof")) seen.add(parseInt(name));
-      }
-    } finally {
-      await node.stop();
+it("a node makes a snapshot each period of the chain's time, and keeps the last two that are proven", async () => {
+  const dir = join(root, "running");
+  cpSync(source, dir, { recursive: true });
+  let node = await startIn(dir);
+  const seen = new Set<number>();
+  try {
+    for (let i = 0; seen.size < 4; i++) {
+      const transaction = transactionOf(`running${i}`, node.api.now());
+      await node.api.submit([transaction], "irreversible", 5_000);
+      for (const name of readdirSync(join(dir, "snapshots"))) if (name.endsWith(".proof")) seen.add(parseInt(name));
     }
-    const folder = SnapshotFolder.open(dir, 1_000, SILENT);
-    const proven = signedRootMessage.decode(folder.proven()!);
-    const { height } = folder.view()!;
-    expect(proven).toMatchObject({ ok: true, value: { root: { height }, signatures: [{}] } });
-    expect(height).toBeGreaterThanOrEqual(Math.max(...seen));
-    expect(folder.part(height, 0)).toBeDefined();
-    expect(folder.part(height, 1)).toBeUndefined();
-    folder.close();
-    expect(readdirSync(join(dir, "snapshots")).filter((name) => name.endsWith(".proof"))).toHaveLength(2);
-    node = await startIn(dir);
+  } finally {
     await node.stop();
-  },
-);
+  }
+  const folder = SnapshotFolder.open(dir, 1_000, SILENT);
+  const proven = signedRootMessage.decode(folder.proven()!);
+  const { height } = folder.view()!;
+  expect(proven).toMatchObject({ ok: true, value: { root: { height }, signatures: [{}] } });
+  expect(height).toBeGreaterThanOrEqual(Math.max(...seen));
+  expect(folder.part(height, 0)).toBeDefined();
+  expect(folder.part(height, 1)).toBeUndefined();
+  folder.close();
+  expect(readdirSync(join(dir, "snapshots")).filter((name) => name.endsWith(".proof"))).toHaveLength(2);
+  node = await startIn(dir);
+  await node.stop();
+});
 
 describe("the folder of snapshots", () => {
   let dir: string;

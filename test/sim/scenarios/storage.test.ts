@@ -33,15 +33,11 @@ describe("nodes that are killed at a write", () => {
     return killed;
   }
 
-  it(
-    "A node that is killed after any of its writes comes back, and loses nothing that it promised",
-    { tags: "long" },
-    () => {
-      let last = 0;
-      for (let write = 1; write <= 60; write += write < 20 ? 1 : 5) if (killedAt(write, false)) last = write;
-      expect(last).toBeGreaterThan(40);
-    },
-  );
+  it("A node that is killed after any of its writes comes back, and loses nothing that it promised", () => {
+    let last = 0;
+    for (let write = 1; write <= 60; write += write < 20 ? 1 : 5) if (killedAt(write, false)) last = write;
+    expect(last).toBeGreaterThan(40);
+  });
 
   it("All nodes can be killed at a write of one of them without losing a decided block", () => {
     for (let write = 1; write <= 40; write += 5) expect(killedAt(write, true)).toBe(true);
@@ -146,7 +142,7 @@ describe("full disks", () => {
 
   it(
     "A disk that is full for long does not fill the memory, and the node catches up when there is room",
-    { tags: "long", timeout: 120_000 },
+    { timeout: 120_000 },
     () => {
       const cluster = Cluster.open(3, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
       const full = cluster.others(cluster.leader)[0] as number;

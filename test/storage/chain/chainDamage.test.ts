@@ -142,7 +142,7 @@ test("a file that is no database is DAMAGED, a database of another program WRONG
   await expect(openChain(dir)).rejects.toMatchObject({ code: "WRONG_FORMAT" });
 });
 
-test("a reader of a randomly damaged file never gives other bytes than were written", { tags: "long" }, () => {
+test("a reader of a randomly damaged file never gives other bytes than were written", () => {
   const intact = readFileSync(file);
   let refused = 0;
   for (let round = 0; round < 30; round++) {

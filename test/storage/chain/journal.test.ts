@@ -92,7 +92,7 @@ describe("a journal after a crash", () => {
     }
   });
 
-  test("a torn last write is dropped without an alarm, whatever is in its place", { tags: "long" }, () => {
+  test("a torn last write is dropped without an alarm, whatever is in its place", () => {
     const before = ends[LAST - 1] as number;
     const end = ends[LAST] as number;
     for (let cut = before; cut <= end; cut++) {
@@ -117,7 +117,7 @@ describe("a journal after a crash", () => {
     }
   });
 
-  test("a flipped bit before the last write never loses a write silently", { tags: "long" }, () => {
+  test("a flipped bit before the last write never loses a write silently", () => {
     for (let at = 0; at < (ends[LAST - 1] as number); at++) {
       const rotten = Buffer.from(whole);
       rotten[at] = (rotten[at] as number) ^ 1;
@@ -167,31 +167,27 @@ test("the room of a journal is used again, also under constant load, and its siz
   expect(readJournal(file, CHAIN_ID, number - 1, opened.note).writes).toHaveLength(1);
 });
 
-test(
-  "whenever the process dies, the journal has exactly the durable writes that chain.db lacks",
-  { tags: "long" },
-  async () => {
-    const step = fc.record({ appends: fc.integer({ min: 0, max: 4 }), bytes: fc.nat(300), settles: fc.boolean() });
-    await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
-        const opened = new Opened();
-        let number = 0;
-        let settled = 0;
-        for (const { appends, bytes, settles } of steps) {
-          for (let i = 0; i < appends; i++) opened.journal.append(++number, writeOf(number, bytes));
-          await opened.until(() => opened.durable === number);
-          if (settles) opened.journal.settled((settled = number - (number > settled ? bytes % 2 : 0)));
-          const { writes, lost } = readJournal(file, CHAIN_ID, settled, opened.note);
-          expect([writes.length, lost]).toEqual([number - settled, undefined]);
-        }
-        opened.journal.close(true);
-      }),
-      { numRuns: 40 },
-    );
-  },
-);
+test("whenever the process dies, the journal has exactly the durable writes that chain.db lacks", async () => {
+  const step = fc.record({ appends: fc.integer({ min: 0, max: 4 }), bytes: fc.nat(300), settles: fc.boolean() });
+  await fc.assert(
+    fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+      const opened = new Opened();
+      let number = 0;
+      let settled = 0;
+      for (const { appends, bytes, settles } of steps) {
+        for (let i = 0; i < appends; i++) opened.journal.append(++number, writeOf(number, bytes));
+        await opened.until(() => opened.durable === number);
+        if (settles) opened.journal.settled((settled = number - (number > settled ? bytes % 2 : 0)));
+        const { writes, lost } = readJournal(file, CHAIN_ID, settled, opened.note);
+        expect([writes.length, lost]).toEqual([number - settled, undefined]);
+      }
+      opened.journal.close(true);
+    }),
+    { numRuns: 40 },
+  );
+});
 
-test("a power loss that keeps only some sectors of a write loses no confirmed write", { tags: "long" }, async () => {
+test("a power loss that keeps only some sectors of a write loses no confirmed write", async () => {
   const SECTOR = 512;
   const opened = new Opened();
   let number = 0;
@@ -225,25 +221,21 @@ test("a power loss that keeps only some sectors of a write loses no confirmed wr
   }
 });
 
-test(
-  "a torn write in reused room raises no alarm, because the newest record before it stays",
-  { tags: "long" },
-  async () => {
-    const opened = new Opened();
-    for (let number = 1; number <= 4; number++) await opened.append(number);
-    for (let number = 5; number <= 9; number++) {
-      opened.journal.settled(number - 1);
-      const before = readFileSync(file);
-      await opened.append(number);
-      const after = readFileSync(file);
-      const begin = after.findIndex((byte, at) => byte !== before[at]);
-      for (let cut = begin + 1; cut < after.indexOf(writeOf(number)) + 20; cut++) {
-        const torn = Buffer.concat([after.subarray(0, cut), before.subarray(cut)]);
-        expect(found(torn, opened.journal.salt, number - 1)).toEqual({ writes: [], lost: undefined });
-      }
+test("a torn write in reused room raises no alarm, because the newest record before it stays", async () => {
+  const opened = new Opened();
+  for (let number = 1; number <= 4; number++) await opened.append(number);
+  for (let number = 5; number <= 9; number++) {
+    opened.journal.settled(number - 1);
+    const before = readFileSync(file);
+    await opened.append(number);
+    const after = readFileSync(file);
+    const begin = after.findIndex((byte, at) => byte !== before[at]);
+    for (let cut = begin + 1; cut < after.indexOf(writeOf(number)) + 20; cut++) {
+      const torn = Buffer.concat([after.subarray(0, cut), before.subarray(cut)]);
+      expect(found(torn, opened.journal.salt, number - 1)).toEqual({ writes: [], lost: undefined });
     }
-  },
-);
+  }
+});
 
 test("a write that is longer than the journal's room is whole after a crash", async () => {
   const opened = new Opened();

@@ -1,7 +1,6 @@
 /**
  * Starts after chain.db, or the files that a killed node has left beside it, were moved, deleted, restored or mixed up.
  * The vote record is the one that was confirmed last, or it counts as lost, and the start tells that.
- * @module-tag long
  */
 import {
   copyFileSync,

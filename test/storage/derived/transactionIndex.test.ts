@@ -58,7 +58,7 @@ class Model {
   }
 }
 
-test("each of 300,000 random ids is found, during merges, after them and after reopening", { tags: "long" }, () => {
+test("each of 300,000 random ids is found, during merges, after them and after reopening", () => {
   const model = new Model();
   while (model.positions.size < 300_000) {
     model.addBlock(997);
@@ -77,26 +77,22 @@ test("each of 300,000 random ids is found, during merges, after them and after r
   for (let i = 0; i < 1_000; i++) expect(index.lookup(randomBytes(32).toString("hex"))).toEqual([]);
 });
 
-test(
-  "a crash while flushing or merging loses no entry up to the height of the reopened index",
-  { tags: "long" },
-  () => {
-    const model = new Model();
-    let merged = 0;
-    for (let round = 0; round < 120; round++) {
-      model.addBlock(50 + (round % 5) * 700);
-      index.flush();
-      for (let slice = 0; slice < round % 11; slice++) merged += index.upkeep(true) ? 1 : 0;
-      if (round % 3 === 0) crashAndReopen();
-      expect(index.height).toBe(model.height);
-      if (round % 10 === 0) model.expectAllFound(337);
-    }
-    expect(merged).toBeGreaterThan(50);
-    finishUpkeep();
-    model.expectAllFound(97);
-    expect(segmentStatuses()).toEqual(["live"]);
-  },
-);
+test("a crash while flushing or merging loses no entry up to the height of the reopened index", () => {
+  const model = new Model();
+  let merged = 0;
+  for (let round = 0; round < 120; round++) {
+    model.addBlock(50 + (round % 5) * 700);
+    index.flush();
+    for (let slice = 0; slice < round % 11; slice++) merged += index.upkeep(true) ? 1 : 0;
+    if (round % 3 === 0) crashAndReopen();
+    expect(index.height).toBe(model.height);
+    if (round % 10 === 0) model.expectAllFound(337);
+  }
+  expect(merged).toBeGreaterThan(50);
+  finishUpkeep();
+  model.expectAllFound(97);
+  expect(segmentStatuses()).toEqual(["live"]);
+});
 
 function segmentStatuses(): unknown[] {
   return connection.prepare("SELECT DISTINCT status FROM segments").pluck().all();
@@ -161,7 +157,7 @@ test("waiting entries and segments stay bounded when flushes come faster than up
   model.expectAllFound(997);
 });
 
-test("merging rewrites an entry once a level", { tags: "long" }, () => {
+test("merging rewrites an entry once a level", () => {
   const model = new Model();
   for (let segment = 0; segment < 9; segment++) {
     model.addBlock(FLUSH_ENTRIES);

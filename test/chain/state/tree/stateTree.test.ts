@@ -190,7 +190,7 @@ describe("proofs of the state", () => {
       expect(hashIn(shown, key)).toBe(value === undefined ? null : sha256Hex(value));
     });
 
-    it.skipIf(!hasPython)("The verifier in Python reads them, too", { tags: "long" }, () =>
+    it.skipIf(!hasPython)("The verifier in Python reads them, too", () =>
       expect(readByPython(tree.prove("", undefined, state))).toEqual([tree.stateHash, 0, 65_535, 65_536, 200_000, 1]),
     );
   });

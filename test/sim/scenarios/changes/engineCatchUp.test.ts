@@ -1,7 +1,6 @@
 /**
  * Nodes that are away while the producers change the engine (docs/protocol.md, section 4, "Engines"), and nodes whose
  * program cannot judge what follows.
- * @module-tag long
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes, utf8 } from "../../../../base/bytes.ts";

@@ -1,7 +1,6 @@
 /**
  * Faults at the moment when another engine takes over (docs/protocol.md, section 4, "Engines"). Other chains that changed
  * their consensus met them.
- * @module-tag long
  */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";

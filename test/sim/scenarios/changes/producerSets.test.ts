@@ -32,8 +32,8 @@ function allPairs(): number[][] {
   return walk.reverse();
 }
 
-describe.each(ENGINE_NAMES)("changes of the producer set under %s", { tags: "long" }, (engine) => {
-  it("Each set of up to four nodes can be replaced by each other one", { tags: "long", timeout: 120_000 }, () => {
+describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => {
+  it("Each set of up to four nodes can be replaced by each other one", { timeout: 120_000 }, () => {
     const cluster = open(engine, 4, 0);
     const [first, ...rest] = allPairs();
     expect([first, rest.length]).toEqual([[0, 1, 2, 3], 210]);
@@ -163,7 +163,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", { tags: "lon
   });
 });
 
-describe("a fork at the block that proposes a set", { tags: "long" }, () => {
+describe("a fork at the block that proposes a set", () => {
   it.each(["raft", "vsr"] as const)(
     "Under %s, the set that a cut-off leader proposed gives way to the one that the others decided",
     (engine) => {

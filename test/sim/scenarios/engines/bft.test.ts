@@ -286,7 +286,7 @@ describe("more liars than BFT tolerates", () => {
 
   it(
     "Whatever two of four producers do, no node crashes, and the others notice contradicting decisions",
-    { tags: "long", timeout: 60_000 },
+    { timeout: 60_000 },
     () => {
       for (const seed of [1, 4, 9]) {
         const faults = { seed, engine: "bft", producers: 4, byzantine: 2, faults: "lossy", durationMs: 4_000 } as const;
@@ -348,23 +348,19 @@ const leadersView = (cluster: Cluster): number => cluster.status(cluster.leader)
 const BUSY = { ...NO_WORKLOAD, transactionsPerSecond: 400 };
 
 describe("a tenure", () => {
-  it(
-    "A view ends after its active time: the leader closes it and hands over, without a view change",
-    { tags: "long" },
-    () => {
-      const cluster = openBftCluster(4, { workload: BUSY, settings: { tenureMs: 500 } });
-      const said: string[] = [];
-      cluster.simulation.listeners.push({
-        stepped: (_, __, effects) => {
-          for (const effect of effects) if (effect.kind === "log") said.push(effect.message);
-        },
-      });
-      cluster.underLoad(() => cluster.advance(5_000));
-      expect(leadersView(cluster)).toBeGreaterThan(3);
-      expect(leadersView(cluster)).toBeLessThan(12);
-      expect(said).not.toContain("asks for another view");
-    },
-  );
+  it("A view ends after its active time: the leader closes it and hands over, without a view change", () => {
+    const cluster = openBftCluster(4, { workload: BUSY, settings: { tenureMs: 500 } });
+    const said: string[] = [];
+    cluster.simulation.listeners.push({
+      stepped: (_, __, effects) => {
+        for (const effect of effects) if (effect.kind === "log") said.push(effect.message);
+      },
+    });
+    cluster.underLoad(() => cluster.advance(5_000));
+    expect(leadersView(cluster)).toBeGreaterThan(3);
+    expect(leadersView(cluster)).toBeLessThan(12);
+    expect(said).not.toContain("asks for another view");
+  });
 
   it("The next leader takes over when the closing block's certificate comes before the others' votes [B3]", () => {
     const [leader, next] = [1, 2];
@@ -398,7 +394,7 @@ describe("a tenure", () => {
   it.each([
     ["blocks", { tenureBlocks: 5 }, { tenureBlocks: 1_000_000 }],
     ["active time", { tenureMs: 500 }, { tenureMs: 1_000_000 }],
-  ])("A leader that goes on beyond its %s is replaced after a margin", { tags: "long" }, (_, settings, its) => {
+  ])("A leader that goes on beyond its %s is replaced after a margin", (_, settings, its) => {
     const FIRST = 1;
     const cluster = openBftCluster(4, {
       workload: BUSY,

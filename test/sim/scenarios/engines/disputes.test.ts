@@ -1,7 +1,4 @@
-/**
- * An application that is not deterministic: producers compute different results for some transactions [D1].
- * @module-tag long
- */
+/** An application that is not deterministic: producers compute different results for some transactions [D1]. */
 import { describe, expect, it } from "vitest";
 import { fromUtf8 } from "../../../../base/bytes.ts";
 import type { EngineName } from "../../../../chain/genesis.ts";
@@ -102,16 +99,12 @@ describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
     cluster.settle(CONVERGENCE_MS);
   });
 
-  it(
-    "One disputed transaction among two thousand in a block delays the others only by seconds",
-    { tags: "long" },
-    () => {
-      const cluster = clusterOf("abcd", { engine });
-      const { disputed, others } = submitAmong(cluster, cluster.leader, 1_000);
-      cluster.until("the others are decided", () => areDecided(cluster, others), SOON_MS);
-      expect(cluster.placeOf(disputed)).toBeUndefined();
-    },
-  );
+  it("One disputed transaction among two thousand in a block delays the others only by seconds", () => {
+    const cluster = clusterOf("abcd", { engine });
+    const { disputed, others } = submitAmong(cluster, cluster.leader, 1_000);
+    cluster.until("the others are decided", () => areDecided(cluster, others), SOON_MS);
+    expect(cluster.placeOf(disputed)).toBeUndefined();
+  });
 });
 
 describe.each(["raft", "vsr"] as const)("%s: a leader that has given up its block", (engine) => {

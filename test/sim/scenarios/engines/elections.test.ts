@@ -51,29 +51,25 @@ describe("quorum", () => {
 });
 
 describe("crashes", () => {
-  it(
-    "Random producers crash every 10 s for 5 minutes: acknowledged transactions stay, and the chain goes on",
-    { tags: "long" },
-    () => {
-      const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
-      const { dice, workload } = cluster.simulation;
-      cluster.underLoad(() => {
-        for (let round = 0; round < 30; round++) {
-          const victims = dice.shuffled(cluster.others()).slice(0, dice.integer(1, 5));
-          for (const victim of victims) cluster.crash(victim, dice.chance(0.5));
-          cluster.advance(dice.between(0, 9_000));
-          const before = workload.counts.irreversible;
-          cluster.startAll();
-          cluster.advance(10_000 - (cluster.simulation.nowMs % 10_000));
-          if (round % 5 === 4) {
-            cluster.elect();
-            cluster.until("the chain goes on", () => workload.counts.irreversible > before, 10_000);
-          }
+  it("Random producers crash every 10 s for 5 minutes: acknowledged transactions stay, and the chain goes on", () => {
+    const cluster = Cluster.open(5, { seed: 3, workload: { ...NO_WORKLOAD, transactionsPerSecond: 4 } });
+    const { dice, workload } = cluster.simulation;
+    cluster.underLoad(() => {
+      for (let round = 0; round < 30; round++) {
+        const victims = dice.shuffled(cluster.others()).slice(0, dice.integer(1, 5));
+        for (const victim of victims) cluster.crash(victim, dice.chance(0.5));
+        cluster.advance(dice.between(0, 9_000));
+        const before = workload.counts.irreversible;
+        cluster.startAll();
+        cluster.advance(10_000 - (cluster.simulation.nowMs % 10_000));
+        if (round % 5 === 4) {
+          cluster.elect();
+          cluster.until("the chain goes on", () => workload.counts.irreversible > before, 10_000);
         }
-      });
-      expect(workload.counts.irreversible).toBeGreaterThan(300);
-    },
-  );
+      }
+    });
+    expect(workload.counts.irreversible).toBeGreaterThan(300);
+  });
 
   it("Another leader is there soon after a crash with broken links, and within two timeouts and a vote after a silent one", () => {
     for (const [silent, boundMs] of [
@@ -88,26 +84,22 @@ describe("crashes", () => {
     }
   });
 
-  it(
-    "Acknowledged transactions survive when power fails on all machines again and again, with unsynced writes lost",
-    { tags: "long" },
-    () => {
-      const cluster = Cluster.open(3, {
-        seed: 11,
-        followers: 1,
-        workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 },
-      });
-      cluster.underLoad(() => {
-        for (let round = 0; round < 15; round++) {
-          cluster.advance(1_500);
-          for (const index of cluster.others()) cluster.crash(index, true);
-          cluster.startAll();
-        }
-        cluster.advance(2_000);
-      });
-      expect(cluster.simulation.workload.counts.irreversible).toBeGreaterThan(100);
-    },
-  );
+  it("Acknowledged transactions survive when power fails on all machines again and again, with unsynced writes lost", () => {
+    const cluster = Cluster.open(3, {
+      seed: 11,
+      followers: 1,
+      workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 },
+    });
+    cluster.underLoad(() => {
+      for (let round = 0; round < 15; round++) {
+        cluster.advance(1_500);
+        for (const index of cluster.others()) cluster.crash(index, true);
+        cluster.startAll();
+      }
+      cluster.advance(2_000);
+    });
+    expect(cluster.simulation.workload.counts.irreversible).toBeGreaterThan(100);
+  });
 
   it("A single producer loses no transaction that it has acknowledged", () => {
     const cluster = Cluster.open(1, { seed: 12, workload: { ...NO_WORKLOAD, transactionsPerSecond: 50 } });
@@ -134,77 +126,65 @@ describe("start of all producers at once", () => {
     return cluster.elect(undefined, AT_ONCE_MS);
   };
 
-  it.each([1, 2, 3, 5])(
-    "%d producers soon have a leader, in a new chain and after all were down",
-    { tags: "long" },
-    (producers) => {
-      for (let seed = 1; seed <= 5; seed++) {
-        const cluster = Cluster.closed(producers, { seed });
-        cluster.startAll();
-        electAtOnce(cluster);
-        for (let round = 0; round < 3; round++) {
-          cluster.commit(cluster.leader, 2);
-          const { leader } = cluster;
-          const { view } = cluster.status(leader).engine;
-          for (const index of cluster.others()) cluster.crash(index, true);
-          for (const index of cluster.simulation.dice.shuffled(cluster.others())) {
-            cluster.start(index);
-            cluster.advance(3);
-          }
-          expect(electAtOnce(cluster)).toBe(leader);
-          expect(cluster.status(leader).engine.view).toBe(view + 1);
+  it.each([1, 2, 3, 5])("%d producers soon have a leader, in a new chain and after all were down", (producers) => {
+    for (let seed = 1; seed <= 5; seed++) {
+      const cluster = Cluster.closed(producers, { seed });
+      cluster.startAll();
+      electAtOnce(cluster);
+      for (let round = 0; round < 3; round++) {
+        cluster.commit(cluster.leader, 2);
+        const { leader } = cluster;
+        const { view } = cluster.status(leader).engine;
+        for (const index of cluster.others()) cluster.crash(index, true);
+        for (const index of cluster.simulation.dice.shuffled(cluster.others())) {
+          cluster.start(index);
+          cluster.advance(3);
         }
-        cluster.settle();
+        expect(electAtOnce(cluster)).toBe(leader);
+        expect(cluster.status(leader).engine.view).toBe(view + 1);
       }
-    },
-  );
+      cluster.settle();
+    }
+  });
 
   it.each([
     ["raft", 3],
     ["vsr", 3],
     ["bft", 4],
-  ] as const)(
-    "%s decides at once, also after the leader of an idle network has restarted",
-    { tags: "long" },
-    (engine, producers) => {
-      for (let seed = 1; seed <= 5; seed++) {
-        const cluster = Cluster.closed(producers, { engine, seed });
-        cluster.startAll();
-        for (const crashed of [cluster.others(), [1], cluster.others()]) {
-          link(cluster);
-          const [id] = cluster.submit(0) as [string];
-          cluster.until("a transaction is decided", () => cluster.placeOf(id) !== undefined, AT_ONCE_MS);
-          cluster.advance(2_000);
-          for (const index of crashed) cluster.crash(index, true);
-          for (const index of crashed) cluster.start(index);
-        }
-        cluster.settle();
+  ] as const)("%s decides at once, also after the leader of an idle network has restarted", (engine, producers) => {
+    for (let seed = 1; seed <= 5; seed++) {
+      const cluster = Cluster.closed(producers, { engine, seed });
+      cluster.startAll();
+      for (const crashed of [cluster.others(), [1], cluster.others()]) {
+        link(cluster);
+        const [id] = cluster.submit(0) as [string];
+        cluster.until("a transaction is decided", () => cluster.placeOf(id) !== undefined, AT_ONCE_MS);
+        cluster.advance(2_000);
+        for (const index of crashed) cluster.crash(index, true);
+        for (const index of crashed) cluster.start(index);
       }
-    },
-  );
+      cluster.settle();
+    }
+  });
 
-  it(
-    "A former leader that restarts with the rest of a majority leaves the lead to the present leader",
-    { tags: "long" },
-    () => {
-      for (let seed = 1; seed <= 10; seed++) {
-        const cluster = Cluster.open(5, { seed });
-        const old = cluster.leader;
-        cluster.commit(old);
-        cluster.crash(old);
-        const leader = cluster.elect(old);
-        cluster.commit(leader);
-        const { view } = cluster.status(leader).engine;
-        const [one, other] = cluster.others(old, leader) as [number, number];
-        for (const index of [one, other]) cluster.crash(index, true);
-        for (const index of [old, one, other]) cluster.start(index);
-        cluster.advance(3_000);
-        expect(cluster.leader).toBe(leader);
-        expect(cluster.status(leader).engine.view).toBe(view);
-        cluster.settle();
-      }
-    },
-  );
+  it("A former leader that restarts with the rest of a majority leaves the lead to the present leader", () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const cluster = Cluster.open(5, { seed });
+      const old = cluster.leader;
+      cluster.commit(old);
+      cluster.crash(old);
+      const leader = cluster.elect(old);
+      cluster.commit(leader);
+      const { view } = cluster.status(leader).engine;
+      const [one, other] = cluster.others(old, leader) as [number, number];
+      for (const index of [one, other]) cluster.crash(index, true);
+      for (const index of [old, one, other]) cluster.start(index);
+      cluster.advance(3_000);
+      expect(cluster.leader).toBe(leader);
+      expect(cluster.status(leader).engine.view).toBe(view);
+      cluster.settle();
+    }
+  });
 });
 
 describe("partitions", () => {

@@ -1,7 +1,6 @@
 /**
  * Fairness under BFT: a lying leader cannot keep a transaction out for long or delay the others, and no correct leader
  * is suspected.
- * @module-tag long
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";

@@ -22,42 +22,38 @@ const LITTLE_MS = 100;
 const FEW_ROUND_TRIPS_MS = 30;
 
 describe("leadership transfer", () => {
-  it.each([2, 3, 5])(
-    "It loses no time and no transaction, with %d producers under load",
-    { tags: "long" },
-    (producers) => {
-      for (let seed = 1; seed <= 5; seed++) {
-        const cluster = Cluster.open(producers, { seed, workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
-        const { simulation } = cluster;
-        simulation.beginWorkload();
-        cluster.advance(500 + 7 * seed);
-        const old = cluster.leader;
-        const { view } = cluster.status(old).engine;
-        const height = simulation.oracles.finality.height;
-        const held = cluster.submit(old, 50);
-        const before = simulation.nowMs;
-        let decidedAt: number | undefined;
-        simulation.listeners.push({
-          stepped: (_, __, effects) => {
-            const isNext = effects.some((effect) => effect.kind === "irreversible" && effect.block.view > view);
-            if (isNext) decidedAt ??= simulation.nowMs;
-          },
-        });
-        cluster.stop(old, HAND_OVER_TIMEOUTS * electionTimeoutMs);
-        cluster.until("the next view decides", () => decidedAt !== undefined, electionTimeoutMs);
-        expect((decidedAt as number) - before).toBeLessThan(FEW_ROUND_TRIPS_MS);
-        expect(simulation.oracles.finality.height).toBeGreaterThan(height);
-        expect(cluster.leader).not.toBe(old);
-        for (const id of held) expect(cluster.placeOf(id)).toBeDefined();
-        if (producers === 2) cluster.start(old);
-        simulation.endWorkload();
-        cluster.settle();
-        // The hand-over changes the view once, and the stop of the old leader does not change it again.
-        const highest = Math.max(...cluster.up.map((index) => cluster.status(index).engine.view));
-        expect(highest).toBe(view + 1);
-      }
-    },
-  );
+  it.each([2, 3, 5])("It loses no time and no transaction, with %d producers under load", (producers) => {
+    for (let seed = 1; seed <= 5; seed++) {
+      const cluster = Cluster.open(producers, { seed, workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
+      const { simulation } = cluster;
+      simulation.beginWorkload();
+      cluster.advance(500 + 7 * seed);
+      const old = cluster.leader;
+      const { view } = cluster.status(old).engine;
+      const height = simulation.oracles.finality.height;
+      const held = cluster.submit(old, 50);
+      const before = simulation.nowMs;
+      let decidedAt: number | undefined;
+      simulation.listeners.push({
+        stepped: (_, __, effects) => {
+          const isNext = effects.some((effect) => effect.kind === "irreversible" && effect.block.view > view);
+          if (isNext) decidedAt ??= simulation.nowMs;
+        },
+      });
+      cluster.stop(old, HAND_OVER_TIMEOUTS * electionTimeoutMs);
+      cluster.until("the next view decides", () => decidedAt !== undefined, electionTimeoutMs);
+      expect((decidedAt as number) - before).toBeLessThan(FEW_ROUND_TRIPS_MS);
+      expect(simulation.oracles.finality.height).toBeGreaterThan(height);
+      expect(cluster.leader).not.toBe(old);
+      for (const id of held) expect(cluster.placeOf(id)).toBeDefined();
+      if (producers === 2) cluster.start(old);
+      simulation.endWorkload();
+      cluster.settle();
+      // The hand-over changes the view once, and the stop of the old leader does not change it again.
+      const highest = Math.max(...cluster.up.map((index) => cluster.status(index).engine.view));
+      expect(highest).toBe(view + 1);
+    }
+  });
 
   it("The leader asks a producer that has its newest block, and none that lags behind", () => {
     const cluster = Cluster.open(3);
@@ -191,7 +187,6 @@ describe("a producer is stopped and started again under load", () => {
     ["bft", 3, "follower", 1],
   ])(
     "Under %s with %d producers, a restart of the %s hardly interrupts decisions, and its new transactions are decided at once",
-    { tags: "long" },
     (engine, producers, who, seed) => {
       const cluster = Cluster.open(producers, {
         engine,

@@ -32,7 +32,6 @@ describe("broadcast of blocks", () => {
     ["twelve nodes of four links", 12, 3, regularGraph(12, 4, 3, 2)],
   ])(
     "%s: Each node gets one copy of a block, also soon after the leader crashed and came back",
-    { tags: "long" },
     (_name, nodes, producers, pairs) => {
       const { stable, afterChange, afterReturn } = run(nodes, producers, pairs, false, 50);
       expect(stable.blocks).toBeGreaterThan(20);
@@ -50,19 +49,15 @@ describe("broadcast of blocks", () => {
     expect([simulated.copiesANode, simulated.mostOnALink]).toEqual([1, 1]);
   });
 
-  it(
-    "A small mesh decides as fast as with flooding, because the leader's blocks arrive over one or two links",
-    { tags: "long" },
-    () => {
-      const [flooded, tree] = [run(4, 4, mesh(4), true), run(4, 4, mesh(4))];
-      expect(flooded.stable.copiesANode).toBeGreaterThan(1.9);
-      for (const phase of ["stable", "afterChange"] as const) {
-        expect(tree[phase].irreversibleMs).toBeLessThanOrEqual(1.1 * flooded[phase].irreversibleMs);
-        // Flooding sends a block over all links at once, and two fast links can be a shorter way than a slow one.
-        expect(tree[phase].everywhereMs).toBeLessThanOrEqual(1.1 * flooded[phase].everywhereMs + 1);
-      }
-    },
-  );
+  it("A small mesh decides as fast as with flooding, because the leader's blocks arrive over one or two links", () => {
+    const [flooded, tree] = [run(4, 4, mesh(4), true), run(4, 4, mesh(4))];
+    expect(flooded.stable.copiesANode).toBeGreaterThan(1.9);
+    for (const phase of ["stable", "afterChange"] as const) {
+      expect(tree[phase].irreversibleMs).toBeLessThanOrEqual(1.1 * flooded[phase].irreversibleMs);
+      // Flooding sends a block over all links at once, and two fast links can be a shorter way than a slow one.
+      expect(tree[phase].everywhereMs).toBeLessThanOrEqual(1.1 * flooded[phase].everywhereMs + 1);
+    }
+  });
 });
 
 // Certificates when a leader makes one block after the other (docs/network.md, "Broadcast").
@@ -72,7 +67,6 @@ const TREE_CHANGES = [57, 58];
 
 it.each(["raft", "vsr"])(
   "%s: Every node writes down new certificates again and again, so that it can prove its blocks",
-  { tags: "long" },
   (engine) => {
     const cluster = Cluster.open(3, { engine, followers: 1 });
     const { simulation, leader } = cluster;
@@ -103,28 +97,24 @@ it.each(["raft", "vsr"])(
   },
 );
 
-it(
-  "The broadcast tree stays the same while a leader makes one block after the other, and each node passes certificates on",
-  { tags: "long" },
-  () => {
-    for (const seed of [2, 3]) {
-      const cluster = Cluster.open(3, { seed, followers: 2 });
-      const { simulation, leader } = cluster;
-      const commitFor = (ms) => {
-        for (const end = simulation.nowMs + ms; simulation.nowMs < end;) cluster.commit(leader);
-      };
-      commitFor(LINKS_SETTLE_MS + 500);
-      let changes = 0;
-      simulation.listeners.push({
-        sent: (_, __, lane, parts) => {
-          if (lane === "urgent" && TREE_CHANGES.includes(parts.at(-1)?.[0])) changes++;
-        },
-      });
-      commitFor(1_500);
-      expect(changes).toBe(0);
-    }
-  },
-);
+it("The broadcast tree stays the same while a leader makes one block after the other, and each node passes certificates on", () => {
+  for (const seed of [2, 3]) {
+    const cluster = Cluster.open(3, { seed, followers: 2 });
+    const { simulation, leader } = cluster;
+    const commitFor = (ms) => {
+      for (const end = simulation.nowMs + ms; simulation.nowMs < end;) cluster.commit(leader);
+    };
+    commitFor(LINKS_SETTLE_MS + 500);
+    let changes = 0;
+    simulation.listeners.push({
+      sent: (_, __, lane, parts) => {
+        if (lane === "urgent" && TREE_CHANGES.includes(parts.at(-1)?.[0])) changes++;
+      },
+    });
+    commitFor(1_500);
+    expect(changes).toBe(0);
+  }
+});
 
 // Cost of small blocks in messages and virtual time. A change that adds a message or a write to each block fails here.
 // `cairn bench cost` measures real nodes.
@@ -140,7 +130,6 @@ it.each([
   ["bft", 4, 28],
 ] as const)(
   "%s, %d producers, one transaction after the other: A block costs at most %d frames, and one write at each node",
-  { tags: "long" },
   (engine, producers, most) => {
     let frames = 0;
     let writes = 0;

@@ -146,8 +146,8 @@ const wired = (_, address) => address < PRODUCERS;
 const followersOf = (cluster, producer, producers = PRODUCERS) =>
   cluster.up.filter((index) => index >= producers && cluster.simulation.network.isLinked(producer, index));
 
-describe("many followers", { tags: "long" }, () => {
-  it("Followers cost the leader only a few copies of a block, however many they are", { tags: "long" }, () => {
+describe("many followers", () => {
+  it("Followers cost the leader only a few copies of a block, however many they are", () => {
     const { leaderCopies, copiesANode, leaderFollowers } = measureFollowers({
       producers: PRODUCERS,
       followers: OUTBOUND_PEERS + 4,
@@ -172,7 +172,7 @@ describe("many followers", { tags: "long" }, () => {
   });
 });
 
-describe("producers whose links are all taken by followers", { tags: "long" }, () => {
+describe("producers whose links are all taken by followers", () => {
   const maxPeers = 16;
   const open = () => {
     const cluster = Cluster.closed(PRODUCERS, { followers: 21, wired, maxPeers });

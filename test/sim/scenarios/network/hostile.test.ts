@@ -4,7 +4,6 @@
  *
  * The tests count costs instead of measuring time, and weigh them with the prices of docs/performance.md. The attacker
  * pays for links, bytes and true signatures. Inventing bytes and false signatures costs it nothing.
- * @module-tag long
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
@@ -56,7 +55,7 @@ function assertUnharmed(cluster: Cluster, attacker: ScriptedPeer): void {
 }
 
 describe("a peer that reads slowly", () => {
-  it("It gets no more than its send budget allows, and more as soon as it reads", { tags: "long" }, () => {
+  it("It gets no more than its send budget allows, and more as soon as it reads", () => {
     const { cluster, victim, attacker } = besieged({ workload: { ...NO_WORKLOAD, valueBytes: 60_000 } });
     while (cluster.simulation.oracles.finality.height < 40) cluster.commit(victim, 8);
     attacker.connect(victim);

@@ -65,7 +65,6 @@ describe("producers that are not neighbours", () => {
 
   it.each(TOPOLOGIES)(
     "On a %s, transactions of all nodes are decided after links have broken and relays have restarted",
-    { tags: "long" },
     (topology) => {
       const wired = wiredAs(topology, 8, new Dice(3));
       const links = Array.from({ length: 64 }, (_, at) => [at >> 3, at & 7] as const).filter(
@@ -136,19 +135,15 @@ describe("producers that are not neighbours", () => {
     cluster.commit(4);
   });
 
-  it(
-    "In a random network of fifty nodes, each node reaches each producer, and a transaction is decided",
-    { tags: "long" },
-    () => {
-      const wired = wiredAs("random", 50, new Dice(5));
-      const cluster = Cluster.open(7, { followers: 43, wired });
-      cluster.advance(1_000);
-      for (const { replica } of cluster.simulation.nodes)
-        for (const route of replica.routes()) expect(route.via).toBeDefined();
-      cluster.commit(49);
-      cluster.settle();
-    },
-  );
+  it("In a random network of fifty nodes, each node reaches each producer, and a transaction is decided", () => {
+    const wired = wiredAs("random", 50, new Dice(5));
+    const cluster = Cluster.open(7, { followers: 43, wired });
+    cluster.advance(1_000);
+    for (const { replica } of cluster.simulation.nodes)
+      for (const route of replica.routes()) expect(route.via).toBeDefined();
+    cluster.commit(49);
+    cluster.settle();
+  });
 });
 
 describe.each(["raft", "vsr", "bft"] as const)("a follower that attracts messages and drops them (%s)", (engine) => {

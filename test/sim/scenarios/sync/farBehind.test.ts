@@ -1,7 +1,6 @@
 /**
  * Nodes that are far behind fetch ranges of blocks from several peers (docs/protocol.md, section 3), which may stall,
  * crash or lie.
- * @module-tag long
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
@@ -87,23 +86,19 @@ function caughtUp(cluster: Cluster, boundMs = 30_000): void {
 }
 
 describe("a follower that is far behind", () => {
-  it(
-    "It fetches old blocks in ranges and gets new ones as a stream, and no block twice",
-    { tags: "long", timeout: 120_000 },
-    () => {
-      const { cluster, watched } = farBehind(2_100, { syncLimits: undefined as never });
-      cluster.start(FOLLOWER);
-      caughtUp(cluster);
-      expect(watched.pulls).toBe(1);
-      // Only blocks inside the window are streamed, by at most three producers.
-      expect(watched.streamed).toBeLessThanOrEqual(3 * 256);
-      cluster.simulation.run(comeToRest(cluster.simulation));
-    },
-  );
+  it("It fetches old blocks in ranges and gets new ones as a stream, and no block twice", { timeout: 120_000 }, () => {
+    const { cluster, watched } = farBehind(2_100, { syncLimits: undefined as never });
+    cluster.start(FOLLOWER);
+    caughtUp(cluster);
+    expect(watched.pulls).toBe(1);
+    // Only blocks inside the window are streamed, by at most three producers.
+    expect(watched.streamed).toBeLessThanOrEqual(3 * 256);
+    cluster.simulation.run(comeToRest(cluster.simulation));
+  });
 
   it(
     "It catches up while the chain grows, and fetches ranges again when it falls behind again",
-    { tags: "long", timeout: 60_000 },
+    { timeout: 60_000 },
     () => {
       const { cluster, watched } = farBehind(200, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 60 } });
       cluster.simulation.beginWorkload();
@@ -184,7 +179,7 @@ describe("a follower that is far behind", () => {
     ["falls silent meanwhile", false],
   ])(
     "It soon gets the blocks that it dropped while it chose a chain, whether the chain %s",
-    { tags: "long", timeout: 120_000 },
+    { timeout: 120_000 },
     (_, goesOn) => {
       const late = 4;
       const calm = calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 });

@@ -1,7 +1,6 @@
 /**
  * New nodes start from a snapshot that producers have signed (docs/protocol.md, section 8), and then behave as if they
  * had replayed the chain.
- * @module-tag long
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
@@ -205,7 +204,7 @@ describe("a node that is far behind", () => {
   });
 });
 
-it("A snapshot is made in each period, also while many blocks are made", { tags: "long", timeout: 60_000 }, () => {
+it("A snapshot is made in each period, also while many blocks are made", { timeout: 60_000 }, () => {
   const workload = { ...NO_WORKLOAD, transactionsPerSecond: 100 };
   const cluster = Cluster.open(3, { snapshots: true, workload });
   const { oracles, snapshotsEveryMs } = cluster.simulation;

@@ -76,11 +76,11 @@ function twoChains({ bothChange = false, trustsAt, ...more }: TwoChainsOptions =
   return { cluster, other, caughtUp, joined: () => oracles.snapshots.joined };
 }
 
-describe("a new node that is shown two chains", { tags: "long" }, () => {
+describe("a new node that is shown two chains", () => {
   it.each([
     ["starts from a snapshot of", true],
     ["replays", false],
-  ])("It %s the chain in which the first producers handed over", { tags: "long", timeout: 60_000 }, (_, snapshots) => {
+  ])("It %s the chain in which the first producers handed over", { timeout: 60_000 }, (_, snapshots) => {
     const { cluster, other, caughtUp, joined } = twoChains({ snapshots });
     cluster.start(NEWCOMER);
     other.advance(20_000, caughtUp);

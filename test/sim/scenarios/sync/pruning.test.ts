@@ -1,7 +1,6 @@
 /**
  * Nodes that delete old blocks (docs/storage.md, "Deleted blocks"). Blocks that a node or its peers need stay, or
  * another node has them.
- * @module-tag long
  */
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../../../chain/genesis.ts";

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { createContext, runInContext } from "node:vm";
 import { expect, test } from "vitest";
-import { NetworkProcesses } from "../../tools/network/processes.ts";
-import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { NetworkProcesses } from "../../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
-const BUILD = fileURLToPath(new URL("../../scripts/build-browser.mjs", import.meta.url));
+const BUILD = fileURLToPath(new URL("../../../scripts/build-browser.mjs", import.meta.url));
 
 /** Globals of a web page that JavaScript itself lacks. */
 const WEB_GLOBALS = [
@@ -30,56 +30,48 @@ const WEB_GLOBALS = [
   "clearTimeout",
 ] as const;
 
-test(
-  "The browser bundles are small, and submit, read, stream and verify with nothing but web globals",
-  { tags: "long" },
-  async () => {
-    const dir = scratchDirectory();
-    const network = NetworkProcesses.create({
-      dir: join(dir, "net"),
-      producers: 1,
-      followers: 0,
-      basePort: await reservePorts(),
-    });
-    try {
-      const file = join(dir, "client.js");
-      execFileSync(process.execPath, [BUILD, dir]);
-      const [bundle, light] = [file, join(dir, "light.js")].map((each) => readFileSync(each, "utf8")) as [
-        string,
-        string,
-      ];
-      for (const each of [bundle, light]) {
-        expect(each.length).toBeLessThan(90 * 1024);
-        expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
-      }
-      await network.startAll();
-      await network.awaitLeader();
-      const url = network.nodes[0]?.url ?? "";
-      const told = await inPage(bundle, { url }, CLIENT_PAGE);
-      expect(told).toMatchObject({ Buffer: "undefined", process: "undefined", status: "irreversible", text: "hällo" });
-      expect(told["streamed"]).toBe(told["height"]);
-      expect(told["change"]).toMatchObject({ kind: "put", key: "greeting", value: "hällo" });
-      expect(told["refused"]).toBe("INVALID_ARGUMENT");
-      expect(runExample(dir, file, url)).toEqual(["irreversible", "hello"]);
-      const genesis: unknown = await (await fetch(`${url}/v1/genesis`)).json();
-      const id = told["id"] as string;
-      const verified = await inPage(light, { url, genesis: JSON.stringify(genesis), id }, LIGHT_PAGE);
-      expect(verified).toEqual({ verdict: "current", id, height: told["height"], forged: "NOT_PROVEN" });
-      expect(await network.endAll()).toEqual([0]);
-    } finally {
-      await network.endAll("SIGKILL");
-      rmSync(dir, { recursive: true, force: true });
+test("The browser bundles are small, and submit, read, stream and verify with nothing but web globals", async () => {
+  const dir = scratchDirectory();
+  const network = NetworkProcesses.create({
+    dir: join(dir, "net"),
+    producers: 1,
+    followers: 0,
+    basePort: await reservePorts(),
+  });
+  try {
+    const file = join(dir, "client.js");
+    execFileSync(process.execPath, [BUILD, dir]);
+    const [bundle, light] = [file, join(dir, "light.js")].map((each) => readFileSync(each, "utf8")) as [string, string];
+    for (const each of [bundle, light]) {
+      expect(each.length).toBeLessThan(90 * 1024);
+      expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
     }
-  },
-  300_000,
-);
+    await network.startAll();
+    await network.awaitLeader();
+    const url = network.nodes[0]?.url ?? "";
+    const told = await inPage(bundle, { url }, CLIENT_PAGE);
+    expect(told).toMatchObject({ Buffer: "undefined", process: "undefined", status: "irreversible", text: "hällo" });
+    expect(told["streamed"]).toBe(told["height"]);
+    expect(told["change"]).toMatchObject({ kind: "put", key: "greeting", value: "hällo" });
+    expect(told["refused"]).toBe("INVALID_ARGUMENT");
+    expect(runExample(dir, file, url)).toEqual(["irreversible", "hello"]);
+    const genesis: unknown = await (await fetch(`${url}/v1/genesis`)).json();
+    const id = told["id"] as string;
+    const verified = await inPage(light, { url, genesis: JSON.stringify(genesis), id }, LIGHT_PAGE);
+    expect(verified).toEqual({ verdict: "current", id, height: told["height"], forged: "NOT_PROVEN" });
+    expect(await network.endAll()).toEqual([0]);
+  } finally {
+    await network.endAll("SIGKILL");
+    rmSync(dir, { recursive: true, force: true });
+  }
+}, 300_000);
 
 /**
  * Runs the example of docs/api.md unchanged, with the bundle as the package.
  * @returns its outcome and the value that it read
  */
 function runExample(dir: string, bundle: string, url: string): string[] {
-  const guide = readFileSync(new URL("../../docs/api.md", import.meta.url), "utf8");
+  const guide = readFileSync(new URL("../../../docs/api.md", import.meta.url), "utf8");
   const example = /```js\n([^`]*)```/.exec(guide)?.[1] ?? "";
   const script = join(dir, "example.mjs");
   writeFileSync(

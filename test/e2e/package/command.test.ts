@@ -1,15 +1,13 @@
 // The command `cairn` as the build makes it, and where it keeps what Node has compiled.
-//
-// @module-tag long
 
 import { spawnSync } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { scratchDirectory } from "../fixtures/resources.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 
-const COMMAND = fileURLToPath(new URL("../../bin/cairn.js", import.meta.url));
+const COMMAND = fileURLToPath(new URL("../../../bin/cairn.js", import.meta.url));
 const caches = scratchDirectory();
 
 function help(cacheHome: string) {

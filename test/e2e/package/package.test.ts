@@ -5,10 +5,10 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
-import { GENERATED } from "../../scripts/generate.mjs";
-import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { GENERATED } from "../../../scripts/generate.mjs";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
-const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
+const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
 const read = (file: string): string => readFileSync(join(REPOSITORY, file), "utf8");
 
 type Exported = string | Readonly<Record<string, string>>;
@@ -82,7 +82,7 @@ describe("the build", () => {
 });
 
 test("a program makes a network and runs a node of it, by the package's face alone", async () => {
-  const cairn = await import("../../src/index.ts");
+  const cairn = await import("../../../src/index.ts");
   const root = scratchDirectory();
   try {
     const made = cairn.createNetwork(root, {

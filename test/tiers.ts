@@ -1,0 +1,39 @@
+/** The tiers of the tests. The folder of a test file decides its tier, and each tier is a project of vitest. */
+
+/** Folders of `test` by tier, with everything below them that is not named itself. */
+export const TIERS = {
+  /** Functions and classes in memory, and checks of the repository. */
+  unit: ["application", "base", "chain", "client", "consensus", "explorer", "kv", "net/transport", "project", "proto"],
+  /** One short run of real nodes, started from the sources. */
+  smoke: ["smoke"],
+  /** Whole networks in virtual time, searches of models, and fuzzing. */
+  sim: ["fuzz", "model", "mutations", "playground", "sim", "sweeps"],
+  /** Files, sockets, threads and child processes, from the sources. */
+  io: [
+    "cli",
+    "client/light",
+    "directory",
+    "follow",
+    "http",
+    "inspect",
+    "net/link",
+    "node",
+    "snapshot",
+    "storage",
+    "system",
+  ],
+  /** The built command and the package, as users get them. */
+  built: ["bench", "e2e", "installed", "stored"],
+} as const satisfies Record<string, readonly string[]>;
+
+export type Tier = keyof typeof TIERS;
+
+/** Returns the patterns of a tier's files, from the root of the repository. */
+export function filesOf(tier: Tier): { include: string[]; exclude: string[] } {
+  const own: readonly string[] = TIERS[tier];
+  const below = Object.values(TIERS)
+    .flat()
+    .filter((folder) => own.some((parent) => folder.startsWith(`${parent}/`)));
+  const pattern = (folder: string): string => `test/${folder}/**/*.test.ts`;
+  return { include: own.map(pattern), exclude: below.map(pattern) };
+}
