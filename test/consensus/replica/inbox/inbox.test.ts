@@ -36,7 +36,6 @@ import { err } from "../../../../base/result.ts";
 import type { FaultClass } from "../../../../consensus/replica/peers/faults.ts";
 import { GATE_BOUNDS } from "../../../../consensus/replica/constants.ts";
 import { Inbox } from "../../../../consensus/replica/inbox/inbox.ts";
-import type { Arrival } from "../../../../consensus/replica/inbox/delivery.ts";
 import {
   fakeSignature,
   idOf,
@@ -54,6 +53,8 @@ const root = naiveGenesis(genesis);
 /** The first three are producers. */
 const [SELF, A, B, STRANGER] = KEYS as [string, string, string, string];
 const LANES: Lane[] = ["urgent", "bulk"];
+
+type Content = { readonly kind: string } & Record<string, unknown>;
 
 /** An inbox, and as much of the parts around it as it asks. */
 class Node {
@@ -80,7 +81,8 @@ class Node {
   /** Blocks whose attachments could not be checked when they came. */
   readonly unchecked: string[] = [];
   readonly batches: { readonly batch: number; readonly claims: readonly SignatureClaim[] }[] = [];
-  readonly delivered: { readonly from: PeerKey; readonly arrival: Arrival }[] = [];
+  /** What the parts were given, and of which kind of message. */
+  readonly delivered: { readonly from: PeerKey; readonly content: Content }[] = [];
   readonly disconnected: [PeerKey, string][] = [];
   /** Blocks that were dropped unchecked, with their senders. */
   readonly dropped: [PeerKey, string][] = [];
@@ -101,6 +103,7 @@ class Node {
     findProducerSets: () => undefined,
     nextVersions: { rules: 1, application: 1 },
     findTransaction: () => undefined,
+    isDeciding: () => true,
   };
   readonly effects = {
     isDiskBehind: false,
@@ -109,7 +112,11 @@ class Node {
   };
   readonly engine = {
     state: { status: "leader", leader: undefined },
-    bft: { isVoteNews: (_, { vote }) => vote.height > this.ledger.oldest.height },
+    bft: {
+      isVoteNews: (_, { vote }) => vote.height > this.ledger.oldest.height,
+      receiveVotes: (votes) => this.#got(votes.signer, "votes", { votes }),
+    },
+    receive: (message) => this.#got(message.signer, "consensus", { message }),
   };
   readonly transport = new RoutedTransport({
     self: SELF,
@@ -126,57 +133,87 @@ class Node {
       if (decoded !== undefined) this.forwarded.push({ to, ...decoded.envelope, payload: decoded.payload });
     },
   });
-  readonly inbox = new Inbox(
-    {
-      start: { self: SELF, genesis },
-      kit: () => this.kit,
-      ledger: this.ledger,
-      effects: this.effects,
-      mempool: { get: (id) => (this.knownTransactions.has(id) ? {} : undefined) },
-      commonTime: { isNews: () => false },
-      chain: { streamedFrom: () => this.streamedFrom },
-      engine: this.engine,
-      transport: this.transport,
-      lateAttachments: { markUnchecked: ({ id }) => void this.unchecked.push(id) },
-      peerScore: {
-        fault: (peer, what) => void this.faults.push([peer, what]),
-        news: () => undefined,
-        duplicate: () => void this.duplicates++,
-        allows: (_, __, requests) => {
-          this.requestsPaid += requests;
-          return this.isPaced;
-        },
+  readonly inbox = new Inbox({
+    start: { self: SELF, genesis },
+    kit: () => this.kit,
+    ledger: this.ledger,
+    effects: this.effects,
+    mempool: { get: (id) => (this.knownTransactions.has(id) ? {} : undefined) },
+    commonTime: { isNews: () => false },
+    chain: { streamedFrom: () => this.streamedFrom },
+    engine: this.engine,
+    transport: this.transport,
+    lateAttachments: { markUnchecked: ({ id }) => void this.unchecked.push(id) },
+    peerScore: {
+      fault: (peer, what) => void this.faults.push([peer, what]),
+      news: () => undefined,
+      duplicate: () => void this.duplicates++,
+      allows: (_, __, requests) => {
+        this.requestsPaid += requests;
+        return this.isPaced;
       },
-      admission: {
-        isKnown: (id) => this.known.has(id),
-        isNews: ({ height }) => height > this.certifiedHeight,
-        dropped: (peer, { id }) => void this.dropped.push([peer, id]),
-      },
-      sync: {
-        asked: (id) => this.requested.has(id),
-        connections: () => ({
-          get: (peer) => ({
-            peerCertified: this.strangers.has(peer) ? undefined : {},
-            lastReceived: this.lastReceived.get(peer),
-          }),
-        }),
-        dropped: (peer, { block: { id, header } }) => void this.lastReceived.set(peer, { id, height: header.height }),
-        unjudged: (_, { block }) => void this.requested.add(block.id),
-      },
-      catchUp: {
-        isChoosing: false,
-        producersSince: 0,
-        isFar: () => false,
-        isProofDue: (peer) => this.isProofDue && [A, B].includes(peer),
-        isRangeDue: (peer, { from, anchorHeight }) => this.rangesOwed.has(peer) && from === 1 && anchorHeight === 9,
-        joining: { isPieceDue: (peer, { piece }) => this.rangesOwed.has(peer) && piece === PIECE.offer },
-      },
-      evidence: { isNews: () => true },
-      discovery: { worthChecking: (_, records) => records.filter(({ sequence }) => sequence > this.addressesAt) },
-      snapshotRoots: { difference: { isDue: () => false } },
     },
-    (from, arrival) => void this.delivered.push({ from, arrival }),
-  );
+    admission: {
+      isKnown: (id) => this.known.has(id),
+      adopt: (certificate) => {
+        this.#adopted = certificate;
+        return true;
+      },
+      giveBackAck: () => undefined,
+      isNews: ({ height }) => height > this.certifiedHeight,
+      dropped: (peer, { id }) => void this.dropped.push([peer, id]),
+    },
+    sync: {
+      asked: (id) => this.requested.has(id),
+      receive: (from, message, certificate) => this.#got(from, message.kind, { message, certificate }),
+      connections: () => ({
+        has: () => true,
+        get: (peer) => ({
+          peerCertified: this.strangers.has(peer) ? undefined : {},
+          lastReceived: this.lastReceived.get(peer),
+        }),
+      }),
+      dropped: (peer, { block: { id, header } }) => void this.lastReceived.set(peer, { id, height: header.height }),
+      unjudged: (_, { block }) => void this.requested.add(block.id),
+    },
+    catchUp: {
+      isChoosing: false,
+      producersSince: 0,
+      isFar: () => false,
+      isProofDue: (peer) => this.isProofDue && [A, B].includes(peer),
+      isRangeDue: (peer, { from, anchorHeight }) => this.rangesOwed.has(peer) && from === 1 && anchorHeight === 9,
+      proofRequested: (from, above) => this.#got(from, "proofRequest", { above }),
+      shown: (from, chain) => this.#got(from, "proofResponse", { chain }),
+      arrived: (from, response) => this.#got(from, "rangeResponse", { response }),
+      joining: {
+        isPieceDue: (peer, { piece }) => this.rangesOwed.has(peer) && piece === PIECE.offer,
+        offered: (from) => this.#got(from, "snapshotOffer"),
+      },
+    },
+    evidence: { isNews: () => true },
+    discovery: {
+      worthChecking: (_, records) => records.filter(({ sequence }) => sequence > this.addressesAt),
+      receive: (from, records) => this.#got(from, "addresses", { records }),
+    },
+    snapshotRoots: { difference: { isDue: () => false } },
+    watch: { heard: () => undefined },
+    certificates: { spread: (_, from) => this.#got(from, "certificate", { certificate: this.#adopted }) },
+    submissions: { receiveForward: (from, transactions) => this.#got(from, "transactions", { transactions }) },
+    reads: { receiveReply: (from) => this.#got(from, "readIndexReply") },
+  });
+  #adopted: unknown;
+
+  constructor() {
+    const receiveRouting = this.transport.receiveRouting.bind(this.transport);
+    this.transport.receiveRouting = (from, message) => {
+      this.#got(from, "routing", { message });
+      receiveRouting(from, message);
+    };
+  }
+
+  #got(from: PeerKey, kind: string, fields: object = {}): void {
+    this.delivered.push({ from, content: { kind, ...fields } });
+  }
 
   /** Receives a frame on the chain lane. */
   sync(from: PeerKey, frame: Uint8Array): void {
@@ -203,7 +240,7 @@ class Node {
   }
   /** Kinds of the messages that passed. */
   get kinds(): string[] {
-    return this.delivered.map(({ arrival }) => (arrival.kind === "sync" ? arrival.message.kind : arrival.kind));
+    return this.delivered.map(({ content }) => content.kind);
   }
   expectNothing(): void {
     expect([this.delivered, this.batches, this.faults, this.disconnected, this.inbox.waiting]).toEqual([
@@ -299,7 +336,7 @@ describe("Blocks in the inbox", () => {
       node.ledger.nextVersions.rules = rules;
       node.unicast(B, forwardOf(makeTransaction("put k v", 1), changeOfEngine(0)));
       expect(node.check()).toEqual(signers);
-      expect(node.delivered).toMatchObject([{ arrival: { transactions: { count } } }]);
+      expect(node.delivered).toMatchObject([{ content: { transactions: { count } } }]);
     }
   });
 
@@ -396,7 +433,7 @@ describe("Messages that need no check because their content is known", () => {
     node.sync(A, blockFrame(next.block));
     node.known.clear();
     node.check();
-    expect(node.delivered.map(({ arrival }) => arrival)).toMatchObject([
+    expect(node.delivered.map(({ content }) => content)).toMatchObject([
       { message: { block: { id: second.id } } },
       { message: { block: { id: next.id } } },
     ]);
@@ -434,13 +471,13 @@ describe("Hellos in the inbox", () => {
     node.certifiedHeight = 1;
     node.sync(A, helloOf(first));
     node.sync(A, helloOf(first, certificateOf(first)));
-    expect(node.delivered.map(({ arrival }) => arrival)).toMatchObject([
+    expect(node.delivered.map(({ content }) => content)).toMatchObject([
       { certificate: undefined },
       { certificate: undefined },
     ]);
     node.sync(A, helloOf(second, certificateOf(second)));
     expect(node.check()).toEqual([A, B]);
-    expect(node.delivered[2]?.arrival).toMatchObject({ message: { kind: "hello" }, certificate: { id: second.id } });
+    expect(node.delivered[2]?.content).toMatchObject({ message: { kind: "hello" }, certificate: { id: second.id } });
   });
 
   it("A hello with an invalid certificate counts against its sender", () => {
@@ -459,7 +496,7 @@ describe("Consensus messages in the inbox", () => {
     node.unicast(A, signedBy(A));
     expect([node.signers, node.kinds]).toEqual([[A], []]);
     node.check();
-    expect(node.delivered).toMatchObject([{ from: A, arrival: { kind: "consensus", message: { signer: A } } }]);
+    expect(node.delivered).toMatchObject([{ from: A, content: { kind: "consensus", message: { signer: A } } }]);
   });
 
   it("An ack over its signer's own link passes unchecked, and one that others pass on does not [S14]", () => {
@@ -510,7 +547,7 @@ describe("Certificates in the inbox", () => {
     node.broadcast(STRANGER, encodeCertificatePayload(certificateOf(first)));
     node.unicast(STRANGER, encodeCertificatePayload(certificateOf(second)), "urgent");
     expect(node.check().sort()).toEqual([A, A, B, B].sort());
-    expect(node.delivered.map(({ arrival }) => arrival)).toMatchObject([
+    expect(node.delivered.map(({ content }) => content)).toMatchObject([
       { kind: "certificate", certificate: { id: first.id } },
       { kind: "certificate", certificate: { id: second.id } },
     ]);
@@ -532,7 +569,7 @@ describe("Certificates in the inbox", () => {
     node.inbox.producersChanged();
     expect(node.check()).toEqual([A, B]);
     expect(node.delivered).toMatchObject([
-      { from: A, arrival: { kind: "certificate", certificate: { id: second.id } } },
+      { from: A, content: { kind: "certificate", certificate: { id: second.id } } },
     ]);
     expect(node.inbox.earlyCertificates).toBe(0);
   });
@@ -574,7 +611,7 @@ describe("Ranges of blocks in the inbox", () => {
     node.unicast(STRANGER, range());
     node.check(false);
     expect([node.faults, node.kinds]).toEqual([[], ["rangeResponse"]]);
-    expect(node.delivered).toMatchObject([{ arrival: { response: { blocks: { count: 0 }, proof: { from: 1 } } } }]);
+    expect(node.delivered).toMatchObject([{ content: { response: { blocks: { count: 0 }, proof: { from: 1 } } } }]);
   });
 
   it("A range that nobody asked for counts against its sender, and no signature is checked", () => {
@@ -619,7 +656,7 @@ describe("Proofs of chains in the inbox", () => {
     node.unicast(STRANGER, encodeProofRequest(7));
     node.isPaced = false;
     node.unicast(STRANGER, encodeProofRequest(8));
-    expect(node.delivered).toMatchObject([{ from: STRANGER, arrival: { kind: "proofRequest", above: 7 } }]);
+    expect(node.delivered).toMatchObject([{ from: STRANGER, content: { kind: "proofRequest", above: 7 } }]);
     expect(node.requestsPaid).toBe(2 * PROOF_STEPS_MAX);
   });
 
@@ -632,7 +669,7 @@ describe("Proofs of chains in the inbox", () => {
     expect(node.kinds).toEqual([]);
     expect(node.check()).toEqual([A, B, A, B]);
     expect(node.delivered).toMatchObject([
-      { from: B, arrival: { kind: "proofResponse", chain: { ends: [], newest: { id: second.id } } } },
+      { from: B, content: { kind: "proofResponse", chain: { ends: [], newest: { id: second.id } } } },
     ]);
   });
 
@@ -672,7 +709,7 @@ describe("Forwarded transactions in the inbox", () => {
     expect(node.faults.splice(0)).toEqual([[STRANGER, "refusedMessage"]]);
     node.expectNothing();
     node.unicast(STRANGER, forward);
-    expect(node.delivered).toMatchObject([{ from: STRANGER, arrival: { kind: "transactions" } }]);
+    expect(node.delivered).toMatchObject([{ from: STRANGER, content: { kind: "transactions" } }]);
   });
 
   it("Only signatures of unknown forwarded transactions are checked", () => {
@@ -701,7 +738,7 @@ describe("Read index replies in the inbox", () => {
     node.unicast(A, of(A));
     expect([node.signers, node.kinds]).toEqual([[A], []]);
     node.check();
-    expect(node.delivered).toMatchObject([{ from: A, arrival: { kind: "readIndexReply" } }]);
+    expect(node.delivered).toMatchObject([{ from: A, content: { kind: "readIndexReply" } }]);
   });
 });
 
@@ -723,7 +760,7 @@ describe("Messages for other nodes", () => {
     expect([node.forwarded, node.kinds]).toEqual([[], []]);
     node.check();
     expect(node.forwarded).toMatchObject([{ to: B, source: A, destinations: [B], ttl: 4 }]);
-    expect(node.delivered).toMatchObject([{ from: A, arrival: { kind: "consensus" } }]);
+    expect(node.delivered).toMatchObject([{ from: A, content: { kind: "consensus" } }]);
   });
 
   it.each([
@@ -749,7 +786,7 @@ describe("Messages for other nodes", () => {
     const node = relay();
     node.ledger.oldest.height = 1;
     node.unicast(A, payload);
-    expect([node.check(), node.delivered[0]?.arrival]).toEqual([
+    expect([node.check(), node.delivered[0]?.content]).toEqual([
       [A],
       { kind: "votes", votes: { signer: A, votes: votes.slice(1) } },
     ]);
@@ -820,9 +857,6 @@ describe("Routes in the inbox", () => {
     });
     node.check();
     expect(node.kinds).toEqual(["routing"]);
-    const arrival = node.delivered[0]?.arrival;
-    if (arrival?.kind !== "routing") throw new Error("another message");
-    node.transport.receiveRouting(STRANGER, arrival.message);
     node.unicast(A, update, "urgent");
     expect([node.batches, node.kinds]).toEqual([[], ["routing", "routing"]]);
   });
@@ -832,7 +866,7 @@ describe("Routes in the inbox", () => {
     node.unicast(A, encodeRouteRequest(undefined), "urgent");
     node.isPaced = false;
     for (const asked of [undefined, B]) node.unicast(A, encodeRouteRequest(asked), "urgent");
-    expect(node.delivered.map(({ arrival }) => arrival)).toEqual(
+    expect(node.delivered.map(({ content }) => content)).toEqual(
       [undefined, B].map((asked) => ({ kind: "routing", message: { kind: "routeRequest", producer: asked } })),
     );
   });
@@ -885,7 +919,7 @@ describe("Address records in the inbox", () => {
     node.unicast(STRANGER, payload);
     expect(node.check()).toEqual([B, STRANGER]);
     expect(node.delivered).toMatchObject([
-      { from: STRANGER, arrival: { kind: "addresses", records: [{ node: B, sequence: 5 }, { node: STRANGER }] } },
+      { from: STRANGER, content: { kind: "addresses", records: [{ node: B, sequence: 5 }, { node: STRANGER }] } },
     ]);
   });
 

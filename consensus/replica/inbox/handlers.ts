@@ -1,0 +1,199 @@
+/**
+ * One handler for each kind of message in an envelope. It says whether the message is worth taking, which signatures have to
+ * be checked first, and what happens then.
+ */
+import { toHex } from "../../../base/bytes.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import type { Block } from "../../../chain/block/block.ts";
+import { EMPTY_LIST } from "../../../chain/block/byteList.ts";
+import type { SignatureClaim } from "../../../chain/block/signing.ts";
+import type { Delivery } from "../../../net/transport/types.ts";
+import type { EvidenceError } from "../../bft/evidence.ts";
+import { type CertificateError, claimsOf } from "../../certificate.ts";
+import type { ConsensusMessage, Payload, SignedContentKind, SyncMessage } from "../../messages.ts";
+import { rootClaims } from "../../snapshotProof.ts";
+import { openOffer, PIECE } from "../../sync/bulk/snapshotMessages.ts";
+import type { MessageKind } from "./access.ts";
+import { forwardClaims, rangeClaims, type VoteDigests } from "./claims.ts";
+import type { FaultClass } from "../peers/faults.ts";
+import type { Parts } from "../parts.ts";
+
+/** A valid frame, apart from the signatures in `claims`. */
+export interface Validated {
+  readonly claims: readonly SignatureClaim[];
+  /** Takes the message from the node that sent it first. Absent if it is not for this node. */
+  readonly take?: ((source: PeerKey) => void) | undefined;
+  /** Called in place of blaming the neighbour when a signature is not valid. */
+  readonly takeForged?: (source: PeerKey) => void;
+  /** Whether the content of a message that was let in unchecked is still known. */
+  readonly isStillKnown?: () => boolean;
+  /** Set if the signatures come again in certificates. */
+  readonly isCertified?: boolean;
+  /** The message, if it came on the chain lane. */
+  readonly sync?: SyncMessage;
+  /** The envelope, if it goes on to others. */
+  readonly onward?: Delivery;
+  /** The node that sent the message first; undefined if that is the neighbour. */
+  readonly source?: PeerKey;
+  /** A block that came before its producer or signers were known. It is validated again before it passes. */
+  readonly earlyBlock?: Block;
+  /**
+   * Set if the rules that judge a block are not known yet, and may ask for fewer signatures than `claims` has. Then an
+   * invalid one is no fault of the sender.
+   */
+  readonly mayAskTooMuch?: boolean;
+}
+/** A frame that is dropped, silently or as a fault of its sender. */
+export type Refused = "drop" | { readonly fault: FaultClass; readonly detail: string };
+
+/** How a message came. */
+interface Way {
+  /** The neighbour that brought it. */
+  readonly from: PeerKey;
+  /** The node that sent it first. A relayed message only says so; where it matters, a signature proves it. */
+  readonly source: PeerKey;
+  /** Whether it goes on to others, whole. */
+  readonly isForOthers: boolean;
+}
+
+export type Enveloped = Exclude<Payload, { kind: "notice" }>;
+export type Handlers = {
+  readonly [K in Enveloped["kind"]]: (payload: Extract<Enveloped, { kind: K }>, way: Way) => Validated | Refused;
+};
+
+/** Checks that handlers share with the messages of the chain lane. */
+interface Checks {
+  readonly digests: VoteDigests;
+  unverified(claims: readonly SignatureClaim[]): SignatureClaim[];
+  certificate(from: PeerKey, bytes: Uint8Array): Validated | Refused;
+}
+
+/**
+ * Messages that count unchecked if they come over their signer's own link [S14]. Only acks are ever shown to others, and are
+ * checked before that.
+ */
+const PROVEN_BY_LINK: ReadonlySet<MessageKind> = new Set(["ack", "heartbeat", "heartbeatReply", "commitNotice"]);
+
+export function makeHandlers(parts: Parts, checks: Checks): Handlers {
+  const { kit, ledger, catchUp, snapshotRoots, reads, start } = parts;
+  const { chainId } = start.genesis;
+  /** A producer's message must have its signer as the envelope's source. Any neighbour may bring it. */
+  const notOf = (source: PeerKey, signer: PeerKey, kind: MessageKind): Refused | undefined => {
+    if (signer === source) return ledger.isProducer(signer) ? undefined : "drop";
+    return { fault: "refusedMessage", detail: `${kind} in another's name` };
+  };
+  const isKnown = (id: Uint8Array): boolean =>
+    parts.mempool.get(toHex(id)) !== undefined || ledger.findTransaction(id) !== undefined;
+  return {
+    signed({ message, claim }, { from, source, isForOthers }) {
+      const refused = notOf(source, message.signer, message.kind);
+      if (refused !== undefined) return refused;
+      const beside = kit().messageClaims(message);
+      if (!beside.ok) return refusalOf(message.kind, beside.error);
+      const isProven = message.signer === from && !isForOthers && PROVEN_BY_LINK.has(message.kind);
+      const own = isProven && kit().trustsProducers ? [] : [claim];
+      const isCertified = message.kind === "ack" || message.kind === "viewChange";
+      return { claims: [...own, ...checks.unverified(beside.value)], isCertified, take: () => hear(parts, message) };
+    },
+    votes({ votes: { signer, votes: all } }, { source, isForOthers }) {
+      const refused = notOf(source, signer, "votes");
+      if (refused !== undefined) return refused;
+      const votes = isForOthers ? all : all.filter((vote) => parts.engine.bft?.isVoteNews(signer, vote) === true);
+      if (votes.length === 0) return "drop";
+      const claims = votes.map((vote) => ({ key: signer, digest: checks.digests.of(vote), signature: vote.signature }));
+      const take = (): void => parts.engine.bft?.receiveVotes({ signer, votes });
+      return { claims: checks.unverified(claims), isCertified: true, take };
+    },
+    certificate: ({ bytes }, { from }) => checks.certificate(from, bytes),
+    evidence({ bytes }) {
+      const evidence = kit().decodeEvidence(bytes);
+      if (!evidence.ok) return refusalOf("evidence", evidence.error);
+      if (!parts.evidence.isNews(evidence.value)) return "drop";
+      return { claims: evidence.value.claims, take: (source) => parts.evidence.received(evidence.value, source) };
+    },
+    transactionForward({ transactions }) {
+      const claims = (): SignatureClaim[] => forwardClaims(chainId, transactions, isKnown);
+      const take = (source: PeerKey): void => parts.submissions.receiveForward(source, transactions);
+      return { claims: claims(), isStillKnown: () => claims().length === 0, take };
+    },
+    readIndex: ({ number }) => ({ claims: [], take: (source) => reads.receiveIndex(source, number) }),
+    // A leader signs its answer and names the node that it is for, so the answer may come by any way.
+    readIndexReply({ kind, answer: { reader, number, height }, claim }, { source }) {
+      const take = reader === start.self ? () => reads.receiveReply(source, number, height) : undefined;
+      return notOf(source, claim.key, kind) ?? { claims: [claim], take };
+    },
+    proofRequest: ({ above }) => ({ claims: [], take: (source) => catchUp.proofRequested(source, above) }),
+    proofResponse({ steps }, { source }) {
+      if (!catchUp.isProofDue(source)) return "drop";
+      const opened = kit().openProof(steps);
+      if (!opened.ok) return refusalOf("a proof", opened.error);
+      const { chain, certificates } = opened.value;
+      const take = (): void => {
+        for (const certificate of certificates) parts.admission.giveBackAck(certificate);
+        catchUp.shown(source, chain);
+      };
+      return { claims: checks.unverified(claimsOf(certificates)), take };
+    },
+    rangeRequest: (request) => ({ claims: [], take: (source) => catchUp.requested(source, request) }),
+    // Ranges that this node did not ask for are refused, because anybody could cause checks by the hundred.
+    rangeResponse({ response }, { source }) {
+      const { proof } = response;
+      if (!catchUp.isRangeDue(source, proof)) return { fault: "unrequested", detail: `a range from ${proof.from}` };
+      return {
+        claims: rangeClaims(chainId, response, parts.chain.streamedFrom(proof.anchorHeight)),
+        take: () => catchUp.arrived(source, response),
+        // The neighbour may have pulled the range without checking signatures. It counts as one that it does not have.
+        takeForged: () => catchUp.arrived(source, { blocks: EMPTY_LIST, proof }),
+      };
+    },
+    snapshotRoot(payload) {
+      const signed = snapshotRoots.newsIn(payload.signed);
+      if (signed === undefined) return "drop";
+      return { claims: rootClaims(chainId, signed), take: (source) => snapshotRoots.received(signed, source) };
+    },
+    snapshotRequest: (request) => ({ claims: [], take: (source) => catchUp.requested(source, request) }),
+    snapshotPiece({ piece }, { source }) {
+      const { joining } = catchUp;
+      const { difference } = snapshotRoots;
+      if (!joining.isPieceDue(source, piece) && !difference.isDue(piece))
+        return { fault: "unrequested", detail: `piece ${piece.piece}` };
+      const take = (): void =>
+        difference.isDue(piece) ? difference.received(piece) : joining.pieceArrived(source, piece);
+      if (piece.piece !== PIECE.offer) return { claims: [], take };
+      const request = { height: piece.height, piece: piece.piece };
+      if (piece.content.length === 0) return { claims: [], take: () => joining.offered(source, request, undefined) };
+      const opened = openOffer(piece.content, { ...kit(), chainId, rootHeight: ledger.committed.height });
+      if (!opened.ok) return refusalOf("a snapshot's offer", opened.error);
+      return { claims: opened.value.claims, take: () => joining.offered(source, request, opened.value.offer) };
+    },
+  };
+}
+
+/** Hands a signed message to the engine, and notes what it tells of its signer. */
+function hear(parts: Parts, message: ConsensusMessage): void {
+  if (!isHeard(message, parts)) return;
+  // Only from its signer: what others pass on may be a replay.
+  if (parts.sync.connections().has(message.signer)) parts.watch.heard(message.signer);
+  if ("clock" in message.content && message.content.clock !== undefined)
+    parts.commonTime.heard(message.signer, message.content.clock);
+  parts.engine.receive(message);
+}
+
+/** Messages by which others take their signer for the leader. */
+const OF_LEADERS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commitNotice", "timeoutNow"] as const);
+
+/**
+ * May the signer still say this? A producer that no longer decides raises no view and leads none, except the view in which
+ * it made the last block: there it may hand over to the next leader [P3].
+ */
+function isHeard({ kind, signer, content }: ConsensusMessage, { start, ledger, engine }: Parts): boolean {
+  if (signer === start.self || ledger.isDeciding(signer) || !("view" in content)) return true;
+  const { view } = engine.state;
+  const isLeader = ledger.head.view === view && ledger.head.block.header.producer === signer;
+  return isLeader ? content.view <= view + 1 : content.view <= view && !OF_LEADERS.has(kind);
+}
+
+/** A proof by producers whom this node does not know (yet) is ignored, because its sender may be right. */
+export function refusalOf(what: string, { code, detail }: CertificateError | EvidenceError): Refused {
+  return code === "PRODUCERS_UNKNOWN" ? "drop" : { fault: "invalidCertificate", detail: `${what}: ${detail}` };
+}
