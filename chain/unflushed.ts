@@ -2,6 +2,7 @@
  * Irreversible blocks whose results are not in the state database yet. They are flushed in runs, one run at a time.
  * Until a run can be read from the database, the results of its blocks are read from here.
  */
+import { invariant } from "../base/invariant.ts";
 import type { BlockNode } from "./forkDatabase.ts";
 
 export class Unflushed {
@@ -57,7 +58,7 @@ export class Unflushed {
 
   /** Ends the run: the database can be read up to its last block. @returns its blocks */
   end(): readonly BlockNode[] {
-    if (this.#flushing === undefined) throw new Error("no flush is under way");
+    invariant(this.#flushing !== undefined, "only a flush that was begun ends");
     const nodes = this.#flushing;
     this.#flushing = undefined;
     for (const { block } of nodes) this.#transactions -= block.transactions.count;

@@ -1,4 +1,5 @@
 /** Leadership of a producer under Raft and VSR: its term while it leads, and the transfer when it is about to stop. */
+import { invariant } from "../../base/invariant.ts";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import type { EarlyVoteCounts } from "../earlyVotes.ts";
 import type { EngineHost, EngineLead, NextBlock } from "../engine.ts";
@@ -37,6 +38,7 @@ export class Lead implements EngineLead {
   }
 
   begin(hooks: LeaderTermHooks): void {
+    invariant(this.#term === undefined, "a producer leads one view at a time", { view: hooks.view });
     this.#host.log("info", "leads", { view: hooks.view });
     const transferFailed = (): void => {
       this.#viewTransferred = undefined;

@@ -5,6 +5,7 @@
  * Each write has a token, and two answers come for it. `persisted` says that the disk has it, so promises may leave.
  * `stored` comes later: its blocks can be read from chain.db, so their memory may go.
  */
+import { invariant } from "../../base/invariant.ts";
 import type { DurableAction } from "../engine.ts";
 import type { BlockNode } from "../../chain/forkDatabase.ts";
 import type { IrreversibleWrite, StoredBlock, StoredCertificate, StoredEvidence } from "../../chain/stored.ts";
@@ -202,7 +203,7 @@ export class StepEffects {
    * @returns the irreversible blocks and the actions that waited for these writes, in order
    */
   persisted(token: number): { readonly irreversible: readonly BlockNode[]; readonly after: readonly AfterPersist[] } {
-    if (token > this.#token) throw new Error(`token ${token} was never given out`);
+    invariant(token <= this.#token, "the disk confirms only writes that it was given", { token, last: this.#token });
     this.#durableToken = Math.max(this.#durableToken, token);
     for (const { bytes } of takeUpTo(this.#writes, token)) this.#outstandingBytes -= bytes;
     for (const [id, writtenBy] of this.#tokenOf) {
@@ -221,6 +222,7 @@ export class StepEffects {
    * @returns the newest irreversible block that can be read there; undefined: it is the same as before
    */
   stored(token: number, diskMs: number): BlockNode | undefined {
+    invariant(token <= this.#token, "chain.db takes only writes that it was given", { token, last: this.#token });
     this.#measured(diskMs);
     return takeUpTo(this.#unstored, token).at(-1)?.node;
   }
@@ -284,6 +286,11 @@ export class StepEffects {
     effects.push(...this.#effects);
     this.#effects = [];
     return effects;
+  }
+
+  /** Ends the step in which the replica has halted. Nothing of it is written or sent. */
+  finishHalted(): Effect[] {
+    return this.#effects.splice(0).filter(({ kind }) => kind === "halt" || kind === "log");
   }
 
   #isDirty(): boolean {

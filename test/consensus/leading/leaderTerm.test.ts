@@ -80,6 +80,7 @@ it("A leader continues when everything is committed, however long chain.db takes
   term.produced(head);
   expect(pass()).toBe("own blocks do not become irreversible");
   expect(ledger.commit(head).ok).toBe(true);
+  ledger.work(1);
   ledger.reportIrreversible(head);
   term.irreversibleMoved(head);
   expect(pass()).toBeUndefined();

@@ -1,6 +1,9 @@
 import { describe, expect, it } from "vitest";
+import { invariant } from "../../../base/invariant.ts";
 import { ReplicaDriver, type Shell, type TellEffect } from "../../../consensus/replica/driver.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
+import { KEYS, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
+import { makeReplica } from "../../fixtures/replica.ts";
 
 const send = (to: string, after?: number): Effect => ({
   kind: "send",
@@ -170,5 +173,41 @@ describe("The end of the driver", () => {
     driver.step(tick);
     driver.wake();
     expect(done).toEqual(["log", "wake at Infinity", "wake at Infinity"]);
+  });
+});
+
+describe("A violated invariant", () => {
+  /** Makes a driver around a real replica. `told` lists the effects that the shell is told. */
+  function running() {
+    const replica = makeReplica(testGenesis(), KEYS[0], START_TIME);
+    const made = makeDriver((input) => replica.step(input, START_TIME));
+    const told: TellEffect[] = [];
+    made.world.tell = (effect) => void told.push(effect);
+    made.driver.step(tick);
+    return { ...made, replica, told };
+  }
+
+  it("A violation in the core halts the replica with the rule, its values and the stack", () => {
+    const { driver, replica, told, errors, done } = running();
+    driver.persisted(99);
+    const why = expect.stringMatching(/the disk confirms only writes that it was given \(token 99, last \d+\)/);
+    expect(replica.status().halted).toEqual(why);
+    expect(told.at(-1)).toMatchObject({ kind: "halt", why });
+    expect(told).toContainEqual(
+      expect.objectContaining({ fields: { input: "persisted", stack: expect.stringContaining("stepEffects") } }),
+    );
+    expect(errors).toEqual([]);
+    done.length = 0;
+    driver.step({ kind: "peerUp", peer: KEYS[1] });
+    expect(done).toEqual([]);
+  });
+
+  it("A violation in the storage halts the replica, and the rest of the step is not sent", () => {
+    const persist: Effect = { kind: "persist", token: 1, blocks: [] };
+    const { driver, shell, done, inputs } = makeDriver((input) => (input.kind === "tick" ? [persist, send("a")] : []));
+    shell.persist = () => invariant(false, "writes are in order");
+    driver.step(tick);
+    expect(inputs.at(-1)).toEqual({ kind: "halt", why: expect.stringContaining("writes are in order") });
+    expect(done).toEqual(["log"]);
   });
 });

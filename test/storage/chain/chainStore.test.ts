@@ -1,3 +1,4 @@
+import { InvariantViolation } from "../../../base/invariant.ts";
 import Database from "better-sqlite3";
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
@@ -271,7 +272,7 @@ describe("durability and order", () => {
 
   test("a store refuses tokens that do not increase, wrong ids, and writes after its end", async () => {
     await persist({ blocks: [] });
-    expect(() => store.persist({ token, blocks: [] })).toThrow(RangeError);
+    expect(() => store.persist({ token, blocks: [] })).toThrow(InvariantViolation);
     expect(() => store.persist({ token: token + 1, blocks: [{ ...block(1), id: "zz" }] })).toThrow(RangeError);
     const closed = store.close();
     expect(() => store.persist({ token: token + 1, blocks: [] })).toThrow(/takes no more writes/);

@@ -1,3 +1,4 @@
+import { InvariantViolation } from "../../../base/invariant.ts";
 import Database from "better-sqlite3";
 import { execFileSync } from "node:child_process";
 import { rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
@@ -71,7 +72,7 @@ test("queued runs share transactions", async () => {
 
 test("a height that does not increase is refused", async () => {
   await applyUpTo(3);
-  expect(() => store.apply(derivedWrite(3))).toThrow(RangeError);
+  expect(() => store.apply(derivedWrite(3))).toThrow(InvariantViolation);
 });
 
 test("receipts below the first height kept are deleted", async () => {
