@@ -1,0 +1,67 @@
+/** The first half of a start: opens what a node's directory holds, and restores the chain from it. */
+import type { Application } from "../../../chain/execution/application.ts";
+import type { Genesis } from "../../../chain/genesis.ts";
+import { setsAt } from "../../../chain/producers/producerSets.ts";
+import { findApplication } from "../../directory/findApplication.ts";
+import { toGenesis } from "../../directory/genesisFile.ts";
+import { KnownPeers } from "../../directory/knownPeers.ts";
+import { OFF_PEERS, OperatorList, REJECTED_BLOCKS } from "../../directory/operatorList.ts";
+import type { ChainReader } from "../../storage/chain/chainReader.ts";
+import { StartError, type StartOptions } from "../startTypes.ts";
+import { type DiskEvents, NodeDisk } from "./disk.ts";
+import { rebuildState } from "./firstState.ts";
+import { type Restored, restoreFromDisk, voteRecordWarning } from "./restoreFromDisk.ts";
+
+export interface NodeStorage {
+  readonly genesis: Genesis;
+  readonly application: Application;
+  /** Blocks that the operator rejected. */
+  readonly rejected: OperatorList;
+  /** Peers that the operator switched off. */
+  readonly off: OperatorList;
+  readonly knownPeers: KnownPeers;
+  /** The open databases. The caller closes them. */
+  readonly disk: NodeDisk;
+  readonly restored: Restored;
+}
+
+/** Rejects with a StorageError, RestoreError or StartError, and leaves nothing open then. */
+export async function openStorage(options: StartOptions, events: DiskEvents): Promise<NodeStorage> {
+  const { dir, config, log } = options;
+  const genesis = toGenesis(options.genesis);
+  const { chainId } = genesis;
+  const application = options.application ?? applicationOf(options);
+  const rejected = OperatorList.open(REJECTED_BLOCKS, dir);
+  const off = OperatorList.open(OFF_PEERS, dir);
+  const knownPeers = await KnownPeers.open(dir, chainId, log);
+  await rebuildState(dir, genesis, application, log);
+  const { collections } = application.describe?.() ?? {};
+  const disk = await NodeDisk.open({ dir, chainId, index: config.index.enabled, collections }, events, log);
+  try {
+    const restored = await restoreFromDisk(genesis, application, disk, log);
+    const { reader } = disk.chain;
+    requireTrusted(reader, options);
+    const { record, oldest } = restored;
+    const { engine = genesis.engine } = setsAt(oldest.producerSets, oldest.block.header.height + 1).current;
+    const warning = voteRecordWarning(engine, reader.file, record ?? reader.meta().record.verdict);
+    if (warning !== undefined) log.write(warning.level, "consensus", warning.message);
+    return { genesis, application, rejected, off, knownPeers, disk, restored };
+  } catch (error) {
+    await disk.close();
+    throw error;
+  }
+}
+
+/** Requires that a stored block is the one that the operator trusts. The replica checks those that come. */
+function requireTrusted(chain: ChainReader, { config: { trustedBlock } }: StartOptions): void {
+  const id = trustedBlock && chain.idAt(trustedBlock.height);
+  if (id === undefined || id === trustedBlock?.id) return;
+  const message = `block ${trustedBlock?.height} is ${id} here, and node.trustedBlock says ${trustedBlock?.id}`;
+  throw new StartError("OTHER_CHAIN", `${message}: this node is on another chain than the one that you trust`);
+}
+
+function applicationOf({ dir, config, genesis }: StartOptions): Application {
+  const application = findApplication(genesis.application.name, config.applicationModule, dir);
+  if (application.ok) return application.value;
+  throw new StartError("UNKNOWN_APPLICATION", application.error);
+}
