@@ -2,8 +2,7 @@
 //
 //   node scripts/build.mjs [--clean]     --clean removes the old dist/ first
 //
-// `npm ci` runs it, and so does each npm script that needs the build. It says nothing when nothing has changed. When
-// the package is installed from a git address, npm runs it as the script `prepare`.
+// `npm ci` runs it, and so does each npm script that needs the build. It says nothing when nothing has changed.
 
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
