@@ -6,11 +6,12 @@ import { existsSync } from "node:fs";
 import module from "node:module";
 import { constants } from "node:os";
 import { dirname, join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 
 const MIN_NODE = [22, 15];
 // First release that runs commands without a database. Between it and MIN_NODE, SQLite ends the process at once.
 const MIN_NODE_WITHOUT_DATABASES = [22, 12];
+const IS_WINDOWS = process.platform === "win32";
 const WRONG_USAGE = 2;
 const STARTED_BY_OLD_NODE = "CAIRN_STARTED_BY_OLD_NODE";
 // MiB a semi-space. No vote leaves during a collection. On a busy machine each collection waits for the processor, however
@@ -44,7 +45,7 @@ if (isNode(MIN_NODE) || (isNode(MIN_NODE_WITHOUT_DATABASES) && installedNode() =
   // Read when a process begins: this one begins again, and devnet starts others.
   if (!process.env["MALLOC_MMAP_THRESHOLD_"]) process.env["MALLOC_MMAP_THRESHOLD_"] = GIVEN_BACK_BYTES;
   // The same process, begun again, where Node can do that (from 22.15 on, not on Windows).
-  if (boundsYoungGeneration() && process.execve !== undefined && process.platform !== "win32")
+  if (boundsYoungGeneration() && process.execve !== undefined && !IS_WINDOWS)
     process.execve(process.execPath, [process.execPath, ...nodeArguments()], process.env);
   await runHere();
 } else if (installedNode() !== undefined) await runUnder(installedNode());
@@ -70,7 +71,7 @@ function refuseDatabases() {
 function installedNode() {
   try {
     const found = require.resolve("node/package.json", { paths: [here("."), here(OWN_NODE)] });
-    const node = fileURLToPath(new URL("bin/node", pathToFileURL(found)));
+    const node = join(dirname(found), "bin", IS_WINDOWS ? "node.exe" : "node");
     return existsSync(node) ? node : undefined;
   } catch (error) {
     return undefined;
@@ -173,7 +174,8 @@ async function runUnder(node) {
     stdio: ["inherit", "inherit", "inherit", "ipc"],
     env: { ...process.env, [STARTED_BY_OLD_NODE]: "1" },
   });
-  for (const name of SIGNALS) process.on(`SIG${name}`, (signal) => child.kill(signal));
+  // On Windows both processes get Ctrl-C from their console, and a signal that is passed on would kill the child.
+  for (const name of SIGNALS) process.on(`SIG${name}`, (signal) => IS_WINDOWS || child.kill(signal));
   child.on("error", (error) => refuse(`cairn cannot start ${node}: ${error.message}`, "Run `npm ci` again."));
   child.on("exit", (status, signal) => process.exit(signal === null ? status : 128 + constants.signals[signal]));
 }

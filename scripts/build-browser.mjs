@@ -25,7 +25,7 @@ const PAGE = ["index.html", "page.css", "icon.svg", "icon-attention.svg", "icon-
 const lightApart = {
   name: "light-apart",
   resolveId(source, importer) {
-    return importer?.includes("/src/explorer/") && source.endsWith("/client/light/index.ts")
+    return importer?.startsWith(join(root, "src", "explorer")) && source.endsWith("/client/light/index.ts")
       ? { id: "./light.js", external: true }
       : undefined;
   },

@@ -5,7 +5,7 @@
  * process could then take itself for the last user and delete the write-ahead log. So a file that this process has open
  * through SQLite is never read directly: `markOpen` and `markClosed` keep the list.
  */
-import { closeSync, fsyncSync, openSync, readSync, realpathSync, statSync } from "node:fs";
+import { closeSync, openSync, readSync, realpathSync, statSync } from "node:fs";
 import { whatToDo } from "./errors.ts";
 import type { FileKind } from "./errors.ts";
 import { StorageError } from "./types.ts";
@@ -79,17 +79,6 @@ function readHeader(file: string): Buffer {
   try {
     const header = Buffer.alloc(HEADER_BYTES);
     return header.subarray(0, readSync(descriptor, header, 0, HEADER_BYTES, 0));
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-/** Syncs a file or directory. Windows cannot open directories, and needs no such sync. */
-export function syncPath(path: string): void {
-  if (process.platform === "win32") return;
-  const descriptor = openSync(path, "r");
-  try {
-    fsyncSync(descriptor);
   } finally {
     closeSync(descriptor);
   }

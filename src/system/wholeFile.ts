@@ -19,6 +19,7 @@ import {
   writeSync,
 } from "node:fs";
 import { dirname } from "node:path";
+import { syncDirectory } from "./diskSync.ts";
 import { systemCode } from "./systemError.ts";
 
 /** Errors for a file that is mounted, or whose directory cannot be changed. The file itself can still be written. */
@@ -49,12 +50,7 @@ function replace(file: string, content: string | Uint8Array, before: Stats | und
     rmSync(unfinished, { force: true });
     throw error;
   }
-  const directory = openSync(dirname(file), "r");
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
-  }
+  syncDirectory(dirname(file));
 }
 
 /** Gives the new file the mode and the owner of the old one, if the system allows it. */

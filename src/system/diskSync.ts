@@ -1,0 +1,36 @@
+/** Makes files, and the names of files, survive a power loss. All functions throw the system's error. */
+import { closeSync, fsyncSync, openSync } from "node:fs";
+import { open } from "node:fs/promises";
+
+/** Windows refuses to sync a directory. Its file system keeps changes of names in a journal of its own. */
+const canSyncDirectories = (): boolean => process.platform !== "win32";
+
+/** Syncs a file that is not open. Windows syncs only through a descriptor that may write. */
+export function syncFile(file: string): void {
+  sync(file, "r+");
+}
+
+/** Syncs the names in a directory, after a file was made or renamed there. */
+export function syncDirectory(dir: string): void {
+  if (canSyncDirectories()) sync(dir, "r");
+}
+
+/** {@link syncDirectory} for a running node, whose thread must not wait for the disk. */
+export async function syncDirectoryInBackground(dir: string): Promise<void> {
+  if (!canSyncDirectories()) return;
+  const handle = await open(dir, "r");
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+function sync(path: string, flags: "r" | "r+"): void {
+  const descriptor = openSync(path, flags);
+  try {
+    fsyncSync(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
+}
