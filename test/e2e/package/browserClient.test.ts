@@ -42,10 +42,10 @@ test("The browser bundles are small, and submit, read, stream and verify with no
     const file = join(dir, "client.js");
     execFileSync(process.execPath, [BUILD, dir]);
     const [bundle, light] = [file, join(dir, "light.js")].map((each) => readFileSync(each, "utf8")) as [string, string];
-    for (const each of [bundle, light]) {
-      expect(each.length).toBeLessThan(90 * 1024);
-      expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
-    }
+    expect(bundle.length).toBeLessThan(90 * 1024);
+    // The light client has the arithmetic of Ed25519, too.
+    expect(light.length).toBeLessThan(128 * 1024);
+    for (const each of [bundle, light]) expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
     await network.startAll();
     await network.awaitLeader();
     const url = network.nodes[0]?.url ?? "";

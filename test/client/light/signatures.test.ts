@@ -1,0 +1,73 @@
+/** A browser without Web Cryptography judges signatures as a node does, also where libraries differ. */
+import { createHash } from "node:crypto";
+import { ed25519, ED25519_TORSION_SUBGROUP } from "@noble/curves/ed25519.js";
+import { bytesToNumberLE, numberToBytesLE } from "@noble/curves/utils.js";
+import { afterEach, expect, it, vi } from "vitest";
+import { concatBytes, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import type { SignatureClaim } from "../../../chain/block/signing.ts";
+import { sha256 } from "../../../base/hash.ts";
+import { areSigned } from "../../../src/client/light/signatures.ts";
+import { verifySignature } from "../../../src/system/signatures.ts";
+import { signatureVectors } from "../../vectors/signatures.ts";
+
+const { Point } = ed25519;
+const SMALL = ED25519_TORSION_SUBGROUP.map((hex) => Point.fromHex(hex));
+const bytesOf = (name: string): Uint8Array => sha256(utf8(name));
+const scalarOf = (bytes: Uint8Array): bigint => Point.Fn.create(bytesToNumberLE(bytes));
+
+afterEach(() => vi.unstubAllGlobals());
+
+/** Returns the verdicts of a node, after checking that those of the browser are the same. */
+async function agreedVerdicts(claims: readonly SignatureClaim[]): Promise<boolean[]> {
+  const ofNode = claims.map(verifySignature);
+  vi.stubGlobal("crypto", {});
+  expect(await Promise.all(claims.map((claim) => areSigned([claim])))).toEqual(ofNode);
+  return ofNode;
+}
+
+/** A signature for each pair of points of small order, added to the key and to R. */
+function mixedOrderClaims(): SignatureClaim[] {
+  return SMALL.flatMap((inKey, i) =>
+    SMALL.map((inSignature, j) => {
+      const [secret, nonce] = [scalarOf(bytesOf(`secret ${i} ${j}`)), scalarOf(bytesOf(`nonce ${i} ${j}`))];
+      const key = Point.BASE.multiply(secret).add(inKey).toBytes();
+      const r = Point.BASE.multiply(nonce).add(inSignature).toBytes();
+      const digest = bytesOf(`message ${i} ${j}`);
+      const h = scalarOf(
+        createHash("sha512")
+          .update(concatBytes(r, key, digest))
+          .digest(),
+      );
+      const s = numberToBytesLE(Point.Fn.create(nonce + h * secret), 32);
+      return { key: toHex(key), digest, signature: concatBytes(r, s) };
+    }),
+  );
+}
+
+it("Points of mixed order are judged by the equation without the cofactor", async () => {
+  const claims = mixedOrderClaims();
+  const verdicts = await agreedVerdicts(claims);
+  expect(verdicts.filter((isValid) => isValid).length).toBeGreaterThan(1);
+  // The equation with the cofactor accepts what a node refuses.
+  const { key, digest, signature } = claims[verdicts.indexOf(false)] as SignatureClaim;
+  expect(ed25519.verify(signature, digest, hexBytes(key), { zip215: false })).toBe(true);
+});
+
+it("Points of small order and encodings that are not canonical are judged alike", async () => {
+  const vectors = signatureVectors();
+  const claims = vectors.map(({ key, message, signature }) => ({
+    key,
+    digest: hexBytes(message),
+    signature: hexBytes(signature),
+  }));
+  expect(await agreedVerdicts(claims)).toEqual(vectors.map(({ fault }) => fault === undefined));
+});
+
+it("Arbitrary bytes as the key or as R are refused, also if they are no point", async () => {
+  const [valid] = mixedOrderClaims() as [SignatureClaim];
+  const claims = Array.from({ length: 16 }, (_, i) => bytesOf(`point ${i}`)).flatMap((point) => [
+    { ...valid, key: toHex(point) },
+    { ...valid, signature: concatBytes(point, valid.signature.subarray(32)) },
+  ]);
+  expect(await agreedVerdicts([valid, ...claims])).toEqual([true, ...claims.map(() => false)]);
+});
