@@ -11,13 +11,13 @@ import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { NetworkProcesses, poll } from "../../tools/network/processes.ts";
 import { note, runAsScript } from "../../tools/script.ts";
-import { reservePorts } from "../fixtures/resources.ts";
 
 const KINDS = ["raft", "vsr", "bft", "killed"] as const;
 type Kind = (typeof KINDS)[number];
 
 /** First port of each network. The directories contain their ports, so the networks run one after the other. */
-const BASE_PORT = await reservePorts();
+/** The genesis of a stored directory names its ports. A test gets them with `awaitPorts`. */
+export const BASE_PORT = 31_700;
 
 /** Answers of a chain just before its nodes were stopped. */
 export interface Answers {

@@ -1,17 +1,21 @@
 // Nodes of this release start with directories that earlier releases stored (`make.ts`).
 import { spawnSync } from "node:child_process";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
+import { toBase64Url } from "../../base/base64url.ts";
 import { CairnClient } from "../../src/client/index.ts";
+import { LightClient } from "../../src/client/light/index.ts";
 import { CAIRN, type NodeProcess } from "../../tools/network/processes.ts";
 import { changeProducers, entryOf } from "../soak/producerChanges.ts";
-import { readAnswers, unpackStored } from "./make.ts";
-import { scratchDirectory } from "../fixtures/resources.ts";
+import { BASE_PORT, readAnswers, unpackStored } from "./make.ts";
+import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const HERE = fileURLToPath(new URL(".", import.meta.url));
 const RELEASES = readdirSync(HERE).filter((name) => /^\d/.test(name));
+
+await awaitPorts(BASE_PORT);
 
 describe.each(RELEASES)("directories that release %s stored", (release) => {
   test.each(readdirSync(join(HERE, release)).map((file) => file.replace(".tar.gz", "")))(
@@ -40,6 +44,9 @@ describe.each(RELEASES)("directories that release %s stored", (release) => {
         const ofGenesis = { key: "key-genesis", expectedVersion: "genesis", value: "compared and set" } as const;
         const set = await client.submit({ compareAndSet: ofGenesis }, { timeoutMs: 60_000 });
         expect(set).toMatchObject({ status: "irreversible", receipt: { ok: true } });
+        const light = await LightClient.open(JSON.parse(readFileSync(join(dir, "genesis.json"), "utf8")), [url]);
+        const { key, value } = entries.at(-1) as { key: string; value: string };
+        expect(toBase64Url((await light.get(key)).value as Uint8Array)).toBe(value);
 
         const producers = network.nodes.filter(({ node }) => node.role === "producer");
         const [follower] = network.nodes.filter(({ node }) => node.role === "follower") as [NodeProcess];
