@@ -97,6 +97,14 @@ export class DuplicateWindow {
     return this.#ring.byteLength + this.#slots.byteLength;
   }
 
+  /** Length of the longest run of used slots in the table, which is the most probes that a search takes. */
+  get longestRun(): number {
+    let longest = 0;
+    let run = 0;
+    for (const entry of this.#slots) longest = Math.max(longest, (run = entry === 0 ? 0 : run + 1));
+    return longest;
+  }
+
   /**
    * Adds a block at the head.
    *

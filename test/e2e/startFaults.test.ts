@@ -4,17 +4,16 @@ import { chmodSync, cpSync, readFileSync, rmSync, statSync, truncateSync, writeF
 import { createServer } from "node:net";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test, vi } from "vitest";
 import { LoadClient, makeTransaction } from "../../tools/network/load.ts";
 import { CAIRN, NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const BASE_PORT = await reservePorts();
-/**
- * Longest time from the last message to the end of the process, ms. It is shorter than the second that libp2p would
- * take.
- */
-const ENDS_WITHIN_MS = 900;
+/** A flag of Node.js that leaves a timer in the process, as libp2p does for a second. */
+const LEFT_TIMER = `--import=data:text/javascript,${encodeURIComponent(
+  'import { isMainThread } from "node:worker_threads"; if (isMainThread) setInterval(() => {}, 1000);',
+)}`;
 let root: string;
 /** A directory of a stopped one-producer node with some blocks in it; each test works on a copy. */
 let made: string;
@@ -140,10 +139,15 @@ describe("a running node", () => {
     expect(stderr).toMatch(/in use by process \d+/);
     expect((await node.status()).node.name).toBe("node0");
     expect(await node.end("SIGTERM")).toBe(0);
-    // No open handle keeps the process alive, so a restart loses no time.
-    const stoppedAt = Date.parse(/^(\S+) info .*\] stopped$/m.exec(node.stderr)?.[1] ?? "");
-    expect(Date.now() - stoppedAt).toBeLessThan(ENDS_WITHIN_MS);
   }, 300_000);
+
+  test("A node that has stopped ends its process, whatever timers are left", async () => {
+    const options = { dir: join(root, "timer"), producers: 1, followers: 0, basePort: BASE_PORT + 30 };
+    const node = NetworkProcesses.create(options).nodes[0] as NodeProcess;
+    vi.stubEnv("NODE_OPTIONS", LEFT_TIMER);
+    await node.start().finally(() => vi.unstubAllEnvs());
+    expect(await node.end("SIGTERM")).toBe(0);
+  });
 
   test("does not vote without its vote record, says why, and leads again when the record is back", async () => {
     const dir = copyOfMade();

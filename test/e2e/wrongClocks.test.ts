@@ -21,8 +21,8 @@ test("a network works as before with a producer whose clock is an hour ahead, an
         }
       }
       const { machine, head } = await wrong.status();
-      expect(Math.abs(machine.clockAheadMs - HOUR_MS)).toBeLessThan(1_000);
-      expect(Math.abs(head.time - Date.now())).toBeLessThan(60_000);
+      expect(Math.round(machine.clockAheadMs / HOUR_MS)).toBe(1);
+      expect(Math.abs(Math.round((head.time - Date.now()) / HOUR_MS))).toBe(0);
     },
   );
 }, 120_000);

@@ -11,6 +11,8 @@ export class SseReader {
   resumesAt: string | undefined;
   text = "";
   hasEnded = false;
+  /** Whether the connection closed before the end of the answer. */
+  wasCutOff = false;
   readonly #controller: AbortController;
 
   private constructor(response: Response, controller: AbortController) {
@@ -49,7 +51,7 @@ export class SseReader {
         for (const part of parts) this.#take(part);
       }
     } catch {
-      // The reader or the server has closed the connection.
+      this.wasCutOff = true;
     }
     this.hasEnded = true;
   }

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { DuplicateIdError, DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import { concatBytes, toHex } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
+import { cases } from "../../fixtures/cases.ts";
 
 const SEEDS = [0, 1, -1, 123_456_789, 2 ** 53 - 1, 0x9e3779b97f4a];
 
@@ -144,7 +145,7 @@ describe("the duplicate window", () => {
   it.each(SEEDS)("The window equals a plain list of blocks after any pushes, pops and expiries (seed %d)", (seed) => {
     fc.assert(
       fc.property(fc.array(command, { maxLength: 25 }), (commands) => runAgainstModel(commands, seed, false)),
-      { numRuns: 25 },
+      { numRuns: cases(25) },
     );
   });
 
@@ -154,7 +155,7 @@ describe("the duplicate window", () => {
     });
     fc.assert(
       fc.property(few, (commands) => runAgainstModel(commands, seed, true)),
-      { numRuns: 25 },
+      { numRuns: cases(25) },
     );
   });
 
@@ -173,7 +174,7 @@ describe("the duplicate window", () => {
         commands.push({ kind: "push", count: 1_100, step: 1, oneByOne: true }, { kind: "pop" }, { kind: "pop" });
         runAgainstModel(commands, seed, false);
       }),
-      { numRuns: 15 },
+      { numRuns: cases(15) },
     );
   });
 
@@ -316,10 +317,9 @@ describe("the duplicate window", () => {
     const ground = idsOf(0, count);
     for (let n = 0; n < count; n++) ground.fill(0xab, 32 * n, 32 * n + 4);
     const window = new DuplicateWindow(5);
-    const start = performance.now();
     window.push({ height: 1, time: 1, ids: ground });
-    // Without mixing, each id would be compared with all earlier ones: 200 million steps, which take seconds.
-    expect(performance.now() - start).toBeLessThan(500);
+    // Without mixing, each id would be compared with all earlier ones: the run would have all 20,000.
+    expect(window.longestRun).toBeLessThan(100);
     expect(window.size).toBe(count);
   });
 });

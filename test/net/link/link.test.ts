@@ -86,9 +86,10 @@ describe("a link", () => {
   });
 
   test("A link measures its round trip", async () => {
+    const began = performance.now();
     const [a] = await linkedPair({ seed: 1, limits: { pingIntervalMs: 10 } }, { seed: 2 });
     await expect.poll(() => a.links.peers()[0]?.rttMs).toBeGreaterThan(0);
-    expect(a.links.peers()[0]?.rttMs).toBeLessThan(1000);
+    expect(a.links.peers()[0]?.rttMs).toBeLessThanOrEqual(performance.now() - began);
   });
 
   test("Both sides report the reason of the side that closes the link", async () => {

@@ -220,13 +220,12 @@ describe("branches", () => {
 
 describe("durability and order", () => {
   test("the time of the disk is that of the writing thread, even if the event loop hears of it late", async () => {
-    const TURN_MS = 300;
     const clock = new Int32Array(new SharedArrayBuffer(4));
-    const busy = setInterval(() => Atomics.wait(clock, 0, 0, TURN_MS), 1);
+    const busy = setInterval(() => Atomics.wait(clock, 0, 0, 300), 1);
     await persist({ blocks: [block(1)] });
     clearInterval(busy);
     expect(told.diskMs).toHaveLength(1);
-    expect(told.diskMs[0]).toBeLessThan(TURN_MS);
+    expect(told.diskMs[0]).toBeLessThanOrEqual(Math.ceil(told.commits[0]!.syncMs));
   });
 
   test("the writer's connection is in WAL mode with synchronous=FULL", () => {
