@@ -1,29 +1,60 @@
-# What .ci/run and .ci/nightly share: steps that are counted, and a last line `N passed, N failed`.
+# What .ci/run and .ci/nightly share: packages, steps that are counted, and a last line `N passed, N failed`.
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 exec </dev/null
 export CI=true NO_COLOR=1 npm_config_update_notifier=false npm_config_fund=false npm_config_audit=false
 
-passed=0 failed=0 skipped=0
+passed=0 failed=0 skipped=0 cpu=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+# Some tests drive a browser, some ask Prometheus or nginx, some write into PostgreSQL: Debian's packages, installed
+# where that can be done. The tests start a PostgreSQL of their own: the package shall not.
+packages() {
+  [ -x "${CHROMIUM:-/usr/bin/chromium}" ] && command -v promtool >/dev/null && command -v nginx >/dev/null &&
+    compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null && return
+  [ "$(id -u)" -eq 0 ] || { echo "only root can install it"; return 1; }
+  export DEBIAN_FRONTEND=noninteractive
+  apt-get -qq update && apt-get -qq install --no-install-recommends chromium prometheus nginx-light postgresql-common &&
+    sed -i 's/^#* *create_main_cluster.*/create_main_cluster = false/' /etc/postgresql-common/createcluster.conf &&
+    apt-get -qq install --no-install-recommends postgresql
+}
+
+# timed COMMAND...: runs it with its output in $work/log, and sets $took to the wall time and the CPU time that it needed.
+timed() {
+  local TIMEFORMAT='%0R %0U %0S' status wall user system
+  { time "$@" >"$work/log" 2>&1; } 2>"$work/time"
+  status=$?
+  read -r wall user system < <(tail -n 1 "$work/time")
+  cpu=$((cpu + user + system))
+  took=$(printf '%5d s, CPU %5d s' "$wall" $((user + system)))
+  return $status
+}
+
 # step NAME COMMAND...: runs it, and shows its output only when it fails. Exit status 77 says that it cannot run here.
 step() {
-  local name=$1 start=$SECONDS status
+  local name=$1
   shift
-  "$@" >"$work/log" 2>&1
-  status=$?
-  case $status in
-    0) passed=$((passed + 1)) && printf 'ok      %-18s %5d s\n' "$name" $((SECONDS - start)) ;;
+  timed "$@"
+  case $? in
+    0) passed=$((passed + 1)) && printf 'ok      %-18s %s\n' "$name" "$took" ;;
     77) skip "$name" "$(tail -n 1 "$work/log")" ;;
     *)
       failed=$((failed + 1))
-      printf 'FAILED  %-18s %5d s   %s\n' "$name" $((SECONDS - start)) "$*"
-      tail -n 60 "$work/log" | sed 's/^/        /'
+      printf 'FAILED  %-18s %s   %s\n' "$name" "$took" "$*"
+      tail -n 100 "$work/log" | indent
       return 1
       ;;
   esac
+}
+
+# shown_step NAME COMMAND...: a step that shows its output also when it passes.
+shown_step() {
+  step "$@" && indent <"$work/log"
+}
+
+indent() {
+  sed 's/^/        /'
 }
 
 skip() {
@@ -34,6 +65,7 @@ skip() {
 finish() {
   local line="$passed passed, $failed failed"
   [ "$skipped" -gt 0 ] && line="$line, $skipped skipped"
+  echo "in all $SECONDS s, CPU $cpu s"
   echo "$line"
   [ "$failed" -eq 0 ]
   exit

@@ -1,14 +1,36 @@
-/**
- * `npm run mutations [TEXT]`: checks all mutations, or those whose tag starts with TEXT or whose name contains it. The exit
- * status is 1 when one is not found.
- */
+/** `npm run mutations`: puts deliberate faults into copies of the sources, and checks that each is found. */
 import { availableParallelism } from "node:os";
+import { Command } from "commander";
+import { integer } from "../../tools/bench/common.ts";
 import { CONTROL, MODEL_CONTROL, MUTATIONS, testsControl } from "./mutations.ts";
-import { type Mutation, runMutation, type Verdict } from "./runner.ts";
+import { type Mutation, runMutation } from "./runner.ts";
+import { SHARE_SEEDS, shareOf } from "./share.ts";
 
-const wanted = process.argv[2] ?? "";
-const waiting = MUTATIONS.filter(({ name, tag }) => tag.startsWith(wanted) || name.includes(wanted));
-const verdicts: Verdict[] = [];
+/** Time for a whole share, and for one mutation or control of a full run, ms. */
+const SHARE_MS = 180_000;
+const CHECK_MS = 60 * 60_000;
+
+const command = new Command("npm run mutations --")
+  .description("Puts deliberate faults into copies of the sources. The exit status is 1 when one is not found.")
+  .argument("[text]", "only mutations whose tag starts with this text, or whose name contains it", "")
+  .option(
+    "--share <hash>",
+    `only the mutations that this hash chooses, as in CI. A mutation that needs more than ${SHARE_SEEDS} seeds, or is ` +
+      `not done after ${SHARE_MS / 1000} s, stays undecided`,
+  )
+  .option("--count <n>", "number of mutations in the share", integer(1, 1_000), 12)
+  .addHelpText(
+    "after",
+    '\nExamples:\n  npm run mutations -- S5\n  npm run mutations -- --share "$(node .ci/core-hash.mjs)"',
+  )
+  .parse();
+const [text] = command.processedArgs as [string];
+const { share, count } = command.opts<{ readonly share?: string; readonly count: number }>();
+
+const named = MUTATIONS.filter(({ name, tag }) => tag.startsWith(text) || name.includes(text));
+const waiting = share === undefined ? named : shareOf(named, share, count);
+const endOfShare = share === undefined ? undefined : AbortSignal.timeout(SHARE_MS);
+const outcomes = { found: 0, "NOT FOUND": 0, undecided: 0 };
 
 const CAUGHT: Record<Mutation["check"], (at: number) => string> = {
   sweep: (seed) => `seed ${seed}`,
@@ -16,26 +38,38 @@ const CAUGHT: Record<Mutation["check"], (at: number) => string> = {
   tests: (failed) => `${failed} tests`,
 };
 
-async function work(): Promise<void> {
-  for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-    const verdict = await runMutation(next);
-    verdicts.push(verdict);
-    const { mutation, caughtAt, seconds, how } = verdict;
-    const caught = caughtAt === undefined ? "NOT FOUND" : CAUGHT[mutation.check](caughtAt);
-    console.log(
-      `${mutation.tag.padEnd(3)} ${caught.padEnd(14)} ${seconds.toFixed(1).padStart(6)} s  ${mutation.name}\n      ${how.slice(0, 160)}`,
-    );
+async function judge(mutation: Mutation): Promise<[outcome: keyof typeof outcomes, detail: string]> {
+  const maxSeeds = share === undefined ? mutation.maxSeeds : Math.min(mutation.maxSeeds, SHARE_SEEDS);
+  const signal = endOfShare ?? AbortSignal.timeout(CHECK_MS);
+  try {
+    const { caughtAt, how, seconds } = await runMutation({ ...mutation, maxSeeds }, signal);
+    const took = `after ${seconds.toFixed(1)} s`;
+    if (caughtAt !== undefined) return ["found", `${CAUGHT[mutation.check](caughtAt)} ${took}: ${how.slice(0, 160)}`];
+    if (mutation.check !== "sweep" || maxSeeds === mutation.maxSeeds) return ["NOT FOUND", took];
+    return ["undecided", `not in the first ${maxSeeds} of its ${mutation.maxSeeds} seeds`];
+  } catch (error) {
+    return signal.aborted ? ["undecided", "the time is over"] : ["NOT FOUND", String(error)];
   }
 }
 
-const controls = [CONTROL, MODEL_CONTROL, testsControl(waiting)];
+async function work(): Promise<void> {
+  for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
+    const [outcome, detail] = await judge(next);
+    outcomes[outcome]++;
+    console.log(`${outcome.padEnd(9)} [${next.tag}] ${next.name}\n          ${detail}`);
+  }
+}
+
+// A share has no controls, because CI has run the same tests, the model and sweeps on the unchanged sources before it.
+const controls = share === undefined ? [CONTROL, MODEL_CONTROL, testsControl(waiting)] : [];
 for (const unchanged of controls.filter(({ check }) => waiting.some((each) => each.check === check))) {
-  const { caughtAt, how } = await runMutation(unchanged);
+  const { caughtAt, how } = await runMutation(unchanged, AbortSignal.timeout(CHECK_MS));
   if (caughtAt === undefined) continue;
   console.error(`without any mutation the ${unchanged.check} already finds a broken rule, at ${caughtAt}: ${how}`);
   process.exit(1);
 }
 await Promise.all(Array.from({ length: availableParallelism() }, work));
-const survivors = verdicts.filter(({ caughtAt }) => caughtAt === undefined);
-console.log(`${verdicts.length} mutations, ${survivors.length} not found`);
-process.exitCode = survivors.length === 0 && verdicts.length > 0 ? 0 : 1;
+const { found, undecided, "NOT FOUND": missed } = outcomes;
+const run = found + missed + undecided;
+console.log(`${run} of ${MUTATIONS.length} mutations: ${found} found, ${missed} not found, ${undecided} undecided`);
+process.exitCode = found > 0 && missed === 0 && (undecided === 0 || share !== undefined) ? 0 : 1;

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { MUTATIONS } from "../mutations/mutations.ts";
 import { occurrences } from "../mutations/runner.ts";
+import { shareOf } from "../mutations/share.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 /** Rules of docs/protocol.md, and areas of the code. */
@@ -127,8 +128,19 @@ describe("mutations", () => {
     }
   });
 
-  it.each(MUTATIONS.flatMap(({ tag, name, edits }) => edits.map((edit) => ({ tag, name, edit }))))(
-    "[$tag] $name: the text to be replaced occurs once",
-    ({ edit }) => expect(occurrences(edit), edit.find).toBe(1),
-  );
+  it("Each text to be replaced occurs once", () => {
+    const unfit = MUTATIONS.flatMap(({ tag, name, edits }) =>
+      edits
+        .filter((edit) => occurrences(edit) !== 1)
+        .map((edit) => `[${tag}] ${name}: ${occurrences(edit)} times in ${edit.file}: ${edit.find}`),
+    );
+    expect(unfit).toEqual([]);
+  });
+
+  it("A hash chooses the same share of the mutations each time, and another hash another share", () => {
+    const share = (hash: string): string[] => shareOf(MUTATIONS, hash, 12).map(({ name }) => name);
+    expect(share("a")).toHaveLength(12);
+    expect(share("a")).toEqual(share("a"));
+    expect(share("a")).not.toEqual(share("b"));
+  });
 });

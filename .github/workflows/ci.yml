@@ -1,0 +1,26 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    # Some tests mount a small disk and need Debian's packages, so they run as root in Debian.
+    container:
+      image: node:24-trixie
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # A test builds the previous release from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
