@@ -6,7 +6,7 @@ import SlowestFiles from "./test/slowestFiles.ts";
 // Node keeps compiled sources here, for the many short processes that tests start.
 process.env["NODE_COMPILE_CACHE"] = join(import.meta.dirname, "dist", ".compiled");
 
-export default defineConfig({
+export default defineConfig(({ mode }) => ({
   test: {
     reporters: ["default", new SlowestFiles()],
     pool: "forks",
@@ -23,6 +23,8 @@ export default defineConfig({
       test: {
         name: tier,
         ...filesOf(tier),
+        // `npm test` has this mode; test/fixtures/cases.ts reads the variable.
+        env: { FEW_CASES: mode === "quick" ? "1" : "0" },
         sequence: { groupOrder },
         // A file of the built tier has a process of its own, so what a failed test has started ends with it. Elsewhere a
         // worker loads the sources once for all of its files, and each file has to restore timers, globals and directories.
@@ -30,4 +32,4 @@ export default defineConfig({
       },
     })),
   },
-});
+}));

@@ -7,7 +7,7 @@ export const TIERS = {
   /** One short run of real nodes, started from the sources. */
   smoke: ["smoke"],
   /** Whole networks in virtual time, searches of models, and fuzzing. */
-  sim: ["fuzz", "model", "mutations", "playground", "sim", "sweeps"],
+  sim: ["fuzz", "model", "playground", "sim", "sweeps"],
   /** Files, sockets, threads and child processes, from the sources. */
   io: [
     "cli",
@@ -18,6 +18,7 @@ export const TIERS = {
     "inspect",
     "net/link",
     "node",
+    "scripts",
     "snapshot",
     "storage",
     "system",

@@ -16,6 +16,7 @@ import {
   text,
   uint,
 } from "../../base/codec.ts";
+import { cases } from "../fixtures/cases.ts";
 
 const inner = message("Inner", { count: uint(1), label: text(2, 20), data: bytes(16, 40) });
 const everything = message("Everything", {
@@ -145,7 +146,7 @@ describe("the codec", () => {
 
 describe("strictness of the codec", () => {
   it("A message with a changed, inserted or removed byte is refused, or it is the encoding of another message", () => {
-    for (const value of fc.sample(everythingValue, 12)) {
+    for (const value of fc.sample(everythingValue, cases(12))) {
       const encoding = everything.encode(value);
       for (let at = 0; at <= encoding.length; at++) {
         const before = encoding.subarray(0, at);

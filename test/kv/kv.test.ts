@@ -15,6 +15,7 @@ import {
   receiptToJson,
 } from "../../src/kv/kvPayload.ts";
 import { contextOf } from "../fixtures/naiveChain.ts";
+import { cases } from "../fixtures/cases.ts";
 
 const app = createKvApplication();
 /** This message is in receipts of old blocks, so it must never change. */
@@ -260,12 +261,12 @@ describe("kv payload encoding", () => {
       }
     };
     const long = [put("key", "v".repeat(200)), put("k".repeat(130), "v".repeat(20_000)), put("a", "")];
-    const samples = [...long.map((one) => [one]), ...fc.sample(operations, 12)];
+    const samples = [...long.map((one) => [one]), ...fc.sample(operations, cases(12))];
     for (const list of samples) {
       const payload = encodeKvPayload(list);
       // All bytes of the structure, and some of a long value.
       for (let at = 0; at < payload.length; at += at < 60 ? 1 : 2_503) {
-        for (let byte = 0; byte < 256; byte++) {
+        for (let byte = 0; byte < 256; byte += Math.floor(256 / cases(256))) {
           const changed = Uint8Array.from(payload);
           changed[at] = byte;
           isStrict(changed);

@@ -12,6 +12,7 @@ import {
 } from "../../../chain/history/merkle.ts";
 import { hexBytes, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
+import { cases } from "../../fixtures/cases.ts";
 
 const COUNT = 9 * CHUNK_LEAVES + 77;
 const ids = Array.from({ length: COUNT }, (_, height) => sha256Hex(utf8(`block ${height}`)));
@@ -41,7 +42,7 @@ describe("proofs of the history tree", () => {
         const leaf = leaves.subarray(32 * height, 32 * height + 32);
         expect(verifyInclusion(leaf, height, size, expected, root)).toBe(true);
       }),
-      { numRuns: 150 },
+      { numRuns: cases(150) },
     );
   });
 
@@ -73,7 +74,7 @@ describe("proofs of the history tree", () => {
     });
     tree.extend(COUNT, Infinity);
     read.length = 0;
-    for (let height = 0; height < COUNT - 1; height += 10) {
+    for (let height = 0; height < COUNT - 1; height += Math.ceil(COUNT / cases(COUNT / 10))) {
       for (const size of [COUNT - 1, COUNT]) {
         expect(tree.proof(height, size)).toEqual(new HistoryTree(idsFrom).proof(height, size));
       }
@@ -132,7 +133,7 @@ describe("the history tree of a node that deletes old blocks", () => {
         moving = first;
         expect(shared.proof(height, size)).toEqual(expected.proof(height, size));
       }),
-      { numRuns: 300 },
+      { numRuns: cases(300) },
     );
     let first = 0;
     const goingOn = deletedBelow(() => first);

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { OrderedMap } from "../../../chain/state/orderedMap.ts";
+import { cases } from "../../fixtures/cases.ts";
 
 /** Changes of many keys at once. Changes of single keys would never fill a run. */
 const change = fc.record({
@@ -42,7 +43,7 @@ describe("an ordered map", () => {
           expect([map.size, map.get(start)]).toEqual([model.size, model.get(start)]);
         }
       }),
-      { numRuns: 60 },
+      { numRuns: cases(60) },
     );
   });
 });

@@ -5,6 +5,7 @@ import { concatBytes, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { sha256, sha256Hex } from "../../../base/hash.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 import { rangeOf } from "../../fixtures/naiveChain.ts";
+import { cases } from "../../fixtures/cases.ts";
 
 const KEYS = ["", "a", "a\x00", "ab", "b", "c\xff"];
 type Values = ReadonlyMap<string, Uint8Array>;
@@ -217,7 +218,7 @@ describe("state", () => {
           comparison.check(n);
         }
       }),
-      { numRuns: 300 },
+      { numRuns: cases(300) },
     );
   });
 
@@ -270,7 +271,7 @@ describe("state", () => {
             );
         }
       }),
-      { numRuns: 40 },
+      { numRuns: cases(40) },
     );
   });
 

@@ -14,6 +14,7 @@ import {
   START_TIME,
   testGenesis,
 } from "../../fixtures/naiveChain.ts";
+import { cases } from "../../fixtures/cases.ts";
 
 const LIMITS = { maxBytes: 700, maxCount: 10 };
 const genesis = testGenesis();
@@ -264,7 +265,7 @@ describe("the mempool", () => {
         }
         comparison.drain();
       }),
-      { numRuns: 200 },
+      { numRuns: cases(200) },
     );
   });
 

@@ -16,6 +16,7 @@ import {
 import { fromUtf8, utf8 } from "../../../../base/bytes.ts";
 import { makeLedger, settle } from "../../../fixtures/memoryLedger.ts";
 import { lineOf, type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
+import { cases } from "../../../fixtures/cases.ts";
 
 const genesis = testGenesis();
 const root = naiveGenesis(genesis);
@@ -266,7 +267,7 @@ describe("two nodes with different chains (docs/protocol.md, section 3)", () => 
     );
     fc.assert(
       fc.property(branches, events, (shape, chosen) => play(shape, chosen).expectSame()),
-      { numRuns: 100 },
+      { numRuns: cases(100) },
     );
   });
 
@@ -288,7 +289,7 @@ describe("two nodes with different chains (docs/protocol.md, section 3)", () => 
       ],
       ["deliverRight", "produceLeft", "certify", "produceRight"].map((kind) => ({ kind, n: 0 }) as Event),
     ];
-    fc.assert(learns, { numRuns: 100, examples: [outranked] });
+    fc.assert(learns, { numRuns: cases(100), examples: [outranked] });
   });
 
   /** Tells one node that a block of its chain is irreversible. The block descends from the last one that was chosen. */

@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { z } from "zod";
 import { application, collection } from "../../src/application/index.ts";
 import { simulate } from "../../tools/sim/testing.ts";
-import { tickets } from "./tickets.ts";
+import { tickets } from "../application/tickets.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const dir = scratchDirectory();
@@ -112,4 +112,28 @@ it("A TypeError in an operation fails the run, with its place", () => {
     simulate(odd, { seeds: 1, durationMs: 2_000, diagram: null, next: () => ({ [name]: {} }) as never });
   expect(() => run("slip")).toThrow(/transaction 0 of block \d+ threw TypeError: .*'count'.* at .*simulate\.test\.ts/);
   expect(run("refuse").failed).toBeGreaterThan(0);
+});
+
+it("The template accounts neither loses nor creates money", async () => {
+  const { default: accounts } = await import("../../templates/accounts/src/application.ts");
+  const report = simulate(accounts as never, {
+    seeds: 6,
+    durationMs: 6_000,
+    diagram: null,
+    initialState: ([issuer]) => ({ issuer }),
+    next: (random, authors) =>
+      random.chance(0.5)
+        ? { issue: { amount: 100 } }
+        : { send: { to: random.pick(authors), amount: 1 + random.below(50), sequence: random.below(3) } },
+    invariant: (state) => {
+      const { accounts: all, issuers } = state as never as Record<
+        string,
+        { values(): Iterable<Record<string, number>> }
+      >;
+      const issued = [...issuers!.values()].reduce((sum, each) => sum + each["issued"]!, 0);
+      const held = [...all!.values()].reduce((sum, each) => sum + each["balance"]!, 0);
+      expect(held).toBe(issued);
+    },
+  });
+  expect(report.transactions).toBeGreaterThan(20);
 });
