@@ -15,8 +15,7 @@ import { note, runAsScript } from "../../tools/script.ts";
 const KINDS = ["raft", "vsr", "bft", "killed"] as const;
 type Kind = (typeof KINDS)[number];
 
-/** First port of each network. The directories contain their ports, so the networks run one after the other. */
-/** The genesis of a stored directory names its ports. A test gets them with `awaitPorts`. */
+/** First port of each network. The directories contain their ports, so networks take turns: see `awaitPorts`. */
 export const BASE_PORT = 31_700;
 
 /** Answers of a chain just before its nodes were stopped. */
