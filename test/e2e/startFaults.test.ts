@@ -217,7 +217,7 @@ describe("a running node", () => {
       dir: join(root, "other"),
       producers: 1,
       followers: 0,
-      basePort: BASE_PORT + 70,
+      basePort: BASE_PORT + 80,
     });
     await Promise.all([one.startAll(), other.startAll(["--peer", `127.0.0.1:${BASE_PORT + 60}`])]);
     const [stranger] = other.nodes as [NodeProcess];
