@@ -16,11 +16,10 @@ export const BODIES_TOTAL_BYTES = 64 * MIB;
  * work together have 64 MiB of small bodies at most.
  */
 export const SMALL_BODY_BYTES = 16 * 1024;
-/**
- * Time and bytes for which a refused body is still read after the answer, so that the client sees the answer and stops.
- */
-export const LINGER_MS = 2_000;
-export const LINGER_BYTES = SINGLE_BODY_BYTES;
+/** Time for which the rest of a refused body is read and dropped, so that its client comes to read the answer. */
+export const LINGER_MS = 30_000;
+/** Time without data after which that ends. */
+export const LINGER_IDLE_MS = 2_000;
 /** Transactions of a batch: as many as the mempool holds by default. */
 export const BATCH_TRANSACTIONS = 100_000;
 /**
@@ -34,6 +33,10 @@ export const BATCH_SLICE_BYTES = 256 * 1024;
 export const STREAMED_TRANSACTION_BYTES = 64 * 1024;
 /** Transactions of a stream that may wait for their status. Then the node reads no further ones for now. */
 export const STREAMED_TRANSACTIONS_WAITING = 10_000;
+/** Transactions of a stream that are read in one turn of the event loop: as many as the replica takes in one step. */
+export const STREAM_SLICE = 250;
+/** Parts of a stream that are no transactions, after which it ends: its body is something else. */
+export const STREAMED_UNDECODABLE = 100;
 
 // Connections and requests.
 
@@ -78,8 +81,16 @@ export const KV_LIMIT = 1_000;
 export const SEARCH_LIMIT = 100;
 /** Size at which a list ends before its `limit`. The answer says where the next one begins. */
 export const LIST_BYTES = 8 * MIB;
-/** Blocks and values that all answers hold in memory until their readers have taken them. */
+/** Memory that all answers hold until their readers have taken them. */
 export const ANSWERS_TOTAL_BYTES = 128 * MIB;
+/** Size up to which answers do not count in the total. The buffer of a socket takes them at once. */
+export const SMALL_ANSWER_BYTES = 64 * 1024;
+/** Text by which answers that have begun may exceed the total. Beyond it, they wait for other readers. */
+export const ANSWER_TEXT_BYTES = 32 * MIB;
+/** Memory for the result of a submitted transaction, without its receipt or error. */
+export const RESULT_BYTES = 256;
+/** Characters of an error's message. A message may repeat a part of the request, which can have megabytes. */
+export const MESSAGE_LENGTH = 2_000;
 /** Entries of the state that are read at a time; a value has up to 1 MiB. */
 export const KV_PAGE = 16;
 /** Requests for changes of the state that are answered at once. No state is written to the disk while one is read, for some ms. */

@@ -3,6 +3,7 @@ import type { FastifyRequest, onRequestHookHandler } from "fastify";
 import { checking, httpError } from "./errors.ts";
 
 export const BYTES_TYPE = "application/octet-stream";
+export const NDJSON = "application/x-ndjson";
 
 /** A hook for `onRequest` that refuses bodies of other content types before they are read. */
 export function takes(...types: readonly string[]): onRequestHookHandler {
@@ -21,22 +22,27 @@ export function mediaTypeOf({ headers }: FastifyRequest): string | undefined {
   return type === "" ? undefined : type;
 }
 
-function hasBody({ headers }: FastifyRequest): boolean {
+export function hasBody({ headers }: FastifyRequest): boolean {
   return headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > 0;
 }
 
-/** Whether the client wants bytes: it accepts octet-stream and not JSON. */
-export function prefersBytes({ headers }: FastifyRequest): boolean {
-  const { accept } = headers;
-  return accept !== undefined && accept.includes(BYTES_TYPE) && !accept.includes("application/json");
+/** Whether the client wants bytes: it names octet-stream, and does not name JSON with as much weight. */
+export function prefersBytes({ headers: { accept } }: FastifyRequest): boolean {
+  return weightOf(BYTES_TYPE, accept) > weightOf("application/json", accept);
 }
 
 /** Whether the client takes answers that are compressed with gzip. */
 export function takesGzip({ headers }: FastifyRequest): boolean {
-  const codings = String(headers["accept-encoding"] ?? "")
-    .toLowerCase()
-    .split(",");
-  return codings.some((coding) => /^\s*gzip\s*(;\s*q=(?!0(\.0*)?\s*$).*)?$/.test(coding));
+  return weightOf("gzip", headers["accept-encoding"]) > 0;
+}
+
+/** Weight that a header such as Accept gives to a name (RFC 9110, 12.4.2); 0 if the name is not in it. */
+function weightOf(name: string, header: string | readonly string[] = ""): number {
+  for (const element of String(header).toLowerCase().split(",")) {
+    const [named, ...parameters] = element.split(";").map((part) => part.trim());
+    if (named === name) return Number(parameters.find((each) => each.startsWith("q="))?.slice(2) ?? 1) || 0;
+  }
+  return 0;
 }
 
 /** Whether the client has the version with this ETag, by `If-None-Match`. RFC 9110 demands the weak comparison. */

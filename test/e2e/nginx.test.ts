@@ -51,7 +51,7 @@ function scratchConfiguration(nodeAt: string): string {
     .replace("listen [::]:443 ssl;", "")
     .replace("listen 443", `listen 127.0.0.1:${PORT}`)
     .replaceAll(`/etc/letsencrypt/live/${NAME}`, dir)
-    .replace("127.0.0.1:26601", nodeAt);
+    .replaceAll("127.0.0.1:26601", nodeAt);
   const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
     (kind) => `${kind}_temp_path ${dir}/${kind};`,
   );
@@ -64,16 +64,12 @@ interface Asked {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
+function address() {
+  return { host: "127.0.0.1", port: PORT, servername: NAME, ca: readFileSync(certificate), agent: false };
+}
+
 async function ask(path: string, options: Asked = {}, body = ""): Promise<IncomingMessage> {
-  const address = {
-    host: "127.0.0.1",
-    port: PORT,
-    path,
-    servername: NAME,
-    ca: readFileSync(certificate),
-    agent: false,
-  };
-  const asking = request({ ...address, ...options, headers: { host: NAME, ...options.headers } });
+  const asking = request({ ...address(), path, ...options, headers: { host: NAME, ...options.headers } });
   asking.end(body);
   const [response] = (await once(asking, "response")) as [IncomingMessage];
   return response;
@@ -86,6 +82,21 @@ test.skipIf(!isThere)("nginx passes requests and answers on, with large bodies a
     ask("/v1/transactions", { method: "POST", headers: { ...JSON_HEADERS, ...headers } }, body);
   expect((await post({})).statusCode).toBe(401);
   expect((await post({ authorization: "Bearer s" })).statusCode).toBe(200);
+});
+
+test.skipIf(!isThere)("nginx passes submissions and their lines on while the long request lasts", async () => {
+  const headers = { host: NAME, authorization: "Bearer s", "content-type": "application/octet-stream" };
+  const asking = request({ ...address(), path: "/v1/transactions/stream", method: "POST", headers });
+  let told = "";
+  asking.on("response", (response) => response.setEncoding("utf8").on("data", (chunk: string) => (told += chunk)));
+  asking.flushHeaders();
+  await expect.poll(() => told, { timeout: 10_000 }).toBe("\n");
+  for (const count of [1, 2, 3]) {
+    asking.write(Buffer.from([1, count]));
+    await expect.poll(() => told.split("irreversible").length - 1, { timeout: 10_000 }).toBe(count);
+  }
+  asking.end();
+  await once(asking, "close");
 });
 
 test.skipIf(!isThere)("nginx passes each block of a stream on at once", async () => {

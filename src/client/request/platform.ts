@@ -29,6 +29,23 @@ export const WEB: Platform = {
   connections: isNode ? Number.POSITIVE_INFINITY : 6,
 };
 
+/**
+ * Whether requests go straight to their node, by the `fetch` of Node.js as it comes. A replaced `fetch`, a proxy or options
+ * for connections would not apply to a request that is made in another way.
+ */
+export function isDirect(platform: Pick<Platform, "fetch">): boolean {
+  if (platform.fetch !== WEB.fetch || !String(globalThis.fetch).includes("internal/deps/undici")) return false;
+  // The package undici and Node.js keep the dispatcher of `fetch` under these names.
+  const [dispatcher] = [2, 1].flatMap(
+    (version) => Reflect.get(globalThis, Symbol.for(`undici.globalDispatcher.${version}`)) ?? [],
+  ) as object[];
+  if (dispatcher === undefined) return true;
+  const isComposed = Reflect.get(dispatcher, "dispatch") !== Reflect.get(Object.getPrototypeOf(dispatcher), "dispatch");
+  const options = Object.getOwnPropertySymbols(dispatcher).find(({ description }) => description === "options");
+  const { connect } = (options && Reflect.get(dispatcher, options)) ?? {};
+  return /^_?Agent$/.test(dispatcher.constructor.name) && !isComposed && connect === undefined;
+}
+
 /** Longest time of a timer. A longer one, `Infinity` included, would end after 1 ms. */
 const TIMER_MAX_MS = 2 ** 31 - 1;
 

@@ -3,6 +3,7 @@
  * while it reads the answer, so other platforms go on with requests of their own.
  */
 import type { ClientRequest, IncomingMessage } from "node:http";
+import { RESULT_LINE_BYTES } from "../request/answerLimits.ts";
 import { encodeBatch, type PreparedTransaction } from "./transactions.ts";
 
 /** Largest transaction that a stream takes. */
@@ -52,11 +53,20 @@ export class SubmissionStream {
   #rest = "";
   #wasOpen = false;
 
-  /** Returns undefined where a request cannot be sent while its answer is read. */
+  /**
+   * Returns undefined where a request cannot be sent while its answer is read, and for a target that no request can have.
+   * The client goes on with its other requests then, whose errors say what is wrong.
+   */
   static open(target: StreamTarget): SubmissionStream | undefined {
     const name = target.url.startsWith("https:") ? "node:https" : "node:http";
     const http = globalThis.process?.getBuiltinModule?.(name) as unknown as HttpModule | undefined;
-    return http && new SubmissionStream(http, target);
+    try {
+      // `fetch` refuses a URL with a password, and this module would send it.
+      const { username, password } = new URL(target.url);
+      return http && username + password === "" ? new SubmissionStream(http, target) : undefined;
+    } catch {
+      return undefined;
+    }
   }
 
   private constructor(http: HttpModule, target: StreamTarget) {
@@ -72,7 +82,7 @@ export class SubmissionStream {
       },
     });
     const close = (): void => this.#close();
-    this.#request.once("response", (response) => this.#opened(response)).once("error", close);
+    this.#request.once("response", (response) => this.#opened(response)).on("error", close);
     this.#request.once("socket", (socket) => void socket.unref());
     this.#request.flushHeaders();
     this.#timer = setInterval(() => this.#look(), LOOK_MS);
@@ -87,7 +97,7 @@ export class SubmissionStream {
     return this.#state === "ending" || this.#state === "closed";
   }
 
-  /** True if the stream ended without ever taking a transaction. */
+  /** True if the stream is over and was never open. */
   get wasRefused(): boolean {
     return this.#state === "closed" && !this.#wasOpen;
   }
@@ -121,15 +131,21 @@ export class SubmissionStream {
   #opened(response: IncomingMessage): void {
     response.setEncoding("utf8");
     response.once("close", () => this.#close()).on("error", () => this.#close());
-    if (response.statusCode !== 200) return void response.resume();
+    if (response.statusCode !== 200) return this.#close();
     response.on("data", (text: string) => this.#read(text));
   }
 
   #read(text: string): void {
-    if (this.#state === "opening") this.#state = "open";
-    this.#wasOpen = true;
-    const lines = (this.#rest + text).split("\n");
+    if (!this.#wasOpen) {
+      // A node begins with an empty line. Whatever else answers here is no stream.
+      if (this.#state !== "opening" || !text.startsWith("\n")) return this.#close();
+      this.#state = "open";
+      this.#wasOpen = true;
+    }
+    const lines = text.split("\n");
+    lines[0] = this.#rest + lines[0];
     this.#rest = lines.pop() as string;
+    if (this.#rest.length > RESULT_LINE_BYTES) return this.#close();
     for (const line of lines) if (line !== "") this.#answered(line);
     if (this.#waiting.size === 0) this.#request.socket?.unref();
   }
@@ -156,6 +172,8 @@ export class SubmissionStream {
   /** Takes no further transactions. Those that were sent are still answered. */
   end(): void {
     if (this.isOver) return;
+    // A proxy that collects bodies would pass the request on now, and its answer would make the stream look open.
+    if (!this.#wasOpen) return this.#close();
     this.#state = "ending";
     this.#request.end();
   }

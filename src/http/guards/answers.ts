@@ -1,0 +1,104 @@
+/**
+ * Memory for answers until their readers have taken them. No route can get round it: an answer that is sent whole is
+ * counted as it leaves, and a stream is sent only if its route has said what it holds.
+ */
+import type { ServerResponse } from "node:http";
+import { Readable, Stream } from "node:stream";
+import { setImmediate as eventLoop } from "node:timers/promises";
+import type { FastifyInstance, FastifyReply } from "fastify";
+import { ANSWER_TEXT_BYTES, CHUNK_BYTES, SMALL_ANSWER_BYTES } from "../../directory/limits.ts";
+import { bufferChunks, joined } from "../json/blockJson.ts";
+import { Budget } from "./budget.ts";
+import { isReading } from "./requests.ts";
+
+export class Answers {
+  readonly #budget: Budget;
+  readonly #smallBytes: number;
+  /** Answers whose routes have said what they hold. */
+  readonly #declared = new WeakSet<ServerResponse>();
+  /** Bytes of the pieces of text that wait for their readers. */
+  #textBytes = 0;
+  /** Resolves when a reader has taken its piece of text. */
+  #taken: PromiseWithResolvers<void> | undefined;
+
+  /** @param smallBytes size up to which an answer does not count */
+  constructor(total: number, clientPercent: number, smallBytes = SMALL_ANSWER_BYTES) {
+    this.#smallBytes = smallBytes;
+    this.#budget = new Budget({
+      total,
+      clientPercent,
+      unit: "bytes of answers under way",
+      full: ["BUSY", "too many large answers at once; try again"],
+      free: smallBytes,
+    });
+  }
+
+  /** Counts so many bytes for an answer from now on. Throws HttpError if there is no room for them. */
+  hold({ raw }: FastifyReply, bytes: number): void {
+    this.#budget.hold(raw, bytes);
+    this.#declared.add(raw);
+  }
+
+  /** Counts bytes as {@link hold} does, but never refuses: it is for answers to what has been done already. */
+  keep({ raw }: FastifyReply, bytes: number): void {
+    this.#budget.keep(raw, bytes);
+    this.#declared.add(raw);
+  }
+
+  /**
+   * Sends text that is written piece by piece, as fast as the reader takes it. The route has counted what the text is
+   * made of; each piece counts besides, because JSON may be many times as long.
+   */
+  sendText(reply: FastifyReply, type: string, pieces: Iterable<string>): FastifyReply {
+    const text = reply.request.method === "HEAD" ? [] : joined(pieces);
+    return reply.type(type).send(Readable.from(this.#chunks(reply.raw, text)));
+  }
+
+  async *#chunks(response: ServerResponse, pieces: Iterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
+    const held = this.#budget.heldBy(response);
+    while (held > 0 && this.#mustWait(response)) await this.#nextTaken();
+    if (response.destroyed) return;
+    for (const piece of pieces) {
+      this.#budget.keep(response, held + piece.length);
+      this.#textBytes += piece.length;
+      try {
+        yield* bufferChunks(piece);
+      } finally {
+        this.#budget.keep(response, held);
+        this.#textBytes -= piece.length;
+        this.#taken?.resolve();
+        this.#taken = undefined;
+      }
+      // Only the last piece is short. A short answer is sent in one turn, because each turn takes long on a busy node.
+      if (piece.length < CHUNK_BYTES) return;
+      await eventLoop();
+      while (this.#mustWait(response)) await this.#nextTaken();
+      if (response.destroyed) return;
+    }
+  }
+
+  /** Whether text has overdrawn the budget. That passes: its readers take it, or they are cut off. */
+  #mustWait(response: ServerResponse): boolean {
+    return this.#textBytes > ANSWER_TEXT_BYTES && this.#budget.isOverdrawn(response) && !response.destroyed;
+  }
+
+  #nextTaken(): Promise<void> {
+    return (this.#taken ??= Promise.withResolvers()).promise;
+  }
+
+  install(app: FastifyInstance): void {
+    app.addHook("onSend", (request, reply, payload, done) => {
+      if (payload instanceof Stream && !this.#declared.has(reply.raw))
+        throw new Error(`${request.routeOptions.url} sends a stream, and has not said what it holds`);
+      if (typeof payload !== "string" && !Buffer.isBuffer(payload)) return done();
+      const length = Buffer.byteLength(payload);
+      if (length <= this.#smallBytes || request.method === "HEAD") return done();
+      if (isReading(request) && reply.statusCode === 200) this.hold(reply, length);
+      else this.keep(reply, length);
+      // In chunks, because a single write shows no progress until the reader has taken all of it.
+      const bytes = typeof payload === "string" ? Buffer.from(payload) : payload;
+      void reply.header("content-length", length);
+      done(null, Readable.from(bufferChunks(bytes)));
+    });
+  }
+}

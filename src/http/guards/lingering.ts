@@ -1,0 +1,62 @@
+/**
+ * The rest of a body that is not wanted. Most clients read an answer only after they have sent the whole request. If the
+ * connection closed before, the system would reset it, and they would never see the answer (RFC 9112, 9.6).
+ */
+import type { IncomingMessage } from "node:http";
+import { Socket } from "node:net";
+import type { FastifyInstance } from "fastify";
+import { LINGER_IDLE_MS, LINGER_MS, SINGLE_BODY_BYTES } from "../../directory/limits.ts";
+import { hasBody } from "../negotiation.ts";
+import { awaitsContinue } from "./bodies.ts";
+
+/** Reads and drops what a client still sends after it has been answered. */
+export function lingerAfterAnswers(app: FastifyInstance): void {
+  app.addHook("onSend", (request, reply, _, done) => {
+    const { raw } = request;
+    const isTooLarge = reply.statusCode === 413;
+    if (raw.complete || !hasBody(request)) {
+      if (isTooLarge) void reply.removeHeader("connection");
+      return done();
+    }
+    closeLater(raw);
+    if (isTooLarge) void reply.header("connection", "close");
+    const readsItself = reply.statusCode === 200 && request.routeOptions.config.readsWhileAnswering === true;
+    if (isTooLarge || readsItself || reply.raw.shouldKeepAlive || awaitsContinue(raw)) done();
+    else whenRead(raw, done);
+  });
+}
+
+/** Ends only this side of a connection that closes with the answer. The other one is read while the client sends. */
+function closeLater(request: IncomingMessage): void {
+  const { socket } = request;
+  if (!(socket instanceof Socket)) return; // a request that `inject` has made
+  // Node.js calls this method after the last answer of a connection.
+  socket.destroySoon = () => {
+    if (request.complete) return Socket.prototype.destroySoon.call(socket);
+    socket.end();
+    const until = performance.now() + LINGER_MS;
+    let read = socket.bytesRead;
+    const timer = setInterval(() => {
+      if (socket.bytesRead === read || performance.now() > until) socket.destroy();
+      read = socket.bytesRead;
+    }, LINGER_IDLE_MS).unref();
+    socket.once("close", () => clearInterval(timer));
+  };
+}
+
+/**
+ * Calls `done` when a body of the usual size has been read, or after a moment. A proxy that cannot send all of it would
+ * take the node for a broken one.
+ */
+function whenRead(request: IncomingMessage, done: () => void): void {
+  let left = SINGLE_BODY_BYTES;
+  const goOn = (): void => {
+    clearTimeout(timer);
+    request.off("data", count).off("end", goOn).off("close", goOn);
+    request.resume();
+    done();
+  };
+  const count = ({ length }: Buffer): void => void ((left -= length) < 0 && goOn());
+  const timer = setTimeout(goOn, LINGER_IDLE_MS);
+  request.on("data", count).once("end", goOn).once("close", goOn);
+}
