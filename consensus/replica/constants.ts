@@ -35,8 +35,11 @@ export const READS_MAX = 10_000;
 export const READ_ASKERS_MAX = 1_000;
 /** Time that a read waits for a leader and for this node's state, ms. Most elections take less. */
 export const READ_PATIENCE_MS = 3_000;
-/** Time after which an unanswered question to the leader is repeated, ms. */
+/** Time after which an unanswered question is repeated, ms. */
 export const READ_ASK_AGAIN_MS = 250;
+/** Minimum time between two questions to all BFT producers, and the same while an earlier one is open, ms. */
+export const READ_QUESTION_EVERY_MS = 5;
+export const READ_QUESTION_OVERLAP_MS = 50;
 
 /**
  * Election timeouts that a stopping node waits at most: two to hand over its lead, two for the transactions that it

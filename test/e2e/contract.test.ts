@@ -26,6 +26,7 @@ const ELSEWHERE = [
   "NO_KV",
   "POST /v1/lead/pass", // the lone producer has nobody to pass it to
   "NO_PROOF", // seen or not by timing: once its block is certified a transaction has a proof
+  "NO_QUORUM",
   "NO_SNAPSHOT",
   "NO_TOPICS",
   "NO_VERSION",

@@ -74,9 +74,9 @@ export function messageText(message: MessageView): MessageText | undefined {
     case "evidence":
       return { shape: "no", text: "proof of a lie" };
     case "readIndex":
-      return { shape: "ask", text: "still leading?" };
+      return { shape: "ask", text: "what is decided?" };
     case "readIndexReply":
-      return { shape: "yes", text: "yes" };
+      return { shape: "yes", text: "this height" };
     case "transactions":
       return { shape: "other", text: "transaction" };
     default:

@@ -16,7 +16,7 @@ const [SELF, LEADER, NEXT, A, B] = KEYS;
 class Node {
   now = 1_000;
   readonly state = { view: 1, leader: LEADER };
-  readonly irreversible = { height: 5 };
+  readonly irreversible = { height: 5, setsAfter: { current: {} } };
   readonly engine: number[] = [];
   readonly sent: { to: string; number: number; height?: number }[] = [];
   readonly told: unknown[] = [];
@@ -25,13 +25,13 @@ class Node {
     {
       start: {
         self: SELF,
-        genesis: { chainId: CHAIN_ID },
+        genesis: { chainId: CHAIN_ID, engine: "raft" },
         seed: 1,
         // Numbers of questions are taken from the first six bytes: 1, 2 and so on.
         sign: () => new Uint8Array(64).with(5, ++this.#signed),
       },
       now: () => this.now,
-      ledger: { irreversible: this.irreversible },
+      ledger: { irreversible: this.irreversible, head: this.irreversible },
       effects: { add: ({ kind: _, ...outcome }) => void this.told.push(outcome) },
     },
     {

@@ -1,0 +1,125 @@
+/**
+ * Linearizable reads under BFT [B10]. No single producer can be believed, so the node asks all of them for the height of
+ * their highest prepared block. A read may look at the state when a quorum has named heights that are irreversible here.
+ * A height that is too high is never reached, and the quorum forms without it. One that is too low hides nothing, because
+ * each quorum has an honest producer that knows the newest irreversible block.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import { hasQuorum } from "../../bft/rules.ts";
+import type { Engine } from "../../engine.ts";
+import { encodeReadIndex, QUORUM_QUESTIONS_FROM } from "../../messages.ts";
+import { READ_ASK_AGAIN_MS, READ_QUESTION_EVERY_MS, READ_QUESTION_OVERLAP_MS } from "../constants.ts";
+import type { Core } from "../core.ts";
+import type { ReadRefusal } from "../types.ts";
+
+export interface Read {
+  readonly request: number;
+  /** Time at which the read is refused, ms. */
+  readonly until: number;
+}
+
+interface Question {
+  readonly number: number;
+  /** Reads that arrived before the question was sent, in order of arrival. Never empty. */
+  reads: readonly Read[];
+  /** Lowest height that each producer has named since the question was sent. */
+  readonly heights: Map<PeerKey, number>;
+}
+
+export class QuorumReads {
+  readonly #core: Core;
+  readonly #transport: Transport;
+  readonly #engine: () => Engine;
+  readonly #drawNumber: () => number;
+  /** Open questions, oldest first. */
+  #questions: Question[] = [];
+  /** Times at which the newest question was first sent, and at which it is repeated, ms. */
+  #askedAt = Number.NEGATIVE_INFINITY;
+  #againAt = Number.POSITIVE_INFINITY;
+
+  /** @param drawNumber draws a number below {@link QUORUM_QUESTIONS_FROM} that nobody can foretell */
+  constructor(core: Core, transport: Transport, engine: () => Engine, drawNumber: () => number) {
+    this.#core = core;
+    this.#transport = transport;
+    this.#engine = engine;
+    this.#drawNumber = drawNumber;
+  }
+
+  /** Number of open questions. */
+  get size(): number {
+    return this.#questions.length;
+  }
+
+  /** Time at which a read expires or a question is repeated, ms. */
+  get deadline(): number {
+    const first = this.#questions[0]?.reads[0];
+    return first === undefined ? Number.POSITIVE_INFINITY : Math.min(first.until, this.#againAt);
+  }
+
+  /** Earliest time of the next question, ms. Each one costs every producer a signature. */
+  get mayAskAt(): number {
+    return this.#askedAt + (this.size === 0 ? READ_QUESTION_EVERY_MS : READ_QUESTION_OVERLAP_MS);
+  }
+
+  ask(reads: readonly Read[]): void {
+    const question = { number: QUORUM_QUESTIONS_FROM + this.#drawNumber(), reads, heights: new Map() };
+    this.#questions.push(question);
+    this.#askedAt = this.#core.now();
+    this.#send(question);
+  }
+
+  /** Takes a signed answer. It was given after all earlier questions were sent, so it answers those, too. */
+  receive(producer: PeerKey, number: number, height: number): void {
+    const answered = this.#questions.findIndex((question) => question.number === number);
+    for (const { heights } of this.#questions.slice(0, answered + 1))
+      heights.set(producer, Math.min(height, heights.get(producer) ?? height));
+  }
+
+  /** Removes the reads that may look at the irreversible state now, and returns them. */
+  takeReadable(): Read[] {
+    const newest = this.#questions.at(-1);
+    if (newest === undefined) return [];
+    const own = this.#engine().bft?.readHeight;
+    if (own !== undefined) this.receive(this.#core.start.self, newest.number, own);
+    const confirmed = this.#questions.findLastIndex((question) => this.#isConfirmed(question));
+    return this.#questions.splice(0, confirmed + 1).flatMap(({ reads }) => reads);
+  }
+
+  /** Removes all reads, and returns them. */
+  takeAll(): Read[] {
+    return this.#questions.splice(0).flatMap(({ reads }) => reads);
+  }
+
+  /** Refuses the reads whose time is over, and repeats the newest question. */
+  tick(refuse: (reads: readonly Read[], why: ReadRefusal) => void): void {
+    const now = this.#core.now();
+    for (const question of this.#questions) {
+      const over = question.reads.filter(({ until }) => until <= now);
+      if (over.length === 0) break;
+      question.reads = question.reads.slice(over.length);
+      const isAnswered = hasQuorum(this.#core.ledger.irreversible.setsAfter, (key) => question.heights.has(key));
+      refuse(over, isAnswered ? "behind" : "noQuorum");
+    }
+    this.#questions = this.#questions.filter(({ reads }) => reads.length > 0);
+    const newest = this.#questions.at(-1);
+    if (newest !== undefined && this.#againAt <= now) this.#send(newest);
+  }
+
+  /** Whether nothing above the irreversible block was decided when the question was sent. */
+  #isConfirmed(question: Question): boolean {
+    return hasQuorum(this.#core.ledger.irreversible.setsAfter, (key) => this.#isReached(question, key));
+  }
+
+  #isReached({ heights }: Question, producer: PeerKey): boolean {
+    return (heights.get(producer) ?? Number.POSITIVE_INFINITY) <= this.#core.ledger.irreversible.height;
+  }
+
+  /** Asks the producers whose answer is missing or too high. A prepared block may be given up for a lower one. */
+  #send(question: Question): void {
+    const { ledger, now } = this.#core;
+    this.#againAt = now() + READ_ASK_AGAIN_MS;
+    const awaited = ledger.irreversible.setsAfter.members.filter((key) => !this.#isReached(question, key));
+    this.#transport.multicast(awaited, "urgent", encodeReadIndex(question.number), { durable: false });
+  }
+}
