@@ -1,0 +1,53 @@
+/** The view timeout of BFT follows the time that decisions take (docs/protocol.md, section 7, "View changes"). */
+import { expect, it } from "vitest";
+import { LearnedTimeout } from "../../../consensus/bft/learnedTimeout.ts";
+
+class Chain {
+  readonly timeout = new LearnedTimeout(1_000);
+  now = 0;
+  block = { view: 1, height: 0, id: "" };
+
+  /** Decides blocks that take this long each. @returns the timeout after them, ms */
+  decide(tookMs: number, blocks = 1): number {
+    for (let i = 0; i < blocks; i++) {
+      this.block = { ...this.block, height: this.block.height + 1 };
+      this.timeout.arrived(this.block, this.now);
+      this.now += tookMs;
+      this.timeout.decided(this.block, this.now);
+    }
+    return Math.round(this.timeout.ms);
+  }
+  changeView(times = 1): void {
+    for (let i = 0; i < times; i++) this.timeout.viewGivenUp();
+    this.block = { ...this.block, view: this.block.view + times };
+  }
+}
+
+it("A leader that delays every block does not raise the timeout while it leads", () => {
+  expect(new Chain().decide(990, 100)).toBe(1_000);
+});
+
+it("The timeout doubles at most with each view change, up to three times a decision", () => {
+  const chain = new Chain();
+  const timeouts = [1, 2, 3, 4].map(() => {
+    chain.changeView();
+    return chain.decide(1_600, 5);
+  });
+  expect(timeouts).toEqual([2_000, 4_000, 4_800, 4_800]);
+});
+
+it("The timeout is at most eight times the setting, and comes down with fast decisions", () => {
+  const chain = new Chain();
+  chain.changeView(50);
+  expect(chain.decide(60_000)).toBe(8_000);
+  expect(chain.decide(5, 20)).toBe(1_000);
+  expect(chain.decide(990)).toBe(1_000);
+});
+
+it("The time that a block waits for a view change teaches nothing", () => {
+  const chain = new Chain();
+  chain.timeout.arrived({ view: 1, height: 1, id: "" }, 0);
+  chain.changeView();
+  chain.now = 1_200;
+  expect(chain.decide(5)).toBe(1_000);
+});

@@ -1,0 +1,60 @@
+/** The view timeout of BFT adapts to the network (docs/protocol.md, section 7, "View changes"). */
+import { expect, it } from "vitest";
+import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
+import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { decide, highestView, turnOf } from "../../../../tools/sim/scenarios/conformance.ts";
+
+const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
+
+/** Writes at one producer after the other. @returns the time that each write took, ms */
+function write(cluster: Cluster, count: number): number[] {
+  return Array.from({ length: count }, (_, n) => {
+    const id = cluster.write(n % 4, `key ${n}`);
+    return cluster.until("a write is decided", () => cluster.placeOf(id) !== undefined, 50_000);
+  });
+}
+
+/** Lets the leader die silently while all others have a transaction. @returns the time until the next view, ms */
+function failover(cluster: Cluster): number {
+  const view = highestView(cluster);
+  const leader = turnOf(cluster, view);
+  cluster.crash(leader, true);
+  for (const index of cluster.up) cluster.submit(index);
+  const tookMs = cluster.until("the view changes", () => highestView(cluster) > view, 10 * viewTimeoutMs);
+  decide(cluster, cluster.up[0] as number, 10 * viewTimeoutMs);
+  return tookMs;
+}
+
+it("With 800 ms one way the view stops changing, and a write takes four messages", () => {
+  const latency = { ...NO_FAULTS.latency, lowMs: 800, highMs: 800, jitter: 0.05 };
+  const cluster = Cluster.closed(4, { engine: "bft", faults: { ...NO_FAULTS, latency } });
+  cluster.startAll();
+  cluster.advance(10_000);
+  write(cluster, 8);
+  const view = highestView(cluster);
+  expect(Math.max(...write(cluster, 12))).toBeLessThan(4.5 * 800);
+  expect(highestView(cluster)).toBe(view);
+});
+
+it("After a slow time a fast network replaces a silent leader as quickly as before", () => {
+  const cluster = openBftCluster(4);
+  const { network } = cluster.simulation;
+  network.profile = { ...NO_FAULTS, latency: { ...NO_FAULTS.latency, tailChance: 1, tailMs: 1_200 } };
+  write(cluster, 10);
+  expect(highestView(cluster)).toBeGreaterThan(1);
+  network.profile = NO_FAULTS;
+  cluster.advance(5_000);
+  write(cluster, 25);
+  cluster.settle();
+  expect(failover(cluster)).toBeLessThan(1.3 * viewTimeoutMs);
+});
+
+it("A failover on a fast network does not slow down the next one", () => {
+  const cluster = openBftCluster(7);
+  cluster.advance(3_000);
+  for (let i = 0; i < 2; i++) {
+    expect(failover(cluster)).toBeLessThan(1.3 * viewTimeoutMs);
+    cluster.settle();
+  }
+});
