@@ -85,6 +85,9 @@ describe("Wrong usage gives status 2 and one message on standard error", () => {
     [["devnet", "--load", "0"], /--load 0/],
     [["testnet", "t", "--producers", "0"], /--producers 0/],
     [["testnet", "t", "--base-port", "65530"], /do not fit/],
+    [["testnet", "t", "--rules", "99"], /--rules 99: must be a whole number from 1 to/],
+    [["init", "i", "--rules", "1", "--newest-rules"], /give one of them/],
+    [["init", "i", "--rules", "1", "--genesis", "g"], /--rules: the chain of --genesis has its rules/],
     [["init", "i", "--listen", "nowhere"], /--listen: .*nowhere/],
     [["init", "i", "--engine", "bft", "--genesis", "g"], /--engine: the chain of --genesis has its engine/],
     [
@@ -217,9 +220,16 @@ describe("Commands that make nodes", () => {
       ["testnet", "node0/genesis.json"],
       ["init", "genesis.json"],
     ] as const) {
-      expect((await cairn([command, `newest-${command}`, "--newest-rules"])).status).toBe(0);
-      const file = join(root, `newest-${command}`, genesis);
-      expect(JSON.parse(readFileSync(file, "utf8"))).toMatchObject({ rules: RULES_VERSION });
+      for (const [flags, rules] of [
+        [[], RULES_VERSION],
+        [["--newest-rules"], RULES_VERSION],
+        [["--rules", "4"], 4],
+        [["--rules", "1"], undefined],
+      ] as const) {
+        const dir = `${command}-rules${flags.join("")}`;
+        expect((await cairn([command, dir, ...flags])).status).toBe(0);
+        expect(JSON.parse(readFileSync(join(root, dir, genesis), "utf8")).rules).toBe(rules);
+      }
     }
     const again = await cairn(["testnet", "net"]);
     expect([again.status, again.err]).toEqual([2, expect.stringContaining("not empty")]);
