@@ -1,0 +1,45 @@
+/** The changes of the producers that answers have beside a proof, so that the genesis is enough to check them. */
+import { fromBase64Url } from "../../base/base64url.ts";
+import { headerMessage } from "../../chain/block/header.ts";
+import { CHANGES_MAX, type ProducersProof } from "../../consensus/proofs/producersProof.ts";
+import type { NodeApi } from "../node/api.ts";
+
+/** Most bytes of JSON, enough for some 500 changes of four producers. Answers have no changes if there are more. */
+const CHANGES_MAX_BYTES = 1024 * 1024;
+
+/** Keeps the proofs of the changes, since making one reads two blocks. */
+export class ProducerChanges {
+  readonly #api: Pick<NodeApi, "producersProof">;
+  #proofs: readonly ProducersProof[] = [];
+  #bytes = 0;
+
+  constructor(api: Pick<NodeApi, "producersProof">) {
+    this.#api = api;
+  }
+
+  /** The field `producers` of an answer: all changes that this node can prove. */
+  async field(): Promise<{ readonly producers?: ProducersProof[] }> {
+    while (this.#bytes <= CHANGES_MAX_BYTES) {
+      const known = this.#proofs;
+      const last = known.at(-1);
+      // The last proof is made again when it grows, so that all others are full.
+      const isFull = last === undefined || last.changes.length === CHANGES_MAX;
+      const newer = await this.#api.producersProof(last === undefined ? 0 : newestHeight(last));
+      if (!("proof" in newer) || newer.proof.changes.length === 0) break;
+      const answer = isFull ? newer : await this.#api.producersProof(last.above);
+      if (!("proof" in answer)) break;
+      // Another request may have added them in the meantime.
+      if (this.#proofs !== known) continue;
+      this.#proofs = [...(isFull ? known : known.slice(0, -1)), answer.proof];
+      this.#bytes = JSON.stringify(this.#proofs).length;
+    }
+    return this.#proofs.length === 0 || this.#bytes > CHANGES_MAX_BYTES ? {} : { producers: [...this.#proofs] };
+  }
+}
+
+/** Height of the block that began the last change of a proof. */
+function newestHeight({ changes }: ProducersProof): number {
+  const header = headerMessage.decode(fromBase64Url(changes.at(-1)?.header ?? "") ?? new Uint8Array(0));
+  if (!header.ok) throw new Error("the header of a change of the producers does not decode");
+  return header.value.height;
+}

@@ -1,0 +1,64 @@
+import { expect, test } from "vitest";
+import { toBase64Url } from "../../base/base64url.ts";
+import { headerMessage } from "../../chain/block/header.ts";
+import { CHANGES_MAX, PRODUCERS_PROOF_FORMAT } from "../../consensus/proofs/producersProof.ts";
+import { ProducerChanges } from "../../src/http/producerChanges.ts";
+
+const HASH = "0".repeat(64);
+const HASHES = {
+  parent: HASH,
+  producer: HASH,
+  transactionRoot: HASH,
+  receiptRoot: HASH,
+  stateHash: HASH,
+  historyRoot: HASH,
+};
+
+/** A chain in which each block up to `count` begins a change. */
+function chainOf(certificate = "") {
+  const chain = { count: 0, proven: 0 };
+  const changes = new ProducerChanges({
+    producersProof: async (above) => {
+      const proven = Array.from({ length: Math.min(CHANGES_MAX, chain.count - above) }, (_, i) => {
+        const header = {
+          ...HASHES,
+          height: above + i + 1,
+          view: 1,
+          time: 1,
+          irreversibleHeight: 0,
+          configuration: HASH,
+          closing: false,
+        };
+        return { header: toBase64Url(headerMessage.encode(header)), producers: [], historyPath: [], certificate };
+      });
+      chain.proven += proven.length;
+      return { proof: { format: PRODUCERS_PROOF_FORMAT, chainId: HASH, above, changes: proven } };
+    },
+  });
+  const pages = async () => (await changes.field()).producers?.map(({ above, changes: { length } }) => [above, length]);
+  return { chain, pages };
+}
+
+test("Answers have each change once, in full proofs, and a known change is not proven again", async () => {
+  const { chain, pages } = chainOf();
+  expect(await pages()).toBeUndefined();
+  chain.count = 1;
+  expect(await pages()).toEqual([[0, 1]]);
+  chain.count = 70;
+  for (const each of await Promise.all([pages(), pages()]))
+    expect(each).toEqual([
+      [0, 32],
+      [32, 32],
+      [64, 6],
+    ]);
+  const { proven } = chain;
+  await pages();
+  expect(chain.proven).toBe(proven);
+});
+
+test("Changes beyond the bound are neither kept nor sent", async () => {
+  const { chain, pages } = chainOf("A".repeat(20_000));
+  chain.count = 1_000;
+  expect(await pages()).toBeUndefined();
+  expect(chain.proven).toBe(64);
+});
