@@ -101,7 +101,10 @@ function genesisText({ name, json }: File): Child {
 
 async function resultOf(file: unknown, ofChain: unknown, known: unknown): Promise<HTMLElement[]> {
   try {
-    return resultText(await checkSaved(file, ofChain, known), ofChain as GenesisJson);
+    const shown = await checkSaved(file, ofChain, known);
+    const unproven = "unproven" in shown ? shown.unproven.join(", ") : "";
+    const note = element("p", "bad", "The proof says nothing about these fields of the file: ", userText(unproven));
+    return [...resultText(shown, ofChain as GenesisJson), ...(unproven === "" ? [] : [note])];
   } catch (error) {
     return [element("h2", "outcome bad", "Not checked: ", (error as Error).message)];
   }
@@ -188,6 +191,8 @@ type Nothing = Extract<SavedVerdict, { readonly kind: "nothing" }>;
 /** What to do about a proof that may be right. */
 const HINTS: Readonly<Record<Nothing["code"], () => HTMLElement[]>> = {
   PROOF_INVALID: () => [],
+  OTHER_QUESTION: () => [],
+  TOO_OLD: () => [],
   PRODUCERS_UNKNOWN: () => [
     element(
       "p",
@@ -226,7 +231,7 @@ function stateText(
   if (!hasOneKey(proven)) {
     const rows = entries.map((entry) => row(userText(keyText(entry)), userText(textOf(entry.value))));
     const what = countText(entries.length, "entry", "entries");
-    const title = ["Proven: ", nameText(rangeText(proven)), ` has ${what}, and none is left out`];
+    const title = ["Proven: ", nameText(rangeText(proven, application)), ` has ${what}, and none is left out`];
     return [element("h2", "outcome good", ...title), definitionList(facts), table(["Key", "Value"], rows), more];
   }
   const key = userText(keyText(readableKey(proven.start, application)));

@@ -6,6 +6,8 @@ import { toBase64Url } from "../../base/base64url.ts";
 import { decidedText } from "../client/light/condition.ts";
 import type { LightClient, LightError, ProvenAt } from "../client/light/index.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
+import { compareFields } from "../client/light/readableFields.ts";
+import { applicationOf } from "../client/light/trustedGenesis.ts";
 
 export const CHECKS = ["genesis", "certificates", "inclusion", "receipt"] as const;
 export type Check = (typeof CHECKS)[number];
@@ -33,6 +35,11 @@ class CheckFailed extends Error {
   }
 }
 
+/** What a page shows of a transaction: the node's answer, with the `time` of its block. */
+interface Shown {
+  readonly id: string;
+}
+
 /**
  * @param url of the node
  * @param chainId that the reader expects; empty to accept the node's own
@@ -40,7 +47,7 @@ class CheckFailed extends Error {
  */
 export async function verifyTransaction(
   url: string,
-  id: string,
+  shown: Shown,
   chainId: string,
   tell: (steps: readonly Step[]) => void,
 ): Promise<Outcome> {
@@ -58,7 +65,7 @@ export async function verifyTransaction(
     tell(steps);
   };
   try {
-    await verify(url, id, chainId, counted, (check, text) => done(check, "holds", text));
+    await verify(url, shown, chainId, counted, (check, text) => done(check, "holds", text));
   } catch (error) {
     if (!(error instanceof CheckFailed)) throw error;
     done(error.check, "fails", error.message);
@@ -76,24 +83,37 @@ export interface StateOutcome {
 /**
  * Checks in the browser that a key has a value.
  * @param key as text, or its bytes
- * @param shown the value in base64url; undefined: there is no such key
+ * @param shown the value in base64url, as text, and its version; undefined: there is no such key
  */
-export function verifyValue(url: string, key: string | Uint8Array, shown: string | undefined): Promise<StateOutcome> {
+export function verifyValue(
+  url: string,
+  key: string | Uint8Array,
+  shown: { readonly value: string; readonly text?: string | undefined; readonly version: number } | undefined,
+): Promise<StateOutcome> {
   return verifyState(url, async (light) => {
     const found = await light.get(key);
-    return { found, isSame: (found.value && toBase64Url(found.value)) === shown, what: "verified" };
+    const isValue = (found.value && toBase64Url(found.value)) === shown?.value;
+    return {
+      found,
+      isSame: isValue && found.text === shown?.text && found.version === shown?.version,
+      what: "verified",
+    };
   });
 }
 
-/** Checks in the browser that a collection has exactly these entries at the start of a list. A proof has up to 1,000. */
+/**
+ * Checks in the browser that a collection has exactly these entries at the start of a list. A proof has up to 1,000.
+ * @param isAll whether the page says that no others follow
+ */
 export function verifyEntries(
   url: string,
   collection: string,
   prefix: string,
   shown: readonly { readonly key: unknown; readonly value: unknown }[],
+  isAll: boolean,
 ): Promise<StateOutcome> {
   return verifyState(url, async (light) => {
-    const limit = Math.min(Math.max(shown.length, 1), 1_000);
+    const limit = Math.min(Math.max(shown.length + Number(isAll), 1), 1_000);
     const found = await light.entries(collection, { prefix, limit });
     const { entries, more } = found;
     const isSame = JSON.stringify(entries) === JSON.stringify(shown.slice(0, entries.length));
@@ -128,7 +148,7 @@ type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
 async function verify(
   url: string,
-  id: string,
+  shown: Shown,
   chainId: string,
   counted: Fetch,
   holds: (check: Check, text: string) => void,
@@ -145,7 +165,7 @@ async function verify(
     throw failureOf(error, "certificates");
   });
   const { height: newest = 0 } = light.head ?? {};
-  const proven = await light.transaction(id).catch((error: unknown) => {
+  const proven = await light.transaction(shown.id).catch((error: unknown) => {
     throw failureOf(error, "inclusion");
   });
   const signers = new Set(proven.claims.map(({ key }) => key)).size;
@@ -155,6 +175,9 @@ async function verify(
   );
   const { height, index, blockId } = proven;
   const { operations, payload } = provenContent(proven.transaction);
+  const [wrong] = compareFields(shown, { kind: "transaction", proven }, applicationOf(genesis)).wrong;
+  if (wrong !== undefined)
+    throw new CheckFailed(CHECK_OF[wrong] ?? "inclusion", `this page shows another ${wrong} than the proof has`);
   holds("inclusion", `transaction ${index} of block ${height}, ${blockId}: ${JSON.stringify(operations ?? payload)}`);
   holds("receipt", `in the same block: ${JSON.stringify(provenReceipt(proven))}`);
 }

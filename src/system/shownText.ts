@@ -8,8 +8,10 @@ const UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}`;
 
 const PRINTABLE_TEXT = new RegExp(`^[^${UNPRINTABLE}]*$`, "u");
 const HARMFUL = new RegExp(`[${UNPRINTABLE}\\p{Zl}\\p{Zp}]`, "gu");
-/** A colour of our own, or what may harm; ends of lines and tabs stay. */
-const COLOUR_OR_HARMFUL = new RegExp(`\\x1b\\[\\d{1,2}m|(?![\\n\\t])[${UNPRINTABLE}\\p{Zl}\\p{Zp}]`, "gu");
+/** What may harm in a text of several lines, whose ends of lines and tabs stay. */
+const HARMFUL_IN_LINES = new RegExp(`(?![\\n\\t])${HARMFUL.source}`, "gu");
+/** A colour of our own, or what may harm. Other codes can hide text. */
+const COLOUR_OR_HARMFUL = new RegExp(`\\x1b\\[(?:[012]|3[1236]|90)m|${HARMFUL_IN_LINES.source}`, "gu");
 
 /** Whether a text may be a name. */
 export function isPrintable(text: string): boolean {
@@ -26,7 +28,12 @@ export function oneLine(text: string): string {
   return text.replace(HARMFUL, escaped);
 }
 
-/** Like {@link oneLine}, for text that may have several lines and colours. */
+/** Like {@link oneLine}, for text that may have several lines. */
+export function harmlessLines(text: string): string {
+  return text.replace(HARMFUL_IN_LINES, escaped);
+}
+
+/** Like {@link harmlessLines}, for output of this program, whose colours stay. */
 export function harmless(text: string): string {
   return text.replace(COLOUR_OR_HARMFUL, (found) => (found.length > 1 ? found : escaped(found)));
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { harmless, isPrintable, oneLine, printable } from "../../src/system/shownText.ts";
+import { harmless, harmlessLines, isPrintable, oneLine, printable } from "../../src/system/shownText.ts";
 
 test.each(["می‌خواهم", "க்‌ஷ", "क्‍ष", "Zoë", "東京", "👩‍🚀", "a b"])("%s is a name", (name) => {
   expect(isPrintable(name)).toBe(true);
@@ -25,4 +25,9 @@ test("Colours, tabs and ends of lines stay", () => {
   const text = "\x1b[31mred\x1b[0m\tand\nmore";
   expect(harmless(text)).toBe(text);
   expect(harmless("\x1b[2J\x1b]0;title\x07")).toBe("\\u001b[2J\\u001b]0;title\\u0007");
+});
+
+test("No output hides text, and text from elsewhere has no colours", () => {
+  expect(harmless("a\x1b[8mb\x1b[30mc")).toBe("a\\u001b[8mb\\u001b[30mc");
+  expect(harmlessLines("\x1b[31mred\tand\nmore")).toBe("\\u001b[31mred\tand\nmore");
 });

@@ -3,6 +3,7 @@
 
     check_proof.py --genesis genesis.json proof.json          a proof, or what a page or a node saved; - is standard input
     check_proof.py --genesis genesis.json --producers p.json proof.json    with changes of the producers that it lacks
+    check_proof.py --genesis genesis.json --key greeting --max-age 60 proof.json    only a recent proof of this key
     check_proof.py --vectors vectors.json                     the test vectors, each with a bit flipped here and there
 
 Exit status: 0 all as it should be, 1 a proof does not hold, 2 wrong usage, 3 a file cannot be read.
@@ -16,7 +17,9 @@ import hashlib
 import json
 import random
 import re
+import struct
 import sys
+import time
 
 # Ed25519 (RFC 8032), verification only, in extended coordinates.
 
@@ -234,7 +237,10 @@ class Header:
         self.transaction_root, self.receipt_root = only(fields[6], 32), only(fields[7], 32)
         self.history_root, self.producer = only(fields[9], 32), only(fields[4], 32)
         self.state_hash = only(fields[8], 32)
-        number(fields[5]), number(fields[10])
+        self.data, self.time, self.irreversible_height = data, number(fields[5]), number(fields[10])
+        self.entry_hash, self.proof_hash = (fields[n][0] if fields[n] else None for n in (14, 15))
+        # Keys that have signed, if this is the header of a certificate.
+        self.signers = []
         self.closing = number(fields[13]) == 1
         self.next_configuration = fields[12][0] if fields[12] else None
         for optional in (12, 14, 15):
@@ -396,6 +402,7 @@ def by_acks(chain, data, known):
         demand(block.view == view, "an ack for a block of another view")
         chain.demand_signed(signer, b"ack", reference(view, block.height, block.id), only(parts[3], 64))
     sets.demand(signers)
+    path[0].signers = signers
     return path[0]
 
 
@@ -418,6 +425,7 @@ def by_commits(chain, data, known):
         content = reference(header.view, header.height, header.id)
         chain.demand_signed(sets.members[signer], b"commit", content, only(parts[2], 64))
     sets.demand(signers)
+    path[0].signers = signers
     return path[0]
 
 
@@ -498,7 +506,9 @@ def check_transaction(chain, proof):
     top = certified(chain, members.bytes("certificate"))
     demand_history(header.id, height, top, members.hashes("historyPath"))
     shown = {"id": leaf.hex(), "height": height, "index": index, "failure": failure_in(receipt)}
-    return shown | engines_of(chain, header, top)
+    shown |= attempt(content_in, members.bytes("transaction")) or {}
+    shown["receipt"] = attempt(receipt_in, chain, receipt) or base64url(receipt)
+    return shown | decided(chain, header, top)
 
 
 def tree_size(peaks, root):
@@ -525,13 +535,15 @@ def check_block(chain, proof):
     demand(header.height == members.count("height"), "height is not the header's")
     top = certified(chain, members.bytes("certificate"))
     demand_history(header.id, header.height, top, members.hashes("historyPath"))
-    return {"id": header.id.hex(), "height": header.height} | engines_of(chain, header, top)
+    return {"id": header.id.hex(), "height": header.height} | decided(chain, header, top)
 
 
-def engines_of(chain, header, top):
-    """Engines that decided a block and the certified one. The former is unknown when its producers are."""
+def decided(chain, header, top):
+    """A block, and who has certified it. Its own engine is unknown when its producers are."""
     judges = [each for each in chain.sets if each.judges(header)]
-    return {"engine": judges[0].engine if judges else None, "certifiedEngine": chain.sets_of(top).engine}
+    block = {"chainId": chain.id.hex(), "blockId": header.id.hex(), "time": header.time}
+    engines = {"engine": judges[0].engine if judges else None, "certifiedEngine": chain.sets_of(top).engine}
+    return block | engines | {"certifiedHeight": top.height, "signers": sorted(key.hex() for key in top.signers)}
 
 
 def check_state(chain, proof):
@@ -558,13 +570,15 @@ def check_state(chain, proof):
     entries = [Members(each, ["key", "value"]) for each in members.list("entries")]
     given = [(each.bytes("key"), sha256(each.bytes("value"))) for each in entries]
     demand(given == found, "the entries are not those of the tree")
-    return {**block, "entries": len(found), "state": [readable(chain, entry) for entry in entries]}
+    about = name_of(chain, start) | {"absent": not found} if end == start + b"\0" else {}
+    about["range"] = {"start": proof["start"], "end": proof.get("end")}
+    return {**about, **block, "entries": len(found), "state": [readable(chain, entry) for entry in entries]}
 
 
 def readable(chain, entry):
     """The built-in application keeps the height of the last write in front of a value, others have JSON."""
     key, value = entry.bytes("key"), entry.bytes("value")
-    if chain.genesis["application"].get("name") != "kv":
+    if not is_kv(chain) or not key:
         return {"key": text_of(key), "value": text_of(value)}
     return {"key": text_of(key), "value": text_of(value[8:]), "version": int.from_bytes(value[:8], "big")}
 
@@ -573,7 +587,7 @@ def text_of(data):
     try:
         return data.decode()
     except UnicodeDecodeError:
-        return {"base64url": base64.urlsafe_b64encode(data).rstrip(b"=").decode()}
+        return {"base64url": base64url(data)}
 
 
 def read_tree(data):
@@ -628,7 +642,7 @@ def check_head(chain, proof):
     path = members.hashes("consistencyPath")
     consistent = is_consistent(old.height, new.height, old.history_root, new.history_root, path)
     demand(consistent, "consistencyPath does not show that one history goes on with the other")
-    return {"from": old.id.hex(), "id": new.id.hex(), "height": new.height}
+    return {"from": old.id.hex(), "id": new.id.hex(), "height": new.height} | decided(chain, new, new)
 
 
 # Members of a change that may be missing, and how they begin in an encoded Configuration.
@@ -790,6 +804,335 @@ def check(chain, proof, formats=tuple(CHECKS)):
     return CHECKS[name](chain, proof)
 
 
+# What proven bytes say.
+
+CHAINS_OWN = b"\0cairn/producers/1\0"
+
+
+def is_kv(chain):
+    return chain.genesis["application"].get("name") == "kv"
+
+
+def base64url(data):
+    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
+
+
+def bytes_in(said):
+    """Bytes as base64url, or as JavaScript writes a Uint8Array or a Buffer; None for anything else."""
+    try:
+        if isinstance(said, str):
+            return Members({"bytes": said}, ["bytes"]).bytes("bytes")
+        if isinstance(said, dict) and said.keys() == {"type", "data"} and said["type"] == "Buffer":
+            return bytes(list(said["data"]))
+        return bytes(said[str(at)] for at in range(len(said))) if isinstance(said, dict) else None
+    except (Wrong, KeyError, TypeError, ValueError):
+        return None
+
+
+def attempt(read, *given):
+    """What `read` makes of bytes; None if they are not of its kind."""
+    try:
+        return read(*given)
+    except (Wrong, ValueError, IndexError, RecursionError, struct.error):
+        return None
+
+
+def json_in(data):
+    return json.loads(data.decode("utf-8-sig"), parse_float=number_in, parse_constant=number_in)
+
+
+def content_in(transaction):
+    """Author and operations of a transaction, or the change of the producers that it asks for."""
+    fields = fields_of(transaction, {1: "bytes", 2: "bytes", 3: "number", 4: "bytes", 5: "bytes"})
+    payload = only(fields[1])
+    content = {"author": fields[4][0].hex() if fields[4] else None, "payload": base64url(payload)}
+    if payload.startswith(CHAINS_OWN):
+        return content | {"producerChange": attempt(change_in, payload[len(CHAINS_OWN) :])}
+    operations = attempt(kv_operations, payload) or attempt(json_in, payload)
+    return content | {"operations": [operations] if isinstance(operations, dict) else operations}
+
+
+def kv_operations(payload):
+    operations = []
+    for each in fields_of(payload, {1: "bytes"})[1]:
+        kinds = fields_of(each, {1: "bytes", 2: "bytes", 3: "bytes"})
+        kind = only([n for n in kinds if kinds[n]])
+        shape = {1: {2: "bytes"}, 2: {}, 3: {2: "number", 3: "bytes", 4: "bool"}}[kind]
+        parts = fields_of(only(kinds[kind]), {1: "bytes"} | shape)
+        operation = {"key": text_of(only(parts[1]))}
+        if kind == 3:
+            operation["expectedVersion"] = "genesis" if parts[4] else number(parts[2])
+        if kind != 2:
+            operation["value"] = text_of(b"".join(parts[2 if kind == 1 else 3]))
+        operations.append({["put", "delete", "compareAndSet"][kind - 1]: operation})
+    return operations
+
+
+def change_in(data):
+    fields = fields_of(data, {1: "bytes", 2: "bytes"})
+    proposal, at, encoded = {1: [], 2: [], 3: [], 4: [], 5: [], 6: []}, 0, only(fields[1])
+    while at < len(encoded):  # The engine may be a written 0, which `fields_of` refuses.
+        tag, at = read_varint(encoded, at)
+        value, at = read_varint(encoded, at)
+        if tag & 7 == 2:
+            value, at = encoded[at : at + value], at + value
+        demand(tag in (0x0A, 0x10, 0x1A, 0x20, 0x28, 0x30), "an unknown field")
+        proposal[tag >> 3].append(value)
+    entries = [fields_of(each, {1: "bytes", 2: "bytes", 3: "bytes"}) for each in proposal[3]]
+    producers = [
+        {"key": only(each[1]).hex(), "name": b"".join(each[2]).decode(), "address": b"".join(each[3]).decode()}
+        for each in entries
+    ]
+    change = {"base": only(proposal[1]).hex(), "changesBefore": number(proposal[2]), "producers": producers}
+    change |= {name: number(proposal[n]) for n, name in ((4, "rulesVersion"), (5, "applicationVersion")) if proposal[n]}
+    if proposal[6]:
+        change["engine"] = dict(enumerate(ENGINES)).get(number(proposal[6]), "unknown")
+    return change | {"approvedBy": [only(fields_of(each, {1: "bytes", 2: "bytes"})[1]).hex() for each in fields[2]]}
+
+
+def receipt_in(chain, receipt):
+    """A receipt as nodes write it in JSON; base64url for bytes that are not known here."""
+    failure = failure_in(receipt)
+    if failure is not None:
+        code, found, _ = failure["message"].partition(": ")
+        own = {"applicationCode": code} if failure["code"] == "TRANSACTION_FAILED" and found and code else {}
+        return {"ok": False} | failure | own
+    if receipt.startswith(CHAINS_OWN):
+        fields = fields_of(receipt[len(CHAINS_OWN) :], {1: "bool", 2: "bytes"})
+        return {"ok": True} if fields[1] else {"ok": False, "code": b"".join(fields[2]).decode()}
+    if not is_kv(chain):
+        value = attempt(json_in, receipt)
+        return value if isinstance(value, dict) and value.get("ok") is True else base64url(receipt)
+    fields = fields_of(receipt, {1: "bool", 2: "number", 3: "number"})
+    failed = {} if fields[1] else {"failedOperation": number(fields[3])}
+    return {"ok": bool(fields[1]), "version": number(fields[2])} | failed
+
+
+def encode_key(key):
+    """A key of a collection, from its JSON."""
+    if isinstance(key, list) and len(key) > 1 and not any(isinstance(each, list) for each in key):
+        return b"".join(map(encode_key, key))
+    if isinstance(key, bool):
+        return b"\x27" if key else b"\x26"
+    if isinstance(key, str):
+        return b"\x02" + key.encode().replace(b"\0", b"\0\xff") + b"\0"
+    if not isinstance(key, (int, float)):
+        raise ValueError("no key")
+    bits = int.from_bytes(struct.pack(">d", key or 0), "big")
+    return b"\x21" + (bits ^ (2**64 - 1 if key < 0 else 2**63)).to_bytes(8, "big")
+
+
+def decode_key(data):
+    parts = []
+    for part in re.findall(rb"\x02(?:[^\0]|\0\xff)*\0|\x21.{8}|[\x26\x27]", data, re.DOTALL):
+        if part[0] == 0x02:
+            parts.append(part[1:-1].replace(b"\0\xff", b"\0").decode())
+        elif part[0] == 0x21:
+            bits = int.from_bytes(part[1:], "big") ^ (2**63 if part[1] >= 0x80 else 2**64 - 1)
+            parts.append(number_in(repr(struct.unpack(">d", bits.to_bytes(8, "big"))[0])))
+        else:
+            parts.append(part[0] == 0x27)
+    key = parts[0] if len(parts) == 1 else parts
+    demand(encode_key(key) == data, "no key of a collection")
+    return key
+
+
+def name_of(chain, key):
+    """A key of the state as its application names it."""
+    if is_kv(chain):
+        return {"key": text_of(key)}
+    collection, _, rest = key.partition(b"\0")
+    decoded = attempt(lambda: {"collection": collection.decode(), "key": decode_key(rest)})
+    return decoded or {"key": {"base64url": base64url(key)}}
+
+
+# What a file says beside its proof, and what its reader asks.
+
+UNPROVEN = object()
+# A field of one kind of answer is wrong beside the proof of another kind.
+FIELDS_OF_KINDS = """collection key value text version entries more next error evidence
+id status index blockId transaction receipt failure headerBytes transactions""".split()
+
+
+class Has(dict):
+    """Stands for an object that has some of these fields, and perhaps others."""
+
+
+def anything(_):
+    return True
+
+
+def never(_):
+    return False
+
+
+def same(said, proven):
+    if isinstance(proven, bytes):
+        return bytes_in(said) == proven
+    if isinstance(proven, dict):
+        return isinstance(said, dict) and said.keys() == proven.keys() and all(same(said[n], proven[n]) for n in said)
+    if isinstance(proven, list):
+        return isinstance(said, list) and len(said) == len(proven) and all(map(same, said, proven))
+    if type(said) in (int, float) and type(proven) in (int, float):
+        return float(str(said)) == float(str(proven))  # Nodes read all numbers as doubles.
+    return type(said) is type(proven) and said == proven
+
+
+def unproven_in(said, proven, path):
+    """Demands that a field is what is proven, or passes a test. Returns the paths of the parts that nothing proves."""
+    wrong = f"the file's {path} is not what its proof shows"
+    if proven is UNPROVEN:
+        return [path]
+    if isinstance(proven, Has):
+        demand(isinstance(said, dict), wrong)
+        parts = [(said[name], proven.get(name, UNPROVEN), f"{path}.{name}" if path else name) for name in said]
+    elif isinstance(proven, tuple):
+        demand(isinstance(said, list) and len(said) == len(proven), wrong)
+        parts = [(said[at], proven[at], f"{path}[{at}]") for at in range(len(said))]
+    else:
+        demand(proven(said) if callable(proven) else same(said, proven), wrong)
+        parts = []
+    return [found for part in parts for found in unproven_in(*part)]
+
+
+def compare_fields(chain, file, proof, shown):
+    block = proof.get("block", proof)
+    rules = Has(dict.fromkeys(FIELDS_OF_KINDS, never), proof=anything, producers=anything)
+    rules |= {name: shown[name] for name in ("height", "time", "certifiedHeight", "certifiedEngine")}
+    rules["engine"] = shown["engine"] or UNPROVEN
+    rules["claims"] = lambda said: isinstance(said, list) and signers_in(said) == shown["signers"]
+    header = Header(bytes_in(block["header"])) if "header" in block else None
+    if header is not None:
+        rules["header"] = header_rules(header)
+    if "transaction" in proof:
+        rules |= transaction_rules(chain, file, proof, shown)
+    elif "tree" in proof:
+        rules |= state_rules(chain, file, proof, shown)
+    elif header is not None:
+        rules |= {"id": shown["id"], "headerBytes": header.data}
+        rules["transactions"] = lambda said: isinstance(said, list) and root_of(said) == header.transaction_root
+    return unproven_in(file, rules, "")
+
+
+def signers_in(claims):
+    return sorted({str(each.get("key")) if isinstance(each, dict) else "" for each in claims})
+
+
+def root_of(transactions):
+    """Root of the tree over a list of transactions (RFC 9162, section 2.1.1)."""
+    if len(transactions) < 2:
+        data = [bytes_in(each) for each in transactions]
+        demand(None not in data, "the file's transactions are no bytes")
+        return leaf_hash(data[0]) if data else sha256(b"")
+    half = 1 << (len(transactions) - 1).bit_length() - 1
+    return node_hash(root_of(transactions[:half]), root_of(transactions[half:]))
+
+
+def header_rules(header):
+    names = """height parent view producer time transactionRoot receiptRoot stateHash historyRoot irreversibleHeight
+    configuration nextConfiguration closing entryHash proofHash""".split()
+    values = {name: getattr(header, re.sub("[A-Z]", lambda upper: "_" + upper[0].lower(), name)) for name in names}
+    return Has({name: value.hex() if isinstance(value, bytes) else value for name, value in values.items()})
+
+
+def transaction_rules(chain, file, proof, shown):
+    demand("claims" not in file or "failure" in file or not shown["failure"], "the file leaves out the failure")
+    transaction, receipt = bytes_in(proof["transaction"]), bytes_in(proof["receipt"])
+    fields = fields_of(transaction, {1: "bytes", 2: "bytes", 3: "number", 4: "bytes", 5: "bytes"})
+    content = Has({name: shown.get(name) or never for name in ("payload", "author", "operations", "producerChange")})
+    content |= {"bytes": transaction, "nonce": only(fields[2]).hex(), "expiresAt": number(fields[3])}
+    content["signature"] = fields[5][0] if fields[5] else never
+    # Receipts of earlier releases have no `applicationCode`.
+    forms = [shown["receipt"], *([{"ok": False} | shown["failure"]] if shown["failure"] else [])]
+    decoded = lambda said: any(same(said, each) for each in forms)
+    if not is_kv(chain):  # An application may have a JSON form of its own, which only its nodes know.
+        decoded = UNPROVEN if isinstance(shown["receipt"], str) else decoded
+        if not shown.get("operations") and not shown.get("producerChange"):
+            content["operations"] = UNPROVEN
+    rules = {name: shown[name] for name in ("id", "index", "blockId")}
+    rules |= {"status": "irreversible", "failure": shown["failure"] or never}
+    rules["transaction"] = content if bytes_in(file.get("transaction")) is None else transaction
+    rules["receipt"] = decoded if bytes_in(file.get("receipt")) is None else receipt
+    return rules
+
+
+def state_rules(chain, file, proof, shown):
+    entries = [(bytes_in(each["key"]), bytes_in(each["value"])) for each in proof["entries"]]
+    last = entries[-1][0] if entries else None
+    # A range of one key is also a page of one entry, which others follow.
+    is_page = last is not None and bytes_in(proof.get("end")) == last + b"\0"
+    more = [True, False] if shown.get("absent") is False else [is_page]
+    rules = {"entries": tuple(entry_rules(chain, *each) for each in entries)}
+    rules["more"] = lambda said: any(said is each for each in more)
+    rules["next"] = lambda said: any(same(said, last if each else None) for each in more)
+    if "absent" not in shown:
+        return rules
+    if entries:
+        says_absent = ("key" in file or "height" in file) and "entries" not in file and "value" not in file
+        demand(not says_absent, "the file's value is not what its proof shows")
+        return rules | entry_rules(chain, *entries[0])
+    key, height = json.dumps(shown["key"], ensure_ascii=False, separators=(",", ":")), shown["height"]
+    when = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(shown["time"] // 1000)) + f".{shown['time'] % 1000:03}Z"
+    messages = [f"it is proven that there is no key {key} after block {height} of {when}"]
+    messages.append(f"there is no such key at height {height}")
+    details = Has(height=height, proof=anything, producers=anything)
+    rules["error"] = Has(code="KEY_NOT_FOUND", message=lambda said: said in messages, details=details)
+    return rules | name_of(chain, bytes_in(proof["start"]))
+
+
+def entry_rules(chain, key, value):
+    rules = Has(dict.fromkeys(("collection", "text", "version"), never) | name_of(chain, key))
+    if not is_kv(chain) or not key:
+        decoded = attempt(lambda: [json_in(value)])
+        rules["value"] = decoded[0] if decoded else {"base64url": base64url(value)}
+        return rules
+    text = text_of(value[8:])
+    rules |= {"value": value[8:], "version": int.from_bytes(value[:8], "big")}
+    rules["text"] = text if isinstance(text, str) else never
+    return rules
+
+
+def behind_prefix(prefix):
+    """The lowest key above all that begin with a prefix; None if there is none."""
+    rest = prefix.rstrip(b"\xff")
+    return rest[:-1] + bytes([rest[-1] + 1]) if rest else None
+
+
+def demand_answer(chain, proof, shown, question):
+    """A valid proof of something else is no answer."""
+    of_state = [question.key, question.prefix, question.collection] != [None] * 3
+    of_block = [question.id, question.height, question.min_height, question.max_age] != [None] * 4
+    demand("blockId" in shown or not (of_state or of_block), "the file has no proof of what was asked for")
+    if question.id is not None:
+        demand("transaction" in proof and shown["id"] == question.id.lower(), "the proof is not of this transaction")
+    if of_state:
+        fits = "tree" in proof and is_kv(chain) == (question.collection is None)
+        start, ends = range_asked(question)
+        fits = fits and bytes_in(proof["start"]) == start and bytes_in(proof.get("end")) in ends
+        demand(fits, "the proof is not of the key or the range that was asked for")
+    if question.height is not None:
+        demand(shown["height"] == question.height, f"the proof is of block {shown['height']}")
+    if question.min_height is not None:
+        demand(shown["height"] >= question.min_height, f"block {shown['height']} is below the demanded height")
+    if question.max_age is not None:
+        demand(time.time() - shown["time"] / 1000 <= question.max_age, f"block {shown['height']} is too old")
+
+
+def range_asked(question):
+    """The start of the range of a question, and the ends that a whole answer may have."""
+    text = (question.prefix or "").encode(errors="surrogateescape")
+    if question.collection is None:
+        if question.key is None:
+            return text or b"\0", [behind_prefix(text)]
+        key = question.key.encode(errors="surrogateescape")
+        return key, [key + b"\0"]
+    begin = question.collection.encode(errors="surrogateescape") + b"\0"
+    if question.key is not None:
+        return begin + question.key, [begin + question.key + b"\0"]
+    start = begin + (b"\x02" + text if text else b"")
+    return start, [start + b"\xff", behind_prefix(start)]
+
+
 # Test vectors.
 
 
@@ -869,18 +1212,18 @@ def content_of(file):
     if not isinstance(file, dict):
         return [], []
     producers = file.get("producers", [])
-    if file.get("format") == "cairn-block-proof-1":  # a light client saves its newest block with the changes
+    if file.get("format") in ("cairn-block-proof-1", "cairn-head-proof-1", "cairn-state-proof-1"):
         return [{name: file[name] for name in file if name != "producers"}], producers
     if "format" in file:
         return [file], []
-    if isinstance(file.get("evidence"), list):
+    if "proof" not in file and isinstance(file.get("evidence"), list):
         return file["evidence"], producers
     answer = file
     for name in ("error", "details"):  # there a node proves that it has no such key
         answer = answer.get(name) if isinstance(answer, dict) else None
     for place in (file, answer):
         if isinstance(place, dict) and "proof" in place:
-            return [place["proof"]], producers
+            return [place["proof"]], file.get("producers", place.get("producers", []))
     return [], producers
 
 
@@ -912,6 +1255,14 @@ def main():
     parser.add_argument("proof", nargs="?", help="a file with a proof or evidence in JSON, - for standard input")
     parser.add_argument("--genesis", help="the chain's genesis.json")
     parser.add_argument("--producers", action="append", default=[], help="proofs of the changes of the producer set")
+    parser.add_argument("--id", help="demand a proof of this transaction")
+    keys = parser.add_mutually_exclusive_group()
+    keys.add_argument("--key", help="demand a proof of this key; with --collection it is JSON")
+    keys.add_argument("--prefix", help="demand all entries whose keys begin with this text")
+    parser.add_argument("--collection", help="of --key or --prefix; alone: demand all its entries")
+    parser.add_argument("--height", type=int, help="demand that the proven block has this height")
+    parser.add_argument("--min-height", type=int, help="demand at least this height")
+    parser.add_argument("--max-age", type=int, metavar="SECONDS", help="demand a block that is at most so old")
     parser.add_argument("--vectors", help="a file of test vectors, in place of one proof")
     parser.add_argument("--flips", type=int, default=60, help="bits flipped in each vector that holds (default: 60)")
     options = parser.parse_args()
@@ -924,6 +1275,11 @@ def main():
         return 1 if failures else 0
     if not options.proof or not options.genesis:
         parser.error("a proof and --genesis, or --vectors")
+    if options.key is not None and options.collection is not None:
+        try:
+            options.key = encode_key(json.loads(options.key))
+        except (ValueError, OverflowError):
+            parser.error("""--key: a key of a collection is JSON, such as '"a"' or '["ann",2]'""")
     genesis, file = read_json(options.genesis), read_json(options.proof)
     given = [changes_in(read_json(each)) for each in options.producers]
     try:
@@ -931,7 +1287,12 @@ def main():
         demand(proofs, "the file has no proof and no evidence")
         demand(all(isinstance(each, list) for each in given), "the changes of the producers are no list of proofs")
         chain = longer(chain_with(genesis, sum(given, [])), chain_with(genesis, own))
-        for shown in [check(chain, each) for each in proofs]:
+        results = [check(chain, each) for each in proofs]
+        for proof, shown in zip(proofs, results):
+            if "blockId" in shown:
+                shown["unproven"] = [] if "format" in file else compare_fields(chain, file, proof, shown)
+            demand_answer(chain, proof, shown, options)
+        for shown in results:
             print(json.dumps(shown))
         return 0
     except Wrong as error:

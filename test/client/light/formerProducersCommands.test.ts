@@ -130,8 +130,8 @@ it("The page of a node refuses a proof signed by former producers", async () => 
     return isGenesis ? Response.json(chainGenesis("raft", 1).value) : today.fetch(lie)(asked);
   });
   const [bad, good] = [
-    await verifyTransaction(url, idOf(forged), "", () => undefined),
-    await verifyTransaction(url, idOf(today), "", () => undefined),
+    await verifyTransaction(url, { id: idOf(forged) }, "", () => undefined),
+    await verifyTransaction(url, { id: idOf(today) }, "", () => undefined),
   ];
   server.close();
   expect(good).toMatchObject({ holds: true });

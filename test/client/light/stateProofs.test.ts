@@ -135,10 +135,19 @@ describe("proofs of the state", () => {
       url.endsWith("/v1/genesis") ? Response.json(chains.new.genesis.value) : proofs(url),
     );
     try {
-      const verdict = (name: string, shown: string | undefined) => verifyValue("http://node", name, shown);
-      expect(await verdict(key, toBase64Url(value))).toMatchObject({ holds: true });
+      const verdict = (name: string, shown: Parameters<typeof verifyValue>[2]) =>
+        verifyValue("http://node", name, shown);
+      const { text, version = 0 } = await (await open({ "http://honest": proofs })).get(key);
+      const entry = { value: toBase64Url(value), text, version };
+      expect(await verdict(key, entry)).toMatchObject({ holds: true });
       expect(await verdict("no such key", undefined)).toMatchObject({ holds: true });
-      expect(await verdict(key, "AAAA")).toMatchObject({ holds: false, text: expect.stringContaining("another one") });
+      for (const shown of [
+        { ...entry, value: "AAAA" },
+        { ...entry, text: "other" },
+        { ...entry, version: 99 },
+        undefined,
+      ])
+        expect(await verdict(key, shown)).toMatchObject({ holds: false, text: expect.stringContaining("another one") });
     } finally {
       vi.unstubAllGlobals();
     }
@@ -210,15 +219,22 @@ describe("proofs of the state", () => {
   });
 
   it.each([
-    ["greet", "greeu", "what begins with greet"],
-    ["tickets\0", "tickets\0\xff", "the collection tickets"],
-    ["tickets\0\x02lot", "tickets\0\x02lot\xff", "what begins with tickets lot"],
-    ["\0", undefined, "the state"],
-    ["b", undefined, "the state from b on"],
-    ["b", "x", "the state from b on, below x,"],
-  ])("The range from %j to %j is called '%s'", (start, end, text) => {
+    ["kv", "greet", "greeu", "what begins with greet"],
+    ["shop", "tickets\0", "tickets\0\xff", "the collection tickets"],
+    ["shop", "tickets\0\x02lot", "tickets\0\x02lot\xff", 'what begins with tickets "lot"'],
+    ["shop", "tickets\0\x02a\0\0", "tickets\0\x02c\0\0", 'the state after tickets "a", up to tickets "c",'],
+    ["kv", "\0", undefined, "the state"],
+    ["kv", "b", undefined, "the state from b on"],
+    ["kv", "b", "x", "the state from b on, below x,"],
+    // Each of these ranges leaves out the key debt, and must not read as if it had it.
+    ["kv", "debt\0", "debt\x01", String.raw`what begins with "debt\u0000"`],
+    ["kv", "debt ", "debt!", 'what begins with "debt "'],
+    ["kv", "debt\xe2\x80\x8b", "debt\xe2\x80\x8c", String.raw`what begins with "debt\u200b"`],
+  ])("In %s, the range from %j to %j is called '%s'", (application, start, end, text) => {
     const bytes = (key: string) => Buffer.from(key, "latin1");
-    expect(rangeText({ start: bytes(start), end: end === undefined ? end : bytes(end), entries: [] })).toBe(text);
+    expect(
+      rangeText({ start: bytes(start), end: end === undefined ? end : bytes(end), entries: [] }, application),
+    ).toBe(text);
   });
 
   it("Pages of a collection go on where the one before ended, and have no entries of others", () => {

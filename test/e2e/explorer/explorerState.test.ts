@@ -13,6 +13,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import { ENGINE_RULES } from "../../../chain/versions.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
 import { builtFile } from "../../../src/http/routes/explorerRoutes.ts";
+import { decodeKvValue } from "../../../src/kv/kvPayload.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
@@ -45,7 +46,8 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
     const [entry] = state.range(Uint8Array.of(0), undefined, 1);
     state.close();
     key = Buffer.from(entry?.key ?? "").toString();
-    node.put(utf8(key), Uint8Array.from(entry?.value.subarray(8) ?? []));
+    const { value, version } = decodeKvValue(entry?.value ?? new Uint8Array(0));
+    node.put(utf8(key), value, version);
     const directory = ChainDirectory.open(join(root, "chain"));
     const evidence = directory.evidence();
     directory.close();

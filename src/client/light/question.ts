@@ -1,0 +1,102 @@
+/** Compares a saved proof with what its reader wants to know (docs/proofs.md, "The question"). */
+import { equalBytes, toBinaryString, utf8 } from "../../../base/bytes.ts";
+import type { StateRange } from "../../../consensus/proofs/stateProof.ts";
+import type { Key } from "../../application/key.ts";
+import { ClientError } from "../errors.ts";
+import { isText } from "../shape.ts";
+import type { Proven } from "./readableFields.ts";
+import { behindPrefix, hasOneKey, keyText, rangeText, readableKey } from "./readableState.ts";
+import { checkFreshness, type Freshness, rangeOf, rangeOfEntries, rangeOfEntry, tooOld } from "./state.ts";
+
+/** What a proof has to be about. Each field that is given must hold. */
+export interface Question extends Freshness {
+  /** Id of the transaction. */
+  readonly id?: string | undefined;
+  /** The one key: text or bytes for the built-in application, or a key of `collection`. */
+  readonly key?: Key | Uint8Array | undefined;
+  /** Name of the collection. Without `key` and `prefix`, the proof must have all its entries. */
+  readonly collection?: string | undefined;
+  /** The proof must have all entries whose keys begin with this text. */
+  readonly prefix?: string | undefined;
+  /** Height of the proven block. */
+  readonly height?: number | undefined;
+}
+
+export interface Unanswered {
+  readonly code: "OTHER_QUESTION" | "TOO_OLD";
+  /** The field of the question. */
+  readonly field: string;
+  readonly why: string;
+}
+
+/**
+ * Says why a valid proof is no answer to a question; undefined if it is one.
+ * @param application name of the application in the genesis
+ * @param now ms since the epoch
+ * @throws ClientError INVALID_ARGUMENT
+ */
+export function unanswered(
+  shown: Proven,
+  question: Question,
+  application: string | undefined,
+  now: number,
+): Unanswered | undefined {
+  checkFreshness(question);
+  const { header } = shown.proven;
+  const field = otherField(shown, question, application);
+  if (field !== undefined) {
+    const why = `the proof is about ${subjectOf(shown, application)} at height ${header.height}, not the ${field} that was asked for`;
+    return { code: "OTHER_QUESTION", field, why };
+  }
+  const why = tooOld(header, question, now);
+  if (why === undefined) return undefined;
+  return { code: "TOO_OLD", field: header.height < (question.minHeight ?? 0) ? "minHeight" : "maxAgeMs", why };
+}
+
+function otherField({ kind, proven }: Proven, question: Question, application: string | undefined): string | undefined {
+  const { id, height = proven.height } = question;
+  if (id !== undefined && (kind !== "transaction" || proven.id !== id)) return "id";
+  const field = (["key", "prefix", "collection"] as const).find((name) => question[name] !== undefined);
+  // Keys of the built-in application can have the bytes of any entry of a collection.
+  const isOfApplication = (application === "kv") === (question.collection === undefined);
+  if (field !== undefined && !(kind === "state" && isOfApplication && isRange(proven, question))) return field;
+  return height === proven.height ? undefined : "height";
+}
+
+function isRange(proven: StateRange, { key, collection, prefix }: Question): boolean {
+  if (key !== undefined && prefix !== undefined)
+    throw new ClientError("INVALID_ARGUMENT", "a question has a key or a prefix, not both");
+  if (key !== undefined) return hasOneKey(proven) && equalBytes(proven.start, startOfKey(key, collection));
+  const end = proven.end && toBinaryString(proven.end);
+  if (collection === undefined) {
+    const begin = toBinaryString(utf8(prefix ?? ""));
+    // The empty key belongs to the chain, so the first one of an application is a zero byte.
+    return toBinaryString(proven.start) === (begin || "\0") && end === behindPrefix(begin);
+  }
+  const asked = asArgument(() => rangeOfEntries(collection, { prefix: prefix ?? "" }));
+  const ends = [toBinaryString(asked.end), behindPrefix(toBinaryString(asked.start))];
+  return equalBytes(proven.start, asked.start) && ends.includes(end);
+}
+
+function startOfKey(key: Key | Uint8Array, collection: string | undefined): Uint8Array {
+  if (collection !== undefined) return asArgument(() => rangeOfEntry(collection, key as Key)).start;
+  if (isText(key) || key instanceof Uint8Array) return rangeOf(key).start;
+  throw new ClientError("INVALID_ARGUMENT", "a key without a collection is text or bytes");
+}
+
+/** Encodes a key of a question. @throws ClientError INVALID_ARGUMENT if no collection can have it */
+function asArgument<T>(encode: () => T): T {
+  try {
+    return encode();
+  } catch (error) {
+    throw new ClientError("INVALID_ARGUMENT", (error as Error).message);
+  }
+}
+
+function subjectOf({ kind, proven }: Proven, application: string | undefined): string {
+  if (kind === "transaction") return `transaction ${proven.id}`;
+  if (kind !== "state") return "a block";
+  return hasOneKey(proven)
+    ? `the key ${keyText(readableKey(proven.start, application))}`
+    : rangeText(proven, application);
+}
