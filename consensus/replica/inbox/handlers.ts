@@ -180,17 +180,19 @@ function hear(parts: Parts, message: ConsensusMessage): void {
 }
 
 /** Messages by which others take their signer for the leader. */
-const OF_LEADERS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commitNotice", "timeoutNow"] as const);
+/** Messages that keep others from replacing their leader. */
+const OF_LEADERS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commitNotice"] as const);
 
 /**
- * May the signer still say this? A producer that no longer decides raises no view and leads none, except the view in which
- * it made the last block: there it may hand over to the next leader [P3].
+ * May the signer still say this? A producer that no longer decides raises no view and leads none. In the view in which it
+ * made the last block, it may still hand over to the next leader [P3].
  */
 function isHeard({ kind, signer, content }: ConsensusMessage, { start, ledger, engine }: Parts): boolean {
   if (signer === start.self || ledger.isDeciding(signer) || !("view" in content)) return true;
+  if (OF_LEADERS.has(kind)) return false;
   const { view } = engine.state;
   const isLeader = ledger.head.view === view && ledger.head.block.header.producer === signer;
-  return isLeader ? content.view <= view + 1 : content.view <= view && !OF_LEADERS.has(kind);
+  return isLeader ? content.view <= view + 1 : content.view <= view && kind !== "timeoutNow";
 }
 
 /** A proof by producers whom this node does not know (yet) is ignored, because its sender may be right. */

@@ -76,6 +76,7 @@ export class Connection {
   #phase: SyncPhase = "start";
   #mine: Hello | undefined;
   #theirs: Hello | undefined;
+  #peerView = 0;
   #lastSent: BlockRef | undefined;
   #lastReceived: BlockRef | undefined;
   /** The last block that this node announced. */
@@ -127,6 +128,10 @@ export class Connection {
   /** Head of the best chain that the peer is known to have. */
   get peerHead(): BlockRef | undefined {
     return [this.#theirHead(), this.#lastSent].reduce(greater, undefined);
+  }
+  /** Highest view of a head that the peer's hellos have named. Blocks that were sent to it may not have arrived. */
+  get peerView(): number {
+    return this.#peerView;
   }
   /** The last block of the peer's stream, whether it was taken or dropped. */
   get lastReceived(): BlockRef | undefined {
@@ -189,6 +194,7 @@ export class Connection {
       return this.#out.finalityConflict(hello.certified.height, hello.certified.id, conflicting);
     this.#learnAgain();
     this.#theirs = hello;
+    this.#peerView = Math.max(this.#peerView, hello.head.view);
     this.#progressAt = now;
     if (before === undefined || hello.seq > before.seq) this.#answer(hello, before);
     if (hello.echo === this.#mine?.seq) this.#takeRoles(this.#mine, hello);

@@ -6,6 +6,7 @@
  * have to agree, as in every change of the set [S10]. Then:
  *
  * - [E1] What the old engine makes on top of D are empty carriers. They are never irreversible; they only carry acks for D.
+ *   A carrier may replace the others: it is then a child of D, although its leader's head or greatest report is above D.
  * - [E2] The first block of the new engine is a child of D with an anchor, which shows D irreversible: acks of one view, for
  *   D or for a carrier above it, or commits. They satisfy the old set by the old engine's quorum and the new set by the new
  *   one's. For the new engine, and for it alone, D is then what a genesis is: certified, and the end of its view. The view
@@ -43,6 +44,8 @@ export interface Rules {
   readonly isJoint: boolean;
   /** What the old engine makes on top of D is never irreversible [E1]. */
   readonly carriersDecide: boolean;
+  /** Under BFT a carrier takes the place of the greatest report only if that carries the same D [E1]. */
+  readonly replacesOwnOnly: boolean;
   /** The first block of the new engine shows that D is irreversible [E2]: by signatures that satisfy these. */
   readonly anchor: "both" | "old" | "new" | "none";
   /** Acks of several views together [E2]. */
@@ -56,6 +59,7 @@ export interface Rules {
 export const RULES: Rules = {
   isJoint: true,
   carriersDecide: false,
+  replacesOwnOnly: true,
   anchor: "both",
   anchorMixesViews: false,
   anchoredOutranks: true,
@@ -364,7 +368,12 @@ export class Model {
     const isCertified = block.era > parent.era || this.#isCertified(world, parent);
     const openings = this.#openings(world, view, parent, isCertified, judges);
     const above = { ...parent, closing: parent.kind === "switch" };
-    if (!openings.some((each) => bft.openingFault(view, above, each, isBefore) === undefined)) return;
+    const isReplaced = (report: ModelBlock): boolean =>
+      block.kind === "carrier" &&
+      parent.kind === "switch" &&
+      (this.#rules.replacesOwnOnly ? precedes(parent, report) : report.height > parent.height);
+    const follows: bft.Precedes = (report, base) => isBefore(report, base) || isReplaced(report as ModelBlock);
+    if (!openings.some((each) => bft.openingFault(view, above, each, follows) === undefined)) return;
     if (!isLiar) return yield withBlock(world, block);
     // The liar makes two of a kind.
     for (const variant of ["", "'"]) {
@@ -424,7 +433,9 @@ export class Model {
       yield* this.#child(world, parent, view, by, 0, "plain");
       return yield* this.#child(world, parent, view, by, 0, "switch");
     }
-    if (view > parent.view) yield* this.#child(world, parent, view, by, 0, "carrier");
+    // Releases with earlier rules stack their carriers.
+    for (const below of view > parent.view ? new Set([parent, switching]) : [])
+      yield* this.#child(world, below, view, by, 0, "carrier");
     if (view > switching.view && this.#isAnchored(world, switching))
       yield* this.#child(world, switching, view, by, 1, "plain");
   }

@@ -23,6 +23,8 @@ import { rootDigest, signedRootMessage } from "../../../../consensus/snapshotPro
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { Lane } from "../../../../net/types.ts";
 import { certificateBy } from "../../../../tools/sim/oracles/lightClient.ts";
+import type { HostileNode } from "../../../../tools/sim/byzantine/liar.ts";
+import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster, type ClusterOptions, lieToolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
@@ -410,4 +412,40 @@ it.each([
   for (const index of present) cluster.commit(index);
   expect(present.map((index) => cluster.status(index).halted)).toEqual([undefined, undefined, undefined]);
   expect(cluster.status(4).engine.view).toBeLessThan(view + 10);
+});
+
+describe.each([
+  ["raft", "raft"],
+  ["vsr", "vsr"],
+  ["raft", "vsr"],
+  ["bft", "raft"],
+  ["bft", "vsr"],
+] as const)("From %s to %s", (from, to) => {
+  it("a removed leader that does not hand over cannot hold its view by heartbeats [P3]", () => {
+    const cluster = Cluster.open(4, { engine: from, rules: ENGINE_RULES, changes: "proposed" });
+    const removed = cluster.leader;
+    const staying = cluster.others(removed);
+    const { ledger } = cluster.node(removed).replica;
+    cluster.simulation.corrupt(cluster.node(removed));
+    const instead: HostileNode["instead"] = (lane, parts) => {
+      const isLeaving = lane === "urgent" && !ledger.isDeciding(cluster.node(removed).key);
+      return isLeaving && "signer" in readWire(lane, parts) ? [] : [parts];
+    };
+    cluster.node(removed).hostile = { index: removed, garbles: true, instead, healed: () => undefined };
+    cluster.propose(removed, staying, to);
+    const isOut = (index: number): boolean => !cluster.node(index).replica.ledger.isDeciding(cluster.node(removed).key);
+    cluster.until("the change has ended", () => staying.every(isOut), 10_000);
+    const { view, height, id } = cluster.node(staying[0] as number).replica.ledger.committed;
+    const toolkit = lieToolkitOf(cluster, removed);
+    const written = cluster.write(staying[0] as number, "afterwards");
+    for (let round = 1_000; round < 1_050; round++) {
+      const said =
+        to === "vsr"
+          ? toolkit.signed({ kind: "commitNotice", content: { view, round, height, id } })
+          : toolkit.signed({ kind: "heartbeat", content: { view, round, irreversibleHeight: height } });
+      for (const index of staying) toolkit.tell(index, "urgent", said);
+      cluster.advance(100);
+    }
+    expect(cluster.placeOf(written)).toBeDefined();
+  });
 });

@@ -1,0 +1,143 @@
+/**
+ * Nothing grows for as long as a fault lasts, and the chain goes on when it ends (docs/protocol.md, section 4).
+ */
+import { describe, expect, it, vi } from "vitest";
+import { decidedWith } from "../../../../chain/forkDatabase.ts";
+import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
+import { CARRIER_RULES, ENGINE_RULES } from "../../../../chain/versions.ts";
+import { BELOW_MAX } from "../../../../consensus/bft/certificates.ts";
+import { BftLead } from "../../../../consensus/bft/lead.ts";
+import { Lead } from "../../../../consensus/leading/lead.ts";
+import { UNDECIDED_VIEWS_MAX } from "../../../../consensus/replica/constants.ts";
+import { Connection } from "../../../../consensus/sync/stream/helloBlock.ts";
+import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+/** Time in which more views pass than may have undecided blocks, ms. */
+const LONG_MS = 180_000;
+/** Short timeouts, with which many views pass soon. */
+const HASTY = { viewTimeoutMs: 100, electionTimeoutMs: 50, heartbeatMs: 20 };
+
+const blocksHeld = (cluster: Cluster): number =>
+  Math.max(...cluster.up.map((index) => cluster.node(index).replica.ledger.sizes.blocks));
+
+const carriersAt = (cluster: Cluster, index: number): number =>
+  cluster.head(index).height - decidedWith(cluster.head(index)).height;
+
+function expectToGoOn(cluster: Cluster, engine: EngineName): void {
+  const id = cluster.write(0, "afterwards");
+  const isDone = (): boolean =>
+    cluster.placeOf(id) !== undefined && cluster.up.every((index) => cluster.node(index).engine === engine);
+  cluster.until(`the chain goes on under ${engine}`, isDone, 30_000);
+  cluster.settle();
+}
+
+/** Begins a change from two producers to four, of which the new ones get votes and no blocks. */
+function withDeafNewcomers(from: EngineName, to: EngineName, settings = {}): Cluster {
+  const cluster = Cluster.open(2, { engine: from, rules: ENGINE_RULES, changes: "proposed", followers: 2, settings });
+  cluster.commit(0, 3);
+  for (const index of [2, 3]) cluster.simulation.network.clog(index);
+  cluster.propose(0, [0, 1, 2, 3], to);
+  return cluster;
+}
+
+/** Begins to leave BFT, and loses all commits for the last block and its carriers until the returned function is called. */
+function withoutLastCommits(rules: number): [Cluster, () => void] {
+  const cluster = Cluster.open(4, { engine: "bft", rules, changes: "proposed", settings: HASTY });
+  let isLost = true;
+  for (const index of cluster.up)
+    cluster.intercept(index, (lane, parts) => {
+      const message = readWire(lane, parts);
+      const isLast = (id: string): boolean =>
+        cluster.node(index).replica.ledger.get(id)?.setsAfter.successor !== undefined;
+      return isLost && message.kind === "votes" && message.votes.some(({ commit, id }) => commit && isLast(id))
+        ? []
+        : [parts];
+    });
+  cluster.propose(0, [0, 1, 2, 3], "raft");
+  return [cluster, () => (isLost = false)];
+}
+
+/** Lets leaders put each carrier on top of the one before, as releases with version 4 of the rules do. */
+function stackCarriers(lead: typeof Lead | typeof BftLead): () => void {
+  const { value: nextBlock } = Object.getOwnPropertyDescriptor(lead.prototype, "nextBlock") as PropertyDescriptor;
+  const spies = [
+    vi.spyOn(Connection.prototype, "peerView", "get").mockReturnValue(Infinity),
+    vi.spyOn(lead.prototype, "nextBlock").mockImplementation(function (this: Lead) {
+      const next = (nextBlock as Lead["nextBlock"]).call(this);
+      if (next === undefined) return undefined;
+      const { parent: _, ...onHead } = next;
+      return onHead;
+    }),
+  ];
+  return () => spies.forEach((spy) => spy.mockRestore());
+}
+
+function restartAll(cluster: Cluster): void {
+  for (const index of cluster.up) cluster.crash(index);
+  cluster.startAll();
+}
+
+describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (engine) => {
+  it("leaders stop adding blocks", () => {
+    const cluster = Cluster.open(4, { engine });
+    for (const index of cluster.others(cluster.leader).slice(1)) cluster.simulation.network.clog(index);
+    cluster.write(cluster.leader, "meanwhile");
+    cluster.advance(LONG_MS);
+    expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNDECIDED_VIEWS_MAX + 2);
+    cluster.heal();
+    expectToGoOn(cluster, engine);
+  });
+
+  it.each(ENGINE_NAMES)("a change to other producers under %s waits with few blocks, and ends afterwards", (to) => {
+    const cluster = withDeafNewcomers(engine, to);
+    cluster.advance(LONG_MS);
+    expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNDECIDED_VIEWS_MAX + 3);
+    expect(carriersAt(cluster, 0)).toBeLessThanOrEqual(1);
+    cluster.heal();
+    expectToGoOn(cluster, to);
+  });
+});
+
+it("Under BFT a carrier replaces one that a quorum has prepared [E1]", () => {
+  const [cluster, heal] = withoutLastCommits(CARRIER_RULES);
+  cluster.until("there are carriers", () => cluster.simulation.oracles.producerSets.carriers >= 5, 60_000);
+  expect(cluster.up.map((index) => carriersAt(cluster, index))).toEqual([1, 1, 1, 1]);
+  heal();
+  expectToGoOn(cluster, "raft");
+});
+
+it("With earlier rules BFT stacks its carriers, but no higher than a certificate reaches [E1]", () => {
+  const [cluster, heal] = withoutLastCommits(ENGINE_RULES);
+  let highest = 0;
+  const hasMany = (): boolean => {
+    highest = Math.max(highest, carriersAt(cluster, 0));
+    return highest > 1 && carriersAt(cluster, 0) === 1;
+  };
+  cluster.until("a carrier replaces the others", hasMany, 200_000);
+  expect(highest).toBe(BELOW_MAX);
+  heal();
+  expectToGoOn(cluster, "raft");
+});
+
+describe("A chain with more carriers than a certificate has room for goes on [E1]", () => {
+  it("under raft", () => {
+    const upgrade = stackCarriers(Lead);
+    const cluster = withDeafNewcomers("raft", "bft", HASTY);
+    cluster.until("carriers are stacked", () => carriersAt(cluster, 0) > BELOW_MAX + 2, 300_000);
+    upgrade();
+    restartAll(cluster);
+    cluster.heal();
+    expectToGoOn(cluster, "bft");
+  });
+
+  it("under bft", () => {
+    const upgrade = stackCarriers(BftLead);
+    const [cluster, heal] = withoutLastCommits(ENGINE_RULES);
+    cluster.until("carriers are stacked", () => carriersAt(cluster, 0) > BELOW_MAX + 2, 300_000);
+    upgrade();
+    heal();
+    restartAll(cluster);
+    expectToGoOn(cluster, "raft");
+  });
+});
