@@ -6,12 +6,14 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import {
   decodeChangeReceipt,
+  encodeConfirmation,
   encodeProducerChange,
   PRODUCER_SET_KEY,
   type ProducerEntry,
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
 import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { NEWCOMER_RULES } from "../../../chain/versions.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
 import { fakeSignature, KEYS, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
@@ -22,16 +24,17 @@ const entry = (key: string, name = ""): ProducerEntry => ({ key, name, address: 
 let nonce = 0;
 
 /** Payload that replaces the current producer set, approved by `approvers`. */
-function change(ledger: Ledger, producers: readonly ProducerEntry[], approvers = [A, B]): Uint8Array {
+function change(ledger: Ledger, producers: readonly ProducerEntry[], approvers = [A, B], force?: true): Uint8Array {
   const { changes } = recordOf(ledger);
   return encodeProducerChange({
     proposal: { base: ledger.head.setsAfter.current.hash, changesBefore: changes, producers },
     approvals: approvers.map((producer) => ({ producer, signature: fakeSignature(producer) })),
+    ...(force && { force }),
   });
 }
 
 /** Produces a block on the head. @returns the results in its receipts */
-function produce(ledger: Ledger, payloads: readonly Uint8Array[], irreversibleHeight = 0): string[] {
+function produce(ledger: Ledger, payloads: readonly Uint8Array[], irreversibleHeight = 0, author?: string): string[] {
   const { head } = ledger;
   const view = head.view + (head.block.header.closing ? 1 : 0);
   ledger.startBlock({ view, time: START_TIME + 10 + head.height, producer: A, irreversibleHeight, closing: false });
@@ -40,6 +43,7 @@ function produce(ledger: Ledger, payloads: readonly Uint8Array[], irreversibleHe
       payload,
       nonce: new Uint8Array(16).fill(nonce++),
       expiresAt: START_TIME + 1_000,
+      ...(author !== undefined && { author, signature: fakeSignature(author) }),
     });
     const pushed = ledger.blockBuilder?.pushTransaction(bytes, transactionId(bytes));
     if (pushed?.ok !== true) throw new Error("not taken into the block");
@@ -334,5 +338,73 @@ describe("the chain's own key of the state", () => {
     expect(ledger.readRange("", undefined, 10, "head").map(({ key }) => key)).toEqual(["a", "seen", "z"]);
     expect(produce(ledger, [utf8("count  counted")])).toEqual(["of the application"]);
     expect(ledger.read("counted", "head")).toEqual(utf8("3"));
+  });
+});
+
+describe("a change with newcomers [N1]", () => {
+  const E = "e".repeat(64);
+  const begin = (rules = NEWCOMER_RULES): Ledger =>
+    makeLedger({ ...genesis, versions: { rules, application: 1 } }).ledger;
+  const propose = (ledger: Ledger, keys: readonly string[], force?: true): string[] =>
+    produce(ledger, [
+      change(
+        ledger,
+        keys.map((key) => entry(key)),
+        [A, B],
+        force,
+      ),
+    ]);
+  const confirmation = (ledger: Ledger): Uint8Array =>
+    encodeConfirmation(ledger.head.setsAfter.current, recordOf(ledger));
+  const confirm = (ledger: Ledger, author?: string, payload = confirmation(ledger)): string[] =>
+    produce(ledger, [payload], 0, author);
+  const begun = (ledger: Ledger): readonly string[] | undefined => ledger.head.block.nextConfiguration?.producers;
+
+  it("It begins with the block in which the last of them confirms it, and nobody else can do that", () => {
+    const ledger = begin();
+    expect([propose(ledger, [A, B, C, D, E]), begun(ledger)]).toEqual([["made"], undefined]);
+    expect([undefined, A, D, D].flatMap((author) => confirm(ledger, author))).toEqual([
+      "NOT_AWAITED",
+      "NOT_AWAITED",
+      "made",
+      "NOT_AWAITED",
+    ]);
+    expect([recordOf(ledger).waiting?.awaited, ledger.head.setsAfter.next]).toEqual([[E], undefined]);
+    expect([confirm(ledger, E), begun(ledger)]).toEqual([["made"], [A, B, C, D, E]]);
+    expect(recordOf(ledger)).toEqual({ changes: 1, producers: [A, B, C, D, E].map((key) => entry(key)), left: [] });
+  });
+
+  it("With force it waits only for a quorum of the new set", () => {
+    const ledger = begin();
+    expect([propose(ledger, [A, D, E], true), begun(ledger)]).toEqual([["made"], undefined]);
+    expect([confirm(ledger, E), begun(ledger)]).toEqual([["made"], [A, D, E]]);
+  });
+
+  it("Another proposal replaces it and its confirmations, and the set in force withdraws it", () => {
+    const ledger = begin();
+    propose(ledger, [A, B, D]);
+    const earlier = confirmation(ledger);
+    propose(ledger, [A, D]);
+    expect(confirm(ledger, D, earlier)).toEqual(["NOT_AWAITED"]);
+    expect([...propose(ledger, [A, B, C]), ...propose(ledger, [A, B, C])]).toEqual(["made", "NO_CHANGE"]);
+    expect([confirm(ledger, D), ledger.head.setsAfter.next]).toEqual([["NOT_AWAITED"], undefined]);
+  });
+
+  it("The proposal of an application waits, too, and keeps its confirmations when it is repeated", () => {
+    const ledger = begin();
+    const proposal = utf8(`propose ${[A, D, E].join()}`);
+    expect([produce(ledger, [proposal]), begun(ledger)]).toEqual([["of the application"], undefined]);
+    confirm(ledger, D);
+    expect(produce(ledger, [proposal])).toEqual([expect.stringContaining("CHANGE_UNDER_WAY")]);
+    expect([confirm(ledger, E), begun(ledger)]).toEqual([["made"], [A, D, E]]);
+  });
+
+  it("By earlier rules it begins at once, and the later fields do not decode, as in earlier releases", () => {
+    const ledger = begin(NEWCOMER_RULES - 1);
+    expect([...propose(ledger, [A, D], true), ...confirm(ledger, D)]).toEqual([
+      "CHANGE_UNDECODABLE",
+      "CHANGE_UNDECODABLE",
+    ]);
+    expect([propose(ledger, [A, D]), begun(ledger)]).toEqual([["made"], [A, D]]);
   });
 });

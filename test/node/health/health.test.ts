@@ -24,6 +24,7 @@ function replicaOf({ engine, ...changes }: ReplicaChanges = {}): ReplicaStatus {
   const block = { view: 1, height: 100, id: A, time: NOW };
   return {
     engine: { view: 1, leader: A, status: "follower", ...engine },
+    knowsPromises: true,
     head: block,
     irreversible: block,
     sync: { state: "synced", target: 100 },
@@ -47,6 +48,7 @@ function look(changes: Partial<HealthFacts> = {}) {
     nameOf: (key) => `node ${key[0]}`,
     reached: new Set([B, C]),
     notVoting: new Map(),
+    awaited: [],
     now: NOW,
     quietMs: 0,
     undecidedMs: 0,
@@ -202,4 +204,18 @@ describe("One sentence sums the health up", () => {
 test("Transactions that wait for 10 s are a problem, even if nobody can say why", () => {
   expect(look({ undecidedMs: 9_000 }).codes).toEqual([]);
   expect(look({ undecidedMs: 10_000 }).codes).toEqual(["UNDECIDED"]);
+});
+
+test("A change that waits names its newcomers, and a follower without a vote record says that it can be none", () => {
+  const waiting = look({ awaited: [{ key: "d".repeat(64), name: "node3" }] });
+  expect([waiting.summary.state, waiting.own]).toEqual(["healthy", []]);
+  expect(waiting.problems).toMatchObject([
+    { code: "CHANGE_WAITS", message: expect.stringContaining("until node3 has") },
+  ]);
+  const follower = look({
+    self: "d".repeat(64),
+    reached: new Set([A, B, C]),
+    replica: replicaOf({ knowsPromises: false }),
+  });
+  expect(follower.own).toEqual(["NO_VOTE_RECORD"]);
 });

@@ -1,0 +1,84 @@
+/**
+ * Confirms a change of the producers that waits for this node, once the node has caught up and can vote [N1]. Nobody else
+ * can know that, and the chain depends on the node from then on.
+ */
+import { unsignedOf } from "../../../chain/block/transaction.ts";
+import { NONCE_BYTES } from "../../../chain/constants.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import {
+  encodeConfirmation,
+  PRODUCER_SET_KEY,
+  readProducerSetRecord,
+  setOf,
+} from "../../../chain/producers/producerChange.ts";
+import { isMember, singleSet, versionsOf } from "../../../chain/producers/producerSets.ts";
+import { NEWCOMER_RULES } from "../../../chain/versions.ts";
+import type { Engine } from "../../engine.ts";
+import type { Core } from "../core.ts";
+import type { Submissions } from "./submissions.ts";
+
+/** Interval at which an awaited node looks whether it can confirm, or has to do so again, ms. */
+const LOOK_EVERY_MS = 500;
+/** Lifetime of a confirmation, ms. It is short, so that the node was able to vote not long before the change begins. */
+const LIFETIME_MS = 10_000;
+
+export class Newcomer {
+  readonly #core: Core;
+  readonly #submissions: Submissions;
+  readonly #engine: () => Engine;
+  /** The irreversible block whose state was read last. */
+  #readAt: BlockNode | undefined;
+  /** Payload of the confirmation that this state waits for; undefined if it waits for none that this node can give. */
+  #wanted: Uint8Array | undefined;
+  #lookAt = 0;
+  /** Id of the last confirmation. */
+  #submitted = "";
+
+  constructor(core: Core, submissions: Submissions, engine: () => Engine) {
+    this.#core = core;
+    this.#submissions = submissions;
+    this.#engine = engine;
+  }
+
+  get deadline(): number {
+    return this.#wanted === undefined ? Number.POSITIVE_INFINITY : this.#lookAt;
+  }
+
+  /** Submits a confirmation if one is due. Called at the end of every step. */
+  proceed(isSynced: () => boolean): void {
+    const { ledger, mempool, effects, now } = this.#core;
+    if (this.#readAt !== ledger.irreversible) {
+      this.#readAt = ledger.irreversible;
+      this.#wanted = this.#read();
+    }
+    if (this.#wanted === undefined || now() < this.#lookAt) return;
+    this.#lookAt = now() + LOOK_EVERY_MS;
+    // One confirmation is under way at a time, unless a wrong clock has dated it too far ahead.
+    if ((mempool.get(this.#submitted)?.state ?? "early") !== "early") return;
+    if (!this.#engine().knowsPromises || effects.isDiskBehind || !isSynced()) return; // [N1]
+    this.#submitted = this.#submissions.submitOwn(this.#signed(this.#wanted));
+  }
+
+  #read(): Uint8Array | undefined {
+    const { ledger, start } = this.#core;
+    const { setsAfter: sets } = ledger.irreversible;
+    if (isMember(sets, start.self) || versionsOf(sets, start.genesis.versions).rules < NEWCOMER_RULES) return undefined;
+    const record = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
+    const { waiting } = record;
+    if (waiting?.awaited.includes(start.self) !== true) return undefined;
+    const isUnderstood = ledger.lackingAbove({ setsAfter: singleSet(setOf(waiting)) }) === undefined;
+    return isUnderstood ? encodeConfirmation(sets.current, record) : undefined;
+  }
+
+  #signed(payload: Uint8Array): Uint8Array {
+    const { genesis, self, sign } = this.#core.start;
+    const expiresAt = Math.floor(this.#core.time() + Math.min(LIFETIME_MS, genesis.limits.expiryAheadMs / 2));
+    // The expiry makes each attempt another transaction.
+    const { digest, encode } = unsignedOf(
+      genesis.chainId,
+      { payload, nonce: new Uint8Array(NONCE_BYTES), expiresAt },
+      self,
+    );
+    return encode(sign(digest));
+  }
+}

@@ -1,0 +1,77 @@
+/** A change of the producers begins only when its newcomers have confirmed it [N1] (docs/protocol.md, "Producer sets"). */
+import { describe, expect, it } from "vitest";
+import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
+import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../../chain/producers/producerChange.ts";
+import { NEWCOMER_RULES } from "../../../../chain/versions.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+const open = (engine: EngineName, producers: number, followers: number): Cluster =>
+  Cluster.open(producers, { engine, rules: NEWCOMER_RULES, changes: "proposed", followers });
+
+/** Returns the nodes for which a change waits, as node 0 knows it. */
+function awaited(cluster: Cluster): number[] {
+  const { waiting } = readProducerSetRecord(cluster.node(0).replica.ledger.read(PRODUCER_SET_KEY, "irreversible"));
+  return waiting?.awaited.map((key) => cluster.simulation.indexOf(key)) ?? [];
+}
+
+function expectToWaitFor(cluster: Cluster, nodes: readonly number[]): void {
+  cluster.advance(5_000);
+  cluster.commit(0);
+  expect(awaited(cluster)).toEqual(nodes);
+  expect(cluster.head(0).setsAfter.next).toBeUndefined();
+}
+
+describe.each(ENGINE_NAMES)("Under %s", (engine) => {
+  it("a chain does not come to depend on a node that has lost its vote record, and takes another one instead", () => {
+    const cluster = open(engine, 1, 2);
+    cluster.crash(1);
+    cluster.damageDisk(1, "record");
+    cluster.start(1);
+    cluster.propose(0, [0, 1]);
+    expectToWaitFor(cluster, [1]);
+    cluster.change(0, [0, 2]);
+    cluster.commit(0);
+  });
+
+  it("a change waits for a node that is down and for one that gets no blocks, and ends when they have caught up", () => {
+    const cluster = open(engine, 1, 3);
+    cluster.crash(2);
+    cluster.simulation.network.clog(3);
+    cluster.propose(0, [0, 1, 2, 3], engine === "bft" ? "raft" : "bft");
+    expectToWaitFor(cluster, [2, 3]);
+    cluster.start(2);
+    expectToWaitFor(cluster, [3]);
+    cluster.heal();
+    cluster.changed([0, 1, 2, 3], 20_000);
+    cluster.commit(0);
+  });
+});
+
+it("A node that sees the proposal while it is far behind confirms only when it has caught up", () => {
+  const cluster = open("raft", 1, 1);
+  cluster.crash(1);
+  cluster.propose(0, [0, 1]);
+  cluster.grow(0, 600);
+  let lackedAtMost = 0;
+  cluster.simulation.listeners.push({
+    stepped: ({ index, replica }) => {
+      if (index === 1 && replica.mempool.count > 0)
+        lackedAtMost = Math.max(lackedAtMost, cluster.height(0) - replica.ledger.head.height);
+    },
+  });
+  cluster.start(1);
+  cluster.changed([0, 1], 20_000);
+  expect(lackedAtMost).toBeLessThan(10);
+});
+
+it("A newcomer has one confirmation under way while the producers decide nothing", () => {
+  const cluster = open("raft", 2, 1);
+  cluster.propose(0, [0, 1, 2]);
+  cluster.until("it confirms", () => cluster.node(2).replica.mempool.count > 0, 5_000);
+  cluster.crash(0);
+  cluster.crash(1);
+  cluster.advance(60_000);
+  expect(cluster.node(2).replica.mempool.count).toBe(1);
+  cluster.startAll();
+  cluster.changed([0, 1, 2], 30_000);
+});
