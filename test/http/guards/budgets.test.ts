@@ -220,7 +220,7 @@ describe("Answers", () => {
 
   test("HEAD writes no JSON", async () => {
     const { node, written } = nodeOfZeros();
-    expect((await (await serve(node)).inject({ method: "HEAD", url: "/v1/blocks" })).statusCode).toBe(200);
+    expect((await new Client(await serve(node), false, head("HEAD", "/v1/blocks/3")).answered()).status).toBe(200);
     await turns();
     expect(written).not.toHaveBeenCalled();
   });
