@@ -79,7 +79,8 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
   const { chainId } = start.genesis;
   /** A producer's message must have its signer as the envelope's source. Any neighbour may bring it. */
   const notOf = (source: PeerKey, signer: PeerKey, kind: MessageKind): Refused | undefined => {
-    if (signer === source) return ledger.isProducer(signer) ? undefined : "drop";
+    // This node may have been a producer on a part of the chain that it does not have yet.
+    if (signer === source) return signer === parts.start.self || ledger.isProducer(signer) ? undefined : "drop";
     return { fault: "refusedMessage", detail: `${kind} in another's name` };
   };
   const isKnown = (id: Uint8Array): boolean =>
@@ -129,7 +130,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       if (!opened.ok) return refusalOf("a proof", opened.error);
       const { chain, certificates } = opened.value;
       const take = (): void => {
-        for (const certificate of certificates) parts.admission.giveBackAck(certificate);
+        for (const certificate of certificates) parts.returned.certified(certificate);
         catchUp.shown(source, chain);
       };
       return { claims: checks.unverified(claimsOf(certificates)), take };
@@ -171,7 +172,8 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
 
 /** Hands a signed message to the engine, and notes what it tells of its signer. */
 function hear(parts: Parts, message: ConsensusMessage): void {
-  if (!isHeard(message, parts)) return;
+  if (message.signer === parts.start.self) return parts.returned.received(message);
+  if (parts.catchUp.mayBeSuperseded || !isHeard(message, parts)) return;
   // Only from its signer: what others pass on may be a replay.
   if (parts.sync.connections().has(message.signer)) parts.watch.heard(message.signer);
   if ("clock" in message.content && message.content.clock !== undefined)
@@ -179,7 +181,6 @@ function hear(parts: Parts, message: ConsensusMessage): void {
   parts.engine.receive(message);
 }
 
-/** Messages by which others take their signer for the leader. */
 /** Messages that keep others from replacing their leader. */
 const OF_LEADERS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commitNotice"] as const);
 
@@ -187,8 +188,8 @@ const OF_LEADERS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commit
  * May the signer still say this? A producer that no longer decides raises no view and leads none. In the view in which it
  * made the last block, it may still hand over to the next leader [P3].
  */
-function isHeard({ kind, signer, content }: ConsensusMessage, { start, ledger, engine }: Parts): boolean {
-  if (signer === start.self || ledger.isDeciding(signer) || !("view" in content)) return true;
+function isHeard({ kind, signer, content }: ConsensusMessage, { ledger, engine }: Parts): boolean {
+  if (ledger.isDeciding(signer) || !("view" in content)) return true;
   if (OF_LEADERS.has(kind)) return false;
   const { view } = engine.state;
   const isLeader = ledger.head.view === view && ledger.head.block.header.producer === signer;

@@ -23,7 +23,7 @@ function make(isSurplus = false, state = { takesNoBlocks: false }) {
     kit: () => ({ proofOf: () => undefined }),
   };
   const later = { engine: () => engine, sync: () => sync, takesNoBlocks: () => state.takesNoBlocks };
-  const admission = new Admission(core, later);
+  const admission = new Admission(core, { certified: () => undefined }, later);
   return { admission, ledger, sentBefore };
 }
 

@@ -220,13 +220,13 @@ it("A producer that alone waits for another view gives its transactions to the l
 });
 
 it("A former producer whose lost record was confirmed gives its transactions to the present leader", () => {
-  const cluster = openBftCluster(4, { changes: true });
+  const cluster = openBftCluster(5, { changes: true });
   const { leader } = cluster;
   const [former] = cluster.others(leader) as [number];
   cluster.change(leader, cluster.others(former));
   cluster.commit(leader);
   cluster.crash(former);
-  cluster.node(former).damageDisk("confirmed");
+  cluster.damageDisk(former, "confirmed");
   cluster.start(former);
   expect(cluster.status(former).engine.status).toBe("observer");
   expect(view(cluster, former)).toBeGreaterThan(view(cluster, leader));

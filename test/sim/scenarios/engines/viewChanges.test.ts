@@ -210,6 +210,29 @@ describe("a lost record [V2]", () => {
     },
   );
 
+  it("A confirmed loss costs no decided block while a majority has its records [V2]", () => {
+    const cluster = Cluster.open(3, { engine: "vsr" });
+    const primary = cluster.leader;
+    const [behind, loser] = [1, 2].map((turn) => (primary + turn) % 3) as [number, number];
+    const { network, nodes } = cluster.simulation;
+    network.clog(behind);
+    cluster.commit(primary);
+    cluster.crash(loser);
+    cluster.damageDisk(loser, "replaced");
+    // Only the former primary has the block, and the next one cannot open its view without it.
+    network.clog(loser);
+    cluster.simulation.restart(primary);
+    cluster.start(loser);
+    cluster.until("all links are up", () => network.isWhole(nodes), 5_000);
+    cluster.advance(500);
+    cluster.crash(primary);
+    cluster.heal();
+    cluster.advance(10_000);
+    expect(cluster.status(loser).engine.status).toBe("recovering");
+    cluster.start(primary);
+    cluster.commit(cluster.elect(undefined, 30_000));
+  });
+
   it("A DoViewChange counts only for the primary that it names, whoever delivers it [S8]", () => {
     const cluster = Cluster.open(5, { engine: "vsr", followers: 1 });
     const relay = 5;

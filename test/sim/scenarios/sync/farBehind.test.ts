@@ -103,15 +103,16 @@ describe("a follower that is far behind", () => {
       const { cluster, watched } = farBehind(200, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 60 } });
       cluster.simulation.beginWorkload();
       cluster.start(FOLLOWER);
-      cluster.advance(4_000);
+      cluster.advance(CHAINS_HEARD_MS + 4_000);
       expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
-      expect(watched.pulls).toBe(1);
+      // The second pull fetches what was decided while it chose a chain.
+      expect(watched.pulls).toBe(2);
       cluster.simulation.network.clog(FOLLOWER);
       cluster.cutOff(FOLLOWER);
       cluster.advance(12_000);
       cluster.simulation.network.clearAll();
       cluster.advance(8_000);
-      expect(watched.pulls).toBeGreaterThan(1);
+      expect(watched.pulls).toBeGreaterThan(2);
       expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
       cluster.simulation.endWorkload();
       cluster.simulation.run(comeToRest(cluster.simulation));
@@ -153,7 +154,14 @@ describe("a follower that is far behind", () => {
     cluster.start(below);
     cluster.advance(2_000);
     cluster.join([FOLLOWER], [source]);
-    cluster.until("the follower streams to who is below it", () => cluster.height(below) > 0, 10_000);
+    let isStreamed = false;
+    cluster.simulation.listeners.push({
+      stepped: ({ index }, input) => {
+        if (index !== below || input.kind !== "received" || input.lane !== "chain") return;
+        isStreamed ||= readWire("chain", [input.frame]).kind === "block";
+      },
+    });
+    cluster.until("the follower streams to who is below it", () => isStreamed, 10_000);
     expect(cluster.height(FOLLOWER)).toBeLessThan(200);
     cluster.until(
       "it has caught up",

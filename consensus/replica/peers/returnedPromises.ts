@@ -1,0 +1,44 @@
+/**
+ * This producer's own promises, as others show them: returned over a new link, or in a certificate. One that the vote
+ * record lacks proves that the record is an old backup (docs/protocol.md, section 4, "Lost and old records").
+ *
+ * Neighbours return promises once per link. A node that catches up may run an earlier engine then, or be no producer
+ * yet, and cannot judge them. So they are kept, and judged again when the producers or their engine change.
+ */
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import type { Certificate } from "../../certificate.ts";
+import type { Engine } from "../../engine.ts";
+import type { ConsensusMessage } from "../../messages.ts";
+import { NewestPromises } from "../../record/newestPromises.ts";
+import { isPromise } from "../../record/voteRecord.ts";
+
+export class ReturnedPromises {
+  readonly #self: string;
+  readonly #engine: () => Engine;
+  /** One promise of each kind. */
+  readonly #newest = new NewestPromises<ConsensusMessage>();
+
+  constructor(self: string, engine: () => Engine) {
+    this.#self = self;
+    this.#engine = engine;
+  }
+
+  /** Takes a message that this node has signed. */
+  received(message: ConsensusMessage): void {
+    if (!isPromise(message) || !("view" in message.content)) return;
+    this.#newest.heard(this.#self, message.kind, message.content, message);
+    this.#engine().receive(message);
+  }
+
+  /** Takes this producer's signature in the certificate of an irreversible block, as its ack of that block. */
+  certified({ height, id, header: { view }, claims }: Certificate): void {
+    const signature = claims.find(({ key }) => key === this.#self)?.signature;
+    if (signature === undefined) return;
+    const content = { view, height, id };
+    this.received({ kind: "ack", signer: this.#self, signature, content, attachment: EMPTY_BYTES });
+  }
+
+  producersChanged(): void {
+    for (const message of this.#newest.of(this.#self)) this.#engine().receive(message);
+  }
+}

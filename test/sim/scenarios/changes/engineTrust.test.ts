@@ -1,0 +1,142 @@
+/**
+ * Nodes that do not know yet that the engine has changed: what they believe of producers that may lie by now, and what they
+ * know of their own promises (docs/protocol.md, section 4, "Engines").
+ */
+import { describe, expect, it } from "vitest";
+import type { Block } from "../../../../chain/block/block.ts";
+import type { EngineName } from "../../../../chain/producers/engineName.ts";
+import { ENGINE_RULES } from "../../../../chain/versions.ts";
+import { certificateMessage } from "../../../../consensus/certificate.ts";
+import { ackOf } from "../../../../consensus/leading/ackTable.ts";
+import { contentDigest, encodeCertificatePayload } from "../../../../consensus/messages.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+const FOLLOWER = 4;
+const CHANGING = { rules: ENGINE_RULES, changes: "proposed" } as const;
+
+function changeEngine(cluster: Cluster, producers: readonly number[], engine: EngineName): void {
+  cluster.elect(undefined, 10_000);
+  cluster.propose(cluster.leader, producers, engine);
+  const isChanged = (): boolean => cluster.up.every((index) => cluster.node(index).engine === engine);
+  cluster.until(`all nodes run ${engine}`, isChanged, 15_000);
+  cluster.grow(cluster.elect(undefined, 10_000), 3);
+}
+
+/** Three producers become four under BFT while one node is down. Their last leader turns into a liar. */
+function missChange(engine: EngineName, who: "follower" | "producer") {
+  const cluster = Cluster.open(3, { ...CHANGING, engine, followers: 2 });
+  const { leader } = cluster;
+  cluster.commit(leader, 2);
+  cluster.settle();
+  cluster.advance(1_000);
+  const away = who === "follower" ? FOLLOWER : (cluster.others(leader)[0] as number);
+  const known = cluster.head(away).block;
+  cluster.crash(away);
+  changeEngine(cluster, [0, 1, 2, 3], "bft");
+  // The leader goes on in its own view, of which the node has a true certificate.
+  const { blockMaker } = cluster;
+  const first = blockMaker.block(known, known.header.view, leader);
+  const child = blockMaker.block(first, known.header.view, leader);
+  const second = blockMaker.changed(child, { irreversibleHeight: first.header.height }, leader);
+  return { cluster, away, liar: cluster.scriptPeer(leader), first, second };
+}
+
+function certificateOf({ simulation }: Cluster, { id, header, headerBytes }: Block, signers: readonly number[]) {
+  const digest = contentDigest(simulation.genesis.chainId, ackOf({ ...header, id }));
+  const acks = signers.map((index) => {
+    const { key } = simulation.node(index);
+    return { signer: key, position: 0, signature: simulation.keys.sign(key, digest) };
+  });
+  return encodeCertificatePayload(certificateMessage.encode({ view: header.view, path: [headerBytes], acks }));
+}
+
+describe.each([
+  ["raft", "follower"],
+  ["raft", "producer"],
+  ["vsr", "follower"],
+  ["vsr", "producer"],
+] as const)("%s has given way to BFT while a %s was down", (engine, who) => {
+  it("The word of its last leader makes nothing irreversible, even after a restart without other neighbours [S9]", () => {
+    const { cluster, away, liar, first, second } = missChange(engine, who);
+    cluster.cutOff(away);
+    cluster.start(away);
+    liar.connect(away);
+    for (const block of [first, second]) liar.say(away, "chain", blockFrame(block));
+    cluster.advance(5_000);
+    expect(cluster.head(away).id).toBe(second.id);
+    cluster.simulation.restart(away);
+    cluster.advance(1_000);
+    expect([cluster.head(away).id, cluster.height(away)]).toEqual([second.id, first.header.height - 1]);
+    cluster.heal();
+    cluster.settle();
+  });
+
+  it("A certificate of the former majority counts for nothing once an honest neighbour has said hello [J3]", () => {
+    const { cluster, away, liar, first } = missChange(engine, who);
+    cluster.start(away);
+    cluster.until(
+      "a hello has come",
+      () => cluster.status(away).peers.some(({ height }) => height !== undefined),
+      5_000,
+    );
+    liar.connect(away);
+    liar.say(away, "chain", blockFrame(first));
+    // A producer that was down would give the second ack itself.
+    const accomplice = who === "producer" ? away : (cluster.others(liar.index)[0] as number);
+    liar.unicast(away, "urgent", certificateOf(cluster, first, [liar.index, accomplice]));
+    cluster.settle();
+    expect(cluster.node(away).disk.everHeld(first.id)).toBe(false);
+  });
+});
+
+describe.each([
+  ["vsr", "raft"],
+  ["vsr", "bft"],
+  ["raft", "bft"],
+  ["bft", "raft"],
+] as const)("%s has given way to %s", (from, to) => {
+  const producers = [0, 1, 2, 3, 4];
+
+  it("A loss that is confirmed in an empty directory keeps the producer out until all others have answered [S13]", () => {
+    const cluster = Cluster.open(producers.length, { ...CHANGING, engine: from });
+    changeEngine(cluster, producers, to);
+    const [loser, silent] = cluster.others(cluster.leader) as [number, number];
+    for (const index of [loser, silent]) cluster.crash(index);
+    cluster.damageDisk(loser, "replaced");
+    cluster.start(loser);
+    cluster.advance(10_000);
+    expect(cluster.status(loser).engine).toMatchObject({ name: to, status: "recovering" });
+    cluster.start(silent);
+    cluster.advance(5_000);
+    // The others have to open a later view, and under BFT several.
+    const isBack = (): boolean => cluster.status(loser).engine.status !== "recovering";
+    for (let views = 0; views < 4 && !isBack(); views++) {
+      const leader = cluster.elect(undefined, 30_000);
+      cluster.stop(leader);
+      cluster.start(leader);
+      cluster.commit(cluster.elect(undefined, 30_000));
+      cluster.advance(2_000);
+    }
+    expect(isBack()).toBe(true);
+  });
+});
+
+it("A backup from the time of BFT is noticed by the Raft promises that were returned before the producer ran Raft", () => {
+  const producers = [0, 1, 2, 3];
+  const cluster = Cluster.open(producers.length, { ...CHANGING, engine: "bft", backsUp: true });
+  const restored = 3;
+  cluster.commit(0);
+  cluster.settle();
+  // The backup is made at a start.
+  cluster.simulation.restart(restored);
+  changeEngine(cluster, producers, "raft");
+  cluster.settle();
+  // No certificate that the producer sees again has its ack.
+  cluster.crash(restored);
+  cluster.grow(cluster.elect(restored, 10_000), 3);
+  cluster.damageDisk(restored, "backup");
+  cluster.start(restored);
+  cluster.advance(10_000);
+  expect(cluster.status(restored).engine).toMatchObject({ name: "raft", status: "recovering" });
+});
