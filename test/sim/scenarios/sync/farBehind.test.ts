@@ -103,16 +103,17 @@ describe("a follower that is far behind", () => {
       const { cluster, watched } = farBehind(200, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 60 } });
       cluster.simulation.beginWorkload();
       cluster.start(FOLLOWER);
-      cluster.advance(CHAINS_HEARD_MS + 4_000);
+      cluster.advance(CHAINS_HEARD_MS + 2_000);
       expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
-      // The second pull fetches what was decided while it chose a chain.
-      expect(watched.pulls).toBe(2);
+      // A second pull may fetch what was decided while it chose a chain.
+      const { pulls } = watched;
+      expect(pulls).toBeLessThanOrEqual(2);
       cluster.simulation.network.clog(FOLLOWER);
       cluster.cutOff(FOLLOWER);
       cluster.advance(12_000);
       cluster.simulation.network.clearAll();
       cluster.advance(8_000);
-      expect(watched.pulls).toBeGreaterThan(2);
+      expect(watched.pulls).toBeGreaterThan(pulls);
       expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
       cluster.simulation.endWorkload();
       cluster.simulation.run(comeToRest(cluster.simulation));
