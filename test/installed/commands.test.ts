@@ -1,0 +1,155 @@
+/**
+ * A global install from a tarball, and every command of it. Other tests judge what commands do. These show that all which
+ * a command loads or starts is built, packed and installed.
+ */
+import { rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { beforeAll, expect, test } from "vitest";
+import { reservePorts } from "../fixtures/resources.ts";
+import {
+  expectWorkingProject,
+  installGlobally,
+  INSTALLS_WITHIN_MS,
+  makeTarball,
+  OLDEST_NODE,
+  type Shell,
+} from "./user.ts";
+
+const limit = { timeout: INSTALLS_WITHIN_MS };
+let installed: Shell;
+/** The same installation under the Node.js of the tests, which saves each command a second process. */
+let direct: Shell;
+
+beforeAll(async () => {
+  const tarball = await makeTarball();
+  installed = await installGlobally(tarball);
+  direct = installed.withPath(dirname(process.execPath));
+  rmSync(tarball);
+}, INSTALLS_WITHIN_MS);
+
+test(
+  `A global install from a tarball under Node.js ${OLDEST_NODE.major} makes a project that works`,
+  limit,
+  async () => {
+    await installed.run("cairn new tickets");
+    await expectWorkingProject(installed.cd("tickets"), "cairn");
+  },
+);
+
+/** The commands without subcommands, such as "kv put". The script for completion lists commander's whole tree. */
+function commandsIn(completion: string): string[] {
+  const paths = [...completion.matchAll(/^ +" (.+)"\) words=/gm)].map(([, path]) => path as string);
+  return paths.filter((path) => !paths.some((other) => other.startsWith(`${path} `)));
+}
+
+test("Every command runs", limit, async () => {
+  const [port, otherPort] = [await reservePorts(), await reservePorts()];
+  const ran: string[] = [];
+  let shell = direct.asking(port);
+  const noted = (words: string): string => (ran.push(words), `cairn ${words}`);
+  const cairn = (words: string): Promise<string> => shell.run(noted(words));
+  const json = async (words: string) => JSON.parse(await cairn(`${words} --json`));
+  const start = async (words: string, text: string) => {
+    const running = shell.start(noted(words));
+    await running.says(text);
+    return running;
+  };
+  const url = `http://127.0.0.1:${port + 1}`;
+  const genesis = "--genesis net/node0/genesis.json";
+
+  await cairn("version");
+  await cairn("sim --seeds 2 --jobs 2 --until 200ms --nodes 1");
+  await cairn(`testnet net --producers 3 --newest-rules --base-port ${port}`);
+  await cairn(`init follower ${genesis} --listen 127.0.0.1:${otherPort} --http 127.0.0.1:${otherPort + 1}`);
+  await cairn("config show follower");
+  const key = (await cairn("keys generate new.key")).trim();
+  expect(await cairn("keys show new.key")).toContain(key);
+  await cairn("keys rotate follower");
+
+  const nodes = await Promise.all([0, 1, 2].map((i) => start(`start net/node${i}`, "listening")));
+  await cairn("wait --until votes");
+  const { id } = await json("kv put greeting hello");
+  await cairn("kv get greeting --verify --json > value.json");
+  await cairn(`kv verify value.json ${genesis}`);
+  expect(await cairn("kv list")).toContain("greeting");
+  await (await start("kv watch greeting --from 1", "hello")).stop();
+  await cairn("kv delete greeting");
+  writeFileSync(join(shell.dir, "put.json"), '{"put": {"key": "a", "value": "b"}}');
+  await cairn("tx submit put.json");
+  await cairn(`tx show ${id} --proof > proof.json`);
+  await cairn(`tx verify proof.json ${genesis}`);
+  await cairn("follow --to chain.sqlite --once");
+  await cairn(`audit ${url} --once ${genesis}`);
+  expect(await cairn(`audit verify proof.json ${genesis} || test $? = 1`)).toContain("no evidence");
+  await cairn("status");
+  await cairn("routes");
+  await cairn("peers");
+  await cairn(`peers off ${key}`);
+  await cairn(`peers on ${key}`);
+  await cairn(`blocks reject ${id}`);
+  expect(await cairn("blocks rejected")).toContain(id);
+  await cairn(`blocks accept ${id}`);
+  await cairn("producers show");
+  await cairn("producers prove");
+  await cairn(`producers propose --add ${key},new --force`);
+  await cairn("producers approve proposal.json net/node0");
+  await cairn("producers pass-lead");
+  // What the doctor finds depends on the machine.
+  expect(await cairn("doctor net/node0 --json || test $? = 1")).toContain('"findings"');
+  for (const page of ["", "playground"]) expect((await fetch(`${url}/${page}`)).status, page).toBe(200);
+  await Promise.all(nodes.map((node) => node.stop()));
+
+  await cairn("inspect net/node0 verify");
+  await cairn("snapshot create net/node0 --out state.snapshot");
+  await cairn(`snapshot verify state.snapshot ${genesis}`);
+  await cairn(`snapshot restore state.snapshot restored ${genesis}`);
+  expect(await cairn("producers confirm-lost-record net/node1 2>&1 || test $? = 1")).toContain("record is whole");
+  await cairn("recover net/node0 --lost node1 --lost node2 --producer node0 --confirm");
+
+  // An application needs its packages, which the project of the first test has.
+  await cairn("new bank --template accounts --no-install --package unused");
+  shell = shell.cd("tickets");
+  await (await start(`devnet --dir other --producers 1 --followers 0 --base-port ${otherPort}`, "ready http")).stop();
+  const dev = await start(`dev --base-port ${port}`, "ready http");
+  await cairn(`call open '{"id": "a", "title": "It leaks"}' --key writer`);
+  expect(await cairn("query list")).toContain("It leaks");
+  writeFileSync(join(shell.dir, "list.ts"), "export default async ({ query }) => console.log(await query.list());");
+  expect(await cairn("console list.ts")).toContain("It leaks");
+  await dev.stop();
+
+  await cairn("bench --help");
+  const commands = commandsIn(await cairn("completion bash"));
+  expect(commands).toContain("kv put");
+  expect(commands.filter((command) => !ran.some((words) => `${words} `.startsWith(`${command} `)))).toEqual([]);
+});
+
+/** The smallest size of each benchmark, and what its report has. The one without a name is `cairn bench` itself. */
+const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegExp]>> = {
+  "": [
+    "--producers 1 --seconds 1 --repeat 1 --inflight 1 --sizes 100 --requests single --keys random PORT",
+    /\| 100 \| random \| single \| 1 \| [1-9]/,
+  ],
+  accounts: ["--seconds 1 --repeat 1 --inflight 1 PORT", /\| 1 \| [1-9]/],
+  broadcast: ["--seconds 1 --followers 1", /\| \d/],
+  burst: ["--producers 1 --operations 1 --repeat 1 PORT", /\d/],
+  cost: ["--producers 1 --seconds 1 --warm-up 0 PORT", /\d/],
+  engines: ["--networks raft:1 --seconds 1 --repeat 1 --inflight 1 PORT", /raft/],
+  floor: ["--seconds 1 PORT", /\(client [1-9]\d*, leader [1-9]\d*, follower [1-9]\d*, follower [1-9]\d*\)/],
+  idle: ["--producers 1 --starts 1 --rest 0 --seconds 1 PORT", /\d/],
+  lanes: ["--seconds 1 --repeat 1 --only idle", /idle/],
+  proofs: ["--keys 32 --bytes 1 --rounds 1", /\d/],
+  readers: ["--seconds 1 --streams 1 --streams-load 1 --pages-load 1 PORT", /\d/],
+  snapshots: ["--keys 1 --bytes 1", /\d/],
+  state: ["--keys 1 --bytes 1 --runs 1", /\d/],
+  votes: ["--producers 4 --blocks 1 --together 1", /\d/],
+};
+
+test("Every benchmark that the help lists is run here", async () => {
+  const listed = [...(await direct.run("cairn bench --help")).matchAll(/^ {2}cairn bench (\w+) /gm)];
+  expect(["", ...listed.map(([, name]) => name)]).toEqual(Object.keys(BENCHMARKS));
+});
+
+test.each(Object.entries(BENCHMARKS))("cairn bench %s runs", limit, async (name, [flags, report]) => {
+  const line = `cairn bench ${name} ${flags.replace("PORT", `--base-port ${await reservePorts()}`)}`;
+  expect(await direct.run(line)).toMatch(report);
+});

@@ -1,0 +1,53 @@
+/**
+ * The commands in the README's blocks of code, run in the checkout. Only their ports and directories differ. `npm ci` and
+ * `npm test` are left out, since they are steps of `.ci/run`.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { reservePorts } from "../fixtures/resources.ts";
+import { installDirectory, INSTALLS_WITHIN_MS, OLDEST_NODE, REPOSITORY, type Running, Shell } from "./user.ts";
+
+interface Example {
+  readonly command: string;
+  /** The first line that the README shows as its output. */
+  readonly shown: string | undefined;
+}
+
+function examplesOf(page: string): Example[] {
+  const lines = [...page.matchAll(/^```\w*\n(.*?)^```$/gms)].flatMap(([, block]) => (block as string).split("\n"));
+  return lines.flatMap((line, at) => {
+    const [, prompt, commands] = /^(\$ )?((?:np[mx]|cairn|node|cd) .*?)(?: +#.*)?$/.exec(line) ?? [];
+    return (commands?.split(" && ") ?? []).map((command) => ({ command, shown: prompt && lines[at + 1] }));
+  });
+}
+
+/** Takes ids and numbers out of a line, since they differ from run to run. */
+function wordsOf(line = ""): string {
+  return line.replaceAll(/\b[0-9a-f]{64}\b|\d+/g, "N");
+}
+
+test(`The README's commands work under Node.js ${OLDEST_NODE.major}`, { timeout: INSTALLS_WITHIN_MS }, async () => {
+  const examples = examplesOf(readFileSync(join(REPOSITORY, "README.md"), "utf8"));
+  expect(examples.length).toBeGreaterThan(5);
+  const dir = installDirectory();
+  const basePort = await reservePorts();
+  let shell = new Shell(REPOSITORY).asking(basePort);
+  let network: Running | undefined;
+  const serve = async (line: string): Promise<void> => {
+    await network?.stop();
+    network = shell.start(`${line} --base-port ${basePort}`);
+    await network.says(`ready http://127.0.0.1:${basePort + 1}`);
+  };
+  for (const { command, shown } of examples) {
+    if (command === "npm ci" || command === "npm test") continue;
+    else if (command === "npm run devnet") await serve(`${command} -- --dir '${dir}/devnet'`);
+    else if (command === "npx cairn dev") await serve(command);
+    else if (command.startsWith("cd ")) shell = new Shell(dir).cd(command.slice("cd ".length)).asking(basePort);
+    else {
+      const [first] = (await shell.run(command.replace(" new ", ` new '${dir}'/`))).split("\n");
+      if (shown !== undefined) expect(wordsOf(first), command).toBe(wordsOf(shown));
+    }
+  }
+  await network?.stop();
+});

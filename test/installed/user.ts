@@ -1,0 +1,187 @@
+/**
+ * What a user has and does: a shell with the machine's oldest Node.js and nothing of this checkout, the package as a tarball
+ * or at a git address, and the first steps with it. npm needs its registry or its cache for the dependencies.
+ */
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { delimiter, dirname, join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { afterAll, expect } from "vitest";
+import { poll, runProgram } from "../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+
+export const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
+/** Time for a test or a command that installs or builds, on a machine that is busy with other work, ms. */
+export const INSTALLS_WITHIN_MS = 900_000;
+const SAYS_WITHIN_MS = 120_000;
+/** The README promises that this release of Node.js is enough to begin with. */
+const FIRST_MAJOR = 20;
+
+const folders = (process.env["PATH"] ?? "").split(delimiter).filter((folder) => !folder.includes("node_modules"));
+
+/** Node.js 20, or else the oldest later one on the PATH. Titles of tests say which one it is. */
+export const OLDEST_NODE = [...folders, dirname(process.execPath)]
+  .map((folder) => {
+    const { stdout } = spawnSync(join(folder, "node"), ["--version"], { encoding: "utf8" });
+    return { folder, major: Number(/^v(\d+)/.exec(stdout ?? "")?.[1]) };
+  })
+  .filter(({ major }) => major >= FIRST_MAJOR)
+  .reduce((oldest, each) => (each.major < oldest.major ? each : oldest));
+
+/** Variables by which the npm that runs these tests would point a user's npm to the checkout. */
+const OF_CHECKOUT = /^(?:npm_(?!config_)|npm_config_\w*prefix$|NODE$|INIT_CWD$|NODE_COMPILE_CACHE$|GIT_|CAIRN_)/;
+
+const ENVIRONMENT: NodeJS.ProcessEnv = {
+  ...Object.fromEntries(
+    Object.keys(process.env).flatMap((name) => (OF_CHECKOUT.test(name) ? [[name, undefined]] : [])),
+  ),
+  XDG_CACHE_HOME: scratchDirectory(),
+  // By default npm waits 5 minutes for each answer of a registry.
+  npm_config_fetch_timeout: "60000",
+  npm_config_fetch_retry_mintimeout: "1000",
+  npm_config_fetch_retry_maxtimeout: "5000",
+  npm_config_prefer_offline: "true",
+  npm_config_update_notifier: "false",
+  npm_config_audit: "false",
+  npm_config_fund: "false",
+};
+
+/** A command that runs until it is stopped. */
+export interface Running {
+  /** Standard output and standard error so far. */
+  readonly output: () => string;
+  readonly says: (text: string) => Promise<void>;
+  /** Does what Ctrl-C does, and waits for the end. */
+  readonly stop: () => Promise<void>;
+}
+
+const groups = new Set<number>();
+const installations = scratchDirectory();
+
+// Installations have tens of thousands of files, whose removal can take longer than other hooks may.
+afterAll(async () => {
+  for (const group of groups) process.kill(-group, "SIGKILL");
+  await runProgram("rm", ["-rf", installations], { withinMs: INSTALLS_WITHIN_MS });
+}, INSTALLS_WITHIN_MS);
+
+/** Makes an empty directory for npm to install into. */
+export function installDirectory(): string {
+  return mkdtempSync(join(installations, "install-"));
+}
+
+export class Shell {
+  readonly dir: string;
+  readonly #path: readonly string[];
+  readonly #variables: NodeJS.ProcessEnv;
+
+  /** @param path folders of commands that come before those of the machine */
+  constructor(dir: string, path: readonly string[] = [], variables: NodeJS.ProcessEnv = {}) {
+    this.dir = dir;
+    this.#path = path;
+    this.#variables = variables;
+  }
+
+  cd(folder: string): Shell {
+    return new Shell(join(this.dir, folder), this.#path, this.#variables);
+  }
+
+  withPath(folder: string): Shell {
+    return new Shell(this.dir, [folder, ...this.#path], this.#variables);
+  }
+
+  /** A shell whose commands ask node0 of the network with this base port. */
+  asking(basePort: number): Shell {
+    return new Shell(this.dir, this.#path, { CAIRN_URL: `http://127.0.0.1:${basePort + 1}` });
+  }
+
+  /** Returns standard output. Rejects with all output if the command fails. */
+  run(line: string): Promise<string> {
+    return runProgram("sh", ["-ec", line], { cwd: this.dir, env: this.#environment(), withinMs: INSTALLS_WITHIN_MS });
+  }
+
+  start(line: string): Running {
+    const env = { ...process.env, ...this.#environment() };
+    const child = spawn("sh", ["-ec", line], { cwd: this.dir, env, stdio: ["ignore", "pipe", "pipe"], detached: true });
+    const group = child.pid as number;
+    groups.add(group);
+    const closed = once(child, "close").then(() => groups.delete(group));
+    let output = "";
+    for (const stream of [child.stdout, child.stderr])
+      stream.setEncoding("utf8").on("data", (text) => (output += text));
+    return {
+      output: () => output,
+      says: async (text) => {
+        const isOver = async () => output.includes(text) || !groups.has(group) || undefined;
+        await poll(text, SAYS_WITHIN_MS, isOver).catch(() => undefined);
+        expect(output, line).toContain(text);
+      },
+      stop: async () => {
+        if (groups.has(group)) process.kill(-group, "SIGINT");
+        await closed;
+      },
+    };
+  }
+
+  #environment(): NodeJS.ProcessEnv {
+    const PATH = [...this.#path, OLDEST_NODE.folder, ...folders].join(delimiter);
+    return { ...ENVIRONMENT, ...this.#variables, PATH };
+  }
+}
+
+/** Packs the built checkout. Returns the path of the tarball. */
+export async function makeTarball(): Promise<string> {
+  const dir = scratchDirectory();
+  const said = await new Shell(REPOSITORY).run(
+    `npm pack --ignore-scripts --loglevel=error --pack-destination '${dir}'`,
+  );
+  return join(dir, said.trim().split("\n").at(-1) as string);
+}
+
+/** Commits the files of the checkout, as they are, to a new repository. Returns its address for npm. */
+export async function makeGitAddress(): Promise<string> {
+  const dir = join(scratchDirectory(), "cairn.git");
+  const git = `git --git-dir='${dir}' --work-tree=. -c user.name=test -c user.email= -c commit.gpgsign=false`;
+  await new Shell(REPOSITORY).run(`git init -q --bare '${dir}'; ${git} add -A; ${git} commit -qnm sources`);
+  return `git+${pathToFileURL(dir).href}`;
+}
+
+/** Installs with -g into a prefix of its own, and follows the advice on an old Node.js. Returns a shell that has `cairn`. */
+export async function installGlobally(address: string): Promise<Shell> {
+  const prefix = installDirectory();
+  const shell = new Shell(installDirectory(), [join(prefix, "bin")]);
+  await shell.run(`npm install -g --prefix '${prefix}' '${address}'`);
+  const advice = /Run `(npm install .*)`/.exec(await shell.run("cairn --version 2>&1 || true"))?.[1];
+  if (advice !== undefined) await shell.run(advice);
+  expect(await shell.run("command -v cairn")).toBe(`${join(prefix, "bin", "cairn")}\n`);
+  return shell;
+}
+
+/**
+ * Checks a project that `cairn new` has made: its package did not come from the registry, a devnet with its application
+ * takes a write, and its tests pass.
+ * @param seeds of the simulator in those tests; one is enough to show that they run
+ */
+export async function expectWorkingProject(
+  project: Shell,
+  cairn: "cairn" | "npx cairn",
+  seeds: "one" | "all" = "one",
+): Promise<void> {
+  const lock = JSON.parse(readFileSync(join(project.dir, "package-lock.json"), "utf8"));
+  expect(lock.packages["node_modules/cairn-ledger"].resolved).toMatch(/^(?:git\+)?file:/);
+  const basePort = await reservePorts();
+  const devnet = project.start(`${cairn} devnet --producers 1 --followers 0 --base-port ${basePort}`);
+  await devnet.says("ready http");
+  await project.run(`${cairn} keys generate writer.key`);
+  const written = await project
+    .asking(basePort)
+    .run(`${cairn} call open '{"id": "w", "title": "Written"}' --key writer`);
+  expect(written).toContain("irreversible at height");
+  await devnet.stop();
+  const tests = join(project.dir, "test", "application.test.ts");
+  writeFileSync(
+    tests,
+    readFileSync(tests, "utf8").replace(/seeds: \d+/, (all) => (seeds === "one" ? "seeds: 1" : all)),
+  );
+  expect(await project.run("npm test")).toMatch(/pass 1\n.*fail 0\n/);
+}
