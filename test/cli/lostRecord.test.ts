@@ -182,9 +182,9 @@ describe("confirm-lost-record refuses", () => {
     const keys = ["1", "2", "3", "4"].map((digit) => digit.repeat(64));
     const set = (count: number) => makeConfiguration(keys.slice(0, count));
     const zero = { view: 0, height: 0, id: "0".repeat(64) };
-    const known = { view: 3, head: zero, genesis: zero };
-    expect(recordAfterLoss("raft", jointSets(set(3), set(4), 5), known, false).ok).toBe(true);
-    expect(recordAfterLoss("raft", jointSets(set(3), set(2), 5), known, false)).toMatchObject({
+    const left = { firstEngine: "raft", view: 3, head: zero, genesis: zero, old: undefined } as const;
+    expect(recordAfterLoss({ ...left, sets: jointSets(set(3), set(4), 5) }, false).ok).toBe(true);
+    expect(recordAfterLoss({ ...left, sets: jointSets(set(3), set(2), 5) }, false)).toMatchObject({
       error: { code: "OTHERS_ARE_TOO_FEW", producers: 3 },
     });
   });
