@@ -131,7 +131,7 @@ test("A new version of kv is in force only when the producers have voted for it"
   await node.start();
   await network.awaitLeader();
   const put = ["kv", "put", "key", "x", "--if-version", "genesis", "--url", node.url];
-  const putSays = (): string => spawnSync(process.execPath, [CAIRN, ...put], { encoding: "utf8" }).stderr;
+  const putSays = (): string => spawnSync(process.execPath, [CAIRN, ...put], { encoding: "utf8" }).output.join("");
   expect(putSays()).toContain("needs version 2 of kv");
 
   await run(CAIRN, "producers", "propose", node.node.dir, "--upgrade", "--url", node.url);
