@@ -123,10 +123,10 @@ const entry: fc.Arbitrary<Entry> = fc
   })
   .map(({ value, ...rest }) => ({ ...rest, ...(value !== undefined && { value }) }));
 
-describe.each<readonly [string, boolean, string[], () => Promise<Databases>]>([
-  ["SQLite", true, [], async () => inSqlite()],
-  [`PostgreSQL${POSTGRES === undefined ? ` (${WITHOUT_POSTGRES})` : ""}`, POSTGRES !== undefined, ["long"], inPostgres],
-])("%s", (where, isThere, tags, make) => {
+describe.each<readonly [string, boolean, () => Promise<Databases>]>([
+  ["SQLite", true, async () => inSqlite()],
+  [`PostgreSQL${POSTGRES === undefined ? ` (${WITHOUT_POSTGRES})` : ""}`, POSTGRES !== undefined, inPostgres],
+])("%s", (where, isThere, make) => {
   let databases: Databases;
   beforeAll(async () => {
     if (isThere) databases = await make();
@@ -146,7 +146,7 @@ describe.each<readonly [string, boolean, string[], () => Promise<Databases>]>([
     }
   }
 
-  test.skipIf(!isThere)("Tables hold every entry that an application can have", { tags }, async () => {
+  test.skipIf(!isThere)("Tables hold every entry that an application can have", async () => {
     let run = 0;
     const property = fc.asyncProperty(
       fc.array(fc.array(entry, { maxLength: 12 }), { maxLength: 4 }),
@@ -182,7 +182,7 @@ describe.each<readonly [string, boolean, string[], () => Promise<Databases>]>([
     await fc.assert(property, { numRuns: 5, seed: 29 });
   });
 
-  test.skipIf(!isThere)("Transactions hold all JSON that an application accepts", { tags }, async () => {
+  test.skipIf(!isThere)("Transactions hold all JSON that an application accepts", async () => {
     let run = 0;
     const property = fc.asyncProperty(fc.array(anyValue, { minLength: 1, maxLength: 20 }), async (values) => {
       const target = await databases.open(`blocks${run}`);
@@ -209,7 +209,7 @@ describe.each<readonly [string, boolean, string[], () => Promise<Databases>]>([
     await fc.assert(property, { numRuns: 10, seed: 29 });
   });
 
-  test.skipIf(!isThere)("Parts of the key and members of the value are columns", { tags }, async () => {
+  test.skipIf(!isThere)("Parts of the key and members of the value are columns", async () => {
     const shipment = (state: string, quantity: number) => ({ state, quantity, sentBy: null, tags: ["a"] });
     await write("columns", { collection: "shipments", key: ["2026-11", 1] });
     await write(
@@ -235,25 +235,21 @@ describe.each<readonly [string, boolean, string[], () => Promise<Databases>]>([
     expect(await databases.query("columns", "SELECT key FROM balances")).toEqual([{ key: "ann" }]);
   });
 
-  test.skipIf(!isThere)(
-    "Columns follow an application that changes its members and their types",
-    { tags },
-    async () => {
-      const all = (value: (i: number) => object) =>
-        Array.from({ length: 3 }, (_, i) => ({ collection: "items", key: `${i}`, value: value(i) }));
-      await write("types", ...all((i) => ({ size: i, note: null })));
-      await write("types", ...all((i) => ({ size: `${i} m`, note: i, isNew: i > 1 })));
-      const rows = await databases.query(
-        "types",
-        "SELECT size, note + 1 AS next FROM items WHERE isNew AND size LIKE '2%'",
-      );
-      expect(rows.map(({ size, next }) => [size, Number(next)])).toEqual([["2 m", 3]]);
-      await write("types", { collection: "items", key: "3", value: { size: 4 } }, { collection: "items", key: "0" });
-      expect(await databases.query("types", "SELECT size FROM items ORDER BY key")).toEqual(
-        ["1 m", "2 m", 4].map((size) => ({ size })),
-      );
-    },
-  );
+  test.skipIf(!isThere)("Columns follow an application that changes its members and their types", async () => {
+    const all = (value: (i: number) => object) =>
+      Array.from({ length: 3 }, (_, i) => ({ collection: "items", key: `${i}`, value: value(i) }));
+    await write("types", ...all((i) => ({ size: i, note: null })));
+    await write("types", ...all((i) => ({ size: `${i} m`, note: i, isNew: i > 1 })));
+    const rows = await databases.query(
+      "types",
+      "SELECT size, note + 1 AS next FROM items WHERE isNew AND size LIKE '2%'",
+    );
+    expect(rows.map(({ size, next }) => [size, Number(next)])).toEqual([["2 m", 3]]);
+    await write("types", { collection: "items", key: "3", value: { size: 4 } }, { collection: "items", key: "0" });
+    expect(await databases.query("types", "SELECT size FROM items ORDER BY key")).toEqual(
+      ["1 m", "2 m", 4].map((size) => ({ size })),
+    );
+  });
 });
 
 test.skipIf(POSTGRES === undefined)(
