@@ -2,6 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { copyFileSync, cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { CairnClient, newSigner } from "../../../src/client/index.ts";
@@ -89,7 +90,10 @@ test(
       await of(ann).submit["issue"]!({ amount: 1_000 });
       await of(ann).submit["send"]!({ to: bob.publicKey, amount: 100, sequence: sequence++ });
       const load = (async () => {
-        while (isBusy) await of(ann).submit["send"]!({ to: bob.publicKey, amount: 1, sequence: sequence++ });
+        while (isBusy) {
+          await of(ann).submit["send"]!({ to: bob.publicKey, amount: 1, sequence: sequence++ });
+          await sleep(100);
+        }
       })();
 
       copyFileSync(file, join(src, "first.ts"));

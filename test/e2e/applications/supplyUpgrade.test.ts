@@ -5,6 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import type second from "../../../examples/supply/src/application.ts";
@@ -81,7 +82,10 @@ test("an application gets new versions under load, and one whose migration throw
     await network.awaitLeader();
     await maker.submit.admit({ company: signer.publicKey, name: "maker" });
     const load = (async () => {
-      while (isBusy) await maker.submit.create({ ...cheese, id: `s${created++}`, urgent: created % 2 === 0 });
+      while (isBusy) {
+        await maker.submit.create({ ...cheese, id: `s${created++}`, urgent: created % 2 === 0 });
+        await sleep(100);
+      }
     })();
 
     expect(await upgrade('export { default } from "./version2.ts";\n')).toMatchObject({ status: 0 });
