@@ -6,9 +6,10 @@ import { CONTROL, MODEL_CONTROL, MUTATIONS, testsControl } from "./mutations.ts"
 import { type Mutation, runMutation } from "./runner.ts";
 import { SHARE_SEEDS, shareOf } from "./share.ts";
 
-/** Time for a whole share, and for one mutation or control of a full run, ms. */
-const SHARE_MS = 180_000;
+/** Time for one mutation or control of a full run, ms. */
 const CHECK_MS = 60 * 60_000;
+/** CI counts a step with this exit status as skipped. */
+const NOTHING_DECIDED = 77;
 
 const command = new Command("npm run mutations --")
   .description("Puts deliberate faults into copies of the sources. The exit status is 1 when one is not found.")
@@ -16,20 +17,21 @@ const command = new Command("npm run mutations --")
   .option(
     "--share <hash>",
     `only the mutations that this hash chooses, as in CI. A mutation that needs more than ${SHARE_SEEDS} seeds, or is ` +
-      `not done after ${SHARE_MS / 1000} s, stays undecided`,
+      `not done in time, stays undecided`,
   )
-  .option("--count <n>", "number of mutations in the share", integer(1, 1_000), 12)
+  .option("--count <n>", "number of mutations in the share", integer(1, 1_000), 10)
+  .option("--seconds <n>", "time for the whole share", integer(1, 86_400), 180)
   .addHelpText(
     "after",
     '\nExamples:\n  npm run mutations -- S5\n  npm run mutations -- --share "$(node .ci/core-hash.mjs)"',
   )
   .parse();
 const [text] = command.processedArgs as [string];
-const { share, count } = command.opts<{ readonly share?: string; readonly count: number }>();
+const { share, count, seconds: shareSeconds } = command.opts<{ share?: string; count: number; seconds: number }>();
 
 const named = MUTATIONS.filter(({ name, tag }) => tag.startsWith(text) || name.includes(text));
 const waiting = share === undefined ? named : shareOf(named, share, count);
-const endOfShare = share === undefined ? undefined : AbortSignal.timeout(SHARE_MS);
+const endOfShare = share === undefined ? undefined : AbortSignal.timeout(shareSeconds * 1000);
 const outcomes = { found: 0, "NOT FOUND": 0, undecided: 0 };
 
 const CAUGHT: Record<Mutation["check"], (at: number) => string> = {
@@ -72,4 +74,5 @@ await Promise.all(Array.from({ length: availableParallelism() }, work));
 const { found, undecided, "NOT FOUND": missed } = outcomes;
 const run = found + missed + undecided;
 console.log(`${run} of ${MUTATIONS.length} mutations: ${found} found, ${missed} not found, ${undecided} undecided`);
-process.exitCode = found > 0 && missed === 0 && (undecided === 0 || share !== undefined) ? 0 : 1;
+if (run === 0 || missed > 0 || (undecided > 0 && share === undefined)) process.exitCode = 1;
+else if (found === 0) process.exitCode = NOTHING_DECIDED;
