@@ -41,7 +41,7 @@ test("a node of a test ends when the process of the test is killed with kill -9"
   const module = new URL("../../tools/network/processes.ts", import.meta.url).href;
   const program = `
     import { withNetwork } from ${JSON.stringify(module)};
-    await withNetwork({ producers: 1, followers: 0, basePort: await reservePorts() }, async ({ nodes: [node] }) => {
+    await withNetwork({ producers: 1, followers: 0, basePort: ${await reservePorts()} }, async ({ nodes: [node] }) => {
       await node.start();
       console.log(node.pid, node.node.dir);
       await new Promise((resolve) => setTimeout(resolve, 120_000));
