@@ -110,7 +110,9 @@ it("A TypeError in an operation fails the run, with its place", () => {
     });
   const run = (name: string) =>
     simulate(odd, { seeds: 1, durationMs: 2_000, diagram: null, next: () => ({ [name]: {} }) as never });
-  expect(() => run("slip")).toThrow(/transaction 0 of block \d+ threw TypeError: .*'count'.* at .*simulate\.test\.ts/);
+  expect(() => run("slip")).toThrow(
+    /transaction 0 of block \d+ threw TypeError: .*'count'.* at .*applications\.test\.ts/,
+  );
   expect(run("refuse").failed).toBeGreaterThan(0);
 });
 
