@@ -60,7 +60,8 @@ test("settings", () => {
   const sections = [...new Set(SETTINGS.map(({ name }) => name.split(".")[0]))].join("|");
   // Files such as node.key, and variables of examples, look like settings.
   const settings = found(new RegExp(`(?<![\\w./])(?:${sections})\\.(?!key|db|api|url)[a-z][A-Za-z]+(?![\\w.(])`, "g"));
-  expect(settings.filter(({ name }) => !names.has(name)).map(shown)).toEqual([]);
+  const ofGenesis = ["application.name", "application.version"];
+  expect(settings.filter(({ name }) => !names.has(name) && !ofGenesis.includes(name)).map(shown)).toEqual([]);
 });
 
 test("routes", async () => {

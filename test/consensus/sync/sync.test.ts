@@ -324,13 +324,13 @@ describe("orphans", () => {
     expect(node.requests.at(-1)).toEqual([A, `wanted ${WANTED_MAX - 2}`]);
   });
 
-  it("The answer to a request that was given up is still taken, once", () => {
+  it("The answer to a request that was given up is still taken, and those of other peers may follow", () => {
     node.block(A, fourth);
     for (let i = 0; i < 3; i++) node.pass(REQUEST_AGAIN_MS);
     expect([node.sync.requests, node.sync.asked(third.id)]).toEqual([0, true]);
     node.hold(line.slice(0, 2));
     node.respond(C, third);
-    expect([node.ledger.head.id, node.sync.asked(third.id)]).toEqual([fourth.id, false]);
+    expect([node.ledger.head.id, node.sync.asked(third.id)]).toEqual([fourth.id, true]);
   });
 
   it("Requests of disconnected peers continue, with one common allowance", () => {

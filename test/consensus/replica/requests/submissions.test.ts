@@ -496,6 +496,7 @@ describe("The block producer and the mempool", () => {
         { links: { own: nothing, activateAll: nothing } },
         { added: nothing },
         { markAwaited: nothing },
+        { connections: () => new Map() },
         () => ({ lead: { nextBlock: () => made.permit, produced: nothing } }),
       ),
     };
