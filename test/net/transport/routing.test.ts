@@ -5,6 +5,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../base/random.ts";
+import { cases } from "../../fixtures/cases.ts";
 import { type LinkFaults, RoutingNetwork } from "./routingNetwork.ts";
 
 const DELAY_MS = 5;
@@ -21,6 +22,9 @@ const star = (n: number): Edge[] => Array.from({ length: n - 1 }, (_, i) => [0, 
 const tree = (n: number): Edge[] => Array.from({ length: n - 1 }, (_, i) => [Math.floor(i / 2), i + 1]);
 const mesh = (n: number): Edge[] =>
   Array.from({ length: n }, (_, b) => line(b + 1).map(([a]) => [a, b] as Edge)).flat();
+
+/** The large tree takes most of the time of this file. */
+const TREE_NODES = Math.max(7, cases(31));
 
 function build(nodes: number, producers: number, edges: readonly Edge[], faults = STEADY, seed = 1): RoutingNetwork {
   const network = new RoutingNetwork(nodes, producers, faults, seededRandom(seed));
@@ -49,7 +53,7 @@ describe("routes to all producers", () => {
     ["line", 12, line(12)],
     ["ring", 12, ring(12)],
     ["star", 12, star(12)],
-    ["tree", 31, tree(31)],
+    ["tree", TREE_NODES, tree(TREE_NODES)],
     ["mesh", 8, mesh(8)],
     [
       "two clusters with one bridge",
