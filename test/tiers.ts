@@ -16,6 +16,7 @@ export const TIERS = {
     "follow",
     "http",
     "inspect",
+    "names",
     "net/link",
     "node",
     "scripts",
