@@ -207,10 +207,10 @@ describe("a node that is far behind", () => {
 it("A snapshot is made in each period, also while many blocks are made", { timeout: 60_000 }, () => {
   const workload = { ...NO_WORKLOAD, transactionsPerSecond: 100 };
   const cluster = Cluster.open(3, { snapshots: true, workload });
-  const { oracles, snapshotsEveryMs } = cluster.simulation;
+  const { oracles, drawn } = cluster.simulation;
   const periods = 5;
   cluster.simulation.beginWorkload();
-  cluster.advance(periods * snapshotsEveryMs);
+  cluster.advance(periods * (drawn.snapshotsEveryMs as number));
   expect(oracles.snapshots.proven).toBeGreaterThanOrEqual(3 * (periods - 2));
   cluster.simulation.endWorkload();
 });
