@@ -7,6 +7,7 @@ import { VSR } from "./vsr.ts";
 import { BFT } from "./bft.ts";
 import { RECORDS } from "./records.ts";
 import { PRODUCERS } from "./producers.ts";
+import { CHANGES } from "./changes.ts";
 import { SYNC } from "./sync.ts";
 import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
@@ -22,6 +23,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...BFT,
   ...RECORDS,
   ...PRODUCERS,
+  ...CHANGES,
   ...SYNC,
   ...NETWORK,
   ...STORAGE,
