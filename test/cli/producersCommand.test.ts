@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { CliError, EXIT } from "../../src/cli/error.ts";
 import { producersApproveCommand } from "../../src/cli/producers/producers.ts";
-import { parseProposal, proposalText } from "../../src/cli/producers/proposal.ts";
+import { parseProposal, proposalText, unfitProducers } from "../../src/cli/producers/proposal.ts";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
@@ -146,4 +146,31 @@ test("propose names the nodes that stop meanwhile, and goes on when they are bac
   expect([status, out]).toEqual([EXIT.ok, expect.stringContaining("new set active from block 7")]);
   expect(err).toContain(`waiting: ${url} does not answer: nothing listens there; this goes on as soon as`);
   expect(err).toContain(`${url} answers\n`);
+});
+
+test("show names the newcomers for which a change waits, and propose --withdraw needs such a change", async () => {
+  const genesis = testGenesis();
+  const node = new FakeNode(genesis);
+  const server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT });
+  const dir = join(root, "withdrawing");
+  const key = nodeKeyFromSeed(new Uint8Array(32).fill(7));
+  expect(createNodeDirectory(dir, { genesis, key, settings: {} }).ok).toBe(true);
+  const refused = await answerOf(["producers", "propose", dir, "--withdraw", "--url", server.url], root);
+  const newcomer = { key: "d".repeat(64), name: "node7", address: "" };
+  const coming = { versions: { rules: 5, application: 1 }, engine: "raft", force: false };
+  const set = { ...node.producerSet(), waiting: { ...coming, producers: [newcomer], awaited: [newcomer.key] } };
+  Object.assign(node, { producerSet: () => set });
+  const shown = await answerOf(["producers", "show", "--url", server.url], root);
+  await server.close();
+  expect([refused.status, refused.err]).toEqual([EXIT.no, expect.stringContaining("no change waits")]);
+  expect(shown.out).toMatch(/awaited +joins[^]*change +waits until node7 has caught up and can vote/);
+});
+
+test("A new producer that reports no vote record is unfit", () => {
+  const set = ["a", "b", "c"].map((name) => ({ key: name.repeat(64), name, address: "" }));
+  const problems = new Map([
+    ["a".repeat(64), ["DISK_SLOW"]],
+    ["b".repeat(64), ["NO_VOTE_RECORD"]],
+  ]);
+  expect(unfitProducers(set, problems)).toEqual(["b (bbbbbbbbbbbb) has no vote record, and could not vote"]);
 });
