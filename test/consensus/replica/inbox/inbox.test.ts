@@ -176,6 +176,7 @@ class Node {
       dropped: (peer, { block: { id, header } }) => void this.lastReceived.set(peer, { id, height: header.height }),
       unjudged: (_, { block }) => void this.requested.add(block.id),
     },
+    returned: { certified: () => undefined },
     catchUp: {
       isChoosing: false,
       producersSince: 0,
