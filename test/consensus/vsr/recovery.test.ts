@@ -158,11 +158,24 @@ describe("recovery of a replica [V2]", () => {
     expect(confirmed.answered(B, answer(viewOf(B), 9))).toEqual({ view: viewOf(B), head: ref(viewOf(B), 9) });
   });
 
-  it("Without a primary of the highest view, the report of an earlier primary counts", () => {
+  it("A majority with its records has to open a view, whatever an earlier primary reports", () => {
     const confirmed = recovery(true);
     expect(confirmed.answered(B, answer(viewOf(B), 9))).toBeUndefined();
-    const view = viewOf(B) + 1;
-    expect(confirmed.answered(C, answer(view))).toEqual({ view, head: ref(viewOf(B), 9) });
+    expect(confirmed.answered(C, answer(viewOf(B) + 1))).toBeUndefined();
+  });
+
+  it("Without such a majority and a primary of the highest view, the report of an earlier primary counts", () => {
+    const sets = singleSet(makeConfiguration([A, B, C, D, E]));
+    const ledger = { get: () => ({ sets, setsAfter: sets }), head: { ...ref(2, 7), sets, setsAfter: sets } };
+    const confirmed = new RecoveryExchange(ledger as unknown as typeof LEDGER, A, 5, true);
+    const early = [5, 6, 7, 8, 9].find((view) => primaryOf(sets, view) === B) as number;
+    const round = (nonce: number) => {
+      for (const lost of [D, E]) confirmed.asked(lost);
+      confirmed.answered(B, answer(early, 9, nonce));
+      return confirmed.answered(C, answer(early + 1, undefined, nonce));
+    };
+    round(0);
+    expect(round(5)).toEqual({ view: early + 1, head: ref(early, 9) });
   });
 
   it("The nonce is greater than all that a majority has heard, whatever the clock shows", () => {
