@@ -11,6 +11,7 @@ import {
   writtenIn,
 } from "../client/light/readableState.ts";
 import { checkSaved, isChanges, type SavedVerdict } from "../client/light/savedProof.ts";
+import { STATE_PROOF_BYTES } from "../client/request/answerLimits.ts";
 import { headersIn } from "../client/light/evidence.ts";
 import {
   type Child,
@@ -29,9 +30,6 @@ import {
 import { evidencePiece } from "./evidence.ts";
 import { eventLines, hadEffect, headline, operationLines } from "./operations.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
-
-/** Largest file, as `cairn tx verify` has it. */
-const FILE_MAX_BYTES = 16 * 1024 * 1024;
 
 interface File {
   readonly name: string;
@@ -52,7 +50,7 @@ let changes: File | undefined;
 async function take(files: Iterable<Blob & { readonly name: string }>): Promise<void> {
   const wrong: string[] = [];
   for (const file of files) {
-    if (file.size > FILE_MAX_BYTES) wrong.push(`${file.name} is too large to be a proof or a genesis.`);
+    if (file.size > STATE_PROOF_BYTES) wrong.push(`${file.name} is too large to be a proof or a genesis.`);
     else
       try {
         const json: unknown = JSON.parse(fileText(new Uint8Array(await file.arrayBuffer())) ?? "");

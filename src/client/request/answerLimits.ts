@@ -13,3 +13,8 @@ export const RESULT_LINE_BYTES = RECEIPT_MAX_BYTES + 16 * 1024;
  * the 20,000 transactions of a block may have the largest receipt.
  */
 export const ANSWER_BYTES = 500 * 1024 * 1024;
+/**
+ * An answer or a file with a proof of the state. A page has 8 MiB and one more entry, which may have the 64 MiB that a
+ * transaction can write. Beside the proof, JSON repeats the entries in up to seven times their size.
+ */
+export const STATE_PROOF_BYTES = 192 * 1024 * 1024;

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { STATE_PROOF_BYTES } from "../../../src/client/request/answerLimits.ts";
 import type { Proofs } from "../../../src/node/reads/proofs.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
@@ -216,7 +217,7 @@ it("Evidence of two changes of the same producers passes the command and the Pyt
 it("`cairn audit verify` does not read a file that is larger than any evidence", async () => {
   const file = join(root, "huge.json");
   writeFileSync(file, "");
-  truncateSync(file, 17 * 1024 * 1024);
+  truncateSync(file, STATE_PROOF_BYTES + 1);
   const { status, text } = await audit("verify", file, "--genesis", genesisFile);
   expect([status, text]).toEqual([3, expect.stringContaining("it is larger than")]);
 });

@@ -30,6 +30,8 @@ import {
 import { Answers } from "../../../src/http/guards/answers.ts";
 import { type HttpOptions, makeHttpApp } from "../../../src/http/server.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
+import type { NodeApi } from "../../../src/node/api.ts";
+import { provenRange } from "../../../src/node/reads/provenRange.ts";
 import { packChanges } from "../../../src/storage/derived/derivedMessage.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { ContractDocument, type Operation } from "../../contract/document.ts";
@@ -266,6 +268,34 @@ describe("Answers", () => {
     expect(await statusOf(app)).toBe(503);
     results.resolve();
     await until(async () => (await statusOf(app)) === 200);
+  });
+
+  test.each([
+    ["kv", "/v1/proofs/state"],
+    ["kv", "/v1/kv?proof=true"],
+    ["kv", "/v1/kv/greeting?proof=true"],
+    ["tickets", "/v1/collections/list?proof=true"],
+  ])("Entries of %s count while %s waits for a certificate, also if its client has left", async (name, path) => {
+    const node = makeNode(name);
+    const state = { range: () => [{ key: "a", value: new Uint8Array(MIB) }], tree: { prove: () => undefined } };
+    const stored = Promise.withResolvers<void>();
+    let waiting = 0;
+    (node as NodeApi).stateProof = async (start, end, limits) => {
+      provenRange(state as never, start, end, limits);
+      waiting++;
+      await stored.promise;
+      return { refused: "no certificate", lasting: false };
+    };
+    const app = await serve(node, { ...MEMORY, answersBytes: 3.5 * MIB });
+    for (let asked = 0; asked < 6; asked++) {
+      const client = new Client(app, true, head("GET", path));
+      await turns();
+      client.destroy();
+      await turns();
+    }
+    expect(waiting).toBe(3);
+    stored.resolve();
+    await until(async () => (await statusOf(app, path)) === 409);
   });
 
   test("Clients that leave while their requests wait hold nothing afterwards", async () => {
