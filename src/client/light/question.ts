@@ -1,12 +1,12 @@
 /** Compares a saved proof with what its reader wants to know (docs/proofs.md, "The question"). */
-import { equalBytes, toBinaryString, utf8 } from "../../../base/bytes.ts";
+import { equalBytes, toBinaryString } from "../../../base/bytes.ts";
 import type { StateRange } from "../../../consensus/proofs/stateProof.ts";
 import type { Key } from "../../application/key.ts";
 import { ClientError } from "../errors.ts";
 import { isText } from "../shape.ts";
 import type { Proven } from "./readableFields.ts";
 import { behindPrefix, hasOneKey, keyText, rangeText, readableKey } from "./readableState.ts";
-import { checkFreshness, type Freshness, rangeOf, rangeOfEntries, rangeOfEntry, tooOld } from "./state.ts";
+import { bytesOfText, checkFreshness, type Freshness, rangeOf, rangeOfEntries, rangeOfEntry, tooOld } from "./state.ts";
 
 /** What a proof has to be about. Each field that is given must hold. */
 export interface Question extends Freshness {
@@ -69,28 +69,19 @@ function isRange(proven: StateRange, { key, collection, prefix }: Question): boo
   if (key !== undefined) return hasOneKey(proven) && equalBytes(proven.start, startOfKey(key, collection));
   const end = proven.end && toBinaryString(proven.end);
   if (collection === undefined) {
-    const begin = toBinaryString(utf8(prefix ?? ""));
+    const begin = toBinaryString(bytesOfText(prefix ?? ""));
     // The empty key belongs to the chain, so the first one of an application is a zero byte.
     return toBinaryString(proven.start) === (begin || "\0") && end === behindPrefix(begin);
   }
-  const asked = asArgument(() => rangeOfEntries(collection, { prefix: prefix ?? "" }));
+  const asked = rangeOfEntries(collection, { prefix: prefix ?? "" });
   const ends = [toBinaryString(asked.end), behindPrefix(toBinaryString(asked.start))];
   return equalBytes(proven.start, asked.start) && ends.includes(end);
 }
 
 function startOfKey(key: Key | Uint8Array, collection: string | undefined): Uint8Array {
-  if (collection !== undefined) return asArgument(() => rangeOfEntry(collection, key as Key)).start;
+  if (collection !== undefined) return rangeOfEntry(collection, key as Key).start;
   if (isText(key) || key instanceof Uint8Array) return rangeOf(key).start;
   throw new ClientError("INVALID_ARGUMENT", "a key without a collection is text or bytes");
-}
-
-/** Encodes a key of a question. @throws ClientError INVALID_ARGUMENT if no collection can have it */
-function asArgument<T>(encode: () => T): T {
-  try {
-    return encode();
-  } catch (error) {
-    throw new ClientError("INVALID_ARGUMENT", (error as Error).message);
-  }
 }
 
 function subjectOf({ kind, proven }: Proven, application: string | undefined): string {

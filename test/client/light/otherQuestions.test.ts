@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { utf8 } from "../../../base/bytes.ts";
-import { LightClient, LightError } from "../../../src/client/light/index.ts";
+import { checkSaved, LightClient, LightError } from "../../../src/client/light/index.ts";
 import { rangeOfEntries, rangeOfEntry } from "../../../src/client/light/state.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
@@ -219,6 +219,52 @@ describe("A node that answers with the true answer to another question", () => {
     await expect((await open(kv, lie, ["http://liar"])).get("ann")).rejects.toMatchObject({ code: "NOT_PROVEN" });
     expect(await (await open(kv, lie, ["http://liar", "http://honest"])).get("ann")).toMatchObject({ text: "5000" });
   });
+});
+
+describe("The newest block that a client knows", () => {
+  const set = (value: string) => kv.client.submit({ put: { key: "seat", value } });
+
+  it.each([
+    ["a value", (light: LightClient) => light.get("seat")],
+    ["a transaction", (light: LightClient, id: string) => light.transaction(id)],
+  ])("includes that of %s, so no node takes the client back to the state before", async (_, learn) => {
+    await set("free");
+    let recorded: string | undefined;
+    let isLying = false;
+    const replaying = async (url: string, init: RequestInit): Promise<Response> => {
+      if (!url.includes("/v1/proofs/state")) return fetch(url, init);
+      recorded ??= await (await fetch(url, init)).text();
+      return isLying ? new Response(recorded) : fetch(url, init);
+    };
+    const light = await LightClient.open(kv.genesis, [kv.url], { platform: { fetch: replaying } });
+    expect(await light.get("seat")).toMatchObject({ text: "free" });
+    await learn(light, (await set("taken")).id);
+    isLying = true;
+    await expect(light.get("seat")).rejects.toThrow(/shows the state of block \d+, \d+ is known/);
+  });
+
+  it("is the one at the time of the question, so a sync meanwhile refuses no honest answer", async () => {
+    const overtaken = async (url: string, init: RequestInit): Promise<Response> => {
+      const answer = await fetch(url, init);
+      if (url.includes("/v1/proofs/state")) await set("").then(() => light.sync());
+      return answer;
+    };
+    const light: LightClient = await LightClient.open(kv.genesis, [kv.url], { platform: { fetch: overtaken } });
+    expect(await light.get("ann")).toMatchObject({ text: "5000" });
+  });
+});
+
+it("A key that no chain can have is a wrong argument, and is not taken for another key", async () => {
+  const light = await LightClient.open(kv.genesis, [kv.url]);
+  const replaced = JSON.parse(JSON.stringify(await light.get("\ufffd"))) as unknown;
+  for (const asked of [
+    () => light.get("\ud800"),
+    () => light.entry("debts", "\ud800"),
+    () => light.entries("debts", { after: ["ann"] }),
+    () => checkSaved(replaced, kv.genesis, [], { key: "\ud800" }),
+    () => checkSaved(replaced, kv.genesis, [], { prefix: "\ud800" }),
+  ])
+    await expect(asked()).rejects.toMatchObject({ name: "ClientError", code: "INVALID_ARGUMENT" });
 });
 
 it("A caller can demand a minimum height and a maximum age", async () => {
