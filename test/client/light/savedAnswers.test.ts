@@ -4,13 +4,15 @@
  */
 import { execFile, spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { newSigner } from "../../../src/client/index.ts";
 import { checkSaved, LightClient } from "../../../src/client/light/index.ts";
 import { verifyEntries, verifyTransaction } from "../../../src/explorer/verify.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
+import { listen } from "../../fixtures/lyingServer.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
@@ -233,6 +235,16 @@ describe("`cairn kv get`", () => {
       const { status, out } = await get("debt/eve", "--verify", "--json", ...flags);
       expect([status, JSON.parse(out)]).toMatchObject([3, { error: { code: "NOT_PROVEN" } }]);
     }
+  });
+
+  it("does not give the status of a proven absence to a node that refuses, or to an empty key", async () => {
+    const server = createServer();
+    onTestFinished(() => void server.close());
+    const refusal = { error: { code: "UNAUTHORIZED", message: "a token is needed" } };
+    const url = await listen(server, async () => Response.json(refusal, { status: 401 }));
+    const { status, out } = await cairn("kv", "get", "debt/ann", "--verify", "--json", "--url", url);
+    expect([status, out]).toEqual([3, expect.stringContaining("NOT_PROVEN")]);
+    expect((await get("", "--verify")).status).toBe(2);
   });
 
   it("passes no code of a value on to a terminal", async () => {
