@@ -1,8 +1,12 @@
 /** A change of the producers begins only when its newcomers have confirmed it [N1] (docs/protocol.md, "Producer sets"). */
 import { describe, expect, it } from "vitest";
+import { concatBytes } from "../../../../base/bytes.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../../chain/producers/producerChange.ts";
 import { NEWCOMER_RULES } from "../../../../chain/versions.ts";
+import { decodeSyncMessage, encodeHello } from "../../../../consensus/messages.ts";
+import type { Lane } from "../../../../net/types.ts";
+import type { Parts } from "../../../../tools/sim/byzantine/toolkit.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const open = (engine: EngineName, producers: number, followers: number): Cluster =>
@@ -62,6 +66,27 @@ it("A node that sees the proposal while it is far behind confirms only when it h
   cluster.start(1);
   cluster.changed([0, 1], 20_000);
   expect(lackedAtMost).toBeLessThan(10);
+});
+
+it("A BFT producer that claims a better chain keeps no node from being synced, and is replaced by a newcomer", () => {
+  const cluster = open("bft", 4, 1);
+  const liar = cluster.node(3);
+  cluster.simulation.corrupt(liar);
+  const instead = (lane: Lane, parts: Parts): Parts[] => {
+    if (lane !== "chain") return [parts];
+    const message = decodeSyncMessage(concatBytes(...parts));
+    if (!message.ok || message.value.kind !== "hello") return [];
+    const head = { view: 1_000, height: 100, id: "a".repeat(64) };
+    return [[encodeHello({ ...message.value.hello, head, locator: [] })]];
+  };
+  liar.hostile = { index: liar.index, garbles: true, instead, healed: () => undefined };
+  cluster.advance(15_000);
+  for (const index of cluster.others(liar.index)) {
+    expect(cluster.status(index).peers.map(({ height }) => height)).toContain(100);
+    expect(cluster.status(index).sync.state).toBe("synced");
+  }
+  cluster.propose(0, [0, 1, 2, 4]);
+  cluster.changed([0, 1, 2, 4], 20_000, [liar.index]);
 });
 
 it("A newcomer has one confirmation under way while the producers decide nothing", () => {
