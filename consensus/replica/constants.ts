@@ -114,6 +114,11 @@ export const ROOTS_REPEATED_EVERY_MS = 20_000;
  * snapshots.
  */
 export const CHAINS_HEARD_MS = OFFERS_AWAITED_MS;
+/**
+ * Views above the newest certified one that a node follows while it may have missed the end of Raft or VSR [E3]. Short
+ * faults stay below it, and BFT passes as many views within some seconds.
+ */
+export const DOUBTED_ABOVE_VIEWS = 4;
 /** Time after which a neighbour that has not proven its chain is asked again, ms; it doubles with each attempt. */
 export const PROOF_AGAIN_MS = 3_000;
 export const PROOF_AGAIN_MAX_MS = 30_000;

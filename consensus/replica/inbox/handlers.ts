@@ -174,6 +174,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
 function hear(parts: Parts, message: ConsensusMessage): void {
   if (message.signer === parts.start.self) return parts.returned.received(message);
   if (parts.catchUp.mayBeSuperseded || !isHeard(message, parts)) return;
+  if ("view" in message.content && parts.catchUp.doubtsView(message.content.view)) return;
   // Only from its signer: what others pass on may be a replay.
   if (parts.sync.connections().has(message.signer)) parts.watch.heard(message.signer);
   if ("clock" in message.content && message.content.clock !== undefined)

@@ -22,7 +22,12 @@ function make(isSurplus = false, state = { takesNoBlocks: false }) {
     effects: new StepEffects(() => 0),
     kit: () => ({ proofOf: () => undefined }),
   };
-  const later = { engine: () => engine, sync: () => sync, takesNoBlocks: () => state.takesNoBlocks };
+  const later = {
+    engine: () => engine,
+    sync: () => sync,
+    takesNoBlocks: () => state.takesNoBlocks,
+    doubts: () => false,
+  };
   const admission = new Admission(core, { certified: () => undefined }, later);
   return { admission, ledger, sentBefore };
 }

@@ -181,6 +181,7 @@ class Node {
       isChoosing: false,
       producersSince: 0,
       isFar: () => false,
+      doubtsView: () => false,
       isProofDue: (peer) => this.isProofDue && [A, B].includes(peer),
       isRangeDue: (peer, { from, anchorHeight }) => this.rangesOwed.has(peer) && from === 1 && anchorHeight === 9,
       proofRequested: (from, above) => this.#got(from, "proofRequest", { above }),

@@ -72,6 +72,29 @@ describe.each([
     cluster.settle();
   });
 
+  it.each(["Heartbeats", "Blocks"])(
+    "%s of its last leader cannot put the node in a view that BFT never reaches [E3]",
+    (lie) => {
+      const { cluster, away, liar, first } = missChange(engine, who);
+      // The liar leads this view under VSR, too.
+      const view = first.header.view + 3_000_000;
+      const block = cluster.blockMaker.changed(first, { view }, liar.index);
+      cluster.start(away);
+      liar.connect(away);
+      // The lie comes before every hello, and again after each step up to the change of the engine.
+      const hasChanged = (): boolean => {
+        const content = { view, round: 1, irreversibleHeight: 0, height: 0, id: first.id };
+        if (lie === "Blocks") liar.say(away, "chain", blockFrame(block));
+        else liar.signed(away, { kind: engine === "raft" ? "heartbeat" : "commitNotice", content });
+        return cluster.node(away).engine === "bft";
+      };
+      cluster.until("the node runs BFT", hasChanged, 10_000);
+      cluster.advance(3_000);
+      expect(cluster.status(away).engine.view).toBeLessThan(100);
+      if (who === "producer") cluster.commit(away);
+    },
+  );
+
   it("A certificate of the former majority counts for nothing once an honest neighbour has said hello [J3]", () => {
     const { cluster, away, liar, first } = missChange(engine, who);
     cluster.start(away);

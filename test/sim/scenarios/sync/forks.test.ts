@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
+import { CHAINS_HEARD_MS } from "../../../../consensus/replica/constants.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
@@ -18,7 +19,8 @@ class Watched {
   constructor() {
     this.cluster.startAll();
     for (const producer of this.#producers) producer.connect(3);
-    this.cluster.advance(10);
+    // A node that was just linked takes no blocks of far later views [E3].
+    this.cluster.advance(2 * CHAINS_HEARD_MS);
   }
 
   get producer(): ScriptedPeer {
