@@ -87,6 +87,8 @@ describe("another engine decides from a block on", () => {
     "From %s to %s a node with a slow disk takes the blocks that came before it was ready",
     (from, to) => {
       const cluster = open(from);
+      // A node that is linked only after the change would first choose its chain [J3].
+      cluster.settle();
       cluster.propose(0, [0, 1, 2, 3], to);
       awaitLast(cluster);
       const slow = 4;
