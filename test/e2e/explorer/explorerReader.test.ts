@@ -120,6 +120,17 @@ describe.skipIf(CHROMIUM === undefined)(
       await page.context().close();
     });
 
+    it("is not shown another transaction than that of the address, which could then be verified", async () => {
+      const [unpaid, paid] = [put("invoice", "open"), put("invoice", "paid")];
+      await open("");
+      await page.route(`**/v1/transactions/${unpaid}`, (route) =>
+        route.continue({ url: `${server.url}/v1/transactions/${paid}` }),
+      );
+      await page.goto(`${server.url}/#/tx/${unpaid}`);
+      await expect.poll(() => page.locator("#shown").innerText(), { timeout: 15_000 }).toContain("another transaction");
+      await page.context().close();
+    });
+
     it("reads text in the order in which it was written, with marks of direction as their codes", async () => {
       const id = put("order", "pay \u202e00001 EUR\u202c to Bob");
       await open(`#/tx/${id}`);
