@@ -20,7 +20,8 @@ const ref = (view: number, height: number) => ({ view, height, id: "00".repeat(3
 const LEDGER = {
   get: () => ({ sets: SETS, setsAfter: SETS }),
   head: { ...ref(2, 7), sets: SETS, setsAfter: SETS },
-} as unknown as Pick<Ledger, "get" | "head">;
+  isDeciding: () => true,
+} as unknown as Pick<Ledger, "get" | "head" | "isDeciding">;
 const NEVER = new Incarnations([]);
 
 describe("requests for another view (StartViewChange)", () => {
@@ -166,7 +167,7 @@ describe("recovery of a replica [V2]", () => {
 
   it("Without such a majority and a primary of the highest view, the report of an earlier primary counts", () => {
     const sets = singleSet(makeConfiguration([A, B, C, D, E]));
-    const ledger = { get: () => ({ sets, setsAfter: sets }), head: { ...ref(2, 7), sets, setsAfter: sets } };
+    const ledger = { ...LEDGER, get: () => ({ sets, setsAfter: sets }), head: { ...ref(2, 7), sets, setsAfter: sets } };
     const confirmed = new RecoveryExchange(ledger as unknown as typeof LEDGER, A, 5, true);
     const early = [5, 6, 7, 8, 9].find((view) => primaryOf(sets, view) === B) as number;
     const round = (nonce: number) => {
@@ -176,6 +177,18 @@ describe("recovery of a replica [V2]", () => {
     };
     round(0);
     expect(round(5)).toEqual({ view: early + 1, head: ref(early, 9) });
+  });
+
+  it("The answer of a producer counts no more when blocks show that it was removed [P3]", () => {
+    const deciding = new Set([A, B, C, D]);
+    const exchange = new RecoveryExchange({ ...LEDGER, isDeciding: (key) => deciding.has(key) }, A, 5);
+    const view = viewOf(B);
+    exchange.answered(C, answer(view, undefined, 0));
+    exchange.answered(B, answer(view, 9, 0));
+    exchange.answered(D, answer(view, 1));
+    deciding.delete(D);
+    exchange.answered(C, answer(view));
+    expect(exchange.answered(B, answer(view, 9))).toEqual({ view, head: ref(view, 9) });
   });
 
   it("The nonce is greater than all that a majority has heard, whatever the clock shows", () => {

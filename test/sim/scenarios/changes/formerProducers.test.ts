@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
-import { type BlockRef, headerMessage } from "../../../../chain/block/header.ts";
+import { type BlockRef, headerMessage, refOf } from "../../../../chain/block/header.ts";
 import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import type { SnapshotRoot } from "../../../../chain/snapshot.ts";
 import { encodeQuorumCertificate, timeoutEntry } from "../../../../consensus/bft/certificates.ts";
@@ -17,6 +17,7 @@ import {
   encodeCertificatePayload,
   encodeReadIndexReply,
   encodeSnapshotRoot,
+  type SignedContent,
 } from "../../../../consensus/messages.ts";
 import { SnapshotServer } from "../../../../consensus/replica/catchUp/snapshotServer.ts";
 import { rootDigest, signedRootMessage } from "../../../../consensus/snapshotProof.ts";
@@ -447,5 +448,58 @@ describe.each([
       cluster.advance(100);
     }
     expect(cluster.placeOf(written)).toBeDefined();
+  });
+});
+
+describe("A liar that was removed when BFT gave way to VSR [P3]", () => {
+  /** @param lie returns what the liar says to a producer after each step of the network */
+  function withLiar(lie: (cluster: Cluster, to: number) => SignedContent) {
+    const cluster = Cluster.open(4, { engine: "bft", rules: ENGINE_RULES, changes: "proposed" });
+    cluster.propose(1, HONEST, "vsr");
+    cluster.until("all run VSR", () => HONEST.every((index) => cluster.node(index).engine === "vsr"), 15_000);
+    cluster.commit(1);
+    const liar = cluster.scriptPeer(0);
+    const until = (what: string, holds: () => boolean): void => {
+      const lies = (): boolean => {
+        for (const to of cluster.up) {
+          liar.connect(to);
+          liar.signed(to, lie(cluster, to));
+        }
+        return holds();
+      };
+      cluster.until(what, lies, 3_000);
+    };
+    return { cluster, liar, until };
+  }
+
+  it("cannot make the messages of a view change look outdated", () => {
+    const { cluster, until } = withLiar((at, to) => {
+      const incarnations = HONEST.map((index) => ({ replica: at.node(index).key, number: 1 }));
+      const { view } = at.status(to).engine;
+      const [head, primary] = [refOf(at.head(to)), at.node(to).key];
+      return {
+        kind: "doViewChange",
+        content: { view, head, incarnations, primary, config: at.head(to).setsAfter.hash },
+      };
+    });
+    cluster.crash(cluster.leader);
+    const written = cluster.write(cluster.up[0] as number, "afterwards");
+    until("the others go on", () => cluster.placeOf(written) !== undefined);
+  });
+
+  it("cannot tell a replica that has lost its record what it has promised", () => {
+    let nonce = 2 ** 50;
+    const { cluster, liar, until } = withLiar((at, to) => {
+      const { view } = at.status(to).engine;
+      const head = { view, height: 1_000, id: "b".repeat(64) };
+      const content = { replica: at.node(to).key, nonce: (nonce += 2), view, head, incarnations: [] };
+      return { kind: "recoveryResponse", content };
+    });
+    const loser = HONEST.find((index) => index !== cluster.leader) as number;
+    liar.disconnect(loser);
+    cluster.crash(loser);
+    cluster.damageDisk(loser, "record");
+    cluster.start(loser);
+    until("it takes part again", () => cluster.status(loser).engine.status === "follower");
   });
 });
