@@ -14,6 +14,7 @@ import {
 import { isMember, singleSet, versionsOf } from "../../../chain/producers/producerSets.ts";
 import { NEWCOMER_RULES } from "../../../chain/versions.ts";
 import type { Engine } from "../../engine.ts";
+import { DOUBTED_ABOVE_VIEWS } from "../constants.ts";
 import type { Core } from "../core.ts";
 import type { Submissions } from "./submissions.ts";
 
@@ -56,7 +57,14 @@ export class Newcomer {
     // One confirmation is under way at a time, unless a wrong clock has dated it too far ahead.
     if ((mempool.get(this.#submitted)?.state ?? "early") !== "early") return;
     if (!this.#engine().knowsPromises || effects.isDiskBehind || !isSynced()) return; // [N1]
+    if (this.#isAhead) return;
     this.#submitted = this.#submissions.submitOwn(this.#signed(this.#wanted));
+  }
+
+  /** Whether a liar has put this node in a view that BFT may never reach. It could not vote before that view [E3]. */
+  get #isAhead(): boolean {
+    const { bft, state } = this.#engine();
+    return bft !== undefined && state.view > this.#core.ledger.head.view + 2 * DOUBTED_ABOVE_VIEWS;
   }
 
   #read(): Uint8Array | undefined {

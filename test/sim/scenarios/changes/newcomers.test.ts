@@ -89,6 +89,24 @@ it("A BFT producer that claims a better chain keeps no node from being synced, a
   cluster.changed([0, 1, 2, 4], 20_000, [liar.index]);
 });
 
+it("A node that a liar has put in a view which BFT never reaches confirms nothing [E3]", () => {
+  const cluster = open("raft", 3, 2);
+  cluster.crash(4);
+  cluster.propose(0, [0, 1, 2, 3], "bft");
+  cluster.until("all run BFT", () => cluster.up.every((index) => cluster.node(index).engine === "bft"), 15_000);
+  cluster.commit(0);
+  const liar = cluster.scriptPeer(2);
+  cluster.cutOff(4);
+  cluster.start(4);
+  liar.connect(4);
+  cluster.advance(5_000);
+  liar.signed(4, { kind: "heartbeat", content: { view: 1_000_000, round: 1, irreversibleHeight: 0 } });
+  cluster.heal();
+  cluster.settle();
+  cluster.propose(0, [0, 1, 3, 4]);
+  expectToWaitFor(cluster, [4]);
+});
+
 it("A newcomer has one confirmation under way while the producers decide nothing", () => {
   const cluster = open("raft", 2, 1);
   cluster.propose(0, [0, 1, 2]);
