@@ -1,0 +1,32 @@
+/** Collects a node's proofs of all changes of the producers, to be saved beside another proof. They are not checked. */
+import { fromBase64Url } from "../../../base/base64url.ts";
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { err, ok, type Result } from "../../../base/result.ts";
+import { headerMessage } from "../../../chain/block/header.ts";
+import type { ProducersProof } from "../../../consensus/proofs/producersProof.ts";
+
+/** Limits for a node that invents changes without end. An answer has up to 32 changes. */
+const ANSWERS_MAX = 1_024;
+const CHARACTERS_MAX = 128 * 1024 * 1024;
+
+/**
+ * @param ask gets the answer to a path of the node
+ * @returns proofs of which each begins where the one before ends, or why there are none
+ */
+export async function allChanges(
+  ask: (path: string) => Promise<ProducersProof>,
+): Promise<Result<readonly ProducersProof[], string>> {
+  const proofs: ProducersProof[] = [];
+  for (let above = 0, characters = 0; proofs.length <= ANSWERS_MAX && characters <= CHARACTERS_MAX;) {
+    const proof = await ask(`/v1/proofs/producers?above=${above}`);
+    const last = proof.changes.at(-1);
+    if (last === undefined) return ok(proofs);
+    const header = headerMessage.decode(fromBase64Url(last.header) ?? EMPTY_BYTES);
+    if (!header.ok) return err("the node's proof has a header that is none: ask another node");
+    if (header.value.height <= above) return ok(proofs);
+    proofs.push(proof);
+    above = header.value.height;
+    characters += JSON.stringify(proof).length;
+  }
+  return err("the node shows more changes of the producers than a file can hold: ask another node");
+}

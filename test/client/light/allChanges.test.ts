@@ -1,0 +1,36 @@
+import { expect, it } from "vitest";
+import { toBase64Url } from "../../../base/base64url.ts";
+import { headerMessage } from "../../../chain/block/header.ts";
+import { allChanges } from "../../../src/client/light/allChanges.ts";
+import { naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
+
+const { header } = naiveGenesis(testGenesis()).block;
+
+/** A node that has one change in each block up to this height. It counts the questions. */
+function nodeWith(lastHeight: number, padding = "") {
+  const node = {
+    asked: 0,
+    ask: async (path: string) => {
+      if (++node.asked > 5_000) throw new Error("asked without end");
+      const height = Number(path.split("=")[1]) + 1;
+      const change = { header: toBase64Url(headerMessage.encode({ ...header, height })), padding };
+      return { changes: height > lastHeight ? [] : [change] };
+    },
+  };
+  return node;
+}
+
+it("Each question for changes of the producers begins above the last answer", async () => {
+  const node = nodeWith(3);
+  expect(await allChanges(node.ask)).toMatchObject({ ok: true, value: { length: 3 } });
+  expect(node.asked).toBe(4);
+});
+
+it.each([
+  ["small", "", 1_025],
+  ["large", "x".repeat(16 * 1024 * 1024), 8],
+])("A node that invents %s changes without end is left", async (_, padding, asked) => {
+  const node = nodeWith(Infinity, padding);
+  expect(await allChanges(node.ask)).toEqual({ ok: false, error: expect.stringContaining("ask another node") });
+  expect(node.asked).toBe(asked);
+});
