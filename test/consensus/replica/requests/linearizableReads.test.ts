@@ -31,7 +31,7 @@ class Node {
         sign: () => new Uint8Array(64).with(5, ++this.#signed),
       },
       now: () => this.now,
-      ledger: { irreversible: this.irreversible, head: this.irreversible },
+      ledger: { irreversible: this.irreversible, head: this.irreversible, isDeciding: () => true },
       effects: { add: ({ kind: _, ...outcome }) => void this.told.push(outcome) },
     },
     {
@@ -43,6 +43,7 @@ class Node {
     },
     { flush: () => undefined },
     () => ({ state: this.state, lead: { read: (question) => void this.engine.push(question) } }),
+    { mayBeSuperseded: false },
   );
   read(...requests: number[]): void {
     for (const request of requests) this.reads.read(request);

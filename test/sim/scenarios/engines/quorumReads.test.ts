@@ -2,10 +2,12 @@
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { ENGINE_RULES } from "../../../../chain/versions.ts";
+import { decodePayload, encodeReadIndexReply } from "../../../../consensus/messages.ts";
 import { READ_PATIENCE_MS, READ_QUESTION_EVERY_MS } from "../../../../consensus/replica/constants.ts";
+import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { HostileNode } from "../../../../tools/sim/byzantine/liar.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
-import { Cluster, letLie, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, letLie, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Begins a read, and waits for its end. @returns "readable", or why it was refused */
 function read(cluster: Cluster, index: number): string {
@@ -187,6 +189,62 @@ describe("Linearizable reads across changes", () => {
     expect(cluster.status(4).engine.leader).toBe(cluster.node(leader).key);
     expect(read(cluster, 4)).toBe("noLeader");
   });
+
+  /** Lets a node answer each question of a read at once with height 0. */
+  function answerWithZero(cluster: Cluster, liar: number): void {
+    const toolkit = lieToolkitOf(cluster, liar);
+    cluster.simulation.corrupt(cluster.node(liar));
+    cluster.node(liar).hostile = {
+      index: liar,
+      garbles: true,
+      instead: (_, parts) => [parts],
+      healed: () => undefined,
+    };
+    cluster.simulation.listeners.push({
+      stepped: (node, input) => {
+        if (node.index !== liar || input.kind !== "received" || input.lane !== "urgent") return;
+        const opened = decodeEnvelope(input.frame);
+        const decoded = opened && decodePayload(toolkit.chainId, opened.payload);
+        if (opened === undefined || decoded?.ok !== true || decoded.value.kind !== "readIndex") return;
+        const answer = { reader: opened.envelope.source, number: decoded.value.number, height: 0 };
+        const reply = encodeReadIndexReply(toolkit.chainId, toolkit.key, answer, (digest) => toolkit.sign(digest));
+        toolkit.tell(cluster.simulation.indexOf(answer.reader), "urgent", reply);
+      },
+    });
+  }
+
+  it("A node whose neighbours show that it has missed a change believes its last leader no more [J3]", () => {
+    const cluster = open("raft", 1);
+    cluster.advance(3_000);
+    const { leader } = cluster;
+    cluster.crash(4);
+    cluster.propose(0, [0, 1, 2, 3], "bft");
+    cluster.until("BFT runs", () => cluster.up.every((index) => cluster.node(index).engine === "bft"), 5_000);
+    cluster.commit(0);
+    answerWithZero(cluster, leader);
+    cluster.start(4);
+    cluster.advance(1_000);
+    expect(cluster.status(4).engine).toMatchObject({ name: "raft", leader: cluster.node(leader).key });
+    expect(read(cluster, 4)).toBe("readable");
+    expect(cluster.height(4)).toBe(cluster.height(0));
+  });
+
+  it.each(["raft", "vsr"] as const)(
+    "A node does not ask the leader that was removed when BFT gave way to %s [P3]",
+    (to) => {
+      const cluster = open("bft", 1);
+      cluster.advance(3_000);
+      const { leader } = cluster;
+      const staying = cluster.others(leader, 4);
+      cluster.propose(leader, staying, to);
+      cluster.until("the follower has the last block", () => cluster.node(4).replica.ledger.isEngineOver, 5_000);
+      answerWithZero(cluster, leader);
+      keepBehind(cluster, 4);
+      cluster.commit(staying[0] as number);
+      expect(cluster.height(4)).toBeLessThan(cluster.height(staying[0] as number));
+      expect(read(cluster, 4)).toBe("noLeader");
+    },
+  );
 
   it("A node that knows of a change to BFT believes the leader no more", () => {
     const cluster = open("raft", 1);
