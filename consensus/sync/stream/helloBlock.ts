@@ -355,9 +355,11 @@ export class Connection {
     const mine = this.#mine;
     if (mine === undefined) return this.#sendHello();
     const current = { head: this.#chain.head, certified: this.#chain.certified };
+    // With equal heads only a hello can show them a certificate that they lack.
+    const lackCertificate = theirs.head.id === current.head.id && compareChains(current, theirs) > 0;
     const stale =
       !this.#chain.extends(mine.head) ||
-      (this.#isPulled && mine.certified.id !== current.certified.id) ||
+      ((this.#isPulled || lackCertificate) && mine.certified.id !== current.certified.id) ||
       (Math.sign(compareChains(current, theirs)) !== Math.sign(compareChains(mine, theirs)) &&
         !this.#hasPassed(theirs.head));
     if (stale) return this.#sendHello();
