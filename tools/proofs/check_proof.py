@@ -869,7 +869,7 @@ def kv_operations(payload):
 
 
 def change_in(data):
-    fields = fields_of(data, {1: "bytes", 2: "bytes"})
+    fields = fields_of(data, {1: "bytes", 2: "bytes", 3: "bool", 4: "bool"})
     proposal, at, encoded = {1: [], 2: [], 3: [], 4: [], 5: [], 6: []}, 0, only(fields[1])
     while at < len(encoded):  # The engine may be a written 0, which `fields_of` refuses.
         tag, at = read_varint(encoded, at)
@@ -887,6 +887,7 @@ def change_in(data):
     change |= {name: number(proposal[n]) for n, name in ((4, "rulesVersion"), (5, "applicationVersion")) if proposal[n]}
     if proposal[6]:
         change["engine"] = dict(enumerate(ENGINES)).get(number(proposal[6]), "unknown")
+    change |= {name: True for n, name in ((3, "force"), (4, "confirms")) if number(fields[n])}
     return change | {"approvedBy": [only(fields_of(each, {1: "bytes", 2: "bytes"})[1]).hex() for each in fields[2]]}
 
 

@@ -8,6 +8,7 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { newSigner } from "../../../src/client/index.ts";
 import { checkSaved, LightClient } from "../../../src/client/light/index.ts";
 import { verifyEntries, verifyTransaction } from "../../../src/explorer/verify.ts";
@@ -24,7 +25,7 @@ type Json = Record<string, unknown>;
 let root = "";
 let kv: SoleNode;
 let shop: SoleNode;
-const ids = { put: "", upgrade: "", set: "", failed: "" };
+const ids = { put: "", upgrade: "", forced: "", confirmation: "", set: "", failed: "" };
 let author = "";
 const saved = new Map<string, { readonly node: SoleNode; readonly file: Json }>();
 
@@ -53,6 +54,12 @@ beforeAll(async () => {
   ids.failed = await set([[{}, 1]]);
   ids.upgrade = await kv.upgrade();
   await shop.upgrade();
+  // One confirmation is too few for a quorum of four, so the change goes on waiting.
+  ids.forced = await kv.force([author, (await newSigner()).publicKey, (await newSigner()).publicKey]);
+  const { config: base, changes: changesBefore } = await kv.client.producers();
+  const proposal = { base, changesBefore, producers: [] };
+  const confirmation = encodeProducerChange({ proposal, approvals: [], confirms: true });
+  ids.confirmation = (await kv.client.submit(await kv.client.preparePayload(confirmation, { signer }))).id;
   await kv.client.submit({ put: { key: "later", value: "" } });
   await set([["zoe", 4]]);
 
@@ -67,6 +74,8 @@ beforeAll(async () => {
     "page of keys": await curl(kv, "/v1/kv?prefix=debt/&limit=1&proof=true"),
     transaction: await curl(kv, `/v1/transactions/${ids.put}?proof=true`),
     upgrade: await curl(kv, `/v1/transactions/${ids.upgrade}?proof=true`),
+    "forced change": await curl(kv, `/v1/transactions/${ids.forced}?proof=true`),
+    confirmation: await curl(kv, `/v1/transactions/${ids.confirmation}?proof=true`),
     state: await curl(kv, "/v1/proofs/state?producers=true"),
     block: await curl(kv, "/v1/blocks/1/proof?producers=true"),
     head: await curl(kv, "/v1/proofs/head?producers=true"),
