@@ -592,9 +592,10 @@ describe("cairn devnet", () => {
     // In a second terminal, the same command leaves the nodes and their logs alone.
     const second = await cairnProcess(base);
     expect([second.status, second.out, second.err]).toEqual([3, "", expect.stringContaining("dev/node0 is in use by")]);
-    // The chain begins with the newest rules, so values can be proven at once.
-    const proven = await cairnProcess(["kv", "get", "nothing", "--verify", "--url", follower]);
-    expect([proven.status, proven.err]).toEqual([1, expect.stringContaining('proven that there is no key "nothing"')]);
+    // The chain begins with the newest rules, so values can be proven as soon as the follower has chosen its chain.
+    await expect
+      .poll(() => cairnProcess(["kv", "get", "nothing", "--verify", "--url", follower]), { interval: 500 })
+      .toMatchObject({ status: 1, err: expect.stringContaining('proven that there is no key "nothing"') });
     const network = await cairnProcess(["inspect", "dev"]);
     expect([network.status, network.err]).toEqual([3, expect.stringContaining("name one, such as dev/node0")]);
     await expect
