@@ -107,6 +107,8 @@ function* beginChange(simulation: Simulation, core: readonly SimulatedNode[], di
 function undecidedAt(node: SimulatedNode): number {
   if (!node.isUp) return 0;
   const { ledger } = node.replica;
+  // Under BFT each view that decides nothing leaves a branch behind (ARCHITECTURE.md, "Known limits").
+  if (node.engine === "bft") return ledger.head.height - ledger.committed.height;
   return [...ledger.nodes()].filter(({ height }) => height > ledger.committed.height).length;
 }
 
