@@ -93,7 +93,9 @@ test("Every command runs", limit, async () => {
   await cairn("producers prove");
   await cairn(`producers propose --add ${key},new --force`);
   await cairn("producers approve proposal.json net/node0");
-  await cairn("producers pass-lead");
+  // Only the leader takes this command, and any of the three may lead.
+  const passes = [0, 1, 2].map((i) => `producers pass-lead --url http://127.0.0.1:${port + 10 * i + 1}`);
+  await cairn(passes.join(" || cairn "));
   // What the doctor finds depends on the machine.
   expect(await cairn("doctor net/node0 --json || test $? = 1")).toContain('"findings"');
   for (const page of ["", "playground"]) expect((await fetch(`${url}/${page}`)).status, page).toBe(200);
