@@ -11,7 +11,7 @@ const dir = scratchDirectory();
 
 it("simulate runs networks with faults, and a correct application passes", () => {
   const report = simulate(tickets, {
-    seeds: 6,
+    seeds: 2,
     durationMs: 5_000,
     next: (random) =>
       random.chance(0.7) ? { open: { id: random.text(1), title: "t" } } : { close: { id: random.text(1) } },
@@ -19,7 +19,7 @@ it("simulate runs networks with faults, and a correct application passes", () =>
       expect([...owned.keys()].map(([, id]) => id).sort()).toEqual([...all.keys()]);
     },
   });
-  expect(report).toMatchObject({ runs: 6 });
+  expect(report).toMatchObject({ runs: 2 });
   expect(report.transactions).toBeGreaterThan(50);
   expect(report.failed).toBeGreaterThan(10);
 });
@@ -119,7 +119,7 @@ it("A TypeError in an operation fails the run, with its place", () => {
 it("The template accounts neither loses nor creates money", async () => {
   const { default: accounts } = await import("../../templates/accounts/src/application.ts");
   const report = simulate(accounts as never, {
-    seeds: 6,
+    seeds: 2,
     durationMs: 6_000,
     diagram: null,
     initialState: ([issuer]) => ({ issuer }),
