@@ -190,9 +190,3 @@ export const ADDRESSES_KEPT_EVERY_MS = 5_000;
 
 /** Blocks that could not enter the ledger at once and whose senders are remembered. */
 export const SENDERS_OF_BLOCKS_MAX = 1024;
-
-/**
- * Number of views with undecided blocks from which a leader opens another one only if a quorum has got so far. Ordinary
- * faults stay below it, because it may take a hello, and so some seconds, to learn that.
- */
-export const UNDECIDED_VIEWS_MAX = 8;

@@ -2,7 +2,7 @@
  * The last phase of some runs: one fault lasts from ten minutes to a day, on a network that has come to rest. It may strike
  * while the producers change. All of it follows from the seed.
  */
-import { UNDECIDED_VIEWS_MAX } from "../../consensus/replica/constants.ts";
+import { UNDECIDED_VIEWS_MAX } from "../../consensus/sync/constants.ts";
 import type { Coroutine, Simulation } from "./simulation.ts";
 import { RuleBroken } from "./violation.ts";
 import { Dice } from "./world/dice.ts";

@@ -13,7 +13,13 @@ import { type BlockRef, compareRanks, compareRefs, refOf } from "../../../chain/
 import type { Hello } from "../../messages.ts";
 import type { BestChain, RawBlock } from "../bestChain.ts";
 import { AnnouncedBlocks } from "./announcedBlocks.ts";
-import { IDLE_HELLO_MS, PUSH_BLOCKS_MAX, SEARCH_STALL_MS, SEND_BUDGET_BYTES } from "../constants.ts";
+import {
+  IDLE_HELLO_MS,
+  PUSH_BLOCKS_MAX,
+  SEARCH_STALL_MS,
+  SEND_BUDGET_BYTES,
+  UNDECIDED_VIEWS_MAX,
+} from "../constants.ts";
 import { type Interval, isExact, locate, type LocatorEntry, makeLocator, narrowLocator } from "./locator.ts";
 import { PeerKnowledge } from "./peerKnowledge.ts";
 
@@ -433,12 +439,18 @@ export class Connection {
     if ((leadsOn || this.#chain.extends(head)) && this.#chain.extends(this.#theirs!.head)) {
       this.#phase = "idle";
       // Other peers were faster. This one has sent nothing newer, because this node seemed to pull.
-      if (this.#pulls) this.#sendHello();
+      if (this.#pulls || this.#isHeadAwaited) this.#sendHello();
     } else if (leadsOn) return;
     else if (compareChains({ head: this.#chain.head, certified: this.#chain.certified }, { head, certified }) > 0) {
       this.#phase = "start";
       this.#sendHello();
     }
+  }
+
+  /** Whether a leader may wait for a hello with my head: it lies many undecided views up, and my last hello was below. */
+  get #isHeadAwaited(): boolean {
+    const { head, certified } = this.#chain;
+    return head.view > (this.#mine?.head.view ?? 0) && head.view - certified.view + 1 >= UNDECIDED_VIEWS_MAX;
   }
 
   /**

@@ -8,7 +8,7 @@ import { CARRIER_RULES, ENGINE_RULES } from "../../../../chain/versions.ts";
 import { BELOW_MAX } from "../../../../consensus/bft/certificates.ts";
 import { BftLead } from "../../../../consensus/bft/lead.ts";
 import { Lead } from "../../../../consensus/leading/lead.ts";
-import { UNDECIDED_VIEWS_MAX } from "../../../../consensus/replica/constants.ts";
+import { IDLE_HELLO_MS, UNDECIDED_VIEWS_MAX } from "../../../../consensus/sync/constants.ts";
 import { Connection } from "../../../../consensus/sync/stream/helloBlock.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -97,6 +97,15 @@ describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (
     cluster.heal();
     expectToGoOn(cluster, to);
   });
+});
+
+it("Producers that catch up with many undecided views say so, and the leader waits for no idle hello", () => {
+  const cluster = withDeafNewcomers("raft", "bft");
+  cluster.advance(LONG_MS / 2);
+  cluster.heal();
+  const hasChanged = (): boolean => cluster.up.every((index) => cluster.node(index).engine === "bft");
+  cluster.until("the change ends", hasChanged, IDLE_HELLO_MS / 2);
+  expectToGoOn(cluster, "bft");
 });
 
 it("Under BFT a carrier replaces one that a quorum has prepared [E1]", () => {
