@@ -190,3 +190,9 @@ export const ADDRESSES_KEPT_EVERY_MS = 5_000;
 
 /** Blocks that could not enter the ledger at once and whose senders are remembered. */
 export const SENDERS_OF_BLOCKS_MAX = 1024;
+
+/**
+ * Delay of a timer from which the process counts as suspended, and not as busy, ms. That says nothing about the load of the
+ * other producers, so they get no more time for it.
+ */
+export const SUSPENDED_MS = 30_000;

@@ -150,3 +150,18 @@ describe("A chain with more carriers than a certificate has room for goes on [E1
     expectToGoOn(cluster, "raft");
   });
 });
+
+it("BFT producers that stood still for an hour replace dead leaders as fast as before", () => {
+  const cluster = Cluster.open(7, { engine: "bft" });
+  cluster.commit(0);
+  const dead = [cluster.leader, (cluster.leader + 1) % 7];
+  const others = cluster.others(...dead);
+  // Their links stay, so only timeouts replace them.
+  for (const index of dead) cluster.intercept(index, () => []);
+  const id = cluster.write(others[0] as number, "before");
+  cluster.advance(500);
+  for (const index of cluster.up) cluster.node(index).pause(3_600_000);
+  cluster.advance(3_600_000);
+  const later = cluster.write(others[0] as number, "afterwards");
+  cluster.until("a write is decided", () => (cluster.placeOf(id) ?? cluster.placeOf(later)) !== undefined, 8_000);
+});
