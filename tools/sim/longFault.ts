@@ -19,8 +19,6 @@ const STEPS_MAX = 100_000;
 const LAST_MS = 30_000;
 /** Interval of the transactions during the fault, ms. */
 const WRITE_EVERY_MS = 30_000;
-/** Number of undecided blocks that a node may gain after the first minutes: those of the views that may still be opened. */
-const GAIN_MAX = 2 * UNDECIDED_VIEWS_MAX;
 const SETTLED_MS = 120_000;
 /** Number of proposals until one begins a change, and the time for each, ms. */
 const PROPOSALS = 6;
@@ -113,9 +111,11 @@ function undecidedAt(node: SimulatedNode): number {
 }
 
 function assertNoGain(nodes: readonly SimulatedNode[], before: readonly number[]): void {
+  // Each leader may still open some views on a branch of its own, and a follower may get all branches.
+  const gainMax = (nodes.length + 1) * UNDECIDED_VIEWS_MAX;
   for (const [at, node] of nodes.entries()) {
     const [first, now] = [before[at] as number, undecidedAt(node)];
-    if (now <= first + GAIN_MAX) continue;
+    if (now <= first + gainMax) continue;
     const detail = `${first} undecided blocks have become ${now}`;
     throw new RuleBroken("bounds", "nothing grows for as long as a fault lasts", detail, [node.index]);
   }
