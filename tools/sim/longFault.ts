@@ -74,6 +74,8 @@ export function* sufferLongFault(simulation: Simulation, core: readonly Simulate
   const began = simulation.nowMs;
   const endMs = began + durationMs;
   const lastStep = simulation.oracles.steps + STEPS_MAX;
+  // A leader learns only from its neighbours that they lack its blocks (ARCHITECTURE.md, "Known limits").
+  const isMesh = core.every((a) => core.every((b) => a === b || simulation.network.isWired(a.index, b.index)));
   let settled: readonly number[] | undefined;
   while (simulation.nowMs < endMs - 1) {
     const leftMs = endMs - simulation.nowMs;
@@ -86,7 +88,7 @@ export function* sufferLongFault(simulation: Simulation, core: readonly Simulate
     const taking = core.filter((node) => node.isUp && node.replica.isTimeKnown);
     if (taking.length > 0) simulation.workload.submitLasting(dice.pick(taking));
     yield* simulation.advancing(Math.min(leftMs, WRITE_EVERY_MS));
-    if (lastedMs >= SETTLED_MS) assertNoGain(core, (settled ??= core.map(undecidedAt)));
+    if (isMesh && lastedMs >= SETTLED_MS) assertNoGain(core, (settled ??= core.map(undecidedAt)));
   }
   simulation.note("the long fault ends");
   end();
