@@ -8,7 +8,7 @@ import type { Proven } from "./readableFields.ts";
 import { behindPrefix, hasOneKey, keyText, rangeText, readableKey } from "./readableState.ts";
 import { bytesOfText, checkFreshness, type Freshness, rangeOf, rangeOfEntries, rangeOfEntry, tooOld } from "./state.ts";
 
-/** What a proof has to be about. Each field that is given must hold. */
+/** The question that a proof must answer. Each field that is given must hold. */
 export interface Question extends Freshness {
   /** Id of the transaction. */
   readonly id?: string | undefined;

@@ -14,7 +14,7 @@ import { provenContent, provenReceipt } from "./provenJson.ts";
 import { hasOneKey, readableEntry, readableKey } from "./readableState.ts";
 import { endsWithEntry } from "./state.ts";
 
-/** What a proof shows. */
+/** The content of a checked proof, by its kind. */
 export type Proven =
   | { readonly kind: "transaction"; readonly proven: ProvenTransaction }
   | { readonly kind: "state"; readonly proven: ProvenState }
@@ -124,7 +124,7 @@ function stateRules(proven: ProvenState, application: string | undefined): Rules
   return { ...list, ...each(name), error };
 }
 
-/** What `cairn kv get --verify` says of an absent key. Saved files contain these words, so they cannot change. */
+/** The message of `cairn kv get --verify` for an absent key. Saved files contain these words, so they cannot change. */
 export function noKeyMessage(key: unknown, height: number, timeMs: number): string {
   const time = new Date(timeMs).toJSON() ?? `${timeMs} ms`;
   return `it is proven that there is no key ${JSON.stringify(key)} after block ${height} of ${time}`;
