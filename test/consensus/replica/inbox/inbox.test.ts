@@ -31,7 +31,7 @@ import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelo
 import { encodeAddressRecords, makeAddressRecord } from "../../../../net/transport/addressMessages.ts";
 import { encodeRouteRequest, encodeRouteUpdates, encodeSeqno } from "../../../../net/transport/routeMessages.ts";
 import { RoutedTransport } from "../../../../net/transport/routedTransport.ts";
-import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
+import { concatBytes, utf8 } from "../../../../base/bytes.ts";
 import { err } from "../../../../base/result.ts";
 import type { FaultClass } from "../../../../consensus/replica/peers/faults.ts";
 import { GATE_BOUNDS } from "../../../../consensus/replica/constants.ts";
@@ -351,16 +351,13 @@ describe("Blocks in the inbox", () => {
     expect([node.kinds, node.faults]).toEqual([[], [[B, "badSignature"]]]);
   });
 
-  it("Forwarded changes that only later rules can read are left out, and are not a fault of the sender", () => {
-    for (const [rules, signers, count] of [
-      [ENGINE_RULES - 1, [], 1],
-      [ENGINE_RULES, [A], 2],
-    ] as const) {
+  it("The approvals of a forwarded change are checked under any rules", () => {
+    for (const rules of [ENGINE_RULES - 1, ENGINE_RULES]) {
       const node = new Node();
       node.ledger.nextVersions.rules = rules;
       node.unicast(B, forwardOf(makeTransaction("put k v", 1), changeOfEngine(0)));
-      expect(node.check()).toEqual(signers);
-      expect(node.delivered).toMatchObject([{ content: { transactions: { count } } }]);
+      expect(node.check(false)).toEqual([A]);
+      expect([node.delivered, node.faults]).toEqual([[], [[B, "badSignature"]]]);
     }
   });
 
@@ -832,13 +829,12 @@ describe("Messages for other nodes", () => {
     expect([node.check(), node.forwarded, node.faults]).toEqual([[], [], []]);
   });
 
-  it("Forwarded transactions are relayed without the changes that only later rules can check", () => {
+  it("A known change with false approvals is not relayed, since the next node may not know it", () => {
     const node = relay();
-    const ordinary = makeTransaction("put k v", 1);
-    node.inbox.received(...onward(STRANGER, STRANGER, [B], forwardOf(changeOfEngine(0))));
-    node.inbox.received(...onward(STRANGER, STRANGER, [B], forwardOf(ordinary, changeOfEngine(0))));
-    expect([node.check(), node.faults]).toEqual([[], []]);
-    expect(node.forwarded.map(({ payload }) => toHex(payload))).toEqual([toHex(forwardOf(ordinary))]);
+    const change = changeOfEngine(0);
+    node.knownTransactions.add(idOf(change));
+    node.inbox.received(...onward(STRANGER, STRANGER, [B], forwardOf(change)));
+    expect([node.check(false), node.forwarded]).toEqual([[A], []]);
   });
 
   it("A message with an invalid signature is not relayed, and counts against the neighbour that sent it", () => {

@@ -81,24 +81,16 @@ class Nodes {
   }
 }
 
-it("A quorum is ahead with the chain when it tells the chain's time, as earlier releases do not", () => {
-  const [self, other, earlier] = ["0", "1", "2"].map((digit) => digit.repeat(64)) as [string, string, string];
-  const sets = singleSet(makeConfiguration([self, other, earlier]));
+it("A producer tells the chain's time while that is ahead of the clocks, which leaders of 0.3.0 wait for", () => {
+  const [self, other] = ["0", "1"].map((digit) => digit.repeat(64)) as [string, string];
   const clocks = { now: () => 5_000, clock: () => TRUE_TIME };
   const ledger = {
-    head: { setsAfter: sets },
+    head: { setsAfter: singleSet(makeConfiguration([self, other])) },
     irreversible: { block: { header: { time: TRUE_TIME + HOUR_MS } } },
   };
-  const start = (key: string): CommonTime =>
-    new CommonTime({ self: key, genesis: { limits: { clockToleranceMs: 1_000 } } }, clocks, {}, ledger, () => ({
-      hasQuorum: hasMajority,
-    }));
-  const [leader, follower] = [start(self), start(other)];
-  leader.heard(earlier, { clock: TRUE_TIME, time: TRUE_TIME });
-  expect(leader.isQuorumAhead).toBe(false);
-  follower.heard(self, { clock: TRUE_TIME, time: TRUE_TIME });
-  leader.heard(other, follower.reading);
-  expect([leader.isQuorumAhead, leader.now]).toEqual([true, TRUE_TIME]);
+  const time = new CommonTime({ self }, clocks, {}, ledger, () => ({ hasQuorum: hasMajority }));
+  time.heard(other, { clock: TRUE_TIME, time: TRUE_TIME });
+  expect([time.now, time.reading.time]).toEqual([TRUE_TIME, TRUE_TIME + HOUR_MS]);
 });
 
 describe("The common time", () => {
