@@ -13,7 +13,7 @@ test.for([
   ["raft", 3, 1],
   ["bft", 4, 0],
 ] as const)(
-  "%s: a cluster is upgraded node by node under writes and made private, and a node that stays behind is told so",
+  "%s: a cluster is upgraded node by node under writes and made private, and a node that stays behind goes on or is told why not",
   { timeout: 900_000 },
   async ([engine, producers, followers], { skip }) => {
     const options = { engine, producers, followers, port: await reservePorts(), note: () => undefined };

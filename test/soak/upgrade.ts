@@ -16,7 +16,7 @@ import { BATCH, loadAndHarm, type LoadOptions, type Scene, type SoakOptions, typ
 type Shape = Pick<SoakOptions, "engine" | "producers" | "followers" | "port">;
 
 interface UpgradeOptions extends Shape, Pick<SoakOptions, "note"> {
-  /** True: the last node keeps the previous release until after the vote, which is forced. */
+  /** True: the last node keeps the previous release until after the vote, which is forced if that lacks the rules. */
   readonly leavesOneBehind?: boolean;
   /** False saves the four restarts that try a downgrade before and after the vote. Default: true. */
   readonly downgrades?: boolean;
@@ -25,12 +25,22 @@ interface UpgradeOptions extends Shape, Pick<SoakOptions, "note"> {
 
 const withinMs = 360_000;
 const LACKS = `lacks version ${RULES_VERSION} of the rules of the chain, which is in force: install a newer release`;
+/** False while this build has the same rules as the previous release, which then goes on after the vote. */
+const HAS_NEW_RULES = RULES_VERSION > PREVIOUS.rules;
+/** The chain begins below the newest rules, so that there is something to vote on. */
+const FIRST_RULES = Math.min(PREVIOUS.rules, RULES_VERSION - 1);
+/** Stands for the previous release in the name of a package. A build has its number until the next release is made. */
+const PREVIOUS_PACKAGE = "previous";
 
 /** Makes the directories of a cluster with the command of a release. */
-export async function makeWith(command: string, { engine, producers, followers, port }: Shape) {
+export async function makeWith(
+  command: string,
+  { engine, producers, followers, port }: Shape,
+  more: readonly string[] = [],
+) {
   const dir = join(scratchDirectory(), "net");
   const flags = `--engine ${engine} --producers ${producers} --followers ${followers} --base-port ${port}`;
-  await runProgram(process.execPath, [command, "testnet", dir, ...flags.split(" ")], { withinMs });
+  await runProgram(process.execPath, [command, "testnet", dir, ...flags.split(" "), ...more], { withinMs });
   return NetworkProcesses.in(dir, port);
 }
 
@@ -75,7 +85,7 @@ class Machine {
     } else if (line === "systemctl start cairn") {
       await this.process.start(this.#installed === CAIRN ? [] : ["--with-parent"], this.#installed);
     } else if (line.startsWith("npm ")) {
-      const releases = { [RELEASE]: CAIRN, [PREVIOUS.release]: this.#previous };
+      const releases = { [RELEASE]: CAIRN, [PREVIOUS_PACKAGE]: this.#previous };
       const release = /^npm install -g \.\/cairn-ledger-(.*)\.tgz$/.exec(line)?.[1] ?? "";
       this.#installed = releases[release] ?? assert.fail(`${line}: there is no such release`);
     } else {
@@ -92,16 +102,18 @@ export async function upgrade(options: UpgradeOptions): Promise<SoakReport> {
   const skipped = whyNoPreviousRelease();
   if (skipped !== undefined) return { figures: {}, faults: [], skipped };
   const previous = await previousRelease();
-  const network = await makeWith(previous, options);
+  const network = await makeWith(previous, options, ["--rules", String(FIRST_RULES)]);
   const machines = network.nodes.map((node, index) => new Machine(node, index < options.producers, previous));
   try {
     await Promise.all(machines.map((machine) => machine.type(["systemctl start cairn"])));
     return await loadAndHarm(network, network.nodes, options.load ?? { restMs: 100 }, async (scene) => {
       await followGuide(machines, scene, options);
       return async () => {
-        // The previous release cannot read a private chain. It must leave the files intact.
+        // The previous release opens the files unless it lacks their rules. Either way it must leave them intact.
         const last = network.nodes.at(-1) as NodeProcess;
-        await assert.rejects(last.start(["--with-parent"], previous), /producer sets .* are damaged/);
+        const started = last.start(["--with-parent"], previous);
+        if (HAS_NEW_RULES) await assert.rejects(started, new RegExp(LACKS));
+        else assert.equal(await started.then(() => last.end("SIGTERM")), 0);
         scene.faults.push(...(await verify(last)));
       };
     });
@@ -112,7 +124,7 @@ export async function upgrade(options: UpgradeOptions): Promise<SoakReport> {
 
 async function followGuide(machines: readonly Machine[], scene: Scene, options: UpgradeOptions): Promise<void> {
   const { restart, propose, approve, admit, close } = readCommands();
-  const downgrade = restart.map((line) => line.replace(RELEASE, PREVIOUS.release));
+  const downgrade = restart.map((line) => line.replace(RELEASE, PREVIOUS_PACKAGE));
   const { network, load, figures } = scene;
   const { downgrades = true } = options;
   const [first] = machines as [Machine];
@@ -151,23 +163,24 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
   assert.deepEqual((await producersOf(first.process)).versions, before, "Restarts change no rules");
 
   const inForce = new RegExp(`version ${RULES_VERSION} of the rules is in force from block \\d+`);
-  if (behind !== undefined) {
-    const { height } = (await first.process.status()).irreversible;
-    const follows = async () => (await behind.process.status()).irreversible.height >= height || undefined;
-    await poll("the old node follows", withinMs, follows);
+  if (behind !== undefined) await expectFollowing(behind, first);
+  const isLeftOut = behind !== undefined && HAS_NEW_RULES;
+  if (isLeftOut)
     await assert.rejects(first.type(propose), { message: new RegExp(`would stop: ${behind.process.node.name}\n`) });
-  }
-  await step("vote on the rules", () => decide(propose, behind === undefined ? "" : "--force", inForce));
+  await step("vote on the rules", () => decide(propose, isLeftOut ? "--force" : "", inForce));
   if (behind !== undefined) {
     // A node without the rules halts or loses its links. It is told why in both cases, and delays nobody.
-    await poll("the old node is told", withinMs, async () => behind.process.stderr.includes(LACKS) || undefined);
+    if (isLeftOut)
+      await poll("the old node is told", withinMs, async () => behind.process.stderr.includes(LACKS) || undefined);
+    else await expectFollowing(behind, first);
     await behind.process.end("SIGTERM");
     await step("late upgrade", () => behind.type(restart.slice(1)));
   }
 
   if (downgrades)
-    await step("refused downgrade", async () => {
-      await assert.rejects(first.type(downgrade), new RegExp(LACKS));
+    await step("downgrade after the vote", async () => {
+      if (HAS_NEW_RULES) await assert.rejects(first.type(downgrade), new RegExp(LACKS));
+      else await first.type([...downgrade, ...restart.slice(0, 1)]);
       await first.type(restart.slice(1));
     });
 
@@ -196,15 +209,24 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
   assert.equal((await light.get("old")).text, "written", "A value of the previous release is proven");
 }
 
+/** Waits until a node of the previous release has what is irreversible at an upgraded node. */
+async function expectFollowing({ process: old }: Machine, { process: upgraded }: Machine): Promise<void> {
+  const { height } = (await upgraded.status()).irreversible;
+  const follows = async () => (await old.status()).irreversible.height >= height || undefined;
+  await poll("the old node follows", withinMs, follows);
+}
+
 /** Waits until the new node lists the release and the rules of every node, and an old node lists the new node's build. */
 async function expectReleases(network: NetworkProcesses, { process: asked }: Machine): Promise<void> {
   const { version: build } = (await asked.status()).node;
   const nodesAt = async ({ url }: NodeProcess) => ((await (await fetch(`${url}/v1/nodes`)).json()) as Nodes).nodes;
   const old = network.nodes.find((node) => node !== asked) as NodeProcess;
+  const { version: oldBuild } = (await old.status()).node;
+  assert.ok(oldBuild.startsWith(`${PREVIOUS.release}+`) && oldBuild !== build, `${oldBuild} is the previous release`);
   await poll("each release knows the other", withinMs, async () => {
     const listed = (await nodesAt(asked)).map(({ version, understands }) => `${version} ${understands?.rules}`);
     const expected = network.nodes.map((node) =>
-      node === asked ? `${build} ${RULES_VERSION}` : `${PREVIOUS.release} ${PREVIOUS.rules}`,
+      node === asked ? `${build} ${RULES_VERSION}` : `${oldBuild} ${PREVIOUS.rules}`,
     );
     const isKnown = (await nodesAt(old)).some(({ version }) => version === build);
     return (isKnown && listed.join() === expected.join()) || undefined;
