@@ -12,7 +12,7 @@ export interface GateLink {
   readonly peer: PeerKey;
   /** True if this node has dialed the peer. */
   readonly isDialed: boolean;
-  /** True if the peer has a gate. Earlier releases and commands have none, and get no frames of the gate. */
+  /** True if the peer has a gate. Commands have none, and get no frames of the gate. */
   readonly hasGate: boolean;
   /** True if one of the two nodes withholds its description, because it takes the chain for private. */
   readonly isVeiled: boolean;

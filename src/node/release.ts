@@ -6,6 +6,6 @@ export const RELEASE: string = JSON.parse(readFileSync(new URL("../../package.js
 
 /**
  * The release with semver build metadata, which is a digest of the sources in a build, and `source` otherwise. Nodes of
- * 0.2.0 (0eb50047) accept at most 32 characters in a report.
+ * 0.3.0 accept at most 32 characters in a report.
  */
 export const VERSION: string = `${RELEASE}+source`;

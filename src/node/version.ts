@@ -1,8 +1,25 @@
 /** Versions that a node tells others. */
 import { VERSION_MAX, type Versions } from "../../chain/versions.ts";
+import type { Init } from "../../net/link/types.ts";
 
 /** Version of the protocol. Nodes of another major version are refused; a minor one adds what older nodes ignore. */
 export const PROTOCOL_VERSION = { major: 2, minor: 0 } as const;
+
+/**
+ * The oldest release that nodes link with, its newest rules, and the release before it. An Init names no release, so the
+ * rules tell them apart.
+ */
+const OLDEST_PEER = { release: "0.3.0", rules: 5, before: "0.2.0" } as const;
+
+/** Why a peer is too old for a link, and how to upgrade; undefined if it is not. The logs of both nodes show this text. */
+export function outdatedPeer({ name, features }: Pick<Init, "name" | "features">): string | undefined {
+  const { release, rules, before } = OLDEST_PEER;
+  if (versionsOfFeatures(features).rules >= rules) return undefined;
+  return (
+    `"${name}" runs release ${before}, and the other node links only with ${release} and later: install ${release} or ` +
+    `later on "${name}" and restart it, which keeps its data (docs/guides/upgrade.md, "Upgrade from 0.2.0")`
+  );
+}
 
 /** Versions as features of the Init, such as `rules/1` and `application/2`. */
 export function featuresOf({ rules, application }: Versions): readonly string[] {

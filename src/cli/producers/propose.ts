@@ -200,7 +200,7 @@ async function collect(
       ...open.map(({ key, name }) => `  ${printable(name) || "-"}  ${key}`),
       ...foreign.map((key) => `the approval of ${key} does not count: it is not a current producer`),
       ...(view ? ["each on its own node, with:", `  cairn producers approve ${shortId(view.id)} DIR`] : []),
-      ...(view && isWritten ? [`${out} is a copy, for offline keys and for nodes that run 0.2.0`] : []),
+      ...(view && isWritten ? [`${out} is a copy, for offline keys`] : []),
       ...(view ? [] : ["each signs the file, and then anyone submits it:", ...byFile]),
     ].join("\n"),
   );

@@ -16,7 +16,7 @@ import { isStatus } from "../../client/answers.ts";
 import type { Config } from "../../directory/config.ts";
 import type { NodeDirectory } from "../../directory/directory.ts";
 import { refusedLinkOf } from "../../node/health/refusedLinks.ts";
-import { featuresOf, PROTOCOL_VERSION } from "../../node/version.ts";
+import { featuresOf, outdatedPeer, PROTOCOL_VERSION } from "../../node/version.ts";
 import { acquireLock } from "../../storage/lock.ts";
 import { messageOf } from "../../system/systemError.ts";
 
@@ -93,7 +93,14 @@ export async function tryLinks(
   let layer: LinkLayer | undefined;
   try {
     layer = await LinkLayer.start(
-      { privateKeySeed: key.seed, listen: "127.0.0.1:0", init: () => init, maxPeers: addresses.length, log: ignore },
+      {
+        privateKeySeed: key.seed,
+        listen: "127.0.0.1:0",
+        init: () => init,
+        maxPeers: addresses.length,
+        lacking: outdatedPeer,
+        log: ignore,
+      },
       { up: (peer) => void linked.add(peer), down: ignore, message: ignore, drained: ignore, refused: ignore },
     );
     for (const address of addresses) layer.setTarget(address, producers.find((each) => each.address === address)?.key);

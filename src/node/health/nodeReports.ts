@@ -1,7 +1,7 @@
 /**
  * Reports that nodes give each other of themselves (docs/design/network.md, "Reports"): release, height, whether they vote, snapshot,
  * disk and clock. They are for people only: nothing is decided by them. So they stay outside of the replica, and only
- * nodes get them that name the feature.
+ * peers get them that name the feature, which commands do not.
  */
 import { z } from "zod";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
@@ -44,7 +44,7 @@ const reportSchema = z.object({
   at: count,
   name: text(64),
   version: text(32),
-  /** The newest versions that the node has. Reports of 0.2.0 (0eb50047) lack this field. */
+  /** The newest versions that the node has. Reports of 0.2.0, which peers of 0.3.0 may pass on, lack this field. */
   understands: z.object({ rules: count, application: count }).optional(),
   /** Why this producer does not vote; absent: it does, or is not a producer. */
   notVotingBecause: text(200).optional(),

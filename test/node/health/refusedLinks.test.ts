@@ -9,6 +9,8 @@ import { parseGenesis } from "../../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import { refusalText, refusedLinkOf } from "../../../src/node/health/refusedLinks.ts";
+import { PROTOCOL_VERSION } from "../../../src/node/version.ts";
+import { startNode as startLinks, stopAll } from "../../net/link/nodes.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 
 const root = scratchDirectory();
@@ -86,6 +88,27 @@ test("A node of another chain says so first, its doctor says all that it says, a
   // The token on an open chain is a problem of its own.
   const others = withoutDisk(producer.status().problems ?? []).filter(({ code }) => code !== "PEER_PORT_OPEN");
   expect(others).toMatchObject([{ severity: "notice" }]);
+});
+
+test("A peer of 0.2.0 is refused and told how to upgrade, although it has the rules in force, and one of 0.3.0 is not", async () => {
+  stops.push(stopAll);
+  const peerWith = (seed: number, name: string, features: readonly string[]) => {
+    const init = { versionMajor: PROTOCOL_VERSION.major, chainId: producer.status().chainId, name, features };
+    return startLinks({ seed, init });
+  };
+  const old = await peerWith(1, "old", ["rules/4", "application/9", "reports/1"]);
+  const previous = await peerWith(2, "previous", ["rules/5", "application/9"]);
+  for (const { links } of [old, previous]) links.setTarget(address);
+  const detail = expect.stringMatching(/^"old" runs release 0\.2\.0.*install 0\.3\.0 or later.*upgrade\.md.*\)$/);
+  const refusal = { reason: "wrongVersion", detail };
+  await expect.poll(() => old.links.refusals(), { timeout: 20_000 }).toMatchObject([{ ...refusal, by: "peer" }]);
+  expect(producer.refusedLinks().find(({ name }) => name === "old")).toMatchObject({ ...refusal, by: "us" });
+  await vi.waitUntil(() => previous.links.peers().length === 1, 20_000);
+
+  const dir = await make("examined");
+  const findings: Finding[] = [];
+  for await (const finding of findingsOf(dir, { set: [`p2p.peers=${old.address}`] })) findings.push(finding);
+  expect(findings.map(({ message }) => message).join()).toContain('"old" runs release 0.2.0');
 });
 
 const REFUSAL: Omit<Refusal, "at"> = {

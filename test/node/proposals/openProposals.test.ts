@@ -124,7 +124,7 @@ describe("Open proposals", () => {
     expect([line.seen, line.frames.length, line.submitted]).toEqual([all("open 1"), length, []]);
   });
 
-  it("A node that was away and behind learns them when it has caught up, and an earlier release is sent nothing", async () => {
+  it("A node that was away and behind learns them when it has caught up, and a command is sent nothing", async () => {
     const line = new Line();
     line.features[3] = [];
     line.links[1] = undefined;
