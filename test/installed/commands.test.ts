@@ -196,6 +196,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
   burst: ["--producers 1 --operations 1 --repeat 1 PORT", /\d/],
   cost: ["--producers 1 --seconds 1 --warm-up 0 PORT", /\d/],
   engines: ["--networks raft:1 --seconds 1 --repeat 1 --inflight 1 PORT", /raft/],
+  faults: ["--rows late --seconds 1 --warm-up 1 --inflight 1 PORT", /worst Byzantine producer: late/],
   floor: ["--seconds 1 PORT", /\(client [1-9]\d*, leader [1-9]\d*, follower [1-9]\d*, follower [1-9]\d*\)/],
   idle: ["--producers 1 --starts 1 --rest 0 --seconds 1 PORT", /\d/],
   lanes: ["--seconds 1 --repeat 1 --only idle", /idle/],

@@ -16,6 +16,7 @@ import { run as runBurst } from "./burst.ts";
 import { type FlagsOf, integer, integers, machine, oneOf, parse, quantile, round } from "./common.ts";
 import { run as runCost } from "./cost.ts";
 import { run as runEngines } from "./engines.ts";
+import { run as runFaults } from "./faults/command.ts";
 import { run as runFloor } from "./floor.ts";
 import { run as runIdle } from "./idle.ts";
 import { run as runLanes } from "./lanes.ts";
@@ -50,6 +51,7 @@ const OTHERS: Readonly<
   burst: { run: runBurst, about: "thousands of operations of an application at once" },
   cost: { run: runCost, about: "resources of each node for one small block" },
   engines: { run: runEngines, about: "Raft compared with BFT" },
+  faults: { run: runFaults, about: "BFT with one dead, silent or Byzantine producer" },
   floor: { run: runFloor, about: "what Node.js alone needs for a replicated write" },
   idle: { run: runIdle, about: "start of a network, and what idle nodes need" },
   lanes: { run: runLanes, about: "delay of consensus messages by bulk transfer" },
@@ -203,6 +205,7 @@ async function repeated(
       runs.map((each) => each.p99Ms),
       0.5,
     ),
+    longestMs: Math.max(...runs.map((each) => each.longestMs)),
     failed: runs.reduce((sum, each) => sum + each.failed, 0),
     spread,
     irreversible: taken,

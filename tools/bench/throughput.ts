@@ -9,7 +9,7 @@ export interface ThroughputSettings {
   readonly seconds: number;
   /**
    * "single" sends each transaction in its own HTTP request. "batch" sends many in one, over four connections when
-   * these are enough.
+   * these are enough, and at least two for each node.
    */
   readonly requests: "single" | "batch";
 }
@@ -19,6 +19,7 @@ export interface ThroughputRow extends ThroughputSettings {
   readonly transactionsPerSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
+  readonly longestMs: number;
   readonly failed: number;
 }
 
@@ -27,16 +28,19 @@ const PATIENCE_MS = 20_000;
 /** Largest size of a request, in bytes. It is below the limit of the node. */
 const REQUEST_BYTES = 15 * 1024 * 1024;
 
-/** @param make returns the next transaction at position `at` of those in flight. By default it writes a new key */
+/**
+ * @param urls one node, or several that share the connections
+ * @param make returns the next transaction at position `at` of those in flight. By default it writes a new key
+ */
 export async function measureThroughput(
-  url: string,
+  urls: string | readonly string[],
   settings: ThroughputSettings,
   make: (at: number) => LoadTransaction = () => makeTransaction(settings.shape, Date.now()),
 ): Promise<ThroughputRow> {
   const { shape, inFlight, seconds, requests } = settings;
-  const client = new LoadClient(url, { comesAgain: true });
+  const clients = [urls].flat().map((url) => new LoadClient(url, { comesAgain: true }));
   const most = requests === "single" ? 1 : Math.floor(REQUEST_BYTES / shape.bytes);
-  const size = Math.min(most, Math.ceil(inFlight / CONNECTIONS));
+  const size = Math.min(most, Math.ceil(inFlight / Math.max(CONNECTIONS, 2 * clients.length)));
   const connections = Math.ceil(inFlight / size);
   const latencies: number[] = [];
   let done = 0;
@@ -44,6 +48,7 @@ export async function measureThroughput(
   const started = performance.now();
   const until = started + seconds * 1000;
   const worker = async (connection: number): Promise<void> => {
+    const client = clients[connection % clients.length] as LoadClient;
     while (performance.now() < until) {
       const transactions = Array.from({ length: size }, (_, index) => make(connection * size + index));
       const sent = performance.now();
@@ -61,13 +66,14 @@ export async function measureThroughput(
   };
   await Promise.all(Array.from({ length: connections }, (_, connection) => worker(connection)));
   const elapsed = (performance.now() - started) / 1000;
-  client.close();
+  for (const client of clients) client.close();
   return {
     ...settings,
     irreversible: done,
     transactionsPerSecond: Math.round(done / elapsed),
     p50Ms: round(quantile(latencies, 0.5)),
     p99Ms: round(quantile(latencies, 0.99)),
+    longestMs: round(quantile(latencies, 1)),
     failed,
   };
 }

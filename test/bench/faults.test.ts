@@ -1,0 +1,73 @@
+/** The faulty producer of `cairn bench faults` does what its rows say, and the report names the worst one. */
+import { describe, expect, it, vi } from "vitest";
+import type { Payload } from "../../consensus/messages.ts";
+import { type Row, run, worstOf } from "../../tools/bench/faults/command.ts";
+import { FaultyProducer, STRATEGIES, type StrategyName } from "../../tools/bench/faults/strategies.ts";
+import { reservePorts } from "../fixtures/resources.ts";
+
+describe("A faulty producer", () => {
+  /** Times of the blocks in a turn of 900 ms, in which the engine wants to close from 100 ms on. */
+  function blocksOf(name: StrategyName, view = 1, faulty = new FaultyProducer(STRATEGIES[name], 500)): string {
+    const made: string[] = [];
+    for (let ms = 0; ms < 900; ms += 50) {
+      const next = faulty.nextBlock({ view, opening: ms === 0, closing: ms >= 100 }, 1_000 * view + ms);
+      if (next?.opening !== true) continue;
+      faulty.produced(1_000 * view + ms);
+      made.push(`${ms}${next.closing === true ? " closing" : ""}`);
+      if (next.closing === true) break;
+    }
+    return made.join(", ");
+  }
+
+  it.each([
+    ["silent", ""],
+    ["no-blocks", ""],
+    ["open", "0"],
+    ["empty", "0, 200, 400, 600, 800"],
+    ["late", "0, 200, 400, 500 closing"],
+  ] as const)("%s makes the same blocks in each turn: %s", (name, blocks) => {
+    const faulty = new FaultyProducer(STRATEGIES[name], 500);
+    expect([blocksOf(name, 1, faulty), blocksOf(name, 5, faulty)]).toEqual([blocks, blocks]);
+  });
+
+  it("It withholds view changes, and votes only outside its own view", () => {
+    const votesIn = (view: number) => ({ kind: "votes", votes: { votes: [{ vote: { view } }] } });
+    const signed = (kind: string) => ({ kind: "signed", message: { kind } });
+    const payloads = [votesIn(1), votesIn(2), signed("viewChange"), signed("summary")] as unknown as Payload[];
+    const withheldBy = (name: StrategyName): boolean[] => {
+      const faulty = new FaultyProducer(STRATEGIES[name], 500);
+      blocksOf(name, 1, faulty);
+      return payloads.map((payload) => faulty.withholds(payload));
+    };
+    expect(withheldBy("late")).toEqual([false, false, true, false]);
+    expect(withheldBy("late-no-votes")).toEqual([false, true, true, false]);
+  });
+});
+
+it("The worst row is the slowest Byzantine one", () => {
+  const rows = [
+    { name: "dead", transactionsPerSecond: 1 },
+    { name: "open", transactionsPerSecond: 30 },
+    { name: "late", transactionsPerSecond: 20 },
+  ] as const;
+  expect([worstOf(rows)?.name, worstOf(rows.slice(0, 1))]).toEqual(["late", undefined]);
+});
+
+it("On real nodes the honest producer includes transactions in its turns, and the Byzantine one none", async () => {
+  // Short turns bring the fourth producer to the lead soon, also on a busy machine.
+  vi.stubEnv("CAIRN_CONSENSUS_TENURE_MS", "200");
+  const written = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  const flags = `--rows empty --seconds 10 --warm-up 1 --inflight 6 --json --base-port ${await reservePorts()}`;
+  const status = await run(flags.split(" "));
+  const text = written.mock.calls.map(([chunk]) => String(chunk)).join("");
+  written.mockRestore();
+  vi.unstubAllEnvs();
+  const { rows, worst } = JSON.parse(text) as { rows: [Row, Row]; worst: string };
+  const [honest, empty] = rows;
+  expect([status, worst, honest.share, empty.failed]).toEqual([0, "empty", 1, 0]);
+  expect(honest.runs[0]?.turns.transactions).toBeGreaterThan(0);
+  expect(empty.runs[0]?.turns).toMatchObject({ closed: 0, transactions: 0 });
+  // Several blocks in a view show that the timer of the strategy runs.
+  expect(empty.runs[0]?.turns.blocks).toBeGreaterThan(empty.runs[0]?.turns.opened ?? 0);
+  expect(empty.longestMs).toBeGreaterThan(1_000);
+}, 300_000);

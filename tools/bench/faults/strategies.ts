@@ -1,0 +1,83 @@
+/** What a faulty BFT producer of `cairn bench faults` does with its blocks and messages. */
+import type { NextBlock } from "../../../consensus/engine.ts";
+import type { Payload } from "../../../consensus/messages.ts";
+
+export interface Strategy {
+  /**
+   * What it does in its own turn. `none`: it makes no block. `open`: it makes only the first one. `empty`: it makes empty
+   * blocks, and never closes its view. `late`: it makes empty blocks, and closes its view at the last moment.
+   */
+  readonly leads: "honestly" | "none" | "open" | "empty" | "late";
+  /** Whether it votes in the turns of others. */
+  readonly votes: boolean;
+  readonly about: string;
+}
+
+export const STRATEGIES = {
+  silent: { leads: "none", votes: false, about: "is linked and sends summaries, but no blocks and no votes" },
+  "no-votes": { leads: "honestly", votes: false, about: "leads well, and withholds its votes in other turns" },
+  "no-blocks": { leads: "none", votes: true, about: "votes, and never opens its view" },
+  open: { leads: "open", votes: true, about: "opens its view, and makes no further block" },
+  empty: { leads: "empty", votes: true, about: "makes only empty blocks, and never closes its view" },
+  late: { leads: "late", votes: true, about: "makes only empty blocks, and closes its view at the last moment" },
+  "open-no-votes": { leads: "open", votes: false, about: "as open, and withholds its votes in other turns" },
+  "empty-no-votes": { leads: "empty", votes: false, about: "as empty, and withholds its votes in other turns" },
+  "late-no-votes": { leads: "late", votes: false, about: "as late, and withholds its votes in other turns" },
+} as const satisfies Record<string, Strategy>;
+
+export type StrategyName = keyof typeof STRATEGIES;
+
+/** Interval of the empty blocks, ms. It is well below the view timeout, so the others see progress all the time. */
+export const EMPTY_EVERY_MS = 200;
+
+/** Follows a strategy by changing what an honest engine decides. All times are in ms. */
+export class FaultyProducer {
+  readonly #strategy: Strategy;
+  readonly #closeAfterMs: number;
+  /** The newest view in which the engine has permitted a block. */
+  #turn: { readonly view: number; readonly begunAt: number; madeAt: number | undefined } | undefined;
+
+  /** @param closeAfterMs length of a turn that is closed at the last moment */
+  constructor(strategy: Strategy, closeAfterMs: number) {
+    this.#strategy = strategy;
+    this.#closeAfterMs = closeAfterMs;
+  }
+
+  /** Time from which on the next block of the turn is made; Infinity if the strategy makes none by itself. */
+  get dueAt(): number {
+    const { leads } = this.#strategy;
+    if (this.#turn === undefined || leads === "honestly" || leads === "none") return Number.POSITIVE_INFINITY;
+    const { begunAt, madeAt } = this.#turn;
+    if (madeAt === undefined) return begunAt;
+    return leads === "open" ? Number.POSITIVE_INFINITY : Math.min(madeAt + EMPTY_EVERY_MS, this.#closesAt);
+  }
+
+  get #closesAt(): number {
+    if (this.#strategy.leads !== "late" || this.#turn === undefined) return Number.POSITIVE_INFINITY;
+    return this.#turn.begunAt + this.#closeAfterMs;
+  }
+
+  /** Returns the block that is made instead of the one that the engine permits. */
+  nextBlock(permit: NextBlock | undefined, now: number): NextBlock | undefined {
+    if (permit === undefined) return undefined;
+    if (permit.view !== this.#turn?.view) this.#turn = { view: permit.view, begunAt: now, madeAt: undefined };
+    if (this.#strategy.leads === "honestly") return permit;
+    return now < this.dueAt ? undefined : { ...permit, opening: true, closing: now >= this.#closesAt };
+  }
+
+  produced(now: number): void {
+    if (this.#turn !== undefined) this.#turn.madeAt = now;
+  }
+
+  /** Whether a message from another node is dropped. Without forwarded transactions, its blocks are empty. */
+  ignores({ kind }: Payload): boolean {
+    return kind === "transactionForward" && this.#strategy.leads !== "honestly";
+  }
+
+  /** Whether a message to another node is dropped. No strategy helps the others to change the view. */
+  withholds(payload: Payload): boolean {
+    if (payload.kind === "signed") return payload.message.kind === "viewChange";
+    if (payload.kind !== "votes" || this.#strategy.votes) return false;
+    return !payload.votes.votes.some(({ vote }) => vote.view === this.#turn?.view);
+  }
+}
