@@ -90,18 +90,14 @@ function splitBlock(bytes: Uint8Array): Result<Pick<Block, "headerBytes" | "sign
   });
 }
 
-/** Height and signature claim of an encoded block. The body is not decoded. */
-export function claimOfEncoded(
-  chainId: string,
-  bytes: Uint8Array,
-): { height: number; claim: SignatureClaim } | undefined {
+/** The producer's claim in an encoded block; undefined if its header does not decode. The body is not decoded. */
+export function claimOfEncoded(chainId: string, bytes: Uint8Array): SignatureClaim | undefined {
   const parts = splitBlock(bytes);
   if (!parts.ok || parts.value.signature.length !== SIGNATURE_BYTES) return undefined;
   const { headerBytes, signature } = parts.value;
   const header = headerMessage.decode(headerBytes);
   if (!header.ok) return undefined;
-  const claim = blockClaim(chainId, { id: sha256Hex(headerBytes), header: header.value, signature });
-  return { height: header.value.height, claim };
+  return blockClaim(chainId, { id: sha256Hex(headerBytes), header: header.value, signature });
 }
 
 /** Builds a block from its three parts, with the checks of {@link decodeBlock}. */

@@ -42,6 +42,8 @@ export class StepEffects {
   /** Height of the newest certificate that was written. */
   #certified = 0;
   #evidence: StoredEvidence[] = [];
+  #signedUpTo: number | undefined;
+  #replaces = false;
   /** Actions of this step that wait for all writes up to now. */
   #after: AfterPersist[] = [];
   /** Tokens of the last write, and of the last one that is on disk. */
@@ -125,6 +127,11 @@ export class StepEffects {
     this.#blocks.push(block);
     this.#tokenOf.set(block.id, this.#token + 1);
   }
+  /** Writes a good copy of a block over a spoiled one. */
+  replaceBlock(block: StoredBlock): void {
+    this.#blocks.push(block);
+    this.#replaces = true;
+  }
   persistRecord(): void {
     this.#recordChanged = true;
   }
@@ -194,6 +201,10 @@ export class StepEffects {
   }
   persistEvidence(evidence: StoredEvidence): void {
     this.#evidence.push(evidence);
+  }
+  /** Writes down that no irreversible block up to this height is a spoiled copy. */
+  persistSignedUpTo(height: number): void {
+    this.#signedUpTo = height;
   }
   whenDurable(after: AfterPersist): void {
     this.#after.push(after);
@@ -266,14 +277,17 @@ export class StepEffects {
         kind: "persist",
         token: this.#token,
         blocks: this.#blocks,
+        ...(this.#replaces && { replaces: true }),
         ...(this.#recordChanged && this.#record && { record: this.#record }),
         ...(this.#irreversible && { irreversible: this.#irreversible.persisted }),
         ...(this.#evidence.length > 0 && { evidence: this.#evidence }),
+        ...(this.#signedUpTo !== undefined && { signedUpTo: this.#signedUpTo }),
       });
       const bytes = this.#blocks.reduce((sum, { header, body }) => sum + header.length + body.length, 0);
       this.#writes.push({ token: this.#token, bytes, begunAt: this.#now() });
       this.#outstandingBytes += bytes;
       this.#blocks = [];
+      this.#replaces = false;
       this.#recordChanged = false;
       if (this.#irreversible !== undefined) {
         const { node, persisted } = this.#irreversible;
@@ -284,6 +298,7 @@ export class StepEffects {
       this.#irreversible = undefined;
       this.#irreversibleDueAt = Number.POSITIVE_INFINITY;
       this.#evidence = [];
+      this.#signedUpTo = undefined;
     }
     if (this.#after.length > 0) {
       this.#waiting.push({ token: this.#token, after: this.#after });
@@ -305,7 +320,7 @@ export class StepEffects {
   }
 
   #isDirty(): boolean {
-    if (this.#blocks.length > 0 || this.#evidence.length > 0) return true;
+    if (this.#blocks.length > 0 || this.#evidence.length > 0 || this.#signedUpTo !== undefined) return true;
     return this.#recordChanged || this.#now() >= this.#irreversibleDueAt;
   }
 }

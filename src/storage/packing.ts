@@ -66,6 +66,10 @@ export class Unpacker {
     return this.#offset;
   }
 
+  get isAtEnd(): boolean {
+    return this.#offset === this.#bytes.length;
+  }
+
   number(): number {
     const value = this.#bytes.readDoubleLE(this.#offset);
     this.#offset += 8;

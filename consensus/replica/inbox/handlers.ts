@@ -5,7 +5,6 @@
 import { toHex } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { Block } from "../../../chain/block/block.ts";
-import { EMPTY_LIST } from "../../../chain/block/byteList.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Delivery } from "../../../net/transport/types.ts";
 import type { EvidenceError } from "../../bft/evidence.ts";
@@ -141,10 +140,10 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       const { proof } = response;
       if (!catchUp.isRangeDue(source, proof)) return { fault: "unrequested", detail: `a range from ${proof.from}` };
       return {
-        claims: rangeClaims(chainId, response, parts.chain.streamedFrom(proof.anchorHeight)),
+        claims: rangeClaims(chainId, response),
         take: () => catchUp.arrived(source, response),
-        // The neighbour may have pulled the range without checking signatures. It counts as one that it does not have.
-        takeForged: () => catchUp.arrived(source, { blocks: EMPTY_LIST, proof }),
+        // The neighbour may be honest: releases up to 0.3.0 store spoiled copies and serve them.
+        takeForged: () => catchUp.arrived(source, { ...response, hasSpoiled: true }),
       };
     },
     snapshotRoot(payload) {

@@ -44,6 +44,8 @@ export interface RangeResponse {
   /** Encoded blocks in ascending order; empty if the peer does not have them. */
   readonly blocks: ByteList;
   readonly proof: RangeProof;
+  /** Set by the receiver if the signature of some block's producer is wrong. */
+  readonly hasSpoiled?: boolean;
 }
 
 /** An irreversible block with a checked certificate. It proves ranges below it. */
@@ -98,8 +100,8 @@ export function decodeRangeResponse(content: Uint8Array): Result<RangeResponse, 
 
 /**
  * Decodes a range and verifies it: its blocks begin at `from` and end at `to` or earlier, each is the parent of the
- * next, and the last one is in the anchor's history. No signatures are needed, because the anchor proves all of its
- * ancestors.
+ * next, and the last one is in the anchor's history. That proves all of them but their producers' signatures, which
+ * the inbox checks.
  */
 export function openRange(
   { blocks: list, proof }: RangeResponse,

@@ -299,8 +299,7 @@ export class Connection {
       }
       this.#phase = "syncing";
       const bytes = this.#out.block(next);
-      // The block is damaged here, so the stream ends. When they are far behind they pull it, for which no signature is
-      // needed.
+      // This copy is spoiled, so the stream waits until it is replaced, or they have the block from another peer.
       if (bytes === undefined) return;
       this.#budgetBytes -= bytes;
       this.#lastSent = refOf(next);

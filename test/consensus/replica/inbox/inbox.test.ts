@@ -72,7 +72,6 @@ class Node {
   isProofDue = true;
   certifiedHeight = 0;
   addressesAt = 0;
-  streamedFrom = 0;
   /** Do all peers keep to their rates? */
   isPaced = true;
   requestsPaid = 0;
@@ -140,7 +139,6 @@ class Node {
     effects: this.effects,
     mempool: { count: 1, get: (id) => (this.knownTransactions.has(id) ? {} : undefined) },
     commonTime: { isNews: () => false },
-    chain: { streamedFrom: () => this.streamedFrom },
     engine: this.engine,
     transport: this.transport,
     lateAttachments: { markUnchecked: ({ id }) => void this.unchecked.push(id) },
@@ -618,21 +616,20 @@ describe("Ranges of blocks in the inbox", () => {
   const range = (): Uint8Array =>
     encodeRangeResponsePayload([first.block, second.block], { from: 1, anchorHeight: 9, path: [] });
 
-  it("In a range only signatures of blocks that this node may stream to others are checked", () => {
+  it("In a range the signature of every block is checked", () => {
     const node = new Node();
-    node.streamedFrom = 2;
     node.unicast(STRANGER, range());
-    expect([node.signers, node.kinds]).toEqual([[second.block.header.producer], []]);
+    expect([node.signers, node.kinds]).toEqual([[first.block.header.producer], []]);
     node.check();
     expect(node.kinds).toEqual(["rangeResponse"]);
   });
 
-  it("A range with an invalid signature counts as one that its sender does not have, and is not a fault", () => {
+  it("A range with an invalid signature is marked, and is not a fault", () => {
     const node = new Node();
     node.unicast(STRANGER, range());
     node.check(false);
     expect([node.faults, node.kinds]).toEqual([[], ["rangeResponse"]]);
-    expect(node.delivered).toMatchObject([{ content: { response: { blocks: { count: 0 }, proof: { from: 1 } } } }]);
+    expect(node.delivered).toMatchObject([{ content: { response: { hasSpoiled: true, proof: { from: 1 } } } }]);
   });
 
   it("A range that nobody asked for counts against its sender, and no signature is checked", () => {
@@ -644,13 +641,6 @@ describe("Ranges of blocks in the inbox", () => {
       [B, "unrequested"],
       [STRANGER, "unrequested"],
     ]);
-  });
-
-  it("A range far below the newest blocks passes without a check", () => {
-    const node = new Node();
-    node.streamedFrom = 3;
-    node.unicast(STRANGER, range());
-    expect([node.batches, node.kinds]).toEqual([[], ["rangeResponse"]]);
   });
 });
 

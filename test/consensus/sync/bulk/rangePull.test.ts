@@ -42,6 +42,7 @@ class Bench {
     sources: () => this.sources,
     request: (peer, request) => void this.asked.push({ peer, request }),
     fault: (peer, what) => void (what === "invalidRange" ? this.blamed : this.unrequested).push(peer),
+    isSpoiled: () => false,
   });
 
   constructor(...peers: string[]) {

@@ -3,14 +3,7 @@
  * crash or lie.
  */
 import { describe, expect, it } from "vitest";
-import { concatBytes } from "../../../../base/bytes.ts";
-import { decodeBlock } from "../../../../chain/block/block.ts";
-import { elementAt } from "../../../../chain/block/byteList.ts";
-import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
 import { CHAINS_HEARD_MS, GAP_BLOCKS } from "../../../../consensus/replica/constants.ts";
-import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import type { Lane } from "../../../../net/types.ts";
-import { falselySigned } from "../../../../tools/sim/byzantine/liar.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { comeToRest } from "../../../../tools/sim/run.ts";
 import { calmNetwork, Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -57,24 +50,6 @@ function farBehind(
   while (cluster.simulation.oracles.finality.height < blocks) cluster.commit(cluster.leader);
   watched.isBehind = true;
   return { cluster, watched };
-}
-
-/**
- * Falsifies the signatures of the blocks up to a height in a range. The hashes of the blocks do not cover them, so that
- * the range still looks right.
- */
-function withFalseSignatures(lane: Lane, parts: readonly Uint8Array[], upTo: number): readonly Uint8Array[] {
-  const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;
-  const decoded = opened && decodePayload("", opened.payload);
-  if (decoded?.ok !== true || decoded.value.kind !== "rangeResponse") return parts;
-  const { blocks, proof } = decoded.value.response;
-  const lies = Array.from({ length: blocks.count }, (_, index) => {
-    const block = decodeBlock(elementAt(blocks, index));
-    if (!block.ok) throw new Error(block.error.code);
-    const { height } = block.value.header;
-    return height <= upTo && height % 10 === 5 ? falselySigned(block.value) : block.value;
-  });
-  return encodeEnvelope(opened!.envelope, encodeRangeResponsePayload(lies, proof));
 }
 
 function caughtUp(cluster: Cluster, boundMs = 30_000): void {
@@ -141,35 +116,6 @@ describe("a follower that is far behind", () => {
     cluster.start(FOLLOWER);
     caughtUp(cluster);
     cluster.settle();
-  });
-
-  it("It streams no blocks that it has not checked, and a node behind it gets all blocks", { timeout: 60_000 }, () => {
-    // Node 4 is the only source of the follower, and its blocks have the right hashes. Node 5 is linked to the follower
-    // only.
-    const [source, below] = [4, 5];
-    const { cluster } = farBehind(300, { followers: 3 }, [FOLLOWER, below]);
-    cluster.intercept(source, (lane, parts) => [withFalseSignatures(lane, parts, 200)]);
-    cluster.part([FOLLOWER], [0, 1, 2, source]);
-    cluster.part([below], [0, 1, 2, source]);
-    cluster.start(FOLLOWER);
-    cluster.start(below);
-    cluster.advance(2_000);
-    cluster.join([FOLLOWER], [source]);
-    let isStreamed = false;
-    cluster.simulation.listeners.push({
-      stepped: ({ index }, input) => {
-        if (index !== below || input.kind !== "received" || input.lane !== "chain") return;
-        isStreamed ||= readWire("chain", [input.frame]).kind === "block";
-      },
-    });
-    cluster.until("the follower streams to who is below it", () => isStreamed, 10_000);
-    expect(cluster.height(FOLLOWER)).toBeLessThan(200);
-    cluster.until(
-      "it has caught up",
-      () => cluster.height(below) >= cluster.simulation.oracles.finality.height,
-      60_000,
-    );
-    expect(cluster.simulation.oracles.finality.height).toBe(cluster.height(FOLLOWER));
   });
 
   it("It calls itself synced only when it has the blocks of a lone peer that has no certificate", () => {

@@ -1,0 +1,66 @@
+/**
+ * What makes a block valid, for every reader: streams, ranges, the start of a node, backups, imports, snapshots and
+ * `cairn inspect verify` (docs/design/protocol.md, section 3, "Valid blocks").
+ *
+ *  1. It decodes, and its body is the one that its header names (`assembleBlock`). No `Block` exists without that.
+ *  2. It keeps the rules of headers, given its parent: {@link brokenRule}.
+ *  3. Its signatures hold: {@link blockClaims}, and the engine's `attachmentClaims`.
+ *  4. Its execution gives the roots in its header.
+ *
+ * The id covers every byte of a block except the producer's signature. A certificate therefore vouches for the signatures
+ * in a body, but not for that one. A copy in which it is wrong is *spoiled*: the block may be valid, and another copy good.
+ */
+import { sha256Hex } from "../base/hash.ts";
+import { type Block, blockClaim } from "./block/block.ts";
+import { elementAt } from "./block/byteList.ts";
+import { headerMessage } from "./block/header.ts";
+import type { SignatureClaim } from "./block/signing.ts";
+import type { ExecutionSetting } from "./execution/execution.ts";
+import type { BlockNode, InvalidReason } from "./forkDatabase.ts";
+import { type HeaderRule, type RuleChain, validateHeader } from "./headerRules.ts";
+import { bearsSignatures, transactionClaims } from "./producers/transactionClaims.ts";
+
+/** The first rule of the chain or of its engine that a block breaks; undefined if it keeps all. */
+export function brokenRule(
+  block: Block,
+  parent: Pick<BlockNode, "block" | "frontier" | "sets" | "setsAfter">,
+  setting: Pick<ExecutionSetting, "limits" | "versions">,
+  engineRule: HeaderRule,
+  chain: RuleChain,
+): InvalidReason | undefined {
+  return validateHeader(block, parent, setting) ?? engineRule(block, parent, chain);
+}
+
+/** A signature of a block. `transaction` is the index of the transaction that bears it; absent for the producer's. */
+export type BlockClaim = SignatureClaim & { readonly transaction?: number };
+
+/**
+ * Signatures of the block's producer and in its transactions.
+ * @param rules version of the rules that judge the block; undefined: it is not known yet
+ * @param isChecked tells by its index whether a transaction's signatures are known to hold
+ */
+export function blockClaims(
+  chainId: string,
+  block: Block,
+  rules: number | undefined,
+  isChecked?: (transaction: number) => boolean,
+): BlockClaim[] {
+  const claims: BlockClaim[] = [blockClaim(chainId, block)];
+  const { buffer, offsets, count } = block.transactions;
+  for (let i = 0; i < count; i++) {
+    if (!bearsSignatures(buffer, offsets[2 * i] as number, offsets[2 * i + 1] as number) || isChecked?.(i)) continue;
+    for (const { key, digest, signature } of transactionClaims(chainId, elementAt(block.transactions, i), rules))
+      claims.push({ key, digest, signature, transaction: i });
+  }
+  return claims;
+}
+
+/** Whether the signature in a copy of a block is not its producer's. The body is not needed. */
+export function isSpoiled(
+  chainId: string,
+  { headerBytes, signature }: Pick<Block, "headerBytes" | "signature">,
+  verify: (claim: SignatureClaim) => boolean,
+): boolean {
+  const header = headerMessage.decode(headerBytes);
+  return !header.ok || !verify(blockClaim(chainId, { id: sha256Hex(headerBytes), header: header.value, signature }));
+}

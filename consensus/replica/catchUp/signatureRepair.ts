@@ -1,0 +1,137 @@
+/**
+ * Replaces spoiled copies of blocks on this node's disk (docs/design/protocol.md, section 3, "Valid blocks"). Releases up to
+ * 0.3.0 store ranges without checking the producers' signatures, and a restored backup may come from such a node. So the
+ * blocks that the disk held at the start are checked once, a few at a time, and good copies are pulled as ranges. The disk
+ * records how far that has got.
+ */
+import { blockBytes } from "../../../chain/block/block.ts";
+import { headerMessage } from "../../../chain/block/header.ts";
+import { toStoredBlock } from "../../../chain/stored.ts";
+import { isSpoiled } from "../../../chain/validity.ts";
+import type { RawBlock } from "../../sync/bestChain.ts";
+import type { Anchor } from "../../sync/bulk/range.ts";
+import { RangePull, type RangePullHost } from "../../sync/bulk/rangePull.ts";
+import { LACKS_SHUN_MS } from "../../sync/constants.ts";
+import type { Core } from "../core.ts";
+import { topOnDisk } from "../start.ts";
+
+/** Blocks that are checked in one step, which takes about 2 ms, and time between two such steps, ms. */
+const CHECKED_BLOCKS = 32;
+const CHECK_EVERY_MS = 10;
+/** Number of good blocks after which the disk records the progress. A restart checks at most so many again. */
+export const RECORDED_EVERY_BLOCKS = 1_024;
+/** Most runs of spoiled copies that wait for good ones. At the bound, the check pauses. */
+export const SPOILED_RUNS_MAX = 1_024;
+
+/** Consecutive spoiled copies. The last one is the anchor: it is irreversible here, and proves those below. */
+interface Run {
+  from: number;
+  anchor: Anchor;
+}
+
+export class SignatureRepair {
+  readonly #core: Core;
+  /** Pulls good copies for the first run. */
+  readonly pull: RangePull;
+  readonly #runs: Run[] = [];
+  /** Blocks above this height were checked when they came. */
+  readonly #top: number;
+  /** Heights up to which the blocks are checked, and up to which the disk has them recorded as good. */
+  #checked: number;
+  #recorded: number;
+  #checksAt = 0;
+  #pullsAt = 0;
+
+  constructor(core: Core, host: Omit<RangePullHost, "anchor">) {
+    this.#core = core;
+    this.pull = new RangePull({ ...host, anchor: () => this.#runs[0]?.anchor });
+    this.#top = topOnDisk(core.start);
+    this.#checked = this.#recorded = core.start.signedUpTo ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Number of runs of spoiled copies that are known and not replaced yet. */
+  get runs(): number {
+    return this.#runs.length;
+  }
+
+  get deadline(): number {
+    const checksAt = this.#mayCheck ? this.#checksAt : Number.POSITIVE_INFINITY;
+    if (this.#runs.length === 0) return checksAt;
+    return Math.min(checksAt, this.pull.isPulling ? this.pull.deadline : this.#pullsAt);
+  }
+
+  work(): void {
+    const { now, ledger, effects } = this.#core;
+    if (this.#mayCheck && now() >= this.#checksAt) this.#check();
+    const [run] = this.#runs;
+    if (run !== undefined) return this.#replace(run);
+    const good = this.#checked < this.#top ? this.#checked : ledger.oldest.height;
+    if (good < this.#recorded + RECORDED_EVERY_BLOCKS) return;
+    this.#recorded = good;
+    effects.persistSignedUpTo(good);
+  }
+
+  /** Height of the last block to check. Blocks above the irreversible one have their turn when they are irreversible. */
+  get #last(): number {
+    return Math.min(this.#top, this.#core.ledger.oldest.height);
+  }
+
+  get #mayCheck(): boolean {
+    return this.#checked < this.#last && this.#runs.length + CHECKED_BLOCKS <= SPOILED_RUNS_MAX;
+  }
+
+  #check(): void {
+    const { start, syncLimits, now, effects } = this.#core;
+    const last = Math.min(this.#last, this.#checked + CHECKED_BLOCKS);
+    const found: Run[] = [];
+    for (let bytes = 0; this.#checked < last && bytes < syncLimits.rangeBytes;) {
+      // A block that is missing was pruned, or is damaged and has been reported.
+      const block = start.blockLog.blockAt(++this.#checked);
+      if (block === undefined) continue;
+      bytes += blockBytes(block);
+      const anchor = isSpoiled(start.genesis.chainId, block, start.verify) ? anchorOf(block) : undefined;
+      if (anchor === undefined) continue;
+      const before = found.at(-1);
+      if (before?.anchor.height === anchor.height - 1) before.anchor = anchor;
+      else found.push({ from: anchor.height, anchor });
+    }
+    for (const { from, anchor } of found) {
+      const fields = { from, to: anchor.height };
+      effects.log("warn", "storage", "stored blocks have wrong signatures: asks peers for good copies", fields);
+    }
+    this.#runs.push(...found);
+    this.#checksAt = now() + CHECK_EVERY_MS;
+  }
+
+  #replace(run: Run): void {
+    const { start, now, effects } = this.#core;
+    const { pull } = this;
+    const to = run.anchor.height;
+    const isKept = (height: number): boolean => start.blockLog.idAt(height) !== undefined;
+    if (!pull.isPulling) {
+      if (now() < this.#pullsAt) return;
+      while (run.from <= to && !isKept(run.from)) run.from++;
+      if (run.from > to) return void this.#runs.shift();
+      pull.begin(run.from - 1);
+    }
+    for (let blocks = pull.take(); blocks !== undefined; blocks = pull.take()) {
+      for (const block of blocks) if (isKept(block.header.height)) effects.replaceBlock(toStoredBlock(block));
+      const { from } = run;
+      run.from += blocks.length;
+      effects.log("info", "storage", "has replaced blocks with wrong signatures", { from, to: run.from - 1 });
+    }
+    pull.proceed();
+    if (!pull.isDone && !pull.isStarved && !pull.isStuck) return;
+    pull.giveUp();
+    this.#runs.shift();
+    if (run.from > to) return;
+    // No connected peer has a good copy. The other runs come first, because peers may have those.
+    this.#runs.push(run);
+    this.#pullsAt = now() + LACKS_SHUN_MS;
+  }
+}
+
+function anchorOf({ id, height, headerBytes }: RawBlock): Anchor | undefined {
+  const header = headerMessage.decode(headerBytes);
+  return header.ok ? { height, id, historyRoot: header.value.historyRoot } : undefined;
+}
