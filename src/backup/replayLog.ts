@@ -30,6 +30,11 @@ export interface Log {
   readonly evidence: readonly StoredEvidence[];
   /** A block that the log must have. */
   readonly trusted: { readonly height: number; readonly id: string } | undefined;
+  /**
+   * Whether a block that the log proves irreversible may be a spoiled copy. That is so in a backup, whose parts never change,
+   * and which may be all that is left. Default false.
+   */
+  readonly mayBeSpoiled?: boolean;
   /** Default: {@link WAITING_MAX_BYTES}. */
   readonly waitingMaxBytes?: number;
 }
@@ -41,6 +46,8 @@ export interface Replayed extends Counts {
   /** Height up to which the log proves its blocks irreversible. */
   readonly irreversibleHeight: number;
   readonly evidence: number;
+  /** Irreversible blocks whose producer's signature is wrong: how many, and the lowest height. Absent if there are none. */
+  readonly spoiled?: { readonly blocks: number; readonly firstHeight: number };
   /** Producers that signed a certificate. The name of a former producer may be empty. */
   readonly signers: readonly { readonly key: string; readonly name: string }[];
 }
@@ -63,8 +70,12 @@ export async function replayLog(
   let chain: RestoredChain | undefined;
   try {
     chain = dir === undefined ? undefined : new RestoredChain(dir);
-    const check = (block: Block, certificate?: Uint8Array): void => {
-      verifier.add(block);
+    let spoiled: Replayed["spoiled"];
+    const tolerate = (height: number) => (): void => {
+      spoiled = { blocks: (spoiled?.blocks ?? 0) + 1, firstHeight: Math.min(spoiled?.firstHeight ?? height, height) };
+    };
+    const check = (block: Block, certificate?: Uint8Array, onSpoiled?: () => void): void => {
+      verifier.add(block, onSpoiled);
       if (certificate !== undefined) verifier.addCertificate(certificate);
       verifier.execute();
       refuseUntrusted(log, block);
@@ -72,7 +83,7 @@ export async function replayLog(
     refuseUntrusted(log, verifier.block);
     const undecided: Block[] = [];
     for await (const { block, certificate } of decidedBlocks(log, undecided)) {
-      check(block, certificate);
+      check(block, certificate, log.mayBeSpoiled === true ? tolerate(block.header.height) : undefined);
       chain?.irreversible(verifier, certificate);
       if (verifier.isBusy) await verifier.pause();
       onProgress(verifier.counts);
@@ -92,7 +103,15 @@ export async function replayLog(
     chain?.end(undecided, log.evidence);
     const record = readProducerSetRecord(verifier.reexecution.read(PRODUCER_SET_KEY));
     const signers = [...verifier.signers].map((key) => ({ key, name: producerEntryOf(key, record, log.genesis).name }));
-    return { ...verifier.counts, id, time: header.time, irreversibleHeight, evidence, signers };
+    return {
+      ...verifier.counts,
+      id,
+      time: header.time,
+      irreversibleHeight,
+      evidence,
+      signers,
+      ...(spoiled && { spoiled }),
+    };
   } catch (error) {
     throw error instanceof FaultFound ? await verifier.firstOf(error) : error;
   } finally {

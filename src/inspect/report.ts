@@ -1,5 +1,8 @@
 /** What the verification of a chain reports: how much was checked, and the first thing that is wrong. */
 
+const SPOILED_REMEDY =
+  "A node replaces such a copy of an irreversible block by itself, while it runs and a peer has a good copy";
+
 /** The stored thing that is wrong. */
 export type FaultKind =
   | "database file"
@@ -57,6 +60,11 @@ export class FaultFound extends Error {
     super(detail);
     this.fault = { kind, detail, ...place };
   }
+}
+
+/** Detail of the fault for a spoiled copy of a block. */
+export function spoiledText(producer: string): string {
+  return `it is not one of producer ${producer} over this block. ${SPOILED_REMEDY}`;
 }
 
 export function faultText(fault: Fault): string {

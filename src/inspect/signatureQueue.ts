@@ -11,14 +11,14 @@ const IN_FLIGHT_MAX = 16 * BATCH;
 interface Waiting {
   readonly claim: SignatureClaim;
   readonly order: number;
-  readonly faultOf: () => FaultFound;
+  readonly faultOf: () => FaultFound | undefined;
 }
 
 export class SignatureQueue {
   #waiting: Waiting[] = [];
   #inFlight = 0;
   #added = 0;
-  #firstWrong: Waiting | undefined;
+  #firstWrong: { readonly order: number; readonly fault: FaultFound } | undefined;
   readonly #running = new Set<Promise<void>>();
 
   /** Number of signatures added so far. */
@@ -28,11 +28,11 @@ export class SignatureQueue {
 
   /** The fault of the first wrong signature, among those checked so far. */
   get fault(): FaultFound | undefined {
-    return this.#firstWrong?.faultOf();
+    return this.#firstWrong?.fault;
   }
 
-  /** @param faultOf makes the fault if the signature is wrong */
-  add(claim: SignatureClaim, faultOf: () => FaultFound): void {
+  /** @param faultOf is called if the signature is wrong, and makes the fault; undefined: that is tolerated */
+  add(claim: SignatureClaim, faultOf: () => FaultFound | undefined): void {
     this.#waiting.push({ claim, order: this.#added++, faultOf });
     if (this.#waiting.length >= BATCH) this.#send();
   }
@@ -64,8 +64,10 @@ export class SignatureQueue {
 
   async #check(batch: readonly Waiting[]): Promise<void> {
     const valid = await verifySignatures(batch.map(({ claim }) => claim));
-    const wrong = batch[valid.indexOf(false)];
-    if (wrong !== undefined && wrong.order < (this.#firstWrong?.order ?? Number.POSITIVE_INFINITY))
-      this.#firstWrong = wrong;
+    for (const [index, { order, faultOf }] of batch.entries()) {
+      if (valid[index] === true || order > (this.#firstWrong?.order ?? Number.POSITIVE_INFINITY)) continue;
+      const fault = faultOf();
+      if (fault !== undefined) this.#firstWrong = { order, fault };
+    }
   }
 }

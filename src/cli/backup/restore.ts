@@ -39,7 +39,9 @@ export function backupVerifyCommand(folder: string, flags: VerifyFlags): Promise
   const temporary = `${tmpdir()} (TMPDIR), where verification needs about as much space as state.db,`;
   return withErrors(temporary, flags, async () => {
     const log = backupLog(folder, flags);
-    return report(log, await replay(log, undefined), flags, colour("green", "ok: everything checked is right"));
+    const replayed = await replay(log, undefined);
+    const verdict = replayed.spoiled === undefined ? "everything checked is right" : "the backup can be restored";
+    return report(log, replayed, flags, colour("green", `ok: ${verdict}`));
   });
 }
 
@@ -78,6 +80,7 @@ function backupLog(folder: string, flags: VerifyFlags): OpenLog {
       bytes: Buffer.from(evidence, "base64url"),
     })),
     trusted: trustedOf(flags),
+    mayBeSpoiled: true,
     share: ({ blocks }) => [blocks, height],
   };
 }
@@ -187,6 +190,14 @@ function report({ genesis: { name, chainId } }: Log, replayed: Replayed, flags: 
   if (certifiedHeight < irreversibleHeight) {
     const why = `blocks ${certifiedHeight + 1} to ${irreversibleHeight} have no certificate here`;
     printError(`${why}: a node can prove them once it has received a certificate from another node`);
+  }
+  if (replayed.spoiled !== undefined) {
+    const { blocks: count, firstHeight } = replayed.spoiled;
+    const where = count === 1 ? `block ${firstHeight}` : `${count} blocks, from height ${firstHeight} on`;
+    printError(
+      `the producer's signature is wrong in ${where}. The content is proven without it, and a restored node ` +
+        "fetches good copies from its peers",
+    );
   }
   return printResult(flags, { ok: true, name, chainId, height: blocks, ...replayed }, () => {
     const lines: [string, string][] = [
