@@ -156,12 +156,12 @@ describe("branches", () => {
     expect([...store.reader.blocksAbove(20)].map((each) => each.height)).toEqual(range(21, 60));
   });
 
-  test("an advance deletes the blocks up to its height that are not its ancestors, and no others", async () => {
+  test("an advance deletes the branches that it abandons, also above its height, and no other blocks", async () => {
     await persist({ blocks: [...blocks(1, 6), ...range(2, 6).map(fork)] });
     await persist({ blocks: [], irreversible: irreversible(4) });
     expect(range(1, 6).filter((height) => store.reader.byId(blockId(height)) !== undefined)).toEqual(range(1, 6));
-    expect(range(2, 6).filter((height) => store.reader.byId(fork(height).id) !== undefined)).toEqual([5, 6]);
-    expect([...store.reader.blocksAbove(4)].map(({ height }) => height)).toEqual([5, 5, 6, 6]);
+    expect(range(2, 6).filter((height) => store.reader.byId(fork(height).id) !== undefined)).toEqual([]);
+    expect([...store.reader.blocksAbove(4)].map(({ height }) => height)).toEqual([5, 6]);
   });
 
   test("an advance to another branch, back, or to a missing block is REFUSED and stops the store", async () => {
