@@ -203,3 +203,11 @@ it("A node halts when its own chain was continued by former producers", () => {
     /block 40 is block 40 here, and block 40 another, signed by .* makes .* the producers/,
   );
 });
+
+it("A chain in which the first producers end later is forgotten once this node has passed their end", () => {
+  const { chains } = new Bench();
+  chains.peerUp("former");
+  chains.received("former", chainOf(300, 17));
+  chains.producersChanged(8);
+  expect(chains.highest).toBe(0);
+});
