@@ -8,11 +8,10 @@ export interface ConsensusSettings {
   readonly heartbeatMs: number;
   /** Minimum election timeout. Each timeout is random, between this and this times (1 + electionSpread). */
   readonly electionTimeoutMs: number;
-  /** BFT: time without progress after which the leader is suspected, ms. */
+  /** BFT: time without progress after which the leader is suspected, and length of a leader's turn, ms. */
   readonly viewTimeoutMs: number;
-  /** BFT: number of own blocks after which a leader closes its view. */
+  /** BFT: number of own blocks, and time of work in ms, after which a leader ends its turn early. */
   readonly tenureBlocks: number;
-  /** BFT: time with work to do after which a leader closes its view, ms. */
   readonly tenureMs: number;
   /**
    * Random part of the election timeouts, as a share of the minimum. Raft's authors recommend 1. Only the experiments

@@ -20,5 +20,5 @@ export const RATE_SHARE_MIN = 0.5;
 export const UNCERTIFIED_BLOCKS_MAX = 128;
 export const UNCERTIFIED_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Number of empty blocks after which a leader's turn is over. */
+/** Most empty blocks that a leader gets votes for in one turn, besides the closing block. */
 export const EMPTY_BLOCKS_MAX = 32;

@@ -7,8 +7,6 @@ import { HEAD_OVERDUE_MS, STEP_MS } from "./constants.ts";
 export class StepTime {
   readonly #now: () => number;
   readonly #nowWithin: () => number;
-  #spentMs = 0;
-  #headMs = 0;
   /** Time since which steps have left work towards the next head, ms; Infinity if none is left. */
   #unfinishedSince = Number.POSITIVE_INFINITY;
 
@@ -26,19 +24,6 @@ export class StepTime {
   /** Is the rest of the work left for the next step? */
   readonly isLong = (): boolean => this.lastedMs >= STEP_MS;
 
-  /** Time that this node took to execute its head, and the blocks that became the head together with it, ms. */
-  get headMs(): number {
-    return this.#headMs;
-  }
-
-  /** Counts the time of work towards the next head. */
-  spend<T>(work: () => T): T {
-    const before = this.lastedMs;
-    const done = work();
-    this.#spentMs += this.lastedMs - before;
-    return done;
-  }
-
   /** Notes whether this step leaves work for the next one. */
   worked(hasMore: boolean): void {
     this.#unfinishedSince = hasMore ? Math.min(this.#unfinishedSince, this.#now()) : Number.POSITIVE_INFINITY;
@@ -50,7 +35,5 @@ export class StepTime {
 
   headMoved(): void {
     this.#unfinishedSince = Number.POSITIVE_INFINITY;
-    this.#headMs = this.#spentMs;
-    this.#spentMs = 0;
   }
 }

@@ -144,7 +144,7 @@ export class RoutedTransport implements Transport {
     }
   }
 
-  forward({ source, payload, onward, ttl }: Delivery, lane: Lane): void {
+  forward({ source, payload, onward, ttl }: Pick<Delivery, "source" | "payload" | "onward" | "ttl">, lane: Lane): void {
     for (const [via, destinations] of this.#byNextHop(onward)) {
       const envelope = envelopePrefix({ source, destinations, ttl, broadcast: false });
       this.#host.send(via, lane, [envelope, payload], { durable: false });

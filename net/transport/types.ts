@@ -80,7 +80,7 @@ export interface Transport {
    */
   receive(from: PeerKey, frame: Uint8Array): Delivery | "duplicate" | "taken" | "undecodable";
   /** Passes on a message from {@link receive} after it was checked. */
-  forward(delivery: Delivery, lane: Lane): void;
+  forward(delivery: Pick<Delivery, "source" | "payload" | "onward" | "ttl">, lane: Lane): void;
   /** Signatures that must be checked before a message about routes is used. */
   unproven(message: RoutingMessage): readonly SignedSeqno[];
   /** Takes a neighbour's message about routes, whose signatures are valid. */

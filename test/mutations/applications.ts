@@ -18,8 +18,8 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "inputs",
     name: "forwarded transactions are not screened",
     file: "consensus/replica/requests/submissions.ts",
-    find: "if (this.#screening.refuses(read.value)) {",
-    replace: "if (list.count < 0) {",
+    find: "this.#screening.refuses(read.value);",
+    replace: "false;",
     tests: SCREENING,
   },
   {

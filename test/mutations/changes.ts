@@ -42,7 +42,11 @@ export const CHANGES: readonly MutationSpec[] = [
     name: "a removed leader holds the last view of BFT under VSR",
     edits: [
       { file: "consensus/replica/inbox/handlers.ts", find: "if (OF_LEADERS.has(kind)) return false;", replace: "" },
-      { file: "consensus/engineChange.ts", find: 'engine === "bft" && past', replace: 'engine !== "raft" && past' },
+      {
+        file: "consensus/engineChange.ts",
+        find: 'engine === "bft" && reached ===',
+        replace: 'engine !== "raft" && reached ===',
+      },
     ],
     tests: ["test/sim/scenarios/changes/formerProducers.test.ts"],
   },

@@ -5,6 +5,7 @@
 import { RAFT } from "./raft.ts";
 import { VSR } from "./vsr.ts";
 import { BFT } from "./bft.ts";
+import { GUARANTEES } from "./guarantees.ts";
 import { RECORDS } from "./records.ts";
 import { PRODUCERS } from "./producers.ts";
 import { PROPOSALS } from "./proposals.ts";
@@ -27,6 +28,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RAFT,
   ...VSR,
   ...BFT,
+  ...GUARANTEES,
   ...RECORDS,
   ...PRODUCERS,
   ...PROPOSALS,

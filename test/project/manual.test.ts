@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
+import * as GUARANTEES from "../../consensus/bft/guarantees.ts";
 import { GENERATED as GENERATED_FILES } from "../../scripts/generate.mjs";
 import { SOAK_NAMES } from "../soak/soak.ts";
 
@@ -239,4 +240,16 @@ describe("a comment's reference to the manual", () => {
   ])("%s", (_, source, lost) => {
     expect(lostReferences(source, (file) => FILES[file])).toEqual(lost);
   });
+});
+
+test("The security page states the figures of BFT's guarantees as the code has them", () => {
+  const page = readFileSync(new URL("../../docs/security.md", import.meta.url), "utf8").replaceAll(/\s+/g, " ");
+  for (const statement of [
+    `irreversible within ${GUARANTEES.INCLUSION_MS / 1000} s`,
+    `its time is within ${GUARANTEES.BLOCK_TIME_OFF_MS / 1000} s`,
+    `at least ${100 * GUARANTEES.RATE_SHARE_MIN} % of its rate`,
+    `${GUARANTEES.UNCERTIFIED_BLOCKS_MAX} uncertified blocks, or ${GUARANTEES.UNCERTIFIED_BYTES_MAX / 2 ** 20} MiB`,
+    `${GUARANTEES.EMPTY_BLOCKS_MAX} empty blocks`,
+  ])
+    expect(page).toContain(statement);
 });

@@ -111,9 +111,9 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       if (!parts.evidence.isNews(evidence.value)) return "drop";
       return { claims: evidence.value.claims, take: (source) => parts.evidence.received(evidence.value, source) };
     },
-    transactionForward({ transactions }) {
+    transactionForward({ transactions }, { from }) {
       const claims = (): SignatureClaim[] => forwardClaims(chainId, transactions, isKnown);
-      const take = (source: PeerKey): void => parts.submissions.receiveForward(source, transactions);
+      const take = (source: PeerKey): void => parts.submissions.receiveForward(source, transactions, from);
       return { claims: claims(), isStillKnown: () => claims().length === 0, take };
     },
     readIndex: ({ number }) => ({ claims: [], take: (source) => reads.receiveIndex(source, number) }),

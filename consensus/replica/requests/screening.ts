@@ -8,8 +8,6 @@ import type { PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
 import { judgePayload } from "./transactionCheck.ts";
 
-/** Shortest time between two empty blocks that prove the expiry of refused transactions, ms. */
-const PROOF_EVERY_MS = 1_000;
 /** Time after which a transaction is checked again on the same head, since a check may read the time, ms. */
 const CHECK_AGAIN_MS = 100;
 /** Most waiting transactions that are set aside in one step. */
@@ -29,27 +27,17 @@ export class Screening {
   }
 
   /**
-   * Has the leader make a block that proves the expiry of a refused transaction, for which a submitter may wait. The
-   * submitter's node forwards the transaction until then, so the leader need not keep it.
-   */
-  proveExpiry(expiresAt: number): void {
-    const { ledger, mempool } = this.#core;
-    const time = this.#core.time();
-    if (expiresAt < time && time >= ledger.head.block.header.time + PROOF_EVERY_MS) mempool.wantBlockAfter(expiresAt);
-  }
-
-  /**
    * Sets aside waiting transactions that the application has come to refuse. The leader drops them, and under BFT it must
-   * not be suspected for that. Suspicion rests on the oldest transactions, so only these are checked again.
+   * not be suspected for that. One admitted transaction is enough work for a block, so only the first is checked again.
    * @returns whether any transaction was set aside
    */
   review(): boolean {
     const { mempool, start } = this.#core;
     if (mempool.pendingCount === 0 || start.application.screen === undefined) return false;
     for (let count = 0; count < REFUSALS_A_STEP; count++) {
-      const refused = mempool.oldestWaiting.find((entry) => !this.#isStillAdmitted(entry));
-      if (refused === undefined) return count > 0;
-      mempool.refuse(refused);
+      const first = mempool.firstPending;
+      if (first === undefined || this.#isStillAdmitted(first)) return count > 0;
+      mempool.refuse(first);
     }
     return true;
   }

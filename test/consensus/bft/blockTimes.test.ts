@@ -1,4 +1,6 @@
 import { expect, it } from "vitest";
+import { timeoutEntry } from "../../../consensus/bft/certificates.ts";
+import { EMPTY_BLOCKS_MAX } from "../../../consensus/bft/guarantees.ts";
 import type { MisbehaviourDetector } from "../../../consensus/bft/misbehaviour.ts";
 import type { BftHost } from "../../../consensus/bft/host.ts";
 import { type BftRecord, initialBftRecord } from "../../../consensus/bft/record.ts";
@@ -9,6 +11,7 @@ import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
 import { KEYS, type NaiveBlock, naiveChild, naiveGenesis, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const HOUR_MS = 3_600_000;
+const TIMEOUT_MS = 1_000;
 const genesis = testGenesis();
 const root = naiveGenesis(genesis);
 const refOf = ({ view, height, id }: NaiveBlock) => ({ view, height, id });
@@ -38,6 +41,7 @@ function makeVoter(view: number, certified = root) {
     ledger,
     now: () => world.now,
     earlyByMs: ({ block }) => Math.max(0, block.header.time - world.now - world.toldMs),
+    lateByMs: ({ block }) => Math.max(0, world.now + world.toldMs - block.header.time),
     settings: CONSENSUS_DEFAULTS,
     irreversibleIdAt: () => undefined,
     signVote: (_, { height }) => {
@@ -49,8 +53,9 @@ function makeVoter(view: number, certified = root) {
     engine,
     record,
     { mayVote: true },
-    { entered: () => undefined, isLeading: false },
+    { entered: () => undefined, isLeading: false, timeoutMs: TIMEOUT_MS },
     {} as MisbehaviourDetector,
+    refOf(root),
     () => undefined,
   );
   /** Adds and executes blocks, the last of which becomes the head. @returns the heights that were prepared */
@@ -60,7 +65,7 @@ function makeVoter(view: number, certified = root) {
     voting.prepareUpTo(ledger.head);
     return prepared.splice(0);
   };
-  return { take, voting, world, prepared };
+  return { take, voting, world, prepared, ledger };
 }
 
 it("A block is prepared when its time has come, and later ones after it", () => {
@@ -120,4 +125,47 @@ it("A block above one that only a liar has dated ahead must wait", () => {
     [],
     START_TIME + CONSENSUS_DEFAULTS.heartbeatMs,
   ]);
+});
+
+it.each([
+  [TIMEOUT_MS, [1, 2]],
+  [TIMEOUT_MS + 1, []],
+])("A block that is %i ms old, and its timely child, get the votes %j", (lateMs, expected) => {
+  const { take, world } = makeVoter(1);
+  const first = naiveChild(genesis, root, { time: START_TIME + 1 });
+  world.now = START_TIME + 1 + lateMs;
+  expect(take(first, naiveChild(genesis, first, { time: world.now }))).toEqual(expected);
+});
+
+it("After more failed views than there can be Byzantine leaders, each further one doubles the age that a block may have", () => {
+  const faults = Math.floor((genesis.configuration.producers.length - 1) / 3);
+  const isPrepared = (view: number, lateMs: number): boolean => {
+    const { take, world } = makeVoter(view);
+    world.now = START_TIME + 1 + lateMs;
+    return take(naiveChild(genesis, root, { view, time: START_TIME + 1, producer: KEYS[1] })).length > 0;
+  };
+  expect([isPrepared(faults + 1, 2 * TIMEOUT_MS), isPrepared(faults + 2, 2 * TIMEOUT_MS)]).toEqual([false, true]);
+});
+
+it.each([
+  ["is the greatest report", true],
+  ["nobody has voted for", false],
+])("A view that opens above an old block which %s gets votes: %s", (_, isReported) => {
+  const { take, voting, world, prepared, ledger } = makeVoter(2);
+  const old = naiveChild(genesis, root, { time: START_TIME + 1 });
+  const opener = naiveChild(genesis, old, { view: 2, time: START_TIME + HOUR_MS });
+  take(old, opener);
+  const report = { signer: 0, highQc: refOf(isReported ? old : root), signature: new Uint8Array(64) };
+  Object.assign(ledger.head.block, { entry: timeoutEntry(2, [report], new Uint8Array(0)) });
+  world.now = START_TIME + HOUR_MS;
+  voting.tick();
+  expect(prepared).toEqual(isReported ? [2] : []);
+});
+
+it("A view gets votes for a limited number of empty blocks", () => {
+  const { take, world } = makeVoter(1);
+  const blocks = [naiveChild(genesis, root)];
+  while (blocks.length < 2 * EMPTY_BLOCKS_MAX) blocks.push(naiveChild(genesis, blocks.at(-1) as NaiveBlock));
+  world.now += blocks.length;
+  expect(take(...blocks)).toHaveLength(EMPTY_BLOCKS_MAX);
 });

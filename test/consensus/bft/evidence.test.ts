@@ -191,6 +191,5 @@ describe("the detector of misbehaviour", () => {
     ) as [typeof one, typeof one];
     for (const node of [theirs, ours]) misbehaviour.block(node as unknown as BlockNode);
     expect(found).toEqual([]);
-    expect([theirs, ours].map(({ block }) => misbehaviour.countAt(block.header))).toEqual([1, 1]);
   });
 });

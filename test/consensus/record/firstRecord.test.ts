@@ -1,7 +1,7 @@
 /** The vote record with which a producer enters another engine (docs/design/protocol.md, section 4, "Engines"). */
 import { expect, it } from "vitest";
 import { BFT_PROMISES, bftRecordMessage, initialBftRecord, isVoteAbove } from "../../../consensus/bft/record.ts";
-import { firstRecord } from "../../../consensus/engineChange.ts";
+import { decodeRecord, firstRecord } from "../../../consensus/engineChange.ts";
 
 const root = { view: 9, height: 40, id: "aa".repeat(32) };
 
@@ -23,6 +23,14 @@ it("What a producer signed before it entered BFT does not make its record an old
 
 it("A producer that lost its BFT record enters no view in which it may have signed something [E3]", () => {
   const lost = { ...initialBftRecord(root), view: 10, votesFrom: 15 };
-  const entered = bftRecordMessage.decode(firstRecord({ engine: "bft", root }, lost));
+  const entered = bftRecordMessage.decode(firstRecord({ engine: "bft", root }, lost, 10));
   expect(entered.ok && entered.value.view).toBe(15);
+});
+
+it("A producer whose view is far above the view of the last commit enters BFT near the others, and remembers its view for Raft [E3]", () => {
+  const record = bftRecordAfter(1_000_000);
+  expect(record).toMatchObject({ view: root.view + 1, votesFrom: root.view + 1 });
+  expect(decodeRecord(firstRecord({ engine: "raft", root }, record))).toMatchObject({
+    value: { content: { view: 1_000_001 } },
+  });
 });

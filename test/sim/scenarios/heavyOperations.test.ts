@@ -5,6 +5,7 @@
 import { describe, expect, it } from "vitest";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
+import { countViewChanges } from "../../fixtures/viewChanges.ts";
 
 /** The leader's view, when all transactions that were submitted are decided. */
 function decided(cluster: Cluster, count: number, boundMs: number): number {
@@ -22,8 +23,10 @@ describe.each<[EngineName, number]>([
   it("1,000 transactions of 4 ms each at once cost no leader its lead", () => {
     const cluster = Cluster.open(producers, { engine, heavy: () => 4_000 });
     const { view } = cluster.status(cluster.leader).engine;
+    const viewChanges = countViewChanges(cluster);
     cluster.submit(cluster.leader, 1_000);
-    expect(decided(cluster, 1_000, 10_000)).toBe(view);
+    const last = decided(cluster, 1_000, 10_000);
+    expect(engine === "bft" ? viewChanges() : last - view).toBe(0);
   });
 
   it("A transaction that takes longer than a timeout is decided after a few views", () => {

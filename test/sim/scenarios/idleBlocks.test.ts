@@ -1,6 +1,7 @@
 /** The setting `production.idleBlockSeconds` lets the time of an idle chain go on. */
 import { describe, expect, it } from "vitest";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
+import { countViewChanges } from "../../fixtures/viewChanges.ts";
 
 const INTERVAL_MS = 1_000;
 
@@ -9,15 +10,18 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     // The follower lacks the setting, and the chain has the first rules.
     const settingsOf = (index: number) => ({ idleBlockMs: index < 4 ? INTERVAL_MS : 0 });
     const cluster = Cluster.open(4, { engine, followers: 1, rules: 1, settingsOf });
+    /** Blocks that open a view do not count: under BFT one follows at the end of each turn. */
     const blocksIn = (intervals: number): number => {
-      const before = cluster.height(4);
+      const before = cluster.node(4).replica.ledger.irreversible;
       cluster.advance(intervals * INTERVAL_MS);
-      return cluster.height(4) - before;
+      const { height, view } = cluster.node(4).replica.ledger.irreversible;
+      return height - before.height - (view - before.view);
     };
     cluster.advance(INTERVAL_MS / 2);
     const view = cluster.simulation.oracles.views.highestView;
+    const viewChanges = countViewChanges(cluster);
     expect(blocksIn(4)).toBe(4);
-    expect(cluster.simulation.oracles.views.highestView).toBe(view);
+    expect(engine === "bft" ? viewChanges() : cluster.simulation.oracles.views.highestView - view).toBe(0);
 
     cluster.crash(cluster.leader);
     cluster.advance(3 * INTERVAL_MS);

@@ -6,6 +6,7 @@ import { raftRecordMessage } from "../../../consensus/raft/record.ts";
 import { OUTSTANDING_PERSISTS_MAX } from "../../../consensus/replica/constants.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../tools/sim/profile.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
+import { countViewChanges } from "../../fixtures/viewChanges.ts";
 
 describe("nodes that are killed at a write", () => {
   /**
@@ -312,11 +313,15 @@ describe.each(["raft", "vsr", "bft"] as const)("slow disks under %s", (engine) =
     const cluster = open(engine);
     const { leader } = cluster;
     const view = viewOf(cluster, leader);
-    for (let i = 0; i < 10; i++) commit(cluster, i % 3, DECISION_MS);
+    const viewChanges = countViewChanges(cluster);
+    // Under BFT a transaction may wait for the handoff at the end of a turn.
+    const boundMs = engine === "bft" ? DECISION_MS + 3 * WRITE_MS : DECISION_MS;
+    for (let i = 0; i < 10; i++) commit(cluster, i % 3, boundMs);
     for (const at of cluster.up) expect(cluster.status(at).diskMs).toBeGreaterThanOrEqual(WRITE_MS);
     cluster.advance(20_000);
-    commit(cluster, leader, DECISION_MS);
-    expect([cluster.leader, viewOf(cluster, leader)]).toEqual([leader, view]);
+    commit(cluster, leader, boundMs);
+    if (engine === "bft") expect(viewChanges()).toBe(0);
+    else expect([cluster.leader, viewOf(cluster, leader)]).toEqual([leader, view]);
   });
 
   it("Another producer soon takes over when the leader dies", () => {

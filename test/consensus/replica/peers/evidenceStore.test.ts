@@ -1,6 +1,6 @@
 /** Evidence against producers: on disk, of this node's engine, and sent again. */
 import { describe, expect, it } from "vitest";
-import { lookupOf } from "../../../../chain/producers/producerSets.ts";
+import { firstSets, lookupOf } from "../../../../chain/producers/producerSets.ts";
 import { makeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { decodeEvidence, evidenceOfVotes } from "../../../../consensus/bft/evidence.ts";
 import { voteDigest } from "../../../../consensus/bft/messages.ts";
@@ -12,7 +12,7 @@ import { FakeSignatures } from "../../../../tools/sim/world/fakeSignatures.ts";
 
 const CHAIN_ID = sha256Hex(utf8("chain"));
 const keys = new FakeSignatures();
-const [liar, honest] = ["liar", "honest"].map((name) => keys.makeKey(name)) as [string, string];
+const [liar, honest, gone] = ["liar", "honest", "gone"].map((name) => keys.makeKey(name)) as [string, string, string];
 const configuration = makeConfiguration([liar, honest]);
 
 function piece(signer: string, of = signer): Uint8Array {
@@ -28,7 +28,8 @@ function open() {
   const now = { at: 0 };
   const { isProducer: isKnown } = lookupOf(configuration);
   const core = {
-    start: { verify: (claim) => keys.verify(claim) },
+    start: { verify: (claim) => keys.verify(claim), oldest: { producerSets: firstSets(makeConfiguration([gone])) } },
+    ledger: { isProducer: isKnown },
     now: () => now.at,
     kit: () => ({ decodeEvidence: (bytes, isProducer = isKnown) => decodeEvidence(bytes, CHAIN_ID, { isProducer }) }),
     effects: {
@@ -67,8 +68,11 @@ describe("Evidence on disk", () => {
   });
 
   it("Evidence on disk accuses a former producer, too", () => {
-    const gone = keys.makeKey("gone");
     expect(restored(piece(gone)).accused).toEqual([gone]);
+  });
+
+  it("Evidence on disk against a key that was never a producer is ignored", () => {
+    expect(restored(piece(keys.makeKey("made up")))).toEqual({ accused: [], held: [], said: [], other: [] });
   });
 });
 

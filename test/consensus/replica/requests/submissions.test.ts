@@ -622,12 +622,14 @@ describe("The block producer and the mempool", () => {
     submissions.submit([put(1, START_TIME + 5)]);
     world.now = START_TIME + 10;
     made.producer.step();
+    // Anybody can ask for such a block, so it comes a heartbeat after the last one.
+    const dueAt = START_TIME + CONSENSUS_DEFAULTS.heartbeatMs;
+    expect([ledger.best.height, made.producer.deadline]).toEqual([1, dueAt]);
+    world.now = dueAt;
+    made.producer.step();
     settle(ledger);
-    expect([ledger.head.height, ledger.head.block.transactions.count, ledger.head.block.header.time]).toEqual([
-      2,
-      0,
-      START_TIME + 10,
-    ]);
+    const { height, block } = ledger.head;
+    expect([height, block.transactions.count, block.header.time]).toEqual([2, 0, dueAt]);
     made.producer.step();
     expect(ledger.isProducing).toBe(false);
     expect(transactionId(put(1))).toHaveLength(32);

@@ -89,7 +89,7 @@ it("A BFT producer that claims a better chain keeps no node from being synced, a
   cluster.changed([0, 1, 2, 4], 20_000, [liar.index]);
 });
 
-it("A node that a liar has put in a view which BFT never reaches confirms nothing [E3]", () => {
+it("A node that a liar has put in a view which BFT never reaches joins the producers, and votes [E3]", () => {
   const cluster = open("raft", 3, 2);
   cluster.crash(4);
   cluster.propose(0, [0, 1, 2, 3], "bft");
@@ -103,8 +103,9 @@ it("A node that a liar has put in a view which BFT never reaches confirms nothin
   liar.signed(4, { kind: "heartbeat", content: { view: 1_000_000, round: 1, irreversibleHeight: 0 } });
   cluster.heal();
   cluster.settle();
-  cluster.propose(0, [0, 1, 3, 4]);
-  expectToWaitFor(cluster, [4]);
+  cluster.change(0, [0, 1, 3, 4]);
+  cluster.crash(cluster.others(cluster.leader, 2, 4)[0] as number);
+  cluster.commit(4);
 });
 
 it("A newcomer has one confirmation under way while the producers decide nothing", () => {

@@ -1,4 +1,4 @@
-/** BFT: votes, view changes, tenures, early votes, and producers that lie. All oracles check these runs, too. */
+/** BFT: votes, view changes, turns, early votes, and producers that lie. All oracles check these runs, too. */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { lookupOf } from "../../../../chain/producers/producerSets.ts";
@@ -13,6 +13,7 @@ import { runSimulation } from "../../../../tools/sim/run.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster, letLie, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 const view = (cluster: Cluster, index: number): number => cluster.status(index).engine.view;
 
@@ -209,20 +210,29 @@ describe("a producer that makes two blocks", () => {
     cluster.until("who was away knows", () => accused(follower), 2_000);
   });
 
-  it("A node keeps only two blocks of one producer in one place, unless it asked for more", () => {
-    const cluster = openBftCluster(4, { seed: 4, byzantine: 1 });
+  it("A producer with evidence against it gets no more turns, and the others lose no time for that", () => {
+    const cluster = openBftCluster(4, { seed: 4, byzantine: 1, workload: BUSY });
     const liar = cluster.leader;
-    const victim = cluster.others(liar)[0] as number;
-    const toolkit = lieToolkitOf(cluster, liar);
-    const parent = cluster.head(victim);
-    const scripted = cluster.scriptPeer(liar);
-    scripted.connect(victim);
-    const made = Array.from({ length: 10 }, (_, i) =>
-      toolkit.emptyChild(parent, parent.view, { time: parent.block.header.time + 1 + i }),
-    );
-    for (const block of made) scripted.say(victim, "chain", blockFrame(block));
-    const { ledger } = cluster.node(victim).replica;
-    expect(made.filter(({ id }) => ledger.get(id) !== undefined).length).toBe(2);
+    const [one] = cluster.others(liar) as [number];
+    letLie(cluster, liar, "bothBlocks");
+    cluster.commit(one, 3);
+    cluster.advance(500);
+    cluster.node(liar).hostile = {
+      index: liar,
+      garbles: true,
+      instead: (_, parts) => [parts],
+      healed: () => undefined,
+    };
+    const from = cluster.height(one);
+    cluster.underLoad(() => cluster.advance(8_000));
+    const headers = cluster.simulation.oracles
+      .decidedBlocks(cluster.height(one))
+      .slice(from + 1)
+      .map(({ header }) => header);
+    expect(headers.at(-1).view).toBeGreaterThan(9);
+    // An opening block that is certified before the closing block's commit is kept.
+    expect(headers.filter(({ producer }) => producer === cluster.node(liar).key).length).toBeLessThanOrEqual(2);
+    expect(Math.max(...headers.slice(1).map(({ time }, i) => time - headers[i].time))).toBeLessThan(100);
   });
 });
 
@@ -341,13 +351,16 @@ it("A producer that missed all commits and the certificate of the last block get
   cluster.until("it decides the block", () => cluster.height(late) === cluster.height(cluster.leader), 3_000);
 });
 
-// Tenures: a leader closes its view itself, and one that does not is replaced.
+// Turns: a leader closes its view itself, and one that does not is replaced.
 
 const leadersView = (cluster: Cluster): number => cluster.status(cluster.leader).engine.view;
 /** Under this load some block is nearly always undecided. */
 const BUSY = { ...NO_WORKLOAD, transactionsPerSecond: 400 };
 
-describe("a tenure", () => {
+/** Settings of a producer whose turn has no end. */
+const ENDLESS = { viewTimeoutMs: 600_000 };
+
+describe("a turn", () => {
   it("A view ends after its active time: the leader closes it and hands over, without a view change", () => {
     const cluster = openBftCluster(4, { workload: BUSY, settings: { tenureMs: 500 } });
     const said: string[] = [];
@@ -391,20 +404,59 @@ describe("a tenure", () => {
     expect(leadersView(cluster)).toBe(1);
   });
 
-  it.each([
-    ["blocks", { tenureBlocks: 5 }, { tenureBlocks: 1_000_000 }],
-    ["active time", { tenureMs: 500 }, { tenureMs: 1_000_000 }],
-  ])("A leader that goes on beyond its %s is replaced after a margin", (_, settings, its) => {
+  it("With default settings each producer leads for a second of work, and nobody asks for another view", () => {
+    const cluster = openBftCluster(4, { workload: BUSY });
+    const viewChanges = countViewChanges(cluster);
+    cluster.underLoad(() => cluster.advance(8_500));
+    expect([leadersView(cluster), viewChanges()]).toEqual([9, 0]);
+  });
+
+  it("A leader that never closes its view is replaced after one and a half seconds", () => {
     const FIRST = 1;
-    const cluster = openBftCluster(4, {
-      workload: BUSY,
-      settings,
-      settingsOf: (index) => (index === FIRST ? its : {}),
-    });
+    const cluster = openBftCluster(4, { workload: BUSY, settingsOf: (index) => (index === FIRST ? ENDLESS : {}) });
     expect(cluster.leader).toBe(FIRST);
-    cluster.underLoad(() =>
-      cluster.until("another leads", () => (cluster.simulation.leader() ?? FIRST) !== FIRST, 10_000),
-    );
+    cluster.underLoad(() => {
+      const tookMs = cluster.until("another leads", () => (cluster.simulation.leader() ?? FIRST) !== FIRST, 1_600);
+      expect(tookMs).toBeGreaterThan(1_400);
+    });
+  });
+
+  it("A producer that alone finds a turn too long goes on voting, as beside producers of 0.3.0", () => {
+    const cluster = openBftCluster(4, { workload: BUSY, settingsOf: (index) => (index === 0 ? {} : ENDLESS) });
+    const viewChanges = countViewChanges(cluster);
+    cluster.crash(2);
+    cluster.underLoad(() => cluster.advance(3_000));
+    expect([leadersView(cluster), viewChanges()]).toEqual([1, 0]);
+  });
+
+  it("The next leader opens its view although a liar's vote for the closing block reaches only the others", () => {
+    const [leader, next, liar] = [1, 2, 3];
+    const cluster = openBftCluster(4, { settings: { tenureBlocks: 1 } });
+    const viewChanges = countViewChanges(cluster);
+    cluster.simulation.network.clog(next);
+    cluster.intercept(liar, (_, parts, to) => (to === next ? [] : [parts]));
+    cluster.commit(leader);
+    cluster.advance(50);
+    cluster.simulation.network.unclog(next);
+    cluster.until("the next view is open", () => cluster.head(leader).view === 2, 200);
+    expect(viewChanges()).toBe(0);
+  });
+
+  it.each(["dead", "silent"])("With a %s producer, writes wait for a view timeout at most once", (how) => {
+    const cluster = openBftCluster(4);
+    if (how === "dead") cluster.crash(3);
+    else
+      cluster.intercept(3, (lane, parts) =>
+        lane === "urgent" && readWire(lane, parts).kind !== "votes" ? [parts] : [],
+      );
+    const waits: number[] = [];
+    while (cluster.head(0).view < 17) {
+      const began = cluster.simulation.nowMs;
+      cluster.commit(0);
+      waits.push(cluster.simulation.nowMs - began);
+      cluster.advance(100);
+    }
+    expect(waits.filter((ms) => ms > 250)).toHaveLength(how === "dead" ? 0 : 1);
   });
 });
 

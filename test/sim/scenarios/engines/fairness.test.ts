@@ -9,7 +9,7 @@ import { encodeList } from "../../../../chain/block/byteList.ts";
 import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { voteDigest } from "../../../../consensus/bft/messages.ts";
-import { CONSENSUS_DEFAULTS, FORWARD_AGAIN_MS } from "../../../../consensus/constants.ts";
+import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import {
   decodeSyncMessage,
   encodeCertificatePayload,
@@ -20,13 +20,11 @@ import type { LieName } from "../../../../tools/sim/byzantine/producer.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { type Cluster, letLie, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 /** With seed 4 the liar leads the first view. */
 const LIED_TO = { seed: 4, byzantine: 1 };
-/**
- * Longest time, in ms, from the moment at which all producers know a transaction to its decision, whatever the leader
- * does.
- */
+/** Longest time from a transaction's submission to its commit, whatever one leader does, in ms. */
 const DECIDED_MS = 2 * CONSENSUS_DEFAULTS.viewTimeoutMs;
 
 const view = (cluster: Cluster, index: number): number => cluster.status(index).engine.view;
@@ -63,7 +61,7 @@ describe("a lying leader", () => {
       }
     };
     const first = cluster.height(one);
-    for (let i = 0; i < 60; i++) {
+    for (let i = 0; i < 30; i++) {
       for (const id of cluster.submit(one)) since.set(id, cluster.simulation.nowMs);
       cluster.submit(liar);
       cluster.advance(50);
@@ -71,13 +69,13 @@ describe("a lying leader", () => {
       // The lying leader makes progress all the time.
       if (cluster.leader === liar) expect(cluster.height(one)).toBeGreaterThanOrEqual(first + i);
     }
-    cluster.until("all are decided", () => (look(), since.size === 0), FORWARD_AGAIN_MS + DECIDED_MS);
-    expect(longestMs).toBeGreaterThan(FORWARD_AGAIN_MS);
-    expect(longestMs).toBeLessThan(FORWARD_AGAIN_MS + DECIDED_MS);
+    cluster.until("all are decided", () => (look(), since.size === 0), DECIDED_MS);
+    expect(longestMs).toBeGreaterThan(DECIDED_MS / 4);
+    expect(longestMs).toBeLessThan(DECIDED_MS);
     expect(cluster.leader).not.toBe(liar);
   });
 
-  it("Other producers still watch over a transaction when 64 failing ones are in front of it", () => {
+  it("A transaction is decided when 64 failing ones are in front of it", () => {
     const cluster = openBftCluster(4, LIED_TO);
     const liar = cluster.leader;
     letLie(cluster, liar, "censorship");
@@ -90,7 +88,7 @@ describe("a lying leader", () => {
     for (const to of honest) toolkit.tell(to, "bulk", encodeTransactionForward(encodeList(failing)));
     cluster.advance(100);
     const [id] = cluster.submit(honest[0] as number) as [string];
-    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, FORWARD_AGAIN_MS + DECIDED_MS);
+    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, DECIDED_MS);
     expect(cluster.leader).not.toBe(liar);
   });
 
@@ -173,7 +171,7 @@ describe("a correct leader", () => {
   ])("Nobody suspects a leader that is %s and did not know of a transaction: the others tell it", (_, workload) => {
     const cluster = openBftCluster(4, { followers: 1, workload });
     const { leader } = cluster;
-    const before = view(cluster, leader);
+    const viewChanges = countViewChanges(cluster);
     cluster.simulation.beginWorkload();
     const payload = encodeKvPayload([{ kind: "put", key: utf8("untold"), value: utf8("") }]);
     const { id, bytes } = transaction(cluster, payload, 3);
@@ -182,9 +180,9 @@ describe("a correct leader", () => {
       scripted.connect(index);
       scripted.unicast(index, "bulk", encodeTransactionForward(encodeList([bytes])));
     }
-    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 1_000);
+    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 1_200);
     cluster.advance(2_000);
-    expect(cluster.others(4).map((index) => view(cluster, index))).toEqual([before, before, before, before]);
+    expect(viewChanges()).toBe(0);
   });
 
   it("Nobody suspects a leader whose blocks are full while transactions wait behind many others", () => {
@@ -194,12 +192,12 @@ describe("a correct leader", () => {
       settings: { windowBlocks: 4, blockTransactions: 10 },
     });
     const { leader } = cluster;
-    const before = view(cluster, leader);
+    const viewChanges = countViewChanges(cluster);
     const ids = cluster.submit(cluster.others(leader)[0] as number, 1_200);
     const isDecided = (): boolean => cluster.placeOf(ids.at(-1) as string) !== undefined;
     const tookMs = cluster.until("all are decided", isDecided, 10_000);
-    expect(tookMs).toBeGreaterThan(FORWARD_AGAIN_MS + DECIDED_MS);
-    expect(view(cluster, leader)).toBe(before);
+    expect(tookMs).toBeGreaterThan(DECIDED_MS);
+    expect(viewChanges()).toBe(0);
   });
 });
 

@@ -11,6 +11,13 @@ import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { type Cluster, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
+/** The liar shows its blocks long after it has made them, so these chains tolerate any time. */
+function open(): Cluster {
+  const cluster = openBftCluster(4);
+  Object.assign(cluster.simulation.genesis.limits, { clockToleranceMs: 3_600_000 });
+  return cluster;
+}
+
 const [LOSER, FIRST, LIAR, THIRD] = [0, 1, 2, 3] as const;
 
 function recordOf(cluster: Cluster, index: number) {
@@ -23,7 +30,7 @@ it.each([
   ["is not contradicted by a commit", true],
   ["does not lead to two chains (the oracles for promises and views are off)", false],
 ])("A view change that only a liar remembers %s", (_, watches) => {
-  const cluster = openBftCluster(4);
+  const cluster = open();
   if (!watches) {
     const { bftPromises, views } = cluster.simulation.oracles;
     Object.assign(bftPromises, { sent: () => {}, durable: () => {}, issued: () => {} });
@@ -150,7 +157,7 @@ it.each([
 
 /** Here the producer that loses its disk had sent prepares, in a view that only the liar has shown to it. */
 it("A prepare that only a liar remembers is not contradicted [B4]", () => {
-  const cluster = openBftCluster(4);
+  const cluster = open();
   cluster.commit(FIRST, 3);
   cluster.settle();
   const liar = cluster.scriptPeer(LIAR);

@@ -4,6 +4,7 @@ import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { decide, highestView, turnOf } from "../../../../tools/sim/scenarios/conformance.ts";
+import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
 
@@ -26,15 +27,17 @@ function failover(cluster: Cluster): number {
   return tookMs;
 }
 
-it("With 800 ms one way the view stops changing, and a write takes four messages", () => {
+it("With 800 ms one way the view changes stop, and a write takes four messages, or five at the end of a turn", () => {
   const latency = { ...NO_FAULTS.latency, lowMs: 800, highMs: 800, jitter: 0.05 };
   const cluster = Cluster.closed(4, { engine: "bft", faults: { ...NO_FAULTS, latency } });
   cluster.startAll();
   cluster.advance(10_000);
   write(cluster, 8);
-  const view = highestView(cluster);
-  expect(Math.max(...write(cluster, 12))).toBeLessThan(4.5 * 800);
-  expect(highestView(cluster)).toBe(view);
+  const viewChanges = countViewChanges(cluster);
+  const tookMs = write(cluster, 12);
+  expect(tookMs.filter((ms) => ms > 4.5 * 800).length).toBeLessThanOrEqual(3);
+  expect(Math.max(...tookMs)).toBeLessThan(5.5 * 800);
+  expect(viewChanges()).toBe(0);
 });
 
 it("After a slow time a fast network replaces a silent leader as quickly as before", () => {

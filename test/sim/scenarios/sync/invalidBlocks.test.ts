@@ -4,6 +4,7 @@ import type { Block } from "../../../../chain/block/block.ts";
 import { handoffEntry } from "../../../../consensus/bft/certificates.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
+import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster, lieToolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
@@ -51,15 +52,15 @@ it("A node that cannot replace the leader alone takes a bounded number of descen
   const { cluster, liar } = clusterOf([honest]);
   const { ledger } = cluster.node(honest).replica;
   let block = invalidBlock(cluster, honest);
-  for (let i = 0; i < 5 * WINDOW; i++) {
+  for (let i = 0; i < 2 * UNCERTIFIED_BLOCKS_MAX; i++) {
     liar.say(honest, "chain", blockFrame(block));
     cluster.advance(20);
     const node = ledger.get(block.id);
     if (node === undefined) break;
     block = lieToolkitOf(cluster, LEADER).emptyChild(node, 1);
   }
-  expect(block.header.height).toBe(3 * WINDOW + 1);
-  expect([...ledger.nodes()]).toHaveLength(3 * WINDOW + 1);
+  expect(block.header.height).toBe(UNCERTIFIED_BLOCKS_MAX + 1);
+  expect([...ledger.nodes()]).toHaveLength(UNCERTIFIED_BLOCKS_MAX + 1);
 });
 
 // A quorum has certified a block that is invalid for this node. Either more producers lie than the protocol tolerates,

@@ -31,7 +31,8 @@ function age(cluster: Cluster): void {
 
 describe("nodes that delete old blocks", () => {
   it("A producer that was away compares its last vote with the chain, and votes again in the same view", () => {
-    const cluster = openBftCluster(4, OPTIONS);
+    // The turn lasts as long as the test.
+    const cluster = openBftCluster(4, { ...OPTIONS, settings: { viewTimeoutMs: 600_000 } });
     const { view } = cluster.status(ARCHIVE).engine;
     const away = 3;
     expect(cluster.leader).not.toBe(away);

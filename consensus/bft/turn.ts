@@ -1,0 +1,97 @@
+/**
+ * The turn of a BFT leader (docs/design/protocol.md, section 7, "Turns"). The leader closes its view after a view timeout of
+ * work, whatever it has done in that time. The others measure the turn too, by their own clocks, and no block extends it [B12].
+ */
+import type { Block } from "../../chain/block/block.ts";
+import type { ConsensusSettings } from "../constants.ts";
+import { EMPTY_BLOCKS_MAX } from "./guarantees.ts";
+
+/**
+ * Start of each pause that counts as work, as a share of the view timeout. A leader thus gains nothing by sitting on a
+ * transaction that the voters do not know yet: they learn it within {@link REMIND_AFTER}. The leader counts both times, so its
+ * turn never lasts longer for the voters than for itself.
+ */
+const VOTER_PAUSE = 0.15;
+export const REMIND_AFTER = 0.1;
+const LEADER_PAUSE = VOTER_PAUSE + REMIND_AFTER;
+
+/** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
+const VOTERS_ALLOW = 1.5;
+
+export type TurnSettings = Pick<ConsensusSettings, "tenureBlocks" | "tenureMs" | "viewTimeoutMs">;
+
+export class Turn {
+  readonly #settings: TurnSettings;
+  #view = -1;
+  #isOwn = false;
+  /** Time of work in this turn, ms. */
+  #usedMs = 0;
+  #blocks = 0;
+  #emptyBlocks = 0;
+  /** Time up to which the work is counted, ms. */
+  #countedAt = 0;
+  /** Length of the current pause, ms; undefined while there is work. */
+  #pausedMs: number | undefined;
+
+  constructor(settings: TurnSettings) {
+    this.#settings = settings;
+  }
+
+  /** Counts the time since the last call. Another view begins another turn. */
+  count(view: number, isOwn: boolean, now: number): void {
+    const passedMs = Math.max(0, now - this.#countedAt);
+    this.#countedAt = now;
+    this.#isOwn = isOwn;
+    if (view !== this.#view) {
+      this.#view = view;
+      this.#usedMs = this.#blocks = this.#emptyBlocks = 0;
+    } else if (this.#pausedMs === undefined) this.#usedMs += passedMs;
+    else {
+      this.#usedMs += Math.max(0, Math.min(passedMs, this.#countedPauseMs - this.#pausedMs));
+      this.#pausedMs += passedMs;
+    }
+  }
+
+  /** Says whether there is work to do from the last {@link count} on. */
+  works(hasWork: boolean): void {
+    this.#pausedMs = hasWork ? undefined : (this.#pausedMs ?? 0);
+  }
+
+  blockArrived({ header, transactions }: Pick<Block, "header" | "transactions">): void {
+    if (header.view !== this.#view) return;
+    this.#pausedMs = undefined;
+    this.#blocks++;
+    if (transactions.count === 0) this.#emptyBlocks++;
+  }
+
+  /** Whether the current pause has stopped counting as work. */
+  get isResting(): boolean {
+    return (this.#pausedMs ?? 0) >= this.#countedPauseMs;
+  }
+
+  /**
+   * Whether the turn is over: for its leader, who then closes the view, or for a voter, who then wants another leader.
+   * @param turnMs length of a turn on this network
+   */
+  isOver(turnMs: number): boolean {
+    const isFull = this.#blocks > this.#settings.tenureBlocks || 2 * this.#emptyBlocks >= EMPTY_BLOCKS_MAX;
+    return (this.#isOwn && isFull) || this.#usedMs >= this.#limitMs(turnMs);
+  }
+
+  /** Time at which the turn is over, ms; Infinity during a pause, or if it is over already. */
+  endsAt(turnMs: number): number {
+    const leftMs = this.#limitMs(turnMs) - this.#usedMs;
+    return this.#pausedMs === undefined && leftMs > 0
+      ? this.#countedAt + Math.max(1, leftMs)
+      : Number.POSITIVE_INFINITY;
+  }
+
+  /** The settings can shorten an own turn, but the voters allow no longer one. */
+  #limitMs(turnMs: number): number {
+    return this.#isOwn ? Math.min(this.#settings.tenureMs, turnMs) : VOTERS_ALLOW * turnMs;
+  }
+
+  get #countedPauseMs(): number {
+    return (this.#isOwn ? LEADER_PAUSE : VOTER_PAUSE) * this.#settings.viewTimeoutMs;
+  }
+}

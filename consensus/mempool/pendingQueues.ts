@@ -1,0 +1,93 @@
+/**
+ * Transactions that wait for a block, in one queue for each neighbour that has brought some. The queues take turns, so a
+ * neighbour that floods the node delays only its own transactions. Each queue keeps the order of arrival, because the
+ * transactions of one sender may depend on each other.
+ */
+interface Queued {
+  readonly id: string;
+  readonly bytes: Uint8Array;
+  /** Neighbour in whose queue the transaction waits; undefined: the node's own queue. */
+  readonly via?: string | undefined;
+}
+
+export class PendingQueues<T extends Queued> {
+  /** Queues that are not empty. The one whose turn it is comes first. */
+  readonly #queues = new Map<string | undefined, { readonly entries: Map<string, T>; bytes: number }>();
+  #count = 0;
+  #bytes = 0;
+
+  get count(): number {
+    return this.#count;
+  }
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The transaction whose turn it is. */
+  get first(): T | undefined {
+    return this.#queues.values().next().value?.entries.values().next().value;
+  }
+
+  has(entry: T): boolean {
+    return this.#queues.get(entry.via)?.entries.get(entry.id) === entry;
+  }
+
+  add(entry: T): void {
+    let queue = this.#queues.get(entry.via);
+    if (queue === undefined) this.#queues.set(entry.via, (queue = { entries: new Map(), bytes: 0 }));
+    queue.entries.set(entry.id, entry);
+    queue.bytes += entry.bytes.length;
+    this.#count++;
+    this.#bytes += entry.bytes.length;
+  }
+
+  delete(entry: T): void {
+    const queue = this.#queues.get(entry.via);
+    if (queue?.entries.delete(entry.id) !== true) return;
+    queue.bytes -= entry.bytes.length;
+    this.#count--;
+    this.#bytes -= entry.bytes.length;
+    if (queue.entries.size === 0) this.#queues.delete(entry.via);
+  }
+
+  /** Lets all other queues go before this one. */
+  endTurn(via: string | undefined): void {
+    const queue = this.#queues.size > 1 ? this.#queues.get(via) : undefined;
+    if (queue === undefined) return;
+    this.#queues.delete(via);
+    this.#queues.set(via, queue);
+  }
+
+  /** The neighbours that have a queue. */
+  *neighbours(): Generator<string> {
+    for (const via of this.#queues.keys()) if (via !== undefined) yield via;
+  }
+
+  /** Transactions of one queue, oldest first. */
+  of(via: string | undefined): Iterable<T> {
+    return this.#queues.get(via)?.entries.values() ?? [];
+  }
+
+  sizeOf(via: string | undefined): { readonly count: number; readonly bytes: number } {
+    const queue = this.#queues.get(via);
+    return { count: queue?.entries.size ?? 0, bytes: queue?.bytes ?? 0 };
+  }
+
+  /** The transactions of some queues or of all, in the order in which blocks would take them. */
+  *inTurn(queues: Iterable<string | undefined> = this.#queues.keys()): Generator<T> {
+    const open = new Set([...queues].map((via) => this.of(via)[Symbol.iterator]()));
+    while (open.size > 0) {
+      for (const queue of open) {
+        const next = queue.next();
+        if (next.done === true) open.delete(queue);
+        else yield next.value;
+      }
+    }
+  }
+
+  /** Restores the order of each queue. @param all every waiting transaction, in order of arrival */
+  sort(all: Iterable<T>): void {
+    for (const { entries } of this.#queues.values()) entries.clear();
+    for (const entry of all) this.#queues.get(entry.via)?.entries.set(entry.id, entry);
+  }
+}

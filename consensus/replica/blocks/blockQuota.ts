@@ -1,0 +1,42 @@
+/**
+ * Limits the blocks that a Byzantine leader can make a node hold (docs/design/protocol.md, section 7, "Blocks that a node
+ * keeps"). It makes no difference how a block comes, because its sender can cause a request for it. Only a quorum's
+ * signatures exempt a block [B14].
+ */
+import { type Block, blockBytes } from "../../../chain/block/block.ts";
+import { ancestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
+import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../bft/guarantees.ts";
+import type { BftEngine } from "../../engine.ts";
+import type { Core } from "../core.ts";
+
+/** Whether a block stays out of the ledger. It can enter later, with a certificate of itself or of a descendant. */
+export function isSurplus(core: Core, bft: BftEngine, block: Block, parent: BlockNode): boolean {
+  // A view before that of the committed block has no future.
+  const mayCommit = block.header.view >= core.ledger.committed.view && bft.isWellOpened(block);
+  if (mayCommit && !isQuotaUsed(core, bft, block, parent)) return false;
+  return !certifiedIds(core, bft).some((id) => core.ledger.lowestMissing(id) === block.id);
+}
+
+function isQuotaUsed(core: Core, bft: BftEngine, { header }: Block, parent: BlockNode): boolean {
+  const { ledger } = core;
+  const uncommitted = ledger.blockCount - (ledger.committed.height - ledger.oldest.height + 1);
+  if (uncommitted < UNCERTIFIED_BLOCKS_MAX && ledger.blockBytes < UNCERTIFIED_BYTES_MAX) return false;
+  // Orphans enter together, before the proofs in them have committed their ancestors.
+  const proven = ancestorAt(parent, parent.block.header.irreversibleHeight);
+  const certified = new Set<BlockNode>();
+  for (const top of [ledger.committed, proven, ...certifiedIds(core, bft).map((id) => ledger.get(id))])
+    for (let at = top; at !== undefined && !certified.has(at); at = at.parent) certified.add(at);
+  let [count, bytes] = [0, 0];
+  for (const node of ledger.nodes()) {
+    if (node.view !== header.view || node.block.header.producer !== header.producer || certified.has(node)) continue;
+    count++;
+    bytes += blockBytes(node.block);
+  }
+  return count >= UNCERTIFIED_BLOCKS_MAX || bytes >= UNCERTIFIED_BYTES_MAX;
+}
+
+/** Ids of blocks that a quorum has prepared or committed. They may be missing here. */
+function certifiedIds({ finality }: Core, bft: BftEngine): string[] {
+  const committed = finality.newest === undefined ? finality.waiting : [...finality.waiting, finality.newest];
+  return [...bft.preparedIds(), ...committed.map(({ id }) => id)];
+}

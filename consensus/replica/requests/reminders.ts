@@ -1,0 +1,113 @@
+/**
+ * Under BFT a leader may be dead or may censor, and only producers that know of work replace it. So a node whose transactions
+ * wait tells all producers: soon if no block comes, and every view timeout otherwise (docs/design/protocol.md, section 4,
+ * "Transactions").
+ *
+ * A producer sends one transaction, because it includes the rest in its own turn. A follower sends a batch, and after a view
+ * timeout also to the followers next to it, because its routes may lead through a Byzantine node.
+ */
+import { encodeList } from "../../../chain/block/byteList.ts";
+import { membersAround } from "../../../chain/producers/producerSets.ts";
+import { HOPS_MAX } from "../../../net/transport/constants.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import { REMIND_AFTER } from "../../bft/turn.ts";
+import { FORWARD_BYTES } from "../../constants.ts";
+import type { Engine } from "../../engine.ts";
+import type { PoolEntry } from "../../mempool/mempool.ts";
+import { encodeTransactionForward } from "../../messages.ts";
+import type { Sync } from "../../sync/sync.ts";
+import type { Core } from "../core.ts";
+
+export class Reminders {
+  readonly #core: Core;
+  readonly #transport: Transport;
+  readonly #sync: Sync;
+  readonly #engine: () => Engine;
+  /** Time since which transactions wait and no block has come, ms; undefined while none waits. */
+  #silentSince: number | undefined;
+  #headId = "";
+  /** Times of the next reminder for that silence, and of the next one for overdue transactions, ms. */
+  #silenceAt = Number.POSITIVE_INFINITY;
+  #overdueAt = Number.POSITIVE_INFINITY;
+
+  constructor(core: Core, transport: Transport, sync: Sync, engine: () => Engine) {
+    this.#core = core;
+    this.#transport = transport;
+    this.#sync = sync;
+    this.#engine = engine;
+  }
+
+  get deadline(): number {
+    return Math.min(this.#silenceAt, this.#overdueAt);
+  }
+
+  /** Sends the reminder that is due, if any. Called at the end of every step. */
+  proceed(): void {
+    const { ledger, mempool } = this.#core;
+    const { head } = ledger;
+    const networkMs = this.#engine().bft?.networkMs;
+    if (networkMs === undefined || !mempool.hasWork(head.block.header.time)) {
+      this.#silentSince = undefined;
+      this.#silenceAt = this.#overdueAt = Number.POSITIVE_INFINITY;
+      return;
+    }
+    const now = this.#core.now();
+    if (this.#silentSince === undefined || head.id !== this.#headId) {
+      this.#headId = head.id;
+      this.#silentSince = now;
+      this.#silenceAt = now + REMIND_AFTER * networkMs;
+      this.#overdueAt = Math.min(this.#overdueAt, now + networkMs);
+    }
+    if (now < this.deadline) return;
+    const isOverdue = now >= this.#overdueAt;
+    const isSilent = now >= this.#silenceAt;
+    if (isOverdue) this.#overdueAt = now + networkMs;
+    // The pauses double, until the reminders for overdue transactions take over.
+    const silentMs = now - this.#silentSince;
+    if (isSilent) this.#silenceAt = 2 * silentMs < networkMs ? now + silentMs : Number.POSITIVE_INFINITY;
+    this.#remind(isSilent ? now : now - networkMs, isOverdue);
+  }
+
+  /** Sends transactions that had arrived by a certain time, ms. */
+  #remind(arrivedBy: number, isOverdue: boolean): void {
+    const { ledger, mempool, start } = this.#core;
+    const producers = membersAround(ledger.head);
+    const isProducer = producers.includes(start.self);
+    const due = (isOwn: boolean): Batch | undefined =>
+      batchOf(mempool.work(ledger.head.block.header.time, isOwn), arrivedBy, isProducer ? 0 : FORWARD_BYTES);
+    const [own, relayed] = [due(true), due(false)];
+    for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
+      if (batch === undefined) continue;
+      const { payload } = batch;
+      // A follower names the node from which it has the transactions, so that they do not wait in its own queue.
+      const source = (isProducer ? undefined : batch.source) ?? start.self;
+      const onward = producers.filter((key) => key !== source);
+      this.#transport.forward({ source, payload, onward, ttl: HOPS_MAX }, "bulk");
+      if (isProducer || !isOverdue) continue;
+      for (const peer of this.#sync.connections().keys())
+        if (!producers.includes(peer) && peer !== source) this.#transport.toNeighbour(peer, "bulk", payload);
+    }
+  }
+}
+
+interface Batch {
+  readonly payload: Uint8Array;
+  /** Source of the first transaction. */
+  readonly source: string | undefined;
+}
+
+/** The first entries that had arrived by a certain time: as many as fit `maxBytes`, and at least one. */
+function batchOf(entries: Iterable<PoolEntry>, arrivedBy: number, maxBytes: number): Batch | undefined {
+  const batch: PoolEntry[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    if (entry.arrivedAt > arrivedBy) continue;
+    bytes += entry.bytes.length;
+    if (batch.length > 0 && bytes > maxBytes) break;
+    batch.push(entry);
+  }
+  const [first] = batch;
+  return (
+    first && { source: first.source, payload: encodeTransactionForward(encodeList(batch.map((each) => each.bytes))) }
+  );
+}

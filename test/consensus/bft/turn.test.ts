@@ -1,0 +1,61 @@
+/** The turn of a BFT leader, as the leader and a voter measure it. */
+import { expect, it } from "vitest";
+import { EMPTY_BLOCKS_MAX } from "../../../consensus/bft/guarantees.ts";
+import { Turn } from "../../../consensus/bft/turn.ts";
+
+const TURN_MS = 1_000;
+
+function begun(isOwn: boolean, settings = {}) {
+  const turn = new Turn({ tenureBlocks: 10_000, tenureMs: 600_000, viewTimeoutMs: TURN_MS, ...settings });
+  let now = 5_000;
+  turn.count(1, isOwn, now);
+  const pass = (ms: number, hasWork: boolean, view = 1): boolean => {
+    turn.works(hasWork);
+    turn.count(view, isOwn, (now += ms));
+    return turn.isOver(TURN_MS);
+  };
+  const block = (count: number): void => turn.blockArrived({ header: { view: 1 }, transactions: { count } });
+  return { turn, pass, block };
+}
+
+it.each([
+  ["its leader", true, 1_000],
+  ["a voter", false, 1_500],
+])("For %s (%s) a turn is over after %i ms of work", (_, isOwn, ms) => {
+  const { turn, pass } = begun(isOwn);
+  expect(turn.endsAt(TURN_MS)).toBe(5_000 + ms);
+  expect([pass(ms - 1, true), pass(1, true), turn.endsAt(TURN_MS)]).toEqual([false, true, Infinity]);
+});
+
+it("Only the start of a pause counts as work, however often it is measured", () => {
+  const { turn, pass } = begun(true);
+  for (let i = 0; i < 1_000; i++) pass(100, false);
+  expect([turn.isResting, turn.endsAt(TURN_MS)]).toEqual([true, Infinity]);
+  expect([pass(749, true), pass(1, true)]).toEqual([false, true]);
+});
+
+it("A leader that makes a block every 140 ms uses up its turn, although the voter sees no work between them", () => {
+  const { pass, block } = begun(false);
+  const over = Array.from({ length: 11 }, () => (block(1), pass(140, false)));
+  expect(over.indexOf(true)).toBe(10);
+});
+
+it("The settings shorten an own turn, and neither shorten nor extend what a voter allows", () => {
+  expect(begun(true, { tenureMs: 200 }).pass(200, true)).toBe(true);
+  const voter = begun(false, { tenureMs: 200, tenureBlocks: 1 });
+  for (let i = 0; i < 3; i++) voter.block(1);
+  expect(voter.pass(1_499, true)).toBe(false);
+  const leader = begun(true, { tenureBlocks: 2 });
+  expect([1, 2, 3].map(() => (leader.block(1), leader.pass(1, true)))).toEqual([false, false, true]);
+});
+
+it("A leader closes its view well before the voters refuse its empty blocks", () => {
+  const { pass, block } = begun(true);
+  for (let i = 0; i < EMPTY_BLOCKS_MAX / 2; i++) block(0);
+  expect(pass(1, true)).toBe(true);
+});
+
+it("Each view has a turn of its own", () => {
+  const { pass } = begun(true);
+  expect([pass(TURN_MS, true), pass(1, true, 2), pass(TURN_MS - 1, true, 2)]).toEqual([true, false, false]);
+});
