@@ -146,4 +146,20 @@ export const GUARANTEES: readonly MutationSpec[] = [
     replace: "const ENTRY_VIEWS_MAX = Infinity;",
     tests: ["test/sim/scenarios/changes/newcomers.test.ts"],
   },
+  {
+    tag: "B7",
+    name: "the answer to a restarted producer lacks the greatest certificate",
+    file: "consensus/bft/bft.ts",
+    find: "question), this.#highestCertificate);",
+    replace: "question));",
+    tests: ["test/sim/scenarios/engines/records.test.ts"],
+  },
+  {
+    tag: "fairness",
+    name: "a follower's reminders take only its routes",
+    file: "consensus/replica/requests/reminders.ts",
+    find: "if (isProducer || !isOverdue) continue;",
+    replace: "if (arrivedBy > 0) continue;",
+    tests: ["test/sim/scenarios/engines/fairness.test.ts"],
+  },
 ];

@@ -184,6 +184,13 @@ describe("the detector of misbehaviour", () => {
     expect(found).toEqual([]);
   });
 
+  it("The detector lets go of an earlier view's blocks, however high they are", () => {
+    const { misbehaviour } = detector();
+    for (const node of [twoA, threeA]) misbehaviour.block(node as unknown as BlockNode);
+    misbehaviour.forgetUpTo({ view: threeA.view + 1, height: 1 });
+    expect(misbehaviour.size).toBe(0);
+  });
+
   it("Two leaders of one view, from two producer sets, are not evidence", () => {
     const { found, misbehaviour } = detector();
     const [theirs, ours] = [KEYS[2], KEYS[3]].map((producer) =>

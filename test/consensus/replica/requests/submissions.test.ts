@@ -35,23 +35,19 @@ const OTHER = KEYS[2] as string;
 
 /**
  * Submissions of a node around a real ledger and mempool.
- * @param trustsProducers false: the other producers watch the leader
+ * @param isBft whether the engine is BFT
  */
-function makeNode(
-  limits: Partial<ChainLimits> = {},
-  pool = { maxBytes: 1e6, maxCount: 10_000 },
-  trustsProducers = true,
-) {
+function makeNode(limits: Partial<ChainLimits> = {}, pool = { maxBytes: 1e6, maxCount: 10_000 }, isBft = false) {
   const genesis = testGenesis({ blockTransactions: 5_000, ...limits });
   const { ledger } = makeLedger(genesis);
   const mempool = new Mempool(pool);
   const told: TransactionOutcome[] = [];
   const sent: { to: string; payload: Payload }[] = [];
   const world = { now: START_TIME, reachable: true };
-  const engine = { state: { view: 1, leader: LEADER } };
+  const engine = { state: { view: 1, leader: LEADER }, bft: isBft ? { nextProducer: LEADER } : undefined };
   const core = {
     start: { self: SELF, genesis, application: toyApplication },
-    kit: () => ({ trustsProducers }),
+    kit: () => ({ trustsProducers: !isBft }),
     ledger,
     mempool,
     now: () => world.now,
@@ -282,23 +278,40 @@ describe("Forwarding to the leader", () => {
     expect(forwarded()).toEqual([[idOf(put(1))]]);
   });
 
-  it.each([false, true])(
-    "Transactions are forwarded as soon as there is a route again (other producers watch the leader: %j)",
-    (areWatching) => {
-      const { submissions, world, forwarded } = makeNode({}, undefined, !areWatching);
-      world.reachable = false;
-      submissions.submit([put(1)]);
-      submissions.forward();
-      submissions.submit([put(2)]);
-      submissions.forward();
-      expect(forwarded()).toEqual([]);
-      world.reachable = true;
-      submissions.forward();
-      expect(forwarded()).toEqual([[idOf(put(1)), idOf(put(2))]]);
-      submissions.forward();
-      expect(forwarded()).toEqual([]);
-    },
-  );
+  it.each([false, true])("Transactions are forwarded as soon as there is a route again (under BFT: %j)", (isBft) => {
+    const { submissions, world, forwarded } = makeNode({}, undefined, isBft);
+    world.reachable = false;
+    submissions.submit([put(1)]);
+    submissions.forward();
+    submissions.submit([put(2)]);
+    submissions.forward();
+    expect(forwarded()).toEqual([]);
+    world.reachable = true;
+    submissions.forward();
+    expect(forwarded()).toEqual([[idOf(put(1)), idOf(put(2))]]);
+    submissions.forward();
+    expect(forwarded()).toEqual([]);
+  });
+
+  it("Under BFT a node keeps no forwarded transaction that is far too early, and its own is not work", () => {
+    const { submissions, mempool, genesis } = makeNode({}, undefined, true);
+    const early = START_TIME + genesis.limits.expiryAheadMs + 900;
+    submissions.receiveForward(LEADER, encodeList([put(1, early)]));
+    submissions.submit([put(2, early)]);
+    expect([mempool.count, mempool.hasWork(START_TIME)]).toEqual([1, false]);
+  });
+
+  it("Under BFT a leader owes a block to a producer that sends a transaction, even one that it drops", () => {
+    const { submissions, mempool, engine, apply } = makeNode({}, undefined, true);
+    Object.assign(engine.state, { status: "leader" });
+    const dropped = encodeList([put(1, START_TIME + 3_600_000)]);
+    submissions.receiveForward("a follower", dropped);
+    expect(mempool.hasWork(START_TIME)).toBe(false);
+    submissions.receiveForward(LEADER, dropped);
+    expect([mempool.count, mempool.hasWork(START_TIME)]).toEqual([0, true]);
+    apply([]);
+    expect(mempool.hasWork(START_TIME)).toBe(false);
+  });
 
   it("A lost transaction is forwarded again when a later one is in a block", () => {
     const { submissions, world, forwarded, apply } = makeNode();

@@ -8,6 +8,7 @@ import type { Block } from "../../../../chain/block/block.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
+import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { voteDigest } from "../../../../consensus/bft/messages.ts";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import {
@@ -16,6 +17,7 @@ import {
   encodeTransactionForward,
 } from "../../../../consensus/messages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
+import { attract } from "../../../../tools/sim/byzantine/liar.ts";
 import type { LieName } from "../../../../tools/sim/byzantine/producer.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
@@ -34,8 +36,9 @@ function transaction(
   cluster: Cluster,
   payload: Uint8Array,
   nonce: number,
+  expiresInMs = 50_000,
 ): { readonly id: string; readonly bytes: Uint8Array } {
-  const expiresAt = cluster.node(0).timeMs + 50_000;
+  const expiresAt = Math.floor(cluster.node(0).timeMs) + expiresInMs;
   const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16).fill(nonce), expiresAt });
   const id = toHex(transactionId(bytes));
   cluster.simulation.oracles.transactions.submitted(id);
@@ -198,6 +201,50 @@ describe("a correct leader", () => {
     const tookMs = cluster.until("all are decided", isDecided, 10_000);
     expect(tookMs).toBeGreaterThan(DECIDED_MS);
     expect(viewChanges()).toBe(0);
+  });
+});
+
+describe("a Byzantine follower", () => {
+  it.each([
+    ["may not be in a block for another second", 61_000],
+    ["has just expired", -1],
+  ])("It causes no view change by giving all but the leader a transaction that %s", (_, expiresInMs) => {
+    const cluster = openBftCluster(4, { followers: 1 });
+    cluster.advance(2_000);
+    const viewChanges = countViewChanges(cluster);
+    const scripted = cluster.scriptPeer(4);
+    const payload = encodeKvPayload([{ kind: "put", key: utf8("odd"), value: utf8("") }]);
+    const { expiryAheadMs } = cluster.simulation.genesis.limits;
+    for (let n = 0; n < 12; n++) {
+      const { bytes } = transaction(cluster, payload, n, Math.min(expiresInMs, expiryAheadMs + 990));
+      for (const index of cluster.others(cluster.leader, 4)) {
+        scripted.connect(index);
+        scripted.unicast(index, "bulk", encodeTransactionForward(encodeList([bytes])));
+      }
+      cluster.advance(400);
+    }
+    expect(viewChanges()).toBe(0);
+  });
+
+  it("It cannot keep out the transactions of a follower whose routes lead through it", () => {
+    const [liar, honest, origin] = [4, 5, 6];
+    const wired = (a: number, b: number): boolean => Math.max(a, b) < origin || Math.min(a, b) >= liar;
+    const cluster = openBftCluster(4, { followers: 3, wired });
+    cluster.intercept(liar, (lane, parts) => (lane === "chain" ? [parts] : attract(cluster.node(liar).key, parts)));
+    cluster.crash(honest);
+    cluster.advance(6_000);
+    cluster.start(honest);
+    cluster.advance(6_000);
+    expect(
+      new Set(
+        cluster
+          .node(origin)
+          .replica.routes()
+          .map(({ via }) => via),
+      ),
+    ).toEqual(new Set([cluster.node(liar).key]));
+    const id = cluster.write(origin, "around");
+    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
   });
 });
 

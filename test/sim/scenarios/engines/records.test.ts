@@ -2,7 +2,7 @@
  * Lost and outdated records of producers (docs/design/protocol.md, section 4). A producer must not contradict a vote that it
  * has forgotten.
  */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { handoffEntry } from "../../../../consensus/bft/certificates.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
@@ -509,4 +509,31 @@ it("A producer with a new record does not vote in views that it was told, even w
     }
   }
   if (state.status !== "recovering") expect(state.head).toBeGreaterThan(votedIn);
+});
+
+it("A BFT producer with an old record reports no less than it has committed, although nobody kept its votes [B7]", () => {
+  const cluster = openBftCluster(4);
+  const { leader } = cluster;
+  const voter = cluster.others(leader, leader + 1)[0] as number;
+  cluster.advance(500);
+  cluster.intercept(voter, (lane, parts) =>
+    lane === "urgent" && readWire(lane, parts).kind === "votes" ? [] : [parts],
+  );
+  cluster.commit(leader);
+  cluster.advance(500);
+  const old = cluster.node(voter).disk.record;
+  cluster.commit(leader);
+  cluster.advance(500);
+  cluster.crash(voter);
+  cluster.node(voter).hostile = undefined;
+  vi.spyOn(cluster.simulation.dice, "pick").mockReturnValueOnce(old);
+  cluster.damageDisk(voter, "oldRecord");
+  cluster.start(voter);
+  cluster.advance(2_000);
+  expect([cluster.status(voter).engine.status, isOutdated(cluster, voter)]).toEqual(["follower", false]);
+  const record = bftRecordMessage.decode(cluster.node(voter).disk.record as Uint8Array);
+  expect(record.ok && record.value.highQc.id).toBe(cluster.head(voter).id);
+  // The oracles compare the view change with the commit votes that the disk once held.
+  cluster.crash(leader);
+  cluster.commit(voter);
 });
