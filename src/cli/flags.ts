@@ -1,5 +1,5 @@
 /** How commands are declared: the files that do their work, examples, and options that several of them have. */
-import type { Command, CommandUnknownOpts, OptionValues } from "@commander-js/extra-typings";
+import { type Command, type CommandUnknownOpts, Option, type OptionValues } from "@commander-js/extra-typings";
 import type { ExitStatus } from "./error.ts";
 
 /** The node that commands ask if none is named: the first one of a network on this machine. */
@@ -49,6 +49,33 @@ export function examples(...lines: readonly string[]): ["after", string] {
 /** Collects the values of an option that may be repeated. */
 export function collect(value: string, before: readonly string[] | undefined): string[] {
   return [...(before ?? []), value];
+}
+
+/** The peer port of the first node of a network on this machine. */
+export const BASE_PORT = "26600";
+
+/** The help of `--application`. */
+export const APPLICATION = "file or package of the chain's application, or kv (default: from package.json, else kv)";
+
+/** The help of `--producers` where it names a file. */
+export const CHANGES_FILE =
+  "output of producers prove; needed if the producers have changed and the file lacks that proof";
+
+export function engineOption() {
+  return new Option("--engine <engine>", "consensus engine of a new chain (default: raft)").choices([
+    "raft",
+    "vsr",
+    "bft",
+  ]);
+}
+
+/** Declares the flags of commands that ask a running node. */
+export function forNode(command: Command) {
+  const url = `URL of a node; repeat it for failover (default: CAIRN_URL or ${DEFAULT_URL})`;
+  return command
+    .option("--url <url>", url, collect)
+    .option("--token <token>", "bearer token for the node (default: CAIRN_TOKEN)")
+    .option("--json", "print JSON");
 }
 
 /** Declares the flags of commands that make the directory of a node. */

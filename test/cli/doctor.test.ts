@@ -4,7 +4,7 @@ import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { contradictionsOf, type Finding, findingsOf, nodeVersion } from "../../src/cli/setup/doctor.ts";
+import { contradictionsOf, type Finding, findingsOf, nodeVersion } from "../../src/cli/operate/doctor.ts";
 import { resolveConfig } from "../../src/directory/config.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";

@@ -1,11 +1,11 @@
-/** Commands for packed applications: `pack`, `code fetch` and `code install`. */
+/** Declares the commands for packed applications: `pack`, `code fetch` and `code install`. */
 import type { Command } from "@commander-js/extra-typings";
 import { DEFAULT_URL, examples, type Runs } from "../flags.ts";
 
 const URL_HELP = `a node that has the file (default: CAIRN_URL, or ${DEFAULT_URL})`;
 const TOKEN_HELP = "token of that node (default: CAIRN_TOKEN)";
 
-export function addCodeCommands(program: Command, runs: Runs): void {
+export function addCommands(program: Command, runs: Runs): void {
   const commands = () => import("./code.ts");
   program
     .command("pack")

@@ -1,8 +1,8 @@
-/** The command `cairn followers`, by which a producer admits nodes to a private chain. */
+/** Declares `cairn followers`, by which a producer admits nodes to a private chain. */
 import type { Command } from "@commander-js/extra-typings";
 import { examples, type Runs } from "../flags.ts";
 
-export function addFollowerCommands(program: Command, runs: Runs): void {
+export function addCommands(program: Command, runs: Runs): void {
   const followers = program
     .command("followers")
     .description("admit followers to a private chain, and revoke them")

@@ -1,10 +1,8 @@
-/** The commands by which several organisations found a chain and join it: `member`, `found` and `join`. */
+/** Declares the commands by which several organisations found a chain and join it: `member`, `found` and `join`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { collect, type Runs } from "../flags.ts";
+import { APPLICATION, collect, type Runs } from "../flags.ts";
 
-const APPLICATION = "file or package of the chain's application, or kv (default: from package.json, else kv)";
-
-export function addFoundingCommands(program: Command, runs: Runs): void {
+export function addCommands(program: Command, runs: Runs): void {
   program
     .command("member")
     .description("create the key and settings of your organisation's producer, and its public member file")

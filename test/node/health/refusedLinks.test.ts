@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
 import { REFUSAL_KEPT_MS, Refusals, REFUSALS_MAX } from "../../../net/link/refusals.ts";
 import type { Refusal } from "../../../net/link/types.ts";
-import { type Finding, findingsOf } from "../../../src/cli/setup/doctor.ts";
+import { type Finding, findingsOf } from "../../../src/cli/operate/doctor.ts";
 import { createNodeDirectory, readNodeDirectory } from "../../../src/directory/directory.ts";
 import { parseGenesis } from "../../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";

@@ -18,7 +18,7 @@ import { StorageError } from "../../storage/types.ts";
 import { printable } from "../../system/shownText.ts";
 import { messageOf, systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
 import { writeNewFile } from "../../system/streamedFile.ts";
-import { withProgress } from "../backup/progressLine.ts";
+import { withProgress } from "./progressLine.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";

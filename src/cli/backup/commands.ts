@@ -1,6 +1,6 @@
-/** Declares `cairn backup` and `cairn import`. */
+/** Declares `cairn backup`, `import` and `snapshot`. */
 import type { Command, OptionValues } from "@commander-js/extra-typings";
-import { examples, type Runs, withNewNodeFlags } from "../flags.ts";
+import { APPLICATION, examples, type Runs, withNewNodeFlags } from "../flags.ts";
 
 const GENESIS = "the genesis to trust (default: the genesis in the backup)";
 
@@ -15,7 +15,12 @@ function withCheckFlags<Flags extends OptionValues>(command: Command<[], Flags>)
     .option("--json", "print JSON");
 }
 
-export function addBackupCommands(program: Command, runs: Runs): void {
+export function addCommands(program: Command, runs: Runs): void {
+  addBackup(program, runs);
+  addSnapshot(program, runs);
+}
+
+function addBackup(program: Command, runs: Runs): void {
   const backup = program
     .command("backup")
     .description("back up the whole history of a chain, verify the backup, or restore a node from it");
@@ -59,4 +64,42 @@ export function addBackupCommands(program: Command, runs: Runs): void {
       ),
     )
     .action(runs(() => import("./restore.ts"), "importCommand"));
+}
+
+function addSnapshot(program: Command, runs: Runs): void {
+  const snapshot = program
+    .command("snapshot")
+    .description("save the state of a chain to a file, or create a node from that file");
+  const common = (command: Command) =>
+    command
+      .option("--token <token>", "token of the node at a URL (default: CAIRN_TOKEN)")
+      .option("--json", "print JSON");
+  const trusting = (command: Command) =>
+    common(command).option("--genesis <file>", "the genesis to trust").option("--application <module>", APPLICATION);
+  common(snapshot.command("create"))
+    .description("write a snapshot of the state, for a new node; to keep the history, use cairn backup")
+    .argument("<where>", "a node's directory, running or stopped, or its URL")
+    .option("--out <file>", "a new file, or - for standard output (default: CHAIN-HEIGHT.snapshot)")
+    .option(
+      "--signed",
+      "take the newest state that producers have signed, even if it lacks later writes; a URL gives it if there is one",
+    )
+    .addHelpText(
+      ...examples(
+        "cairn snapshot create node4",
+        "cairn snapshot create http://127.0.0.1:26641 --out - > state.snapshot",
+      ),
+    )
+    .action(runs(() => import("./snapshot.ts"), "snapshotCreateCommand"));
+  trusting(snapshot.command("verify"))
+    .description("verify that a snapshot is intact, and show how much of it a quorum has signed")
+    .argument("<file>", "a file from snapshot create; - for standard input")
+    .addHelpText(...examples("cairn snapshot verify devnet-120.snapshot --genesis genesis.json"))
+    .action(runs(() => import("./snapshot.ts"), "snapshotVerifyCommand"));
+  withNewNodeFlags(trusting(snapshot.command("restore")))
+    .description("create the directory of a new follower from a snapshot")
+    .argument("<from>", "a file, - for standard input, or a node's URL")
+    .argument("<dir>", "a new or empty directory")
+    .addHelpText(...examples("cairn snapshot restore http://10.0.0.1:26601 me --genesis genesis.json"))
+    .action(runs(() => import("./snapshot.ts"), "snapshotRestoreCommand"));
 }

@@ -1,0 +1,32 @@
+/** `cairn completion bash`: a script that completes commands and flags. */
+import type { Command, CommandUnknownOpts } from "@commander-js/extra-typings";
+import { CliError, EXIT } from "./error.ts";
+import { print } from "./terminal.ts";
+
+export function printCompletion(shell: string, program: Command): void {
+  if (shell !== "bash") throw new CliError(EXIT.usage, `completion ${shell}: only bash is supported`);
+  const cases = wordsAfter(program).map(([path, words]) => `    "${path}") words="${words.join(" ")}" ;;`);
+  print(`_cairn() {
+  local path="" word words="" current="\${COMP_WORDS[COMP_CWORD]}"
+  for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
+    case "$word" in -*) ;; *) _cairn_words "$path $word" && path="$path $word" ;; esac
+  done
+  _cairn_words "$path"
+  mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")
+  [[ \${#COMPREPLY[@]} -gt 0 ]] || mapfile -t COMPREPLY < <(compgen -f -- "$current")
+}
+_cairn_words() {
+  case "$1" in
+${cases.join("\n")}
+    *) return 1 ;;
+  esac
+}
+complete -o filenames -F _cairn cairn`);
+}
+
+/** Words that may follow a command and those below it, each by its path, such as " kv put"; "" is the program itself. */
+function wordsAfter(command: CommandUnknownOpts, path = ""): [path: string, words: string[]][] {
+  const options = command.options.flatMap(({ long }) => long ?? []);
+  const words = [...command.commands.map((each) => each.name()), ...options, "--help"];
+  return [[path, words], ...command.commands.flatMap((each) => wordsAfter(each, `${path} ${each.name()}`))];
+}

@@ -1,0 +1,80 @@
+/** Declares the commands that monitor and steer a node: `status`, `wait`, `doctor`, `peers`, `routes` and `blocks`. */
+import { type Command, Option } from "@commander-js/extra-typings";
+import { examples, forNode, type Runs, withSettingFlags } from "../flags.ts";
+
+export function addCommands(program: Command, runs: Runs): void {
+  const operator = () => import("./operator.ts");
+  forNode(program.command("status"))
+    .description("show a node's health, role, height and problems")
+    .option("--all", "show a row for every known node; asks each --url")
+    .addHelpText(
+      "after",
+      "\nExit status with --all: 0 the chain survives the next failure of a producer; 1 it does not, or has " +
+        "stopped.",
+    )
+    .addHelpText(
+      ...examples(
+        "cairn status --url http://127.0.0.1:26611 --json",
+        "cairn status --all",
+        "cairn status --all --url http://10.0.0.1:26601 --url http://10.0.0.2:26611",
+      ),
+    )
+    .action(runs(operator, "statusCommand"));
+  forNode(program.command("wait"))
+    .description("wait until a node answers, is synced, or votes; exit status 1 on timeout")
+    .addOption(
+      new Option("--until <state>", "the status to wait for").choices(["answers", "synced", "votes"]).default("synced"),
+    )
+    .option("--timeout <seconds>", "maximum time to wait, in seconds", "60")
+    .addHelpText(...examples("cairn wait --until votes --timeout 300 --url http://127.0.0.1:26611"))
+    .action(runs(() => import("./wait.ts"), "waitCommand"));
+  const peers = forNode(program.command("peers"))
+    .description("list a node's peers, banned peers and refused connections")
+    .addHelpText(...examples("cairn peers --json", "cairn peers off 4f0c63a1"))
+    .action(runs(operator, "peersCommand"));
+  for (const [word, text] of [
+    ["off", "ban a peer: disconnect it and refuse it, also after a restart"],
+    ["on", "lift the ban on a peer"],
+  ] as const)
+    forNode(peers.command(word))
+      .description(text)
+      .argument("<key>", "64 hex digits; the first 8 are enough for a peer that cairn peers shows")
+      .addHelpText(...examples(`cairn peers ${word} 4f0c63a1 --url http://127.0.0.1:26611`))
+      .action(runs(operator, "peersSwitchCommand", word));
+  forNode(program.command("routes"))
+    .description("show the peer through which a node reaches each producer")
+    .addHelpText(...examples("cairn routes --url http://127.0.0.1:26611 --json"))
+    .action(runs(operator, "routesCommand"));
+  const blocks = program.command("blocks").description("reject a block manually (to list blocks, use cairn inspect)");
+  for (const [word, text] of [
+    ["reject", "refuse a block and its descendants, unless it is already irreversible"],
+    ["accept", "undo the rejection of a block"],
+  ] as const)
+    forNode(blocks.command(word))
+      .description(text)
+      .argument("<id>", "64 hex digits; cairn inspect URL forks --json shows them")
+      .addHelpText(...examples(`cairn blocks ${word} 4f0c... --url http://127.0.0.1:26611`))
+      .action(runs(operator, "blocksDecideCommand", word));
+  forNode(blocks.command("rejected"))
+    .description("list the ids of the manually rejected blocks")
+    .addHelpText(...examples("cairn blocks rejected --json"))
+    .action(runs(operator, "blocksRejectedCommand"));
+  withSettingFlags(program.command("doctor"))
+    .description("diagnose a node's settings, disk, clock and network, and suggest fixes")
+    .argument("<dir>", "a node's directory")
+    .option("--json", "print JSON")
+    .addHelpText("after", DOCTOR_HELP)
+    .action(runs(() => import("./doctor.ts"), "doctorCommand"));
+}
+
+const DOCTOR_HELP = `
+Checks Node.js, the settings, the databases, open files, the certificate, clock and disk, whether the address in the set of
+producers leads to this node, and whether other nodes can be reached. It connects only to addresses in the node's settings and
+to the producers. The node may be running.
+
+Exit status: 0 the node can work; 1 something critical is wrong.
+
+Examples:
+  cairn doctor /var/lib/cairn
+  cairn doctor node0 --json | jq '.findings[] | select(.severity != "ok")'
+  cairn doctor node0 && cairn start node0`;

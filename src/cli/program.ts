@@ -1,0 +1,92 @@
+/** The tree of all commands. Each folder declares its own commands in `commands.ts`. */
+import { Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import { VERSION } from "../node/release.ts";
+import * as backup from "./backup/commands.ts";
+import * as code from "./code/commands.ts";
+import * as followers from "./followers/commands.ts";
+import * as founding from "./founding/commands.ts";
+import * as inspect from "./inspect/commands.ts";
+import * as operate from "./operate/commands.ts";
+import * as producers from "./producers/commands.ts";
+import * as proofs from "./proofs/commands.ts";
+import * as recover from "./recover/commands.ts";
+import * as run from "./run/commands.ts";
+import * as setup from "./setup/commands.ts";
+import * as transactions from "./transactions/commands.ts";
+import { printCompletion } from "./completion.ts";
+import type { ExitStatus } from "./error.ts";
+import { examples, runsWith } from "./flags.ts";
+import { colour } from "./terminal.ts";
+
+const FOLDERS = [
+  backup,
+  code,
+  followers,
+  founding,
+  inspect,
+  operate,
+  producers,
+  proofs,
+  recover,
+  run,
+  setup,
+  transactions,
+];
+
+/** @param finish gets the exit status of the command that has run */
+export function makeProgram(finish: (status: ExitStatus) => void): Command {
+  const program = new Command("cairn")
+    .description("A permissioned blockchain node with Raft, VSR or BFT consensus.")
+    .version(VERSION)
+    .exitOverride()
+    .showHelpAfterError("(add --help to see the usage)")
+    .showSuggestionAfterError()
+    .configureOutput({ outputError: (text, write) => write(colour("red", text)) })
+    .addHelpText("after", HELP);
+  const runs = runsWith(finish);
+  for (const folder of FOLDERS) folder.addCommands(program, runs);
+  program
+    .command("completion")
+    .description("print a shell completion script")
+    .argument("<shell>", "bash")
+    .addHelpText(...examples("cairn completion bash > ~/.local/share/bash-completion/completions/cairn"))
+    .action((shell: string) => printCompletion(shell, program));
+  program.command("version").description("print the release, as --version does");
+  program.command("sim").description("run the simulator: cairn sim --help").allowUnknownOption();
+  program.command("bench").description("run benchmarks: cairn bench --help").allowUnknownOption();
+  program.helpCommand("help [command]", "print the help of a command");
+  return grouped(program);
+}
+
+/** The commands by task, in the order of the help. */
+const GROUPS: Readonly<Record<string, string>> = {
+  "Try it:": "devnet kv status",
+  "Found or join a chain:": "member found join init testnet keys",
+  "Run and monitor a node:": "start wait doctor config peers routes blocks",
+  "Govern a chain:": "producers followers code",
+  "Write an application:": "new dev call query console pack",
+  "Read, prove and copy:": "tx inspect audit follow",
+  "Back up and recover:": "backup snapshot import recover",
+  "Other commands:": "sim bench completion version help",
+};
+
+function grouped(program: Command): Command {
+  const places = Object.entries(GROUPS).flatMap(([group, names]) => names.split(" ").map((name) => ({ group, name })));
+  const placeOf = (command: CommandUnknownOpts): number => places.findIndex(({ name }) => name === command.name());
+  // commander lists groups and commands in the order of this array.
+  const commands = program.commands as Command[];
+  commands.sort((a, b) => placeOf(a) - placeOf(b));
+  for (const command of program.createHelp().visibleCommands(program))
+    command.helpGroup(places[placeOf(command)]?.group ?? "Commands:");
+  return program.configureHelp({ subcommandTerm: (command) => command.name() });
+}
+
+const HELP = `
+Exit status: 0 success; 1 refused, not found or not verified; 2 wrong usage; 3 a node or file is unavailable.
+
+Examples:
+  cairn devnet                      run a cluster of five nodes on this machine
+  cairn kv put greeting hello       write to it, from another terminal
+  cairn kv get greeting
+  cairn status                      show the health of a node
+  cairn inspect devnet/node0 forks  inspect a node's directory`;

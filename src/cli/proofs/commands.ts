@@ -1,0 +1,34 @@
+/** Declares `cairn audit`. */
+import type { Command } from "@commander-js/extra-typings";
+import { CHANGES_FILE, examples, type Runs } from "../flags.ts";
+
+export function addCommands(program: Command, runs: Runs): void {
+  const commands = () => import("./audit.ts");
+  const audit = program
+    .command("audit")
+    .description("verify the proofs of several nodes continuously, and raise an alarm if their histories differ")
+    .argument("<url...>", "URLs of the nodes; they need not be trusted")
+    .option("--genesis <file>", "genesis.json of the chain (default: the genesis that the first node serves)")
+    .option("--from <file>", "continue from the proof of a block, such as head.json of an earlier audit")
+    .option("--dir <dir>", "directory for the newest proof, the log of heads and any evidence", "cairn-audit")
+    .option("--token <token>", "a bearer token for nodes that ask for one; it is sent to all of them")
+    .option("--interval <ms>", "time between two rounds, in milliseconds", "1000")
+    .option("--once", "exit after one round; exit status 1 if anything is wrong, 3 if no node can be reached")
+    .option("--json", "print JSON, one object per round")
+    .addHelpText(
+      ...examples(
+        "cairn audit http://127.0.0.1:26601 http://127.0.0.1:26611 --genesis genesis.json",
+        "cairn audit verify cairn-audit/fork-7.json --genesis genesis.json",
+      ),
+    )
+    .action(runs(commands, "auditCommand"));
+  audit
+    .command("verify")
+    .description("verify evidence of two histories or of a Byzantine producer, offline")
+    .argument("<file>", "a file from cairn audit, GET /v1/evidence or inspect evidence --json")
+    .option("--genesis <file>", "genesis.json of the chain (required)")
+    .option("--producers <file>", CHANGES_FILE)
+    .option("--json", "print JSON")
+    .addHelpText(...examples("cairn audit verify fork-7.json --genesis genesis.json"))
+    .action(runs(() => import("./verifyEvidence.ts"), "auditVerifyCommand"));
+}

@@ -1,0 +1,38 @@
+/** Declares `cairn recover`. */
+import type { Command } from "@commander-js/extra-typings";
+import { collect, type Runs } from "../flags.ts";
+
+export function addCommands(program: Command, runs: Runs): void {
+  program
+    .command("recover")
+    .description("continue a chain that has permanently lost its quorum as a new chain; see --help")
+    .argument("<dir>", "directory of the surviving node with the newest blocks; the node must be stopped")
+    .option("--lost <producer>", "a producer that is permanently lost, by name or key; may be repeated", collect)
+    .option(
+      "--producer <producer>",
+      "a producer of the new chain: the name of an old producer, or KEY,NAME,ADDRESS; may be repeated",
+      collect,
+    )
+    .option("--out <dir>", "a new or empty directory; receives genesis.json and the state", "recovered")
+    .option("--confirm", "proceed: you have read the conditions below")
+    .option("--json", "print JSON")
+    .addHelpText("after", RECOVER_HELP)
+    .action(runs(() => import("./recover.ts"), "recoverCommand"));
+}
+
+const RECOVER_HELP = `
+A chain stops when it has lost so many producers that no quorum is left. If those producers and their disks will never
+return, this command creates the genesis and the initial state of a new chain. The new chain begins after the best block
+that survives, even if that block is not known to be irreversible. The command first asks all other nodes that it can
+reach. It refuses while a --lost producer answers, another producer does not answer, or another node has a better block.
+
+Do it only if
+  - the lost producers can never return: together with others, they could continue the old chain too;
+  - all operators have agreed, and it is done only once: each run creates a different chain;
+  - nobody needs the transactions that only the lost producers had.
+
+Without --confirm the command prints what it found, and changes nothing. docs/guides/producers.md, "A lost majority", has every step.
+
+Example, for five producers of which node0, node1 and node2 are lost:
+  cairn recover node3 --lost node0 --lost node1 --lost node2 \\
+    --producer node3 --producer node4 --producer KEY,node5,10.0.0.6:26600`;

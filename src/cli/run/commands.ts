@@ -1,0 +1,42 @@
+/** Declares the commands that run nodes: `dev`, `devnet` and `start`. */
+import { type Command, Option } from "@commander-js/extra-typings";
+import { APPLICATION, BASE_PORT, engineOption, examples, type Runs, withSettingFlags } from "../flags.ts";
+
+export function addCommands(program: Command, runs: Runs): void {
+  program
+    .command("dev")
+    .description("run one node with your application, and replay the chain whenever its files change")
+    .option("--application <module>", APPLICATION)
+    .option("--dir <dir>", "directory of the node", ".cairn")
+    .option("--base-port <port>", `peer port; HTTP uses the next port (default: ${BASE_PORT})`)
+    .option("--inspect [port]", "accept a debugger from this machine (default port: 9229)")
+    .option("--run <command>", "also start this program, without a shell; it gets CAIRN_URL and CAIRN_GENESIS")
+    .addOption(new Option("--replay").hideHelp())
+    .addHelpText(...examples("cairn dev --application ./src/application.ts", "cairn dev --run vite"))
+    .action(runs(() => import("./dev.ts"), "devCommand"));
+  program
+    .command("devnet")
+    .description("run a cluster on this machine, one process per node; Ctrl-C stops it, the same command resumes it")
+    .addOption(engineOption())
+    .option("--producers <n>", "number of producers (default: 4)")
+    .option("--followers <n>", "number of followers (default: 1)")
+    .option("--application <module>", APPLICATION)
+    .option("--load <n>", "generate this many key-value transactions per second")
+    .option("--dir <dir>", "parent directory of the nodes' directories", "./devnet")
+    .option(
+      "--base-port <port>",
+      `node i uses port + 10 i for peers, and the next port for HTTP (default: ${BASE_PORT})`,
+    )
+    .addHelpText(...examples("cairn devnet", "cairn devnet --producers 3 --load 1000 --dir /tmp/net"))
+    .action(runs(() => import("./devnet.ts"), "devnetCommand"));
+  withSettingFlags(program.command("start"))
+    .description(
+      "run a node; prints `listening URL` when it serves; SIGTERM or Ctrl-C stops it, SIGHUP reloads settings",
+    )
+    .argument("<dir>", "a node's directory")
+    .addOption(new Option("--with-parent", "stop when the parent process exits").hideHelp())
+    .addHelpText(
+      ...examples("cairn start devnet/node0", "cairn start me --log-format json --set consensus.heartbeatMs=50"),
+    )
+    .action(runs(() => import("./start.ts"), "startCommand"));
+}

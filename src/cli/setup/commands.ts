@@ -1,0 +1,123 @@
+/** Declares the commands that make projects, directories and keys: `new`, `testnet`, `init`, `keys` and `config`. */
+import { type Command, Option } from "@commander-js/extra-typings";
+import {
+  APPLICATION,
+  BASE_PORT,
+  engineOption,
+  examples,
+  type Runs,
+  withNewNodeFlags,
+  withSettingFlags,
+} from "../flags.ts";
+
+export function addCommands(program: Command, runs: Runs): void {
+  program
+    .command("new")
+    .description("create a project for your own application, in TypeScript")
+    .argument("<dir>", "a new or empty directory; also the name of the project")
+    .option("--template <name>", "tickets, accounts (payments between accounts) or web (with a web page)", "tickets")
+    .option(
+      "--package <what>",
+      "where npm gets Cairn from: a tarball, a git address or a version (default: this installation)",
+    )
+    .option("--no-install", "write the files, but do not run npm install")
+    .addHelpText(...examples("cairn new tickets && cd tickets && npm run dev", "cairn new board --template web"))
+    .action(runs(() => import("./new.ts"), "newCommand"));
+  program
+    .command("testnet")
+    .description("create the directories of a cluster's nodes, ready to copy to their machines")
+    .argument("<dir>", "a new or empty directory; receives node0, node1, ..., producers first")
+    .option("--producers <n>", "number of producers", "4")
+    .option("--followers <n>", "number of followers", "0")
+    .addOption(engineOption().default("raft"))
+    .option("--base-port <port>", "node i uses port + 10 i for peers, and the next port for HTTP", BASE_PORT)
+    .option("--host <host...>", "hosts of the nodes, assigned round-robin (default: 127.0.0.1)")
+    .option("--application <module>", APPLICATION)
+    .option("--chain-name <name>", "name of the chain", "testnet")
+    .addOption(
+      new Option("--producer-approval <rule>", "who approves a change of the producers")
+        .choices(["quorum", "anyProducer"])
+        .default("quorum"),
+    )
+    .option("--rules <version>", RULES)
+    .option("--newest-rules", NEWEST_RULES)
+    .option("--json", "print JSON")
+    .addHelpText(
+      ...examples("cairn testnet net --producers 3 --followers 1 --host 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4"),
+    )
+    .action(runs(() => import("./init.ts"), "testnetCommand"));
+  withNewNodeFlags(program.command("init"))
+    .description("create a node's directory: a follower of the chain in --genesis, or the producer of a new chain")
+    .argument("<dir>", "a new or empty directory")
+    .option("--genesis <file>", "genesis.json of the chain to follow")
+    .option("--trust <block>", "HEIGHT:ID of a block that the chain must have, from a source that you trust")
+    .option("--key <file>", "use this node.key instead of generating a key")
+    .addOption(
+      new Option(
+        "--vote-record <state>",
+        "with --genesis and --key: first if no node has ever run with this key on this chain, else lost",
+      ).choices(["first", "lost"]),
+    )
+    .option("--application <module>", APPLICATION)
+    .addOption(engineOption())
+    .option("--rules <version>", `for a new chain: ${RULES}`)
+    .option("--newest-rules", `for a new chain: ${NEWEST_RULES}`)
+    .option("--private", "for a new chain: only producers and admitted followers can connect (see cairn followers)")
+    .option("--json", "print JSON")
+    .addHelpText(
+      ...examples(
+        "cairn init me --genesis genesis.json --peer /ip4/10.0.0.1/tcp/26600 --http 127.0.0.1:8080",
+        "cairn init node2 --genesis genesis.json --key saved.key --vote-record lost   after its disk was lost",
+      ),
+    )
+    .action(runs(() => import("./init.ts"), "initCommand"));
+  const keys = program.command("keys").description("generate, show and rotate the keys of nodes and users");
+  keys
+    .command("generate")
+    .description("generate a key file with mode 0600, and print its public key")
+    .argument("[file]", "a new file", "node.key")
+    .option("--json", "print JSON")
+    .addHelpText(...examples("cairn keys generate producer.key"))
+    .action(runs(() => import("./init.ts"), "keysGenerateCommand"));
+  keys
+    .command("show")
+    .description("print the public key of a node's directory or of a key file")
+    .argument("[path]", "directory or file", ".")
+    .option("--json", "print JSON")
+    .addHelpText(...examples("cairn keys show devnet/node0"))
+    .action(runs(() => import("./init.ts"), "keysShowCommand"));
+  keys
+    .command("rotate")
+    .description("rotate a node's key; a running producer proposes the new key, and switches when it is approved")
+    .argument("<dir>", "a node's directory")
+    .option("--expires <duration>", "for a running node: how long the proposal is open, such as 12h (default: 14d)")
+    .option("--out <file>", "for a running node: file for a copy of the proposal (default: proposal.json)")
+    .option("--url <url>", "for a running node: its URL (default: from its settings)")
+    .option("--token <token>", "for a running node: its bearer token (default: from its settings)")
+    .option("--force", "for a stopped node: rotate even if the other producers have no quorum without it")
+    .option("--json", "print JSON")
+    .addHelpText("after", ROTATE_HELP)
+    .action(runs(() => import("./rotateKey.ts"), "keysRotateCommand"));
+  withSettingFlags(program.command("config").description("show the settings of a node").command("show"))
+    .description("print every setting, its value, and where the value comes from")
+    .argument("<dir>", "a node's directory")
+    .option("--json", "print JSON")
+    .addHelpText(...examples("CAIRN_LOG_LEVEL=debug cairn config show devnet/node0"))
+    .action(runs(() => import("./config.ts"), "configShowCommand"));
+}
+
+const RULES =
+  "initial version of the rules: 1 lets nodes of every release join, proofs of values need 3 (default: the " +
+  "newest)";
+const NEWEST_RULES = "begin with the newest rules, which is the default";
+
+const ROTATE_HELP = `
+A running producer keeps voting with its current key. The command creates DIR/next.key and opens a proposal, which the
+other producers approve with cairn producers approve ID DIR. After the last approval the node switches to the new key.
+Nothing changes if the proposal is withdrawn or expires.
+
+A stopped node gets the new key at once, and the command prints the proposal for another producer. Do this if the key was stolen.
+The producer does not vote until the change is made.
+
+Example:
+  cairn keys rotate node`;

@@ -1,0 +1,194 @@
+/** Declares the commands that write and read data: `tx`, `call`, `query`, `console`, `kv` and `follow`. */
+import { type Command, Option } from "@commander-js/extra-typings";
+import { CHANGES_FILE, examples, forNode, type Runs } from "../flags.ts";
+
+export function addCommands(program: Command, runs: Runs): void {
+  addTransactions(program, runs);
+  addKv(program, runs);
+  forNode(program.command("follow"))
+    .description("copy the chain into PostgreSQL or SQLite, and keep the copy up to date")
+    .requiredOption("--to <database>", "postgres://USER@HOST/DATABASE, sqlite:FILE or a file")
+    .option("--once", "exit after copying the blocks that are irreversible now")
+    .option(
+      "--give-up <seconds>",
+      "exit with status 3 when the node or the database has failed for this long (default: keep trying)",
+    )
+    .addHelpText("after", FOLLOW_HELP)
+    .action(runs(() => import("./follow.ts"), "followCommand"));
+}
+
+/** Options of a command that submits transactions. */
+function submitting(command: Command) {
+  const wait = new Option("--wait <for>", "the status to wait for").choices(["accepted", "included", "irreversible"]);
+  return forNode(command)
+    .addOption(wait.default("irreversible"))
+    .option("--timeout <ms>", "maximum time to wait, in milliseconds", "30000")
+    .option("--key <file>", "sign with this key: a file, or NAME for NAME.key (default: CAIRN_KEY)");
+}
+
+/** Options of a command that reads the state. */
+function reading(command: Command) {
+  return atState(command).option(
+    "--linearizable",
+    "include every write that was irreversible when the command began; asks the leader, or under BFT all " +
+      "producers",
+  );
+}
+
+function atState(command: Command) {
+  const at = new Option("--at <state>", "state to read").choices(["irreversible", "head"]);
+  return forNode(command).addOption(at.default("irreversible"));
+}
+
+function addTransactions(program: Command, runs: Runs): void {
+  const tx = program.command("tx").description("submit, show and verify transactions");
+  submitting(tx.command("submit"))
+    .description("submit transactions and print their outcomes")
+    .argument(
+      "<file>",
+      "JSON (one transaction), JSON lines (one each), or an encoded transaction; - for standard input",
+    )
+    .addHelpText(...examples(`echo '{"put": {"key": "a", "value": "b"}}' | cairn tx submit -`))
+    .action(runs(() => import("./tx.ts"), "txSubmitCommand"));
+  forNode(tx.command("show"))
+    .description("show a transaction and its status")
+    .argument("<id>", "64 hex digits")
+    .option("--proof", "include a proof that anyone with the genesis can verify; prints JSON")
+    .addHelpText(...examples("cairn tx show 4f0c... --json", "cairn tx show 4f0c... --proof > proof.json"))
+    .action(runs(() => import("./tx.ts"), "txShowCommand"));
+  verifying(tx.command("verify"))
+    .description("verify the proof of a transaction, offline")
+    .argument("<file>", "output of tx show --proof, or a proof saved in the explorer; - for standard input")
+    .addHelpText(...examples("cairn tx verify proof.json --genesis genesis.json --id 4f0c..."))
+    .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
+  submitting(program.command("call"))
+    .description("submit an operation of the chain's application")
+    .argument("<operation>", "name of the operation")
+    .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
+    .addHelpText(...examples(`cairn call open '{"id": "a", "title": "It leaks"}' --key me.key`))
+    .action(runs(() => import("./kv.ts"), "callCommand"));
+  reading(program.command("query"))
+    .description("run a query of the chain's application")
+    .argument("<question>", "name of the query")
+    .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
+    .addHelpText(...examples(`cairn query list '{"after": "a"}'`))
+    .action(runs(() => import("./kv.ts"), "queryCommand"));
+  forNode(program.command("console"))
+    .description("open a JavaScript REPL with a client of the application, or run a script")
+    .argument("[file]", "a script whose default export is a function that receives the client")
+    .addHelpText("after", CONSOLE_HELP)
+    .action(runs(() => import("./console.ts"), "consoleCommand"));
+}
+
+function verifying(command: Command) {
+  return command
+    .requiredOption("--genesis <file>", "genesis.json of the chain")
+    .option("--producers <file>", CHANGES_FILE)
+    .option("--id <id>", "require a proof of this transaction")
+    .option(
+      "--key <key>",
+      "require a proof of this key's value, not of a transaction; with --collection, the key is JSON",
+    )
+    .option("--prefix <text>", "require all entries whose keys begin with this string")
+    .option("--collection <name>", "the collection of --key or --prefix; without them, require all its entries")
+    .option("--height <height>", "require the proven block to have this height")
+    .option("--min-height <height>", MIN_HEIGHT)
+    .option("--max-age <seconds>", MAX_AGE)
+    .option("--json", "print JSON")
+    .addHelpText(
+      "after",
+      "\nExit status: 0 proven (a value or its absence); 1 not proven, or not what was required; 3 a file " +
+        "cannot be read.",
+    );
+}
+
+const MIN_HEIGHT = "require a block of at least this height";
+const MAX_AGE = "require a block of at most this age; an idle chain needs production.idleBlockSeconds for that";
+
+const CONSOLE_HELP = `
+as(NAME) has the operations, signed with the project's key NAME.key, which is created if it is missing. query has the
+queries, keyOf(NAME) is a public key, and client is a CairnClient.
+
+Examples:
+  cairn console
+  > await as("ann").open({ id: "a", title: "It leaks" })
+  > await query.list()
+  cairn console seed.ts`;
+
+function addKv(program: Command, runs: Runs): void {
+  const commands = () => import("./kv.ts");
+  const kv = program.command("kv").description("read and write keys of the built-in key-value store");
+  submitting(kv.command("put"))
+    .description("write a key")
+    .argument("<key>")
+    .argument("<value>")
+    .option(
+      "--if-version <height>",
+      "only if the key has this version (0: the key does not exist; genesis: the genesis wrote it)",
+    )
+    .option(
+      "--if-write <id>",
+      "only if this transaction wrote the key last; stricter than --if-version, since the writes of a block " +
+        "share a version",
+    )
+    .addHelpText(
+      ...examples("cairn kv put greeting hello --if-version 0", "cairn kv put greeting hi --if-write 4f0c..."),
+    )
+    .action(runs(commands, "kvPutCommand"));
+  reading(kv.command("get"))
+    .description("print the value of a key")
+    .argument("<key>")
+    .option("--verify", "verify a proof of the value or of its absence; needs version 3 of the chain's rules")
+    .option("--genesis <file>", "with --verify: genesis.json of the chain (default: the genesis that the node serves)")
+    .option("--min-height <height>", `with --verify: ${MIN_HEIGHT}`)
+    .option("--max-age <seconds>", `with --verify: ${MAX_AGE}`)
+    .addHelpText(
+      "after",
+      "\nExit status with --verify: 0 the value is proven, 1 its absence is proven, 3 nothing is proven.",
+    )
+    .addHelpText(
+      ...examples(
+        "cairn kv get greeting",
+        "cairn kv get greeting --linearizable",
+        "cairn kv get greeting --verify --genesis genesis.json",
+        "cairn kv get greeting --verify --json > proof.json",
+      ),
+    )
+    .action(runs(commands, "kvGetCommand"));
+  verifying(kv.command("verify"))
+    .description("verify the proof of a value or of its absence, offline")
+    .argument("<file>", "output of kv get --verify --json, or a proof saved in the explorer; - for standard input")
+    .addHelpText(
+      ...examples(
+        "cairn kv verify proof.json --genesis genesis.json --key greeting --max-age 3600",
+        `cairn kv verify proof.json --genesis genesis.json --collection tickets --key '"a"'`,
+      ),
+    )
+    .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
+  atState(kv.command("list"))
+    .description("list keys with their versions and values, in order")
+    .argument("[prefix]", "list only keys with this prefix", "")
+    .option("--limit <n>", "maximum number of keys (default: all)")
+    .addHelpText(...examples("cairn kv list user/", "cairn kv list --json | jq -r .key"))
+    .action(runs(commands, "kvListCommand"));
+  submitting(kv.command("delete"))
+    .description("delete a key")
+    .argument("<key>")
+    .addHelpText(...examples("cairn kv delete greeting"))
+    .action(runs(commands, "kvDeleteCommand"));
+  forNode(kv.command("watch"))
+    .description("print changes of keys as they become irreversible, until Ctrl-C")
+    .argument("<prefix>", 'watch keys with this prefix; "" for all keys')
+    .option("--from <height>", "the first block whose changes are printed (default: the next one)")
+    .addHelpText(...examples("cairn kv watch user/ --from 1 --json"))
+    .action(runs(commands, "kvWatchCommand"));
+}
+
+const FOLLOW_HELP = `
+Creates the tables blocks, transactions and keys. Each block is written exactly once, even if this command or the database
+is killed: restart the command, and it continues. Put the password in PGPASSWORD or ~/.pgpass, not on the command line.
+
+Examples:
+  cairn follow --to postgres://cairn@127.0.0.1/ledger
+  cairn follow --to 'postgres:///ledger?host=/var/run/postgresql' --json
+  cairn follow --to ledger.sqlite --once`;
