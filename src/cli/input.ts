@@ -1,4 +1,4 @@
-/** What users give to a command: numbers, ids, files, standard input. */
+/** What users give to a command: numbers, durations, ids, files, standard input. */
 import { readFile } from "node:fs/promises";
 import { buffer } from "node:stream/consumers";
 import { whyNotRead } from "../system/systemError.ts";
@@ -10,6 +10,31 @@ export function wholeNumber(flag: string, text: string, min = 0, max = Number.MA
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
   throw new CliError(EXIT.usage, `${flag} ${text}: must be a whole number from ${min} to ${max}`);
+}
+
+const UNIT_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 } as const;
+type Unit = keyof typeof UNIT_MS;
+
+interface DurationRule {
+  /** The unit of a number that is given without one. If absent, such a number is refused. */
+  readonly bare?: Unit;
+  readonly minMs?: number;
+  readonly maxMs?: number;
+}
+
+/** Reads a duration such as `30s` or `5m`, and returns milliseconds. Throws CliError 2. */
+export function durationMs(flag: string, text: string, { bare, minMs = 0, maxMs }: DurationRule): number {
+  const [, count, unit = bare] = /^(\d{1,16})(ms|[smhd])?$/.exec(text) ?? [];
+  const ms = Number(count) * UNIT_MS[unit as Unit];
+  if (ms >= minMs && ms <= (maxMs ?? ms)) return ms;
+  const bounds = maxMs === undefined ? "" : `, from ${withUnit(minMs)} to ${withUnit(maxMs)}`;
+  throw new CliError(EXIT.usage, `${flag} ${text}: must be a duration such as 500ms, 30s, 5m, 12h or 7d${bounds}`);
+}
+
+/** Writes a duration in the largest unit that gives a whole number. */
+function withUnit(ms: number): string {
+  const [unit, size] = Object.entries(UNIT_MS).find(([, each]) => ms >= each && ms % each === 0) ?? ["s", 1_000];
+  return `${ms / size}${unit}`;
 }
 
 /** The height that a flag names; undefined without the flag. Throws CliError 2. */

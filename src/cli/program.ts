@@ -82,6 +82,7 @@ function grouped(program: Command): Command {
 }
 
 const HELP = `
+A duration is a whole number with a unit: 500ms, 30s, 5m, 12h or 7d.
 Exit status: 0 success; 1 refused, not found or not verified; 2 wrong usage; 3 a node or file is unavailable.
 
 Examples:

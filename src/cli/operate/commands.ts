@@ -25,8 +25,8 @@ export function addCommands(program: Command, runs: Runs): void {
     .addOption(
       new Option("--until <state>", "the status to wait for").choices(["answers", "synced", "votes"]).default("synced"),
     )
-    .option("--timeout <seconds>", "maximum time to wait, in seconds", "60")
-    .addHelpText(...examples("cairn wait --until votes --timeout 300 --url http://127.0.0.1:26611"))
+    .option("--timeout <duration>", "maximum time to wait; a bare number is seconds", "60s")
+    .addHelpText(...examples("cairn wait --until votes --timeout 5m --url http://127.0.0.1:26611"))
     .action(runs(() => import("./wait.ts"), "waitCommand"));
   const peers = forNode(program.command("peers"))
     .description("list a node's peers, banned peers and refused connections")

@@ -8,6 +8,7 @@ import type { NodeStatus, Producers } from "../../client/answers.ts";
 import { LIFETIME_MAX_MS } from "../../node/proposals/signedProposal.ts";
 import { printable } from "../../system/shownText.ts";
 import { CliError, EXIT } from "../error.ts";
+import { durationMs } from "../input.ts";
 import type { Asked } from "./checks.ts";
 import { skippedText } from "./producers.ts";
 import { proposedSet, type SetFlags } from "./proposedSet.ts";
@@ -26,14 +27,9 @@ export interface DraftFlags extends SetFlags, CodeFlags {
 /** Fields of a proposal besides its set that change something. */
 type Decisions = Pick<ProducerProposal, "rulesVersion" | "applicationVersion" | "engine" | "private" | "code">;
 
-const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
-
 /** Time for which a proposal is open, ms. Throws CliError 2. */
 export function lifetimeOf({ expires = "14d" }: Pick<DraftFlags, "expires">): number {
-  const [, count, unit] = /^(\d{1,8})([smhd])$/.exec(expires) ?? [];
-  const ms = Number(count) * UNIT_MS[unit as keyof typeof UNIT_MS];
-  if (ms > 0 && ms <= LIFETIME_MAX_MS) return ms;
-  throw new CliError(EXIT.usage, `--expires ${expires}: must be a duration such as 30m, 12h or 7d, and at most 90d`);
+  return durationMs("--expires", expires, { minMs: 1_000, maxMs: LIFETIME_MAX_MS });
 }
 
 /** Whether the flags name a change. Otherwise only files can. */

@@ -31,7 +31,7 @@ import { messageOf, whyNotWritten } from "../../system/systemError.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 import { answerOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { readJson, wholeNumber } from "../input.ts";
+import { durationMs, readJson } from "../input.ts";
 import { colour, print, printError, printJson, shortId, timeText } from "../terminal.ts";
 
 export interface AuditFlags {
@@ -49,7 +49,7 @@ export interface AuditFlags {
 const WRONG: ReadonlySet<NodeReport["verdict"]> = new Set(["lying", "wentBack", "forked"]);
 
 export async function auditCommand(urls: readonly string[], flags: AuditFlags): Promise<ExitStatus> {
-  const intervalMs = wholeNumber("--interval", flags.interval, 1, 3_600_000);
+  const intervalMs = durationMs("--interval", flags.interval, { bare: "ms", minMs: 1, maxMs: 3_600_000 });
   const client = clientOf(urls[0] as string, flags);
   for (const url of urls) clientOf(url, flags);
   const genesis = await genesisOf(client, urls[0] as string, flags);

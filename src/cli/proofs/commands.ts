@@ -12,7 +12,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--from <file>", "continue from the proof of a block, such as head.json of an earlier audit")
     .option("--dir <dir>", "directory for the newest proof, the log of heads and any evidence", "cairn-audit")
     .option("--token <token>", "a bearer token for nodes that ask for one; it is sent to all of them")
-    .option("--interval <ms>", "time between two rounds, in milliseconds", "1000")
+    .option("--interval <duration>", "time between two rounds; a bare number is milliseconds", "1s")
     .option("--once", "exit after one round; exit status 1 if anything is wrong, 3 if no node can be reached")
     .option("--json", "print JSON, one object per round")
     .addHelpText(

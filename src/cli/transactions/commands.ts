@@ -10,8 +10,8 @@ export function addCommands(program: Command, runs: Runs): void {
     .requiredOption("--to <database>", "postgres://USER@HOST/DATABASE, sqlite:FILE or a file")
     .option("--once", "exit after copying the blocks that are irreversible now")
     .option(
-      "--give-up <seconds>",
-      "exit with status 3 when the node or the database has failed for this long (default: keep trying)",
+      "--give-up <duration>",
+      "exit with status 3 when the node or the database has failed for this long; a bare number is seconds (default: keep trying)",
     )
     .addHelpText("after", FOLLOW_HELP)
     .action(runs(() => import("./follow.ts"), "followCommand"));
@@ -22,7 +22,7 @@ function submitting(command: Command) {
   const wait = new Option("--wait <for>", "the status to wait for").choices(["accepted", "included", "irreversible"]);
   return forNode(command)
     .addOption(wait.default("irreversible"))
-    .option("--timeout <ms>", "maximum time to wait, in milliseconds", "30000")
+    .option("--timeout <duration>", "maximum time to wait; a bare number is milliseconds", "30s")
     .option("--key <file>", "sign with this key: a file, or NAME for NAME.key (default: CAIRN_KEY)");
 }
 
@@ -93,7 +93,7 @@ function verifying(command: Command) {
     .option("--collection <name>", "the collection of --key or --prefix; without them, require all its entries")
     .option("--height <height>", "require the proven block to have this height")
     .option("--min-height <height>", MIN_HEIGHT)
-    .option("--max-age <seconds>", MAX_AGE)
+    .option("--max-age <duration>", MAX_AGE)
     .option("--json", "print JSON")
     .addHelpText(
       "after",
@@ -103,7 +103,8 @@ function verifying(command: Command) {
 }
 
 const MIN_HEIGHT = "require a block of at least this height";
-const MAX_AGE = "require a block of at most this age; an idle chain needs production.idleBlockSeconds for that";
+const MAX_AGE =
+  "require a block of at most this age (a bare number is seconds); an idle chain needs production.idleBlockSeconds for that";
 
 const CONSOLE_HELP = `
 as(NAME) has the operations, signed with the project's key NAME.key, which is created if it is missing. query has the
@@ -141,7 +142,7 @@ function addKv(program: Command, runs: Runs): void {
     .option("--verify", "verify a proof of the value or of its absence; needs version 3 of the chain's rules")
     .option("--genesis <file>", "with --verify: genesis.json of the chain (default: the genesis that the node serves)")
     .option("--min-height <height>", `with --verify: ${MIN_HEIGHT}`)
-    .option("--max-age <seconds>", `with --verify: ${MAX_AGE}`)
+    .option("--max-age <duration>", `with --verify: ${MAX_AGE}`)
     .addHelpText(
       "after",
       "\nExit status with --verify: 0 the value is proven, 1 its absence is proven, 3 nothing is proven.",
@@ -160,7 +161,7 @@ function addKv(program: Command, runs: Runs): void {
     .argument("<file>", "output of kv get --verify --json, or a proof saved in the explorer; - for standard input")
     .addHelpText(
       ...examples(
-        "cairn kv verify proof.json --genesis genesis.json --key greeting --max-age 3600",
+        "cairn kv verify proof.json --genesis genesis.json --key greeting --max-age 1h",
         `cairn kv verify proof.json --genesis genesis.json --collection tickets --key '"a"'`,
       ),
     )
