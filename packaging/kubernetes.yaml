@@ -51,7 +51,7 @@ spec:
             - sh
             - -ec
             - |
-              test -e /data/node.key || cairn init /data --name "$HOSTNAME" --genesis /chain/genesis.json
+              test -e /data/node.key || cairn join /data /chain/genesis.json --name "$HOSTNAME"
               chmod 600 /data/node.key /data/config.toml
           securityContext: { readOnlyRootFilesystem: true, allowPrivilegeEscalation: false }
           volumeMounts:

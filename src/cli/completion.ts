@@ -26,7 +26,10 @@ complete -o filenames -F _cairn cairn`);
 
 /** Words that may follow a command and those below it, each by its path, such as " kv put"; "" is the program itself. */
 function wordsAfter(command: CommandUnknownOpts, path = ""): [path: string, words: string[]][] {
-  const options = command.options.flatMap(({ long }) => long ?? []);
-  const words = [...command.commands.map((each) => each.name()), ...options, "--help"];
-  return [[path, words], ...command.commands.flatMap((each) => wordsAfter(each, `${path} ${each.name()}`))];
+  const help = command.createHelp();
+  // commander adds `help` to the visible commands of every group.
+  const commands = help.visibleCommands(command).filter((each) => command.commands.includes(each));
+  const options = help.visibleOptions(command).flatMap(({ long }) => long ?? []);
+  const words = [...commands.map((each) => each.name()), ...options];
+  return [[path, words], ...commands.flatMap((each) => wordsAfter(each, `${path} ${each.name()}`))];
 }

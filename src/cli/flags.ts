@@ -46,6 +46,14 @@ export function examples(...lines: readonly string[]): ["after", string] {
   return ["after", `\nExample${lines.length > 1 ? "s" : ""}:\n  ${lines.join("\n  ")}`];
 }
 
+/** Begins the description of a hidden command or flag that a release has taught. The reference lists these. */
+export const ALIAS = "alias of ";
+
+/** Declares a flag that keeps working, while help and completion show only the spelling `taught`. */
+export function aliasFlag<Usage extends string>(usage: Usage, taught: string) {
+  return new Option(usage, ALIAS + taught).hideHelp();
+}
+
 /** Collects the values of an option that may be repeated. */
 export function collect(value: string, before: readonly string[] | undefined): string[] {
   return [...(before ?? []), value];

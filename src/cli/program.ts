@@ -15,7 +15,7 @@ import * as setup from "./setup/commands.ts";
 import * as transactions from "./transactions/commands.ts";
 import { printCompletion } from "./completion.ts";
 import type { ExitStatus } from "./error.ts";
-import { examples, runsWith } from "./flags.ts";
+import { ALIAS, examples, runsWith } from "./flags.ts";
 import { colour } from "./terminal.ts";
 
 const FOLDERS = [
@@ -51,7 +51,7 @@ export function makeProgram(finish: (status: ExitStatus) => void): Command {
     .argument("<shell>", "bash")
     .addHelpText(...examples("cairn completion bash > ~/.local/share/bash-completion/completions/cairn"))
     .action((shell: string) => printCompletion(shell, program));
-  program.command("version").description("print the release, as --version does");
+  program.command("version", { hidden: true }).description(`${ALIAS}cairn --version`);
   program.command("sim").description("run the simulator: cairn sim --help").allowUnknownOption();
   program.command("bench").description("run benchmarks: cairn bench --help").allowUnknownOption();
   program.helpCommand("help [command]", "print the help of a command");
@@ -67,7 +67,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   "Write an application:": "new dev call query console pack",
   "Read, prove and copy:": "tx inspect audit follow",
   "Back up and recover:": "backup snapshot import recover",
-  "Other commands:": "sim bench completion version help",
+  "Other commands:": "sim bench completion help",
 };
 
 function grouped(program: Command): Command {

@@ -30,10 +30,7 @@ test("The help of all commands is as expected", async () => {
   const commands = [...completion.matchAll(/^ {4}"(.*)"\) words=/gm)].map(([, path]) => `cairn${path}`);
   const benchmarks = (await helpOf("cairn bench")).match(/(?<=^ {2})cairn bench [a-z]+/gm) ?? [];
   const helps = new Map<string, string>();
-  for (const command of new Set([...commands, ...benchmarks])) {
-    // `cairn version` takes no flags.
-    if (command !== "cairn version") helps.set(command, await helpOf(command));
-  }
+  for (const command of new Set([...commands, ...benchmarks])) helps.set(command, await helpOf(command));
   await expectFile("docs/reference/commands.md", commandsPage(helps));
 });
 

@@ -2,6 +2,9 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as limits from "../../src/directory/limits.ts";
+import type { CommandUnknownOpts } from "@commander-js/extra-typings";
+import { ALIAS } from "../../src/cli/flags.ts";
+import { makeProgram } from "../../src/cli/program.ts";
 import { environmentName, SETTINGS } from "../../src/directory/settings.ts";
 import { ERRORS } from "../../src/http/errorCodes.ts";
 import { Metrics, type MetricSources } from "../../src/node/health/metrics.ts";
@@ -26,7 +29,33 @@ const sentenceOf = (comment: string): string => comment.replaceAll(/\s*\n\s*\*?\
 /** @param helps the help of each command, by its words */
 export function commandsPage(helps: ReadonlyMap<string, string>): string[] {
   const sections = [...helps].map(([command, help]) => [`## ${command}`, "", "```", help.trimEnd(), "```"]);
-  return page("Commands", "Every command of `cairn` with its flags, as `--help` prints it.", ...sections);
+  return page(
+    "Commands",
+    "Every command of `cairn` with its flags, as `--help` prints it.",
+    ...sections,
+    ["## Aliases", "", "These spellings work, too. Help and completion leave them out."],
+    table(
+      ["alias", "use instead"],
+      aliasesIn(
+        makeProgram(() => undefined),
+        "cairn",
+      ),
+    ),
+  );
+}
+
+/** The hidden spellings in and below a command, each with the spelling that the help teaches. */
+function aliasesIn(command: CommandUnknownOpts, path: string): string[][] {
+  const spellings = [
+    [path, command.description()],
+    ...command.options.map(({ flags, description }) => [`${path} ${flags}`, description]),
+  ];
+  return [
+    ...spellings.flatMap(([words, about = ""]) =>
+      about.startsWith(ALIAS) ? [[code(words), about.slice(ALIAS.length)]] : [],
+    ),
+    ...command.commands.flatMap((each) => aliasesIn(each, `${path} ${each.name()}`)),
+  ];
 }
 
 export function settingsPage(): string[] {

@@ -142,7 +142,7 @@ async function requireReachable(
 function requireFit(next: readonly ProducerEntry[], problems: ReadonlyMap<string, readonly string[]>): void {
   const unfit = unfitProducers(next, problems);
   if (unfit.length === 0) return;
-  const remedy = "Create the node again with a new key (cairn init), and propose that key; or override with --force";
+  const remedy = "Create the node again with a new key (cairn join), and propose that key; or override with --force";
   throw new CliError(EXIT.no, `${unfit.join("\n")}\n${remedy}`);
 }
 

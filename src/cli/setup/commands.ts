@@ -1,6 +1,7 @@
 /** Declares the commands that make projects, directories and keys: `new`, `testnet`, `init`, `keys` and `config`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import {
+  aliasFlag,
   APPLICATION,
   BASE_PORT,
   engineOption,
@@ -40,36 +41,26 @@ export function addCommands(program: Command, runs: Runs): void {
         .default("quorum"),
     )
     .option("--rules <version>", RULES)
-    .option("--newest-rules", NEWEST_RULES)
+    .addOption(newestRules())
     .option("--json", "print JSON")
     .addHelpText(
       ...examples("cairn testnet net --producers 3 --followers 1 --host 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4"),
     )
     .action(runs(() => import("./init.ts"), "testnetCommand"));
   withNewNodeFlags(program.command("init"))
-    .description("create a node's directory: a follower of the chain in --genesis, or the producer of a new chain")
+    .description("create a new chain and the directory of its only producer; for an existing chain, use cairn join")
     .argument("<dir>", "a new or empty directory")
-    .option("--genesis <file>", "genesis.json of the chain to follow")
-    .option("--trust <block>", "HEIGHT:ID of a block that the chain must have, from a source that you trust")
+    .addOption(aliasFlag("--genesis <file>", "cairn join DIR GENESIS --yes"))
+    .addOption(aliasFlag("--trust <block>", "cairn join --trust"))
     .option("--key <file>", "use this node.key instead of generating a key")
-    .addOption(
-      new Option(
-        "--vote-record <state>",
-        "with --genesis and --key: first if no node has ever run with this key on this chain, else lost",
-      ).choices(["first", "lost"]),
-    )
+    .addOption(aliasFlag("--vote-record <state>", "cairn join --vote-record").choices(["first", "lost"]))
     .option("--application <module>", APPLICATION)
     .addOption(engineOption())
-    .option("--rules <version>", `for a new chain: ${RULES}`)
-    .option("--newest-rules", `for a new chain: ${NEWEST_RULES}`)
-    .option("--private", "for a new chain: only producers and admitted followers can connect (see cairn followers)")
+    .option("--rules <version>", RULES)
+    .addOption(newestRules())
+    .option("--private", "only producers and admitted followers can connect (see cairn followers)")
     .option("--json", "print JSON")
-    .addHelpText(
-      ...examples(
-        "cairn init me --genesis genesis.json --peer /ip4/10.0.0.1/tcp/26600 --http 127.0.0.1:8080",
-        "cairn init node2 --genesis genesis.json --key saved.key --vote-record lost   after its disk was lost",
-      ),
-    )
+    .addHelpText(...examples("cairn init node", "cairn init node --private --http 127.0.0.1:8080"))
     .action(runs(() => import("./init.ts"), "initCommand"));
   const keys = program.command("keys").description("generate, show and rotate the keys of nodes and users");
   keys
@@ -109,7 +100,8 @@ export function addCommands(program: Command, runs: Runs): void {
 const RULES =
   "initial version of the rules: 1 lets nodes of every release join, proofs of values need 3 (default: the " +
   "newest)";
-const NEWEST_RULES = "begin with the newest rules, which is the default";
+
+const newestRules = () => aliasFlag("--newest-rules", "the default of --rules");
 
 const ROTATE_HELP = `
 A running producer keeps voting with its current key. The command creates DIR/next.key and opens a proposal, which the

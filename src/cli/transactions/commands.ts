@@ -1,6 +1,6 @@
 /** Declares the commands that write and read data: `tx`, `call`, `query`, `console`, `kv` and `follow`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { CHANGES_FILE, examples, forNode, type Runs } from "../flags.ts";
+import { ALIAS, CHANGES_FILE, examples, forNode, type Runs } from "../flags.ts";
 
 export function addCommands(program: Command, runs: Runs): void {
   addTransactions(program, runs);
@@ -41,7 +41,7 @@ function atState(command: Command) {
 }
 
 function addTransactions(program: Command, runs: Runs): void {
-  const tx = program.command("tx").description("submit, show and verify transactions");
+  const tx = program.command("tx").description("submit and show transactions, and verify proofs");
   submitting(tx.command("submit"))
     .description("submit transactions and print their outcomes")
     .argument(
@@ -57,9 +57,18 @@ function addTransactions(program: Command, runs: Runs): void {
     .addHelpText(...examples("cairn tx show 4f0c... --json", "cairn tx show 4f0c... --proof > proof.json"))
     .action(runs(() => import("./tx.ts"), "txShowCommand"));
   verifying(tx.command("verify"))
-    .description("verify the proof of a transaction, offline")
-    .argument("<file>", "output of tx show --proof, or a proof saved in the explorer; - for standard input")
-    .addHelpText(...examples("cairn tx verify proof.json --genesis genesis.json --id 4f0c..."))
+    .description("verify the proof of a transaction, a block, a value or its absence, offline")
+    .argument(
+      "<file>",
+      "output of tx show --proof, kv get --verify --json or inspect proof, or a proof saved in the explorer; - for standard input",
+    )
+    .addHelpText(
+      ...examples(
+        "cairn tx verify proof.json --genesis genesis.json --id 4f0c...",
+        "cairn tx verify proof.json --genesis genesis.json --key greeting --max-age 1h",
+        `cairn tx verify proof.json --genesis genesis.json --collection tickets --key '"a"'`,
+      ),
+    )
     .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
   submitting(program.command("call"))
     .description("submit an operation of the chain's application")
@@ -152,19 +161,13 @@ function addKv(program: Command, runs: Runs): void {
         "cairn kv get greeting",
         "cairn kv get greeting --linearizable",
         "cairn kv get greeting --verify --genesis genesis.json",
-        "cairn kv get greeting --verify --json > proof.json",
+        "cairn kv get greeting --verify --json > proof.json   for cairn tx verify",
       ),
     )
     .action(runs(commands, "kvGetCommand"));
-  verifying(kv.command("verify"))
-    .description("verify the proof of a value or of its absence, offline")
-    .argument("<file>", "output of kv get --verify --json, or a proof saved in the explorer; - for standard input")
-    .addHelpText(
-      ...examples(
-        "cairn kv verify proof.json --genesis genesis.json --key greeting --max-age 1h",
-        `cairn kv verify proof.json --genesis genesis.json --collection tickets --key '"a"'`,
-      ),
-    )
+  verifying(kv.command("verify", { hidden: true }))
+    .description(`${ALIAS}cairn tx verify`)
+    .argument("<file>")
     .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
   atState(kv.command("list"))
     .description("list keys with their versions and values, in order")
