@@ -1,7 +1,8 @@
 /** The command `cairn`: its command line, and how it ends. */
-import { CommanderError } from "@commander-js/extra-typings";
+import { type Command, CommanderError } from "@commander-js/extra-typings";
 import { messageOf } from "../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus } from "./error.ts";
+import { subcommandFirst } from "./inspect/wordOrder.ts";
 import { makeProgram } from "./program.ts";
 import { endWithOutput, printError } from "./terminal.ts";
 
@@ -20,12 +21,20 @@ export async function main(argv: readonly string[]): Promise<number> {
     if (Object.hasOwn(TOOLS, first)) return await (await TOOLS[first]!()).run(rest);
     refuseSynonym(first, rest[0]);
     let status: ExitStatus = EXIT.ok;
-    const words = first === "version" || first === "-v" ? ["--version"] : argv;
-    await makeProgram((ended) => (status = ended)).parseAsync(words, { from: "user" });
+    const program = makeProgram((ended) => (status = ended));
+    await program.parseAsync(forCommander(argv, program), { from: "user" });
     return status;
   } catch (error) {
     return statusOfError(error);
   }
+}
+
+/** Rewrites the command lines that commander cannot read as they are. */
+function forCommander(argv: readonly string[], { commands }: Command): readonly string[] {
+  const [first, ...rest] = argv;
+  if (first === "version" || first === "-v") return ["--version"];
+  const command = commands.find((each) => each.name() === first);
+  return command?.name() === "inspect" ? ["inspect", ...subcommandFirst(rest, command)] : argv;
 }
 
 /** Refuses arguments that are not UTF-8: Node puts a U+FFFD for each wrong byte, so two keys would become one. */

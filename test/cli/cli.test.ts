@@ -93,13 +93,11 @@ describe("Wrong usage gives status 2 and one message on standard error", () => {
     [["init", "i", "--rules", "1", "--genesis", "g"], /--rules: the chain of --genesis has its rules/],
     [["init", "i", "--listen", "nowhere"], /--listen: .*nowhere/],
     [["init", "i", "--engine", "bft", "--genesis", "g"], /--engine: the chain of --genesis has its engine/],
-    [
-      ["inspect", ".", "everything"],
-      /summary, blocks, block, tx, forks, verify, export, certificates, votes, evidence/,
-    ],
-    [["inspect", ".", "block"], /REF is missing/],
+    [["inspect", ".", "everything"], /unknown command 'everything'/],
+    [["inspect", ".", "forks", "--limit", "1"], /unknown option '--limit'/],
+    [["inspect", ".", "block"], /missing required argument 'ref'/],
     [["inspect", ".", "block", "abc"], /abc is not a REF/],
-    [["inspect", ".", "forks", "head"], /takes no "head"/],
+    [["inspect", ".", "forks", "head"], /too many arguments for 'forks'/],
     [["config", "show", ".", "--set", "consensus.heartbeat=1"], /did you mean "consensus.heartbeatMs"/],
   ])("%j", async (args, message) => {
     const { status, out, err } = await cairn(args);

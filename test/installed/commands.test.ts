@@ -84,7 +84,7 @@ test("Every command runs", limit, async () => {
   const [port, otherPort] = [await reservePorts(), await reservePorts()];
   const ran: string[] = [];
   let shell = direct.asking(port);
-  const noted = (words: string): string => (ran.push(words), `cairn ${words}`);
+  const noted = (words: string): string => (ran.push(words.replace(/^inspect \S+/, "inspect")), `cairn ${words}`);
   const cairn = (words: string): Promise<string> => shell.run(noted(words));
   const json = async (words: string) => JSON.parse(await cairn(`${words} --json`));
   const start = async (words: string, text: string) => {
@@ -148,7 +148,9 @@ test("Every command runs", limit, async () => {
   for (const page of ["", "playground"]) expect((await fetch(`${url}/${page}`)).status, page).toBe(200);
   await Promise.all(nodes.map((node) => node.stop()));
 
-  await cairn("inspect net/node0 verify");
+  for (const what of "summary blocks transactions forks lost certificates votes evidence verify".split(" "))
+    await cairn(`inspect net/node0 ${what}`);
+  for (const what of ["block 1", `tx ${id}`, "history greeting"]) await cairn(`inspect net/node0 ${what}`);
   await cairn("inspect net/node0 proof block 1 --out block-proof.json");
   await cairn("snapshot create net/node0 --out state.snapshot");
   await cairn(`snapshot verify state.snapshot ${genesis}`);

@@ -5,7 +5,7 @@
 import { cpSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { ENGINE_RULES } from "../../chain/versions.ts";
-import { OF_SOME } from "../../src/cli/inspect/inspectFlags.ts";
+import { makeProgram } from "../../src/cli/program.ts";
 import { type ChainShape, makeChain } from "../fixtures/makeChain.ts";
 import { reserveAddress, reservePorts } from "../fixtures/resources.ts";
 import { type Access, type Column, type Facts, judge, type Lack, outcomeOf } from "./cells.ts";
@@ -250,17 +250,17 @@ describe("On a private chain with an application that is not packed", () => {
 });
 
 test("Every subcommand of inspect has a column, and so has every flag of each subcommand", async () => {
-  const help = await cairn("inspect --help");
+  const { commands } = makeProgram(() => undefined).commands.find((each) => each.name() === "inspect");
   const questions = [...COLUMNS, ...APPLICATION_COLUMNS].map(({ question }) => `${question} `);
   const hasColumn = (what: string, flag = ""): boolean =>
     questions.some((each) => new RegExp(`^inspect \\w+ ${what}`).test(each) && each.includes(`${flag} `));
-  const subcommands = [...(/what to show \(choices:([^]*?)default/.exec(help)?.[1] ?? "").matchAll(/"(\w+)"/g)];
-  const flags = [...help.matchAll(/^ {2}(--[a-z-]+)/gm)];
-  expect([subcommands.length, flags.length].every((count) => count > 10)).toBe(true);
-  const wanted = [
-    ...subcommands.map(([, what]) => [`${what} `, ""]),
-    ...flags.map(([, flag]) => ["", flag]),
-    ...Object.entries(OF_SOME).flatMap(([what, own]) => own.map((flag) => [`${what} `, `--${flag}`])),
-  ];
+  expect(commands.length).toBeGreaterThan(10);
+  // One column is enough for a flag that all subcommands take.
+  const isShared = (flag: string): boolean =>
+    commands.every(({ options }) => options.some(({ long }) => long === flag));
+  const wanted = commands.flatMap((each) => [
+    [`${each.name()} `, ""],
+    ...each.options.map(({ long }) => [isShared(long) ? "" : `${each.name()} `, long]),
+  ]);
   expect(wanted.filter(([what = "", flag]) => !hasColumn(what, flag))).toEqual([]);
 });

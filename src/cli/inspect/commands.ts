@@ -1,77 +1,140 @@
-/** Declares `cairn inspect`. */
-import { Argument, type Command, Option } from "@commander-js/extra-typings";
-import type { Runs } from "../flags.ts";
+/** Declares `cairn inspect`. Users name the node before the subcommand: `cairn inspect WHERE blocks`. */
+import { Argument, type Command, Option, type OptionValues } from "@commander-js/extra-typings";
+import { examples, type Runs } from "../flags.ts";
 
 export function addCommands(program: Command, runs: Runs): void {
-  program
+  const commands = () => import("./inspect.ts");
+  const inspect = program
     .command("inspect")
     .description("show a chain's blocks, transactions, history and forks; prove, verify or export it")
-    .argument("<where>", "a node's directory or URL")
-    .addArgument(new Argument("[what]", "what to show").choices(INSPECTED).default("summary"))
-    .argument("[which...]", "block REF, tx ID, history KEY, lost [ID], proof tx ID, proof block REF, proof key KEY")
-    .option("--from <height>", "blocks, certificates, transactions, history, export: the lowest block")
+    .usage("<where> [command] [options]")
+    .helpCommand(false)
+    .configureHelp({ subcommandTerm: (each) => each.name() + each.usage().replace("[options] <where>", "") })
+    .addHelpText("after", INSPECT_HELP);
+  const subcommand = (name: string, description: string, ...lines: readonly string[]) =>
+    inspect
+      .command(name)
+      .description(description)
+      .configureHelp({
+        commandUsage: (each) => `cairn inspect <where> ${name} ${each.usage().replace(" <where>", "")}`,
+      })
+      .argument("<where>", "a node's directory or URL")
+      .option("--out <file>", "write the output to this new file (default: standard output)")
+      .option("--genesis <file>", "the genesis to trust: a node of another chain is refused")
+      .option("--application <module>", "file or package of the application (default: from the node's settings)")
+      .option("--token <token>", "bearer token of the node at a URL (default: CAIRN_TOKEN)")
+      .option("--json", "print JSON")
+      .addHelpText(...examples(...lines.map((line) => `cairn inspect ${line}`)));
+
+  subcommand("summary", "show the chain, its producers and its head; the default", "node0").action(
+    runs(commands, "summaryCommand"),
+  );
+  withRange(subcommand("blocks", "list blocks", "http://127.0.0.1:26601 blocks --from 10 --limit 5")).action(
+    runs(commands, "blocksCommand"),
+  );
+  subcommand("block", "show a block, its transactions and its signers", "node0 block head --json")
+    .argument("<ref>", "a height, a block's id or at least its first 8 digits, head or irreversible")
+    .action(runs(commands, "blockCommand"));
+  subcommand("tx", "show a transaction and its receipt", "node0 tx 4f0c81d2a7e3")
+    .argument("<id>", "the transaction's id, or at least its first 8 digits")
+    .action(runs(commands, "txCommand"));
+  withRange(subcommand("transactions", "search transactions, newest first", "node0 transactions --author 9be1440c"))
+    .option("--author <key>", "the key that signed them, or at least its first 8 digits")
+    .option("--text <text>", "a string that they contain")
+    .action(runs(commands, "transactionsCommand"));
+  withKey(
+    withRange(
+      subcommand(
+        "history",
+        "list the transactions that wrote a key, or the values that an entry has had",
+        "node0 history invoice/117",
+        "node0 history 7 --collection tickets",
+      ),
+    ),
+  )
+    .argument("<key>", "a key of the key-value store, or of --collection")
+    .action(runs(commands, "historyCommand"));
+  withKey(
+    subcommand(
+      "proof",
+      "write a proof for cairn tx verify",
+      "node0 proof tx 4f0c81d2a7e3 --out proof.json",
+      "node0 proof key invoice/117",
+    ),
+  )
+    .addArgument(new Argument("<kind>", "what to prove").choices(["tx", "block", "key"]))
+    .argument("<which>", "as for the commands tx, block and history")
+    .action(runs(commands, "proofCommand"));
+  subcommand("forks", "draw the uncommitted blocks, and list the blocks that lost", "node0 forks").action(
+    runs(commands, "forksCommand"),
+  );
+  subcommand("lost", "show why blocks lost, and what became of their transactions", "node0 lost 77d0c2b1")
+    .argument("[id]", "a block's id, or at least its first 8 digits (default: all lost blocks)")
+    .action(runs(commands, "lostCommand"));
+  withRange(subcommand("certificates", "list certificates and their signers", "node0 certificates --limit 5")).action(
+    runs(commands, "certificatesCommand"),
+  );
+  subcommand("votes", "show the vote record; needs a directory", "node0 votes").action(runs(commands, "votesCommand"));
+  subcommand("evidence", "verify and show the evidence against Byzantine producers", "node0 evidence").action(
+    runs(commands, "evidenceCommand"),
+  );
+  subcommand(
+    "verify",
+    "verify the whole chain from the genesis",
+    "node0 verify",
+    "node0 verify --against node1",
+    "http://127.0.0.1:26601 verify --genesis genesis.json",
+  )
     .option(
-      "--to <height>",
-      "same subcommands as --from: the highest block, head or irreversible (default: the newest; export: " +
-        "irreversible)",
+      "--against <node>",
+      "directory of another node; finds the transaction that its application executes differently",
     )
-    .option(
-      "--limit <n>",
-      "blocks, certificates, transactions, history, export: maximum number (default: 20; export: all)",
-    )
-    .option("--author <key>", "transactions: the key that signed them, or at least its first 8 digits")
-    .option("--text <text>", "transactions: a string that they contain")
-    .option("--collection <name>", "history, proof key: the collection that has KEY, which is a string or JSON")
-    .addOption(
-      new Option("--encoding <encoding>", "history, proof key: the encoding of a kv KEY").choices([
-        "utf-8",
-        "base64url",
-      ]),
-    )
+    .action(runs(commands, "verifyCommand"));
+  withRange(
+    subcommand(
+      "export",
+      "write blocks for cairn import or another program",
+      "node0 export --from 10 > blocks.jsonl",
+      "node0 export --format protobuf --out blocks.bin",
+    ),
+    { to: "irreversible", limit: "all" },
+  )
     .addOption(
       new Option(
         "--format <format>",
-        "export: JSON lines as in the HTTP API (the default), or length-prefixed protobuf messages",
+        "JSON lines as in the HTTP API (the default), or length-prefixed protobuf messages",
       ).choices(["jsonl", "protobuf"]),
     )
-    .option("--out <file>", "write the output to this new file (default: standard output)")
-    .option("--genesis <file>", "the genesis to trust: a node of another chain is refused")
-    .option("--application <module>", "file or package of the application (default: from the node's settings)")
-    .option(
-      "--against <node>",
-      "verify: directory of another node; finds the transaction that its application executes differently",
-    )
-    .option("--token <token>", "bearer token of the node at a URL (default: CAIRN_TOKEN)")
-    .option("--json", "print JSON")
-    .addHelpText("after", INSPECT_HELP)
-    .action(runs(() => import("./inspect.ts"), "inspectCommand"));
+    .action(runs(commands, "exportCommand"));
 }
 
-const INSPECTED =
-  "summary blocks block tx forks verify export certificates votes evidence transactions history lost proof".split(" ");
+function withRange<Flags extends OptionValues>(
+  command: Command<[string], Flags>,
+  defaults = { to: "the newest", limit: "20" },
+) {
+  return command
+    .option("--from <height>", "the lowest block")
+    .option("--to <height>", `the highest block, head or irreversible (default: ${defaults.to})`)
+    .option("--limit <n>", `maximum number (default: ${defaults.limit})`);
+}
+
+function withKey<Flags extends OptionValues>(command: Command<[string], Flags>) {
+  return command
+    .option("--collection <name>", "the collection that has the key, which is a string or JSON")
+    .addOption(
+      new Option("--encoding <encoding>", "the encoding of a key of the key-value store").choices([
+        "utf-8",
+        "base64url",
+      ]),
+    );
+}
 
 const INSPECT_HELP = `
 WHERE is the directory of a running, stopped or crashed node, or the URL of a running node.
-REF is a height, a block id, head or irreversible. An id can be shortened to its first 8 digits.
 
 Examples:
-  cairn inspect devnet/node0                             a summary
-  cairn inspect http://127.0.0.1:26601 blocks --from 10 --limit 5
-  cairn inspect devnet/node0 block head --json
-  cairn inspect devnet/node0 tx 4f0c81d2a7e3
-  cairn inspect devnet/node0 transactions --author 9be1440c
-  cairn inspect devnet/node0 history invoice/117         the transactions that wrote a key
-  cairn inspect node0 history 7 --collection tickets     the values that an entry has had
-  cairn inspect devnet/node0 proof tx 4f0c81d2a7e3 --out proof.json
-  cairn inspect devnet/node0 forks                       uncommitted blocks, and blocks that lost
-  cairn inspect devnet/node0 lost 77d0c2b1               why a block lost, and what became of its transactions
-  cairn inspect devnet/node0 verify                      verifies the whole chain from the genesis
-  cairn inspect node0 verify --against node1             names the first transaction whose outcome differs
-  cairn inspect http://127.0.0.1:26601 verify --genesis genesis.json
-  cairn inspect devnet/node0 export --from 10 > blocks.jsonl
-  cairn inspect devnet/node0 export --format protobuf --out blocks.bin
-  cairn inspect devnet/node0 certificates --limit 5
-  cairn inspect devnet/node0 votes                       the vote record; needs a directory
-  cairn inspect devnet/node0 evidence                    verified evidence of Byzantine producers
+  cairn inspect devnet/node0
+  cairn inspect http://127.0.0.1:26601 block head
+  cairn inspect history --help
 
 Exit status: 1 not found, incomplete or damaged; 3 the database cannot be opened, or the node cannot be reached.`;

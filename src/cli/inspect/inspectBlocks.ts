@@ -6,13 +6,13 @@ import { printable } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { fields, shortId, table, timeText } from "../terminal.ts";
 import { incomplete, missingBlocks, missingReceipts, noSuchBlock } from "./gaps.ts";
-import { type InspectFlags, rangeIn, showResult } from "./inspectFlags.ts";
+import { type InspectFlags, type RangeFlags, rangeIn, showResult } from "./inspectFlags.ts";
 import { showLostBlock } from "./inspectLost.ts";
 import { namesIn } from "./inspectNames.ts";
 import type { Source } from "./inspectSource.ts";
 import { doesText } from "./inspectTransactions.ts";
 
-export async function inspectBlocks(source: Source, flags: InspectFlags): Promise<ExitStatus> {
+export async function inspectBlocks(source: Source, flags: RangeFlags): Promise<ExitStatus> {
   const { to, limit, ...range } = await rangeIn(source, flags, "head");
   const from = range.from ?? Math.min(to, Math.max(await source.firstHeight(), to - limit + 1));
   const blocks = await Array.fromAsync(source.blocks(from, Math.min(limit, to - from + 1)));

@@ -8,15 +8,11 @@ import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { heightIn, wholeNumber } from "../input.ts";
 import { printError, printJson } from "../terminal.ts";
 import { missingReceipts } from "./gaps.ts";
+import type { RangeFlags } from "./inspectFlags.ts";
 import type { Source } from "./inspectSource.ts";
 
-interface ExportFlags {
-  readonly from?: string;
-  readonly to?: string;
-  readonly limit?: string;
+export interface ExportFlags extends RangeFlags {
   readonly format?: ExportFormat;
-  readonly out?: string;
-  readonly json?: boolean;
 }
 
 interface Range {

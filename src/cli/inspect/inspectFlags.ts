@@ -1,7 +1,6 @@
-/** The flags of `cairn inspect`, which subcommand takes which of them, and where its answer goes. */
+/** The flags that subcommands of `cairn inspect` share, and where an answer goes. */
 import { existsSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
-import type { ExportFormat } from "../../inspect/exportChain.ts";
 import { harmless } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { writeNew } from "../../system/wholeFile.ts";
@@ -10,53 +9,35 @@ import { heightIn, wholeNumber } from "../input.ts";
 import { printError, printResult } from "../terminal.ts";
 import { isUrlOf, type Source } from "./inspectSource.ts";
 
+/** The flags of every subcommand. */
 export interface InspectFlags {
-  readonly from?: string;
-  readonly to?: string;
-  readonly limit?: string;
-  readonly author?: string;
-  readonly text?: string;
-  readonly collection?: string;
-  readonly encoding?: "utf-8" | "base64url";
-  readonly format?: ExportFormat;
   readonly out?: string;
   readonly genesis?: string;
   readonly application?: string;
-  readonly against?: string;
   readonly token?: string;
   readonly json?: boolean;
 }
 
-type Flag = keyof InspectFlags;
+export interface RangeFlags extends InspectFlags {
+  readonly from?: string;
+  readonly to?: string;
+  readonly limit?: string;
+}
 
-const OF_ALL: readonly Flag[] = ["out", "genesis", "application", "token", "json"];
-const RANGE: readonly Flag[] = ["from", "to", "limit"];
-/** Flags that only some subcommands take. */
-export const OF_SOME: Readonly<Record<string, readonly Flag[]>> = {
-  blocks: RANGE,
-  certificates: RANGE,
-  transactions: [...RANGE, "author", "text"],
-  history: [...RANGE, "collection", "encoding"],
-  proof: ["collection", "encoding"],
-  verify: ["against"],
-  export: [...RANGE, "format"],
-};
+export interface KeyFlags extends InspectFlags {
+  readonly collection?: string;
+  readonly encoding?: "utf-8" | "base64url";
+}
 
-/** Throws CliError 2 for a flag that would have no effect, and 3 if the file of `--out` exists. */
-export function checkFlags(where: string, what: string, flags: InspectFlags): void {
-  const refuse = (why: string): never => {
-    throw new CliError(EXIT.usage, `inspect ${what}: ${why}`);
-  };
-  for (const flag of Object.keys(flags) as Flag[]) {
-    if (OF_ALL.includes(flag) || OF_SOME[what]?.includes(flag) === true) continue;
-    const takers = Object.keys(OF_SOME).filter((each) => OF_SOME[each]?.includes(flag));
-    refuse(`--${flag} is only for ${takers.join(", ")}`);
-  }
-  const executes = what === "verify" || (what === "history" && flags.collection !== undefined);
-  if (!isUrlOf(where) && flags.token !== undefined) refuse("--token is only for a URL; a directory needs none");
+/**
+ * Throws CliError 2 for a flag that would have no effect, and 3 if the file of `--out` exists.
+ * @param executes whether the subcommand executes the chain
+ */
+export function checkFlags(where: string, flags: InspectFlags, executes: boolean): void {
+  if (!isUrlOf(where) && flags.token !== undefined)
+    throw new CliError(EXIT.usage, "--token is only for a URL; a directory needs none");
   if (isUrlOf(where) && flags.application !== undefined && !executes)
-    refuse("with a URL, --application is only for verify and history --collection");
-  if (flags.json && flags.format === "protobuf") refuse("--json and --format protobuf: give one of them");
+    throw new CliError(EXIT.usage, "with a URL, --application is only for verify and history --collection");
   if (flags.out !== undefined && existsSync(flags.out))
     throw new CliError(EXIT.unreachable, `${flags.out} exists already; delete it, or name another file with --out`);
 }
@@ -75,7 +56,7 @@ export interface Range {
  * Reads `--from`, `--to` and `--limit`. Throws CliError.
  * @param top the block up to which the subcommand can answer
  */
-export async function rangeIn(source: Source, flags: InspectFlags, top: "head" | "irreversible"): Promise<Range> {
+export async function rangeIn(source: Source, flags: RangeFlags, top: "head" | "irreversible"): Promise<Range> {
   const limit = wholeNumber("--limit", flags.limit ?? LIMIT_DEFAULT, 1, LIMIT_MAX);
   const from = heightIn("--from", flags.from);
   const { to: given = top } = flags;

@@ -5,8 +5,8 @@ import { printable } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printError } from "../terminal.ts";
 import { noSuchBlock } from "./gaps.ts";
-import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { findBlock } from "./inspectBlocks.ts";
+import { type KeyFlags, showResult } from "./inspectFlags.ts";
 import type { ProofSubject, Source } from "./inspectSource.ts";
 import { stateKeyOf } from "./inspectState.ts";
 import { findTransaction } from "./inspectTransactions.ts";
@@ -14,12 +14,7 @@ import { findTransaction } from "./inspectTransactions.ts";
 export type ProofKind = ProofSubject["kind"];
 
 /** Writes a proof with the changes of the producers, after it has passed the check that its readers will make. */
-export async function inspectProof(
-  source: Source,
-  kind: ProofKind,
-  ref: string,
-  flags: InspectFlags,
-): Promise<ExitStatus> {
+export async function inspectProof(source: Source, kind: ProofKind, ref: string, flags: KeyFlags): Promise<ExitStatus> {
   const [subject, question] = await subjectOf(source, kind, ref, flags);
   const proof = await source.proof(subject);
   const producers = await source.provenChanges();
@@ -42,7 +37,7 @@ async function subjectOf(
   source: Source,
   kind: ProofKind,
   ref: string,
-  flags: InspectFlags,
+  flags: KeyFlags,
 ): Promise<[ProofSubject, Question]> {
   if (kind === "key") {
     const { range, key, collection } = await stateKeyOf(source, ref, flags);

@@ -21,7 +21,7 @@ import { bytesJson } from "../../kv/kvJson.ts";
 import { printable } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { shortId, table, timeText } from "../terminal.ts";
-import { type InspectFlags, type Range, rangeIn } from "./inspectFlags.ts";
+import { type InspectFlags, type KeyFlags, type Range, type RangeFlags, rangeIn } from "./inspectFlags.ts";
 import type { Source } from "./inspectSource.ts";
 import { missingHistory, searchRange, showCovered, transactionsTable } from "./inspectTransactions.ts";
 
@@ -31,11 +31,7 @@ export type StateKey = { readonly range: KeyRange } & (
 );
 
 /** Throws CliError 2 for a key that the chain's application cannot have. */
-export async function stateKeyOf(
-  source: Source,
-  text: string,
-  { collection, encoding }: InspectFlags,
-): Promise<StateKey> {
+export async function stateKeyOf(source: Source, text: string, { collection, encoding }: KeyFlags): Promise<StateKey> {
   const refuse = (why: string): never => {
     throw new CliError(EXIT.usage, why);
   };
@@ -63,7 +59,7 @@ export async function stateKeyOf(
   }
 }
 
-export async function inspectHistory(source: Source, text: string, flags: InspectFlags): Promise<ExitStatus> {
+export async function inspectHistory(source: Source, text: string, flags: RangeFlags & KeyFlags): Promise<ExitStatus> {
   const named = await stateKeyOf(source, text, flags);
   const range = await rangeIn(source, flags, "irreversible");
   if (named.collection !== undefined) return entryHistory(source, named, range, flags);
@@ -83,7 +79,7 @@ export async function inspectHistory(source: Source, text: string, flags: Inspec
 
 type Entry = Extract<StateKey, { readonly collection: string }>;
 
-async function entryHistory(source: Source, entry: Entry, range: Range, flags: InspectFlags): Promise<ExitStatus> {
+async function entryHistory(source: Source, entry: Entry, range: Range, flags: RangeFlags): Promise<ExitStatus> {
   const { collection, key } = entry;
   const text = JSON.stringify(Array.isArray(key) ? key.at(-1) : key);
   const followed = await changesOf(source, entry, range, flags);

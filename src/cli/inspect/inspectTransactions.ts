@@ -14,7 +14,7 @@ import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { asHex } from "../input.ts";
 import { colour, fields, shortId, table, timeText } from "../terminal.ts";
 import { incomplete, missingBlocks, missingReceipts } from "./gaps.ts";
-import { type InspectFlags, type Range, rangeIn, showResult } from "./inspectFlags.ts";
+import { type InspectFlags, type Range, type RangeFlags, rangeIn, showResult } from "./inspectFlags.ts";
 import type { Source } from "./inspectSource.ts";
 
 type Content = NonNullable<TransactionAnswer["transaction"]>;
@@ -207,7 +207,12 @@ export async function searchRange(
   return { transactions, complete: !more && missing === undefined, more, ...(missing && { missing }), searched };
 }
 
-export async function inspectTransactions(source: Source, flags: InspectFlags): Promise<ExitStatus> {
+export interface SearchFlags extends RangeFlags {
+  readonly author?: string;
+  readonly text?: string;
+}
+
+export async function inspectTransactions(source: Source, flags: SearchFlags): Promise<ExitStatus> {
   const { author, text } = flags;
   if (text === "") throw new CliError(EXIT.usage, "--text must have at least one character");
   const wanted = {
@@ -225,7 +230,7 @@ export async function inspectTransactions(source: Source, flags: InspectFlags): 
 export async function showCovered(
   source: Source,
   wanted: Wanted,
-  flags: InspectFlags,
+  flags: RangeFlags,
   answer: Coverage,
   textOf: () => string,
 ): Promise<ExitStatus> {
