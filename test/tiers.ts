@@ -25,6 +25,7 @@ export const TIERS = {
     "backup",
     "cli",
     "client/light",
+    "diagnosis",
     "directory",
     "follow",
     "http",

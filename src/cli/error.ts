@@ -35,28 +35,3 @@ export function orThrow<T>(
   if ("message" in error) throw new CliError(status, error.message);
   throw new CliError(WRONG_USAGE.has(error.code) ? EXIT.usage : EXIT.unreachable, error.messages.join("\n"));
 }
-
-/**
- * The error of an address at which a node cannot listen.
- * @param where setting and its value
- * @param message of an error that has none of the known codes
- */
-export function cannotListen(where: string, flag: string, code: string | undefined, message: string): CliError {
-  const whyNot = (): string => {
-    switch (code) {
-      case "EADDRINUSE":
-        return (
-          `the port is in use by another program; stop that program, or choose another port with ${flag} or in ` +
-          "config.toml"
-        );
-      case "EADDRNOTAVAIL":
-      case "ENOTFOUND":
-        return `this machine has no such address; choose another with ${flag} or in config.toml`;
-      case "EACCES":
-        return "permission denied; choose a port above 1023";
-      default:
-        return message;
-    }
-  };
-  return new CliError(EXIT.unreachable, `${where}: ${whyNot()}`);
-}

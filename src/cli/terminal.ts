@@ -51,12 +51,6 @@ export function fields(entries: readonly (readonly [name: string, value: string]
   return entries.map(([name, value]) => `${name.padEnd(width)}  ${value}`).join("\n");
 }
 
-/** A time in milliseconds since the epoch, as people read it, in UTC. */
-export function timeText(timeMs: number): string {
-  const time = new Date(timeMs);
-  return Number.isNaN(time.getTime()) ? `${timeMs} ms` : time.toISOString();
-}
-
 /** The beginning of an id, long enough to find it again. */
 export function shortId(id: string): string {
   return id.slice(0, 12);

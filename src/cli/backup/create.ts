@@ -7,11 +7,12 @@ import { readCode } from "../../directory/codeFiles.ts";
 import { firstStateBeside } from "../../directory/firstStateFile.ts";
 import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 import { StorageError } from "../../storage/types.ts";
+import { timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { fetchCode } from "../code/code.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { isUrlOf, openSource } from "../inspect/inspectSource.ts";
-import { printError, printResult, timeText } from "../terminal.ts";
+import { printError, printResult } from "../terminal.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 
 interface CreateFlags {

@@ -9,11 +9,11 @@ import { APPLICATION_NAMES } from "../../application/loading/applicationByName.t
 import { isPackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
 import type { Producers } from "../../client/answers.ts";
 import type { CairnClient } from "../../client/index.ts";
+import { isNodes } from "../../diagnosis/network.ts";
 import { codeFile, findCode, readCode, removeCode, writeCode } from "../../directory/codeFiles.ts";
 import { printable } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags } from "../client.ts";
 import { CliError, EXIT, orThrow } from "../error.ts";
-import { isNodes } from "../operate/allNodes.ts";
 import { genesisIn, keyFor } from "../producers/ownNode.ts";
 import { colour, printError } from "../terminal.ts";
 import { installCode, onceArrived } from "./code.ts";

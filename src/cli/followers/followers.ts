@@ -28,10 +28,10 @@ import { readMemberFile } from "../../directory/memberFile.ts";
 import { ChainDirectory } from "../../inspect/chainDirectory.ts";
 import { acquireLock } from "../../storage/lock.ts";
 import { StorageError } from "../../storage/types.ts";
-import { printable } from "../../system/shownText.ts";
+import { printable, timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { printResult, shortId, table, timeText } from "../terminal.ts";
+import { printResult, shortId, table } from "../terminal.ts";
 
 interface JsonFlag {
   readonly json?: boolean;

@@ -3,7 +3,8 @@ import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { quorumSize } from "../../../chain/producers/producerSets.ts";
 import { DEFAULT_LIMITS, firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
 import { toleranceOf } from "../../application/producerDifference.ts";
-import { fields, table, timeText } from "../terminal.ts";
+import { timeText } from "../../system/shownText.ts";
+import { fields, table } from "../terminal.ts";
 
 /**
  * Hex digits of the chain id that make its fingerprint: 160 bits. A dishonest founder could search for two genesis files with

@@ -2,9 +2,9 @@
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { type SignersAnswer, signersOf } from "../../http/history/producerHistory.ts";
 import type { BlockAnswer } from "../../http/routes/blockRoutes.ts";
-import { printable } from "../../system/shownText.ts";
+import { printable, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { fields, shortId, table, timeText } from "../terminal.ts";
+import { fields, shortId, table } from "../terminal.ts";
 import { incomplete, missingBlocks, missingReceipts, noSuchBlock } from "./gaps.ts";
 import { type InspectFlags, type RangeFlags, rangeIn, showResult } from "./inspectFlags.ts";
 import { showLostBlock } from "./inspectLost.ts";

@@ -2,9 +2,9 @@
 import type { LostBlock } from "../../api/chain.ts";
 import { outcomeText, whyLostText } from "../../client/lostBlockText.ts";
 import type { LostBlockAnswer } from "../../http/history/lostBlockJson.ts";
-import { printable } from "../../system/shownText.ts";
+import { printable, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { colour, fields, shortId, table, timeText } from "../terminal.ts";
+import { colour, fields, shortId, table } from "../terminal.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { type NameOf, namesIn } from "./inspectNames.ts";
 import type { Source } from "./inspectSource.ts";

@@ -1,10 +1,10 @@
 /** `cairn inspect WHERE summary`. */
 import { differenceLines } from "../../application/producerDifference.ts";
-import { printable } from "../../system/shownText.ts";
+import { printable, timeText } from "../../system/shownText.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import type { Source, Summary } from "./inspectSource.ts";
-import { fields, shortId, timeText } from "../terminal.ts";
+import { fields, shortId } from "../terminal.ts";
 import { voteRecordLine } from "./voteRecord.ts";
 
 export async function inspectSummary(source: Source, flags: InspectFlags): Promise<ExitStatus> {

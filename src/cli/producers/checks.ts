@@ -3,11 +3,11 @@ import type { EngineName } from "../../../chain/genesis.ts";
 import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { NodeStatus, Producers } from "../../client/answers.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
+import { isNodes } from "../../diagnosis/network.ts";
 import { printable } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags, clientOf, urlsOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
 import { type CutOff, warnOfCutOff } from "../followers/closing.ts";
-import { isNodes } from "../operate/allNodes.ts";
 import { colour, printError } from "../terminal.ts";
 import { type EngineFacts, engineOf, factsOf, requireEngineRules, requireTolerance } from "./engineProposal.ts";
 import {
@@ -131,7 +131,7 @@ async function requireReachable(
   const found =
     dialed.length === 0
       ? new Set<string>()
-      : await (await import("../recover/whoAnswers.ts")).findNodes(dialed, { chainId, understands });
+      : await (await import("../../diagnosis/whoAnswers.ts")).findNodes(dialed, { chainId, understands });
   const absent = absentProducers(next, view, dialed, found);
   if (absent.length === 0) return;
   const remedy = "Start it as a follower first, and check its key and address; or override with --force";

@@ -10,11 +10,11 @@ import {
   proposalIn,
   withApprovals,
 } from "../../node/proposals/signedProposal.ts";
-import { printable } from "../../system/shownText.ts";
+import { printable, timeText } from "../../system/shownText.ts";
 import type { ClientFlags } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { requireClosable } from "../followers/closing.ts";
-import { colour, print, printError, printResult, shortId, timeText } from "../terminal.ts";
+import { colour, print, printError, printResult, shortId } from "../terminal.ts";
 import { ask, type Asked, checkProposal } from "./checks.ts";
 import { type DraftFlags, draftOf, lifetimeOf, namesChange, requireChange } from "./draft.ts";
 import { type Approved, awaitSubmitted, submit } from "./outcome.ts";

@@ -11,9 +11,9 @@ import {
   shortName,
 } from "../../application/producerDifference.ts";
 import type { Producers } from "../../client/answers.ts";
-import { printable } from "../../system/shownText.ts";
+import { printable, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT } from "../error.ts";
-import { fields, print, printError, shortId, timeText } from "../terminal.ts";
+import { fields, print, printError, shortId } from "../terminal.ts";
 
 /** Number of ended proposals that the list names. */
 const ENDED_SHOWN = 5;

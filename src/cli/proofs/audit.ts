@@ -27,12 +27,13 @@ import {
 } from "../../client/light/index.ts";
 import { isObject } from "../../client/shape.ts";
 import { GENESIS_MAX_BYTES, parseGenesis } from "../../directory/genesisFile.ts";
+import { timeText } from "../../system/shownText.ts";
 import { messageOf, whyNotWritten } from "../../system/systemError.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 import { answerOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { durationMs, readJson } from "../input.ts";
-import { colour, print, printError, printJson, shortId, timeText } from "../terminal.ts";
+import { colour, print, printError, printJson, shortId } from "../terminal.ts";
 
 export interface AuditFlags {
   readonly genesis?: string;

@@ -19,15 +19,15 @@ import { finishTakeOver } from "../../snapshot/takeOver.ts";
 import { replayJournal } from "../../storage/chain/journalReplay.ts";
 import { acquireLock } from "../../storage/lock.ts";
 import { StorageError } from "../../storage/types.ts";
+import { printable, timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
-import { printable } from "../../system/shownText.ts";
 import { toleranceText } from "../producers/engineProposal.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { memberOf, namesOf, readEntry } from "../producers/proposedSet.ts";
 import { type LastBlock, newGenesis, readLastBlock, recover } from "./recovery.ts";
-import { fields, print, printJson, table, timeText } from "../terminal.ts";
-import { type Answering, whoAnswers } from "./whoAnswers.ts";
+import { fields, print, printJson, table } from "../terminal.ts";
+import { type Answering, whoAnswers } from "../../diagnosis/whoAnswers.ts";
 
 interface RecoverFlags {
   /** Names or keys of the lost producers. */

@@ -3,7 +3,9 @@ import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
 import { REFUSAL_KEPT_MS, Refusals, REFUSALS_MAX } from "../../../net/link/refusals.ts";
 import type { Refusal } from "../../../net/link/types.ts";
-import { type Finding, findingsOf } from "../../../src/cli/operate/doctor.ts";
+import { settingSources } from "../../../src/cli/setup/config.ts";
+import { findingsOf } from "../../../src/diagnosis/diagnose.ts";
+import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { createNodeDirectory, readNodeDirectory } from "../../../src/directory/directory.ts";
 import { parseGenesis } from "../../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
@@ -107,7 +109,8 @@ test("A peer of 0.2.0 is refused and told how to upgrade, although it has the ru
 
   const dir = await make("examined");
   const findings: Finding[] = [];
-  for await (const finding of findingsOf(dir, { set: [`p2p.peers=${old.address}`] })) findings.push(finding);
+  for await (const finding of findingsOf(dir, settingSources({ set: [`p2p.peers=${old.address}`] })))
+    findings.push(finding);
   expect(findings.map(({ message }) => message).join()).toContain('"old" runs release 0.2.0');
 });
 

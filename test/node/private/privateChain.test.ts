@@ -4,7 +4,7 @@ import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import type { Finding } from "../../../src/cli/operate/doctor.ts";
+import type { Finding } from "../../../src/diagnosis/finding.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { readDecisions, readFollowerLists } from "../../../src/directory/followersFile.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";

@@ -1,20 +1,20 @@
 /** Asks the other nodes of a chain how far they are, for a node that is stopped. Over a link each proves who it is. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { EngineName } from "../../../chain/producers/engineName.ts";
-import type { BlockRank } from "../../../chain/block/header.ts";
-import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
-import { knownVersions, type Versions } from "../../../chain/versions.ts";
-import { decodeSyncMessage, isHello } from "../../../consensus/messages.ts";
-import { LinkError } from "../../../net/link/error.ts";
-import { LinkLayer } from "../../../net/link/layer.ts";
-import type { Init, TargetInfo } from "../../../net/link/types.ts";
-import type { CloseReason, PeerKey } from "../../../net/types.ts";
-import type { NodeDirectory } from "../../directory/directory.ts";
-import { generateNodeKey } from "../../directory/keys.ts";
-import { KnownPeers } from "../../directory/knownPeers.ts";
-import { PROBE_NAME } from "../../node/health/refusedLinks.ts";
-import { featuresOf, PROTOCOL_VERSION } from "../../node/version.ts";
-import { SILENT } from "../../system/logging.ts";
+import type { EngineName } from "../../chain/producers/engineName.ts";
+import type { BlockRank } from "../../chain/block/header.ts";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { knownVersions, type Versions } from "../../chain/versions.ts";
+import { decodeSyncMessage, isHello } from "../../consensus/messages.ts";
+import { LinkError } from "../../net/link/error.ts";
+import { LinkLayer } from "../../net/link/layer.ts";
+import type { Init, TargetInfo } from "../../net/link/types.ts";
+import type { CloseReason, PeerKey } from "../../net/types.ts";
+import type { NodeDirectory } from "../directory/directory.ts";
+import { generateNodeKey } from "../directory/keys.ts";
+import { KnownPeers } from "../directory/knownPeers.ts";
+import { PROBE_NAME } from "../node/health/refusedLinks.ts";
+import { featuresOf, PROTOCOL_VERSION } from "../node/version.ts";
+import { SILENT } from "../system/logging.ts";
 
 /** A node that answers. */
 export interface Answering {

@@ -4,7 +4,11 @@ import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { contradictionsOf, type Finding, findingsOf, nodeVersion } from "../../src/cli/operate/doctor.ts";
+import { settingSources } from "../../src/cli/setup/config.ts";
+import { findingsOf } from "../../src/diagnosis/diagnose.ts";
+import type { Finding } from "../../src/diagnosis/finding.ts";
+import { nodeVersion } from "../../src/diagnosis/machine.ts";
+import { contradictionsOf } from "../../src/diagnosis/settings.ts";
 import { resolveConfig } from "../../src/directory/config.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";
@@ -36,7 +40,7 @@ async function makeProducer(name: string, listen: string, { address = listen, is
 
 async function examined(dir: string, set: readonly string[] = []): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for await (const finding of findingsOf(dir, { set })) findings.push(finding);
+  for await (const finding of findingsOf(dir, settingSources({ set }))) findings.push(finding);
   return findings;
 }
 const of = (findings: readonly Finding[], check: string) => findings.filter((each) => each.check === check);

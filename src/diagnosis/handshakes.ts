@@ -1,24 +1,24 @@
-/** The checks of `cairn doctor` that talk to nodes: to the directory's node if it runs, or else to its peers in its place. */
+/** The checks that talk to nodes: to the directory's node if it runs, or else to its peers in its place. */
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps } from "node:https";
 import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
-import type { Versions } from "../../../chain/versions.ts";
-import { parseAddress } from "../../../net/link/address.ts";
-import { LinkLayer } from "../../../net/link/layer.ts";
-import { DEFAULT_LIMITS } from "../../../net/link/limits.ts";
-import type { Init, Refusal } from "../../../net/link/types.ts";
-import type { NodeStatus, RefusedLink } from "../../api/node.ts";
-import { isStatus } from "../../client/answers.ts";
-import type { Config } from "../../directory/config.ts";
-import type { NodeDirectory } from "../../directory/directory.ts";
-import { refusedLinkOf } from "../../node/health/refusedLinks.ts";
-import { featuresOf, outdatedPeer, PROTOCOL_VERSION } from "../../node/version.ts";
-import { acquireLock } from "../../storage/lock.ts";
-import { messageOf } from "../../system/systemError.ts";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import type { Versions } from "../../chain/versions.ts";
+import { parseAddress } from "../../net/link/address.ts";
+import { LinkLayer } from "../../net/link/layer.ts";
+import { DEFAULT_LIMITS } from "../../net/link/limits.ts";
+import type { Init, Refusal } from "../../net/link/types.ts";
+import type { NodeStatus, RefusedLink } from "../api/node.ts";
+import { isStatus } from "../client/answers.ts";
+import type { Config } from "../directory/config.ts";
+import type { NodeDirectory } from "../directory/directory.ts";
+import { refusedLinkOf } from "../node/health/refusedLinks.ts";
+import { featuresOf, outdatedPeer, PROTOCOL_VERSION } from "../node/version.ts";
+import { acquireLock } from "../storage/lock.ts";
+import { messageOf } from "../system/systemError.ts";
 
 const ANSWER_MS = 5_000;
 const LOOK_EVERY_MS = 20;

@@ -1,0 +1,139 @@
+/** Checks that a node can listen, that its addresses lead to it, and that it reaches other nodes. */
+import { randomBytes } from "node:crypto";
+import { connect, createServer, Server } from "node:net";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { parseAddress } from "../../net/link/address.ts";
+import type { Config } from "../directory/config.ts";
+import { type Finding, findingOf } from "./finding.ts";
+import type { TriedLinks } from "./handshakes.ts";
+import { refusalProblems } from "../node/health/health.ts";
+import { messageOf, systemCode } from "../system/systemError.ts";
+import { whyNotListening } from "./listenFailure.ts";
+
+const CONNECT_MS = 3_000;
+/** Characters by which this check recognizes itself. */
+const GREETING_LENGTH = 32;
+/** Most addresses of other nodes that are tried. */
+const PEERS_TRIED = 30;
+
+interface Place {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Host and port of an address that was checked. */
+export function placeOf(address: string): Place {
+  const [, , host = "", , port] = parseAddress(address).text.split("/");
+  return { host, port: Number(port) };
+}
+
+/** Listens as the node would, and connects to the addresses at which others expect it. */
+export async function* ownAddresses(
+  { p2p, http }: Config,
+  own: ProducerEntry | undefined,
+  isRunning: boolean,
+): AsyncGenerator<Finding> {
+  const greeting = randomBytes(GREETING_LENGTH / 2).toString("hex");
+  const servers: Server[] = [];
+  try {
+    if (!isRunning) {
+      const places = [
+        ["p2p.listen", "--listen", placeOf(p2p.listen)],
+        ["http.listen", "--http", http],
+      ] as const;
+      for (const [setting, flag, place] of places) {
+        const server = await listenAt(place, greeting);
+        if (server instanceof Server) servers.push(server);
+        else {
+          const why = whyNotListening(flag, systemCode(server), messageOf(server));
+          const message = `${setting} ${place.host}:${place.port}: ${why}`;
+          yield { check: "address", severity: "critical", message };
+        }
+      }
+      if (servers.length < places.length) return;
+    }
+    const expected = new Set([...(own === undefined || own.address === "" ? [] : [own.address]), ...p2p.announce]);
+    for (const address of expected) yield await ownAddress(address, p2p.listen, isRunning ? undefined : greeting);
+  } finally {
+    for (const server of servers) server.close();
+  }
+}
+
+/** @param greeting what this check answers there; undefined: the node itself runs */
+async function ownAddress(address: string, listen: string, greeting: string | undefined): Promise<Finding> {
+  const answer = await greetingAt(placeOf(address), greeting !== undefined);
+  if (answer.ok && (greeting === undefined || answer.text === greeting))
+    return { check: "address", severity: "ok", message: `${address} leads to this node` };
+  const why = answer.ok ? "something else answers" : answer.why;
+  return {
+    check: "address",
+    severity: "warning",
+    message: `others expect this node at ${address}, which does not lead here: ${why}`,
+    action:
+      `Compare it with p2p.listen (${listen}), firewall and port forwarding. Some routers forward only ` +
+      "connections from outside: then test from another machine.",
+  };
+}
+
+/** Resolves with the server, or with the error because of which there is none. */
+function listenAt({ host, port }: Place, greeting: string): Promise<Server | Error> {
+  return new Promise((resolve) => {
+    const server = createServer((socket) => {
+      socket.on("error", () => undefined);
+      socket.end(greeting);
+    });
+    server.once("error", resolve);
+    server.listen({ host, port }, () => resolve(server));
+  });
+}
+
+type Answer = { readonly ok: true; readonly text: string } | { readonly ok: false; readonly why: string };
+
+/** Connects to a place. @param reads whether to wait for what is sent there */
+function greetingAt({ host, port }: Place, reads: boolean): Promise<Answer> {
+  return new Promise((resolve) => {
+    let text = "";
+    const socket = connect({ host, port });
+    const end = (answer: Answer): void => {
+      clearTimeout(timer);
+      socket.destroy();
+      resolve(answer);
+    };
+    const timer = setTimeout(() => end({ ok: false, why: `no answer within ${CONNECT_MS / 1000} s` }), CONNECT_MS);
+    socket.once("error", (error) => end({ ok: false, why: systemCode(error) ?? messageOf(error) }));
+    socket.once("connect", () => !reads && end({ ok: true, text }));
+    socket.on("data", (data) => (text += data.toString("latin1")).length >= GREETING_LENGTH && end({ ok: true, text }));
+    socket.once("end", () => end({ ok: true, text }));
+  });
+}
+
+/** Tries the addresses that the node would dial. @param refusalsAt makes handshakes with the addresses that answer */
+export async function* otherNodes(
+  { p2p }: Config,
+  producers: readonly string[],
+  refusalsAt: (addresses: readonly string[]) => Promise<TriedLinks | undefined>,
+): AsyncGenerator<Finding> {
+  const addresses = [...new Set([...producers, ...p2p.peers])]
+    .filter((address) => address !== "")
+    .slice(0, PEERS_TRIED);
+  if (addresses.length === 0) return;
+  const answers = await Promise.all(addresses.map((address) => greetingAt(placeOf(address), false)));
+  const answering = addresses.filter((_, i) => answers[i]?.ok);
+  const tried = answering.length === 0 ? undefined : await refusalsAt(answering);
+  const failed = addresses.flatMap((address, i) => {
+    const answer = answers[i] as Answer;
+    const why = answer.ok ? tried?.failed.get(address) : answer.why;
+    return why === undefined ? [] : [`${address} (${why})`];
+  });
+  for (const problem of refusalProblems(tried?.refused ?? [], failed.length === addresses.length))
+    yield findingOf("links", problem);
+  const message = `${addresses.length - failed.length} of ${addresses.length} other nodes can be reached`;
+  if (failed.length === 0) yield { check: "other nodes", severity: "ok", message };
+  else
+    yield {
+      check: "other nodes",
+      severity: failed.length === addresses.length ? "warning" : "notice",
+      message: `${message}, but not ${failed.join(", ")}`,
+      action: "Start them, or check the addresses and the firewall.",
+    };
+}

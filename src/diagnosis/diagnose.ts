@@ -1,0 +1,133 @@
+/**
+ * Looks for what would keep a node from starting or from working, and says what to do. It opens connections only to addresses
+ * of the node's own settings and of its chain's producers.
+ */
+import { statSync } from "node:fs";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { termsOf } from "../../chain/producers/terms.ts";
+import type { ConfigSources } from "../directory/config.ts";
+import { type NodeDirectory, readNodeDirectory } from "../directory/directory.ts";
+import { knownVersions } from "../../chain/versions.ts";
+import { installedCodeOf } from "../directory/findApplication.ts";
+import { otherNodes, ownAddresses } from "./addresses.ts";
+import { type Finding, findingOf } from "./finding.ts";
+import { ownStatus, tryLinks } from "./handshakes.ts";
+import { ChainDirectory } from "../inspect/chainDirectory.ts";
+import { accessOf } from "../node/health/access.ts";
+import { accessProblems } from "../node/health/health.ts";
+import { acquireLock } from "../storage/lock.ts";
+import { StorageError } from "../storage/types.ts";
+import { clock, disk, nodeVersion, openFiles } from "./machine.ts";
+import { applicationUnder } from "../../chain/execution/code.ts";
+import { type ProducerSets, singleSet } from "../../chain/producers/producerSets.ts";
+import { toGenesis } from "../directory/genesisFile.ts";
+import { certificate, contradictionsOf } from "./settings.ts";
+
+/** Yields the findings, check by check. @param sources settings that override config.toml */
+export async function* findingsOf(dir: string, sources: ConfigSources = {}): AsyncGenerator<Finding> {
+  yield nodeVersion(process.versions.node);
+  const read = readNodeDirectory(dir, sources);
+  if (!read.ok) {
+    for (const message of read.error.messages) yield { check: "directory", severity: "critical", message };
+    if (statSync(dir, { throwIfNoEntry: false })?.isDirectory()) yield* disk(dir);
+    return;
+  }
+  const { config, loaded, key } = read.value;
+  for (const message of loaded.warnings) yield { check: "settings", severity: "warning", message };
+  const holder = holderOf(dir);
+  if (holder !== undefined) yield holder;
+  const isRunning = holder?.severity === "notice";
+  if (isRunning) yield* ofRunningNode(read.value);
+  const chain = chainOf(read.value);
+  if (chain.finding !== undefined) yield chain.finding;
+  const { producers, time, hasRecord } = chain;
+  const own = producers.find((each) => each.key === key.publicKey);
+  if (own !== undefined && !hasRecord) yield LOST_RECORD;
+  const contradictions = [...contradictionsOf(config, producers.length)];
+  if (contradictions.length > 0) yield* contradictions;
+  else yield { check: "settings", severity: "ok", message: `${loaded.file} is consistent` };
+  const isPrivate = termsOf(chain.sets?.current ?? {}, read.value.genesis.terms).private;
+  // A running node has told these problems itself.
+  if (!isRunning) for (const each of accessProblems(accessOf(config, isPrivate))) yield findingOf("access", each);
+  yield openFiles(config);
+  yield* certificate(config);
+  yield* clock(time);
+  yield* disk(dir);
+  yield* ownAddresses(config, own, isRunning);
+  const first = toGenesis(read.value.genesis);
+  const installed = installedCodeOf(read.value.genesis.application.name, config.applicationModule, dir);
+  const application = applicationUnder(installed.application, chain.sets ?? singleSet(first.configuration), first);
+  if (!application.ok) yield { check: "application", severity: "critical", message: application.error };
+  const others = producers.filter((each) => each !== own).map(({ address }) => address);
+  yield* otherNodes(config, others, async (addresses) =>
+    holder === undefined && application.ok
+      ? tryLinks(read.value, knownVersions(application.value), producers, addresses)
+      : undefined,
+  );
+}
+
+/** Passes on every problem that the running node tells, so that the diagnosis is never more optimistic than its status. */
+async function* ofRunningNode(directory: NodeDirectory): AsyncGenerator<Finding> {
+  const status = await ownStatus(directory);
+  if (typeof status === "string") {
+    const { host, port } = directory.config.http;
+    const message = `the node is running, but does not report its status at ${host}:${port}: ${status}`;
+    const action = "Read its log. If it was started with flags such as --http, give this command the same flags.";
+    yield { check: "status", severity: "critical", message, action };
+    return;
+  }
+  const { problems = [], health } = status;
+  for (const problem of problems) yield findingOf("status", problem);
+  if (health?.state === "healthy") yield { check: "status", severity: "ok", message: health.text };
+}
+
+const LOST_RECORD: Finding = {
+  check: "vote record",
+  severity: "warning",
+  message: "the vote record is lost or damaged, so this producer will follow without voting",
+  action: 'See "A lost vote record" in producers.md: cairn producers confirm-lost-record --help.',
+};
+
+/** Does another process use the directory? Undefined: nobody does, and it can be written. */
+function holderOf(dir: string): Finding | undefined {
+  try {
+    acquireLock(dir).release();
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    if (error.code !== "LOCKED") return { check: "directory", severity: "critical", message: error.message };
+    return { check: "directory", severity: "notice", message: "the node is running, so its port is not tested" };
+  }
+}
+
+interface ChainFacts {
+  /** Present producers; those of the genesis if the databases cannot be read. */
+  readonly producers: readonly ProducerEntry[];
+  /** Time of the newest irreversible block, ms. */
+  readonly time: number;
+  /** Whether the node knows what it has promised as a producer. */
+  readonly hasRecord: boolean;
+  /** Producer sets that decide about the next block; absent if the databases cannot be read. */
+  readonly sets?: ProducerSets;
+}
+
+function chainOf({ dir, genesis }: NodeDirectory): ChainFacts & { readonly finding?: Finding } {
+  let chain: ChainDirectory | undefined;
+  try {
+    chain = ChainDirectory.open(dir);
+    const newest = chain.block("irreversible");
+    const time = typeof newest === "object" ? newest.block.header.time : 0;
+    return {
+      producers: chain.producers(),
+      sets: chain.nextSets(),
+      time,
+      hasRecord: chain.voteRecord().verdict === "ok",
+    };
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    const finding = { check: "databases", severity: "critical", message: error.message } as const;
+    return { producers: genesis.producers, time: 0, hasRecord: true, finding };
+  } finally {
+    chain?.close();
+  }
+}

@@ -1,0 +1,15 @@
+/** The result of a check of a node. */
+import type { Problem } from "../api/node.ts";
+
+/** A `critical` finding keeps the node from starting or from its work. */
+export interface Finding {
+  readonly check: string;
+  readonly severity: "ok" | Problem["severity"];
+  readonly message: string;
+  /** The next step for the operator. Absent if there is none, or if the message names it. */
+  readonly action?: string;
+}
+
+export function findingOf(check: string, { severity, message, action }: Problem): Finding {
+  return { check, severity, message, action };
+}

@@ -1,0 +1,110 @@
+/** Checks the machine of a node: Node.js, the limit of open files, the clock and the disk. */
+import { randomBytes } from "node:crypto";
+import { readdirSync, readFileSync, rmSync } from "node:fs";
+import { open, statfs } from "node:fs/promises";
+import { join } from "node:path";
+import type { Config } from "../directory/config.ts";
+import { CONNECTIONS_MAX } from "../directory/limits.ts";
+import { type Finding, findingOf } from "./finding.ts";
+import { diskProblems } from "../node/health/health.ts";
+import { timeText } from "../system/shownText.ts";
+import { messageOf } from "../system/systemError.ts";
+import { filesNeeded, openFilesLimit } from "./openFiles.ts";
+
+/** Writes by which the disk is measured. */
+const WRITES = 20;
+const WRITE_BYTES = 4096;
+/** A clock that is behind the newest block by more than this is wrong, ms. */
+const CLOCK_BEHIND_MS = 60_000;
+/** Programs that keep the clock right, as /proc names them: at most 15 characters. */
+const TIME_SERVICES = new Set(["chronyd", "ntpd", "ntpd-rs", "openntpd", "systemd-timesyn", "timemaster", "phc2sys"]);
+
+export function nodeVersion(version: string): Finding {
+  const message = `Node.js ${version}`;
+  // Releases with an odd number are supported for half a year.
+  if (Number.parseInt(version) % 2 === 0) return { check: "node", severity: "ok", message };
+  const action = "Use Node.js 24: odd-numbered releases soon stop getting security fixes.";
+  return { check: "node", severity: "warning", message, action };
+}
+
+export function openFiles({ p2p }: Config): Finding {
+  const [limit, needed] = [openFilesLimit(), filesNeeded(p2p.maxPeers)];
+  const message = `this process may open ${limit === Number.POSITIVE_INFINITY ? "any number of" : limit} files`;
+  if (limit >= needed + CONNECTIONS_MAX) return { check: "open files", severity: "ok", message };
+  const action = `Raise the limit to ${needed + CONNECTIONS_MAX} with ulimit -n or LimitNOFILE=.`;
+  return { check: "open files", severity: limit < needed ? "critical" : "warning", message, action };
+}
+
+export function* clock(blockTime: number): Generator<Finding> {
+  const now = Date.now();
+  const action = "Set the clock, and check that NTP is running (chrony, ntpd).";
+  if (blockTime > now + CLOCK_BEHIND_MS) {
+    const message = `the clock shows ${timeText(now)}, and the newest block has the time ${timeText(blockTime)}`;
+    yield { check: "clock", severity: "critical", message, action };
+  } else if (hasTimeService() === false) {
+    const message = `the clock shows ${timeText(now)}, and no NTP service was found`;
+    yield {
+      check: "clock",
+      severity: "notice",
+      message,
+      action: "In a container this is fine if the host runs NTP.",
+    };
+  } else yield { check: "clock", severity: "ok", message: timeText(now) };
+}
+
+/** Undefined where the system does not tell. */
+function hasTimeService(): boolean | undefined {
+  try {
+    return readdirSync("/proc")
+      .filter((name) => /^\d+$/.test(name))
+      .some((pid) => TIME_SERVICES.has(nameOfProcess(pid)));
+  } catch {
+    return undefined;
+  }
+}
+
+function nameOfProcess(pid: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/comm`, "utf8").trim();
+  } catch {
+    return ""; // it has ended
+  }
+}
+
+export async function* disk(dir: string): AsyncGenerator<Finding> {
+  try {
+    const { bavail, blocks, bsize } = await statfs(dir);
+    const space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+    const diskMs = await slowestWrite(join(dir, `doctor-${process.pid}.tmp`));
+    const problems = [...diskProblems(space, diskMs)];
+    for (const problem of problems) yield findingOf("disk", problem);
+    const message = `${(space.freeBytes / 1e9).toFixed(1)} GB are free; a write takes up to ${diskMs} ms`;
+    if (problems.length === 0) yield { check: "disk", severity: "ok", message };
+  } catch (error) {
+    const message = `${dir} cannot be written: ${messageOf(error)}`;
+    yield {
+      check: "disk",
+      severity: "critical",
+      message,
+      action: "Free some space, or check the directory's permissions.",
+    };
+  }
+}
+
+/** Duration of the slowest of some writes with an fsync, in whole ms. */
+async function slowestWrite(file: string): Promise<number> {
+  const handle = await open(file, "wx", 0o600);
+  try {
+    let slowest = 0;
+    for (let i = 0; i < WRITES; i++) {
+      const began = performance.now();
+      await handle.write(randomBytes(WRITE_BYTES));
+      await handle.datasync();
+      slowest = Math.max(slowest, performance.now() - began);
+    }
+    return Math.ceil(slowest);
+  } finally {
+    await handle.close();
+    rmSync(file, { force: true });
+  }
+}

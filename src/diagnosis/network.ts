@@ -1,0 +1,40 @@
+/** Puts together what several nodes report about their network. */
+import { isId, isListOf, isObject, isText } from "../client/shape.ts";
+import type { Nodes, NodeView } from "../api/node.ts";
+
+/** Checks the members that identify each node, and the quorum. */
+export function isNodes(value: unknown): value is Nodes {
+  if (!isObject(value) || !isObject(value["quorum"]) || typeof value["quorum"]["spare"] !== "number") return false;
+  const isNode = (node: unknown): node is NodeView =>
+    isObject(node) && isId(node["key"]) && isText(node["name"]) && isText(node["role"]) && isText(node["state"]);
+  return isListOf(value["nodes"], isNode);
+}
+
+/**
+ * The newest that any of the answers tells of each node. On two sides of a split network the side that sees more producers
+ * is right about the chain.
+ */
+export function merged(answers: readonly Nodes[]): Nodes {
+  const nodes = new Map<string, NodeView>();
+  for (const node of answers.flatMap((answer) => answer.nodes)) {
+    const known = nodes.get(node.key);
+    const [better, other] = known === undefined || isBetter(node, known) ? [node, known] : [known, node];
+    // A node of 0.2.0 does not list its own versions, but its neighbours of 0.3.0 do.
+    const understands = better.understands ?? other?.understands;
+    nodes.set(node.key, { ...better, ...(understands && { understands }) });
+  }
+  const quorums = answers.map(({ quorum }) => quorum).sort((a, b) => b.spare - a.spare);
+  // The nodes that were asked have answered at the same time, so their heights can be compared.
+  const highest = Math.max(0, ...[...nodes.values()].map(({ state, height = 0 }) => (state === "self" ? height : 0)));
+  const withLag = (node: NodeView): NodeView =>
+    node.state === "self" && node.height !== undefined
+      ? { ...node, lag: Math.max(node.lag ?? 0, highest - node.height) }
+      : node;
+  return { nodes: [...nodes.values()].map(withLag), quorum: quorums[0] as Nodes["quorum"] };
+}
+
+/** A node knows itself best. */
+function isBetter(node: NodeView, known: NodeView): boolean {
+  if ((node.state === "self") !== (known.state === "self")) return node.state === "self";
+  return (node.heardAt ?? 0) > (known.heardAt ?? 0);
+}

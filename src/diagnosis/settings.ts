@@ -1,0 +1,61 @@
+/** Checks that a node's settings fit together, and that its certificate is usable. */
+import type { Config } from "../directory/config.ts";
+import { LOOPBACK } from "../directory/settings.ts";
+import { CertificateError, readCertificate, validityOf } from "../http/certificate.ts";
+import { placeOf } from "./addresses.ts";
+import { type Finding, findingOf } from "./finding.ts";
+import type { Problem } from "../api/node.ts";
+import { certificateProblems } from "../node/health/health.ts";
+import { timeText } from "../system/shownText.ts";
+
+/** Settings that are valid one by one, and not together. */
+export function* contradictionsOf(config: Config, producers: number): Generator<Finding> {
+  const { p2p, http, keepBlocks, snapshotEveryMs } = config;
+  const found = (severity: Problem["severity"], message: string, action: string): Finding => ({
+    check: "settings",
+    severity,
+    message,
+    action,
+  });
+  if (keepBlocks !== undefined && snapshotEveryMs === undefined)
+    yield found(
+      "warning",
+      "storage.keepBlocks has no effect while storage.snapshotSeconds is 0",
+      "Enable snapshots, or keep all blocks: storage.keepBlocks = 0.",
+    );
+  const listen = placeOf(p2p.listen);
+  const isSamePlace =
+    listen.host === http.host || [listen.host, http.host].some((host) => /^(0\.0\.0\.0|::)$/.test(host));
+  if (listen.port !== 0 && listen.port === http.port && isSamePlace)
+    yield found(
+      "critical",
+      `p2p.listen and http.listen both use port ${http.port}`,
+      "Choose another port for one of them.",
+    );
+  if (p2p.maxPeers < producers)
+    yield found(
+      "warning",
+      `p2p.maxPeers is ${p2p.maxPeers}, and the chain has ${producers} producers`,
+      `Set p2p.maxPeers to ${producers + p2p.outboundPeers} or more.`,
+    );
+  if (!LOOPBACK.test(http.host) && http.tls === undefined)
+    yield found(
+      "notice",
+      `http.listen is ${http.host}, without TLS: tokens cross the network unencrypted`,
+      "Set http.certificate, or listen on 127.0.0.1 behind a TLS proxy.",
+    );
+}
+
+export async function* certificate({ http }: Config): AsyncGenerator<Finding> {
+  if (http.tls === undefined) return;
+  try {
+    const validity = validityOf((await readCertificate(http.tls)).cert);
+    const problems = [...certificateProblems(validity, Date.now())];
+    for (const problem of problems) yield findingOf("certificate", problem);
+    const message = `${http.tls.certificate} is valid until ${timeText(validity.validTo)}`;
+    if (problems.length === 0) yield { check: "certificate", severity: "ok", message };
+  } catch (error) {
+    if (!(error instanceof CertificateError)) throw error;
+    yield { check: "certificate", severity: "critical", message: error.message };
+  }
+}
