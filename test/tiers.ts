@@ -34,6 +34,7 @@ export const TIERS = {
     "net/link",
     "node",
     "readers",
+    "recovery",
     "scripts",
     "snapshot",
     "storage",

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, beforeAll, describe, expect, test } from "vitest";
 import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
 import { ENGINE_RULES } from "../../chain/versions.ts";
-import { newGenesis } from "../../src/cli/recover/recovery.ts";
+import { newGenesis } from "../../src/recovery/newChain.ts";
 import { toHex, utf8 } from "../../base/bytes.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";

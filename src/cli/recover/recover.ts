@@ -1,23 +1,23 @@
 /** `cairn recover DIR`: makes a new chain that continues one whose producers are lost for good. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type BlockRank, isGreater } from "../../../chain/block/header.ts";
+import type { BlockRank } from "../../../chain/block/header.ts";
 import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
-import { quorumSize, reachesAll } from "../../../chain/producers/producerSets.ts";
 import { RestoreError } from "../../../consensus/replica/restore.ts";
 import { LinkError } from "../../../net/link/error.ts";
 import { findApplicationOf } from "../../directory/findApplication.ts";
-import {
-  checkFree,
-  DECISION_LOGS,
-  lastRecovery,
-  type NodeDirectory,
-  readNodeDirectory,
-} from "../../directory/directory.ts";
+import { checkFree, DECISION_LOGS, type NodeDirectory, readNodeDirectory } from "../../directory/directory.ts";
 import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
-import { finishTakeOver } from "../../snapshot/takeOver.ts";
-import { replayJournal } from "../../storage/chain/journalReplay.ts";
-import { acquireLock } from "../../storage/lock.ts";
+import { type LastBlock, readLastBlock } from "../../recovery/lastBlock.ts";
+import {
+  checkFirstRecovery,
+  checkLoss,
+  type FoundNode,
+  type NamedNode,
+  type RecoveryRefusal,
+  surveyNodes,
+  withStoppedNode,
+} from "../../recovery/safety.ts";
 import { StorageError } from "../../storage/types.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
@@ -25,9 +25,8 @@ import { toleranceText } from "../producers/engineProposal.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { memberOf, namesOf, readEntry } from "../producers/proposedSet.ts";
-import { type LastBlock, newGenesis, readLastBlock, recover } from "./recovery.ts";
+import { newGenesis, recover } from "../../recovery/newChain.ts";
 import { fields, print, printJson, table } from "../terminal.ts";
-import { type Answering, whoAnswers } from "../../diagnosis/whoAnswers.ts";
 
 interface RecoverFlags {
   /** Names or keys of the lost producers. */
@@ -43,17 +42,9 @@ export async function recoverCommand(dir: string, flags: RecoverFlags): Promise<
   if (!existsSync(dir)) throw new CliError(EXIT.unreachable, `${dir} does not exist`);
   const node = orThrow(readNodeDirectory(dir, {}));
   try {
-    const lock = acquireLock(dir);
-    try {
-      finishTakeOver(dir);
-      const fault = replayJournal(dir, node.genesis.chainId, true);
-      if (fault === undefined) return await recoverFrom(node, flags);
-      const what = `the last blocks of ${dir} are in its chain.journal, which is ${fault}`;
-      const remedy = "put the right file there; if it is permanently lost, start this node and stop it, and try again";
-      throw new CliError(EXIT.no, `${what}: ${remedy}`);
-    } finally {
-      lock.release();
-    }
+    const done = await withStoppedNode(node, () => recoverFrom(node, flags));
+    if (done.ok) return done.value;
+    throw refusalError(dir, done.error);
   } catch (error) {
     if (error instanceof StorageError || error instanceof RestoreError || error instanceof LinkError)
       throw new CliError(EXIT.unreachable, error.message);
@@ -68,27 +59,23 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
   const last = await readLastBlock(node, application);
   if (last === undefined)
     throw new CliError(EXIT.no, `${dir} has no block that a chain could continue: make a new chain`);
-  const lost = lostOf(last, flags, node);
+  const refuse = (refusal: RecoveryRefusal | undefined): void => {
+    if (refusal !== undefined) throw refusalError(dir, refusal);
+  };
+  const lost = lostOf(last, flags);
+  refuse(checkLoss({ node, last, lost }));
   const producers = newProducers(last, flags);
   const recovery = { node, application, last, lost, producers, nowMs: Date.now(), out };
   checkProducers(recovery);
-  refuseSecond(dir);
+  refuse(checkFirstRecovery(dir));
   orThrow(checkFree(out));
 
   const { height, id, time, undecided, unproven, damaged } = last;
-  const irreversibleHeight = height - undecided;
   const { engine = genesis.engine } = last.sets.current;
-  const answering = await whoAnswers({
-    node,
-    version: application.version,
-    engine,
-    irreversibleHeight,
-    producers: last.producers,
-  });
-  const nodes = nodesOf(node, last, lost, answering);
+  const { nodes, refusal } = await surveyNodes(recovery);
   if (!json) print(`${findings(node, last, nodes)}\n\nthe new chain: ${toleranceText(producers, engine)}`);
   else if (!confirm) printJson({ chainId: genesis.chainId, height, id, time, undecided, unproven, damaged, nodes });
-  refuseUnlessLost(node, last, lost, answering);
+  refuse(refusal);
   if (!confirm) {
     const next = "read --help, compare with the other operators, then add --confirm";
     throw new CliError(EXIT.usage, `nothing was done: ${next}`);
@@ -110,27 +97,13 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
   return EXIT.ok;
 }
 
-/** Keys of the lost producers. Throws CliError if the others can still decide. */
-function lostOf(
-  { sets, producers }: LastBlock,
-  { lost: given = [] }: RecoverFlags,
-  { key, genesis: { engine } }: NodeDirectory,
-): string[] {
+/** Keys of the lost producers. Throws CliError 2. */
+function lostOf({ producers }: LastBlock, { lost: given = [] }: RecoverFlags): string[] {
   if (given.length === 0) {
     const what = "name each permanently lost producer with --lost";
     throw new CliError(EXIT.usage, `${what}. The set: ${namesOf(producers)}`);
   }
-  const lost = new Set(given.map((text) => memberOf(producers, text, "--lost").key));
-  if (lost.has(key.publicKey))
-    throw new CliError(EXIT.usage, "--lost: this directory's own producer is not lost, its blocks are here");
-  const needed = (set: (typeof sets)["current"]): number => quorumSize(engine, set);
-  if (!reachesAll(sets, needed, (each) => !lost.has(each))) return [...lost];
-  const left = producers.filter((each) => !lost.has(each.key)).length;
-  const why = `without the lost producers, ${left} of ${producers.length} producers are left, which is a quorum`;
-  throw new CliError(
-    EXIT.no,
-    `${why}: start them, then replace the others (docs/guides/producers.md, "Replace a failed producer")`,
-  );
+  return [...new Set(given.map((text) => memberOf(producers, text, "--lost").key))];
 }
 
 function newProducers({ producers }: LastBlock, { producer: given = [] }: RecoverFlags): ProducerEntry[] {
@@ -158,70 +131,41 @@ function checkProducers(recovery: Parameters<typeof newGenesis>[0]): void {
   }
 }
 
-/** Refuses to make a second chain from one directory: the two would contradict each other. */
-function refuseSecond(dir: string): void {
-  const earlier = lastRecovery(dir);
-  if (earlier === undefined) return;
-  const what = `a chain was made from ${dir} already, and a second chain would contradict it: ${earlier}`;
-  const file = join(dir, DECISION_LOGS.recoveries);
-  throw new CliError(EXIT.no, `${what}\nUse the files of that chain; if nobody has used them, delete ${file}`);
+function refusalError(dir: string, refusal: RecoveryRefusal): CliError {
+  return new CliError(refusal.code === "OWN_PRODUCER_LOST" ? EXIT.usage : EXIT.no, refusalText(dir, refusal));
 }
 
-/** Throws CliError 1 unless all other nodes agree that the lost producers are lost, and none has a better block. */
-function refuseUnlessLost(
-  { dir, key }: NodeDirectory,
-  last: LastBlock,
-  lost: readonly string[],
-  answering: readonly Answering[],
-): void {
-  const { producers } = last;
-  const nameOf = ({ key: of }: Answering): string =>
-    nameOrKey(producers.find((each) => each.key === of) ?? { key: of, name: "" });
-  const refuse = (why: string): never => {
-    throw new CliError(EXIT.no, why);
-  };
-  const alive = answering.find((each) => lost.includes(each.key));
-  if (alive !== undefined) refuse(`${nameOf(alive)} answers, so it is not lost`);
-  const known = new Set([key.publicKey, ...lost, ...answering.map((each) => each.key)]);
-  const silent = producers.find((each) => !known.has(each.key));
-  if (silent !== undefined) {
-    const remedy = "start it, so that it can report its height, or name it with --lost if it is permanently lost";
-    refuse(`${nameOrKey(silent)} does not answer: ${remedy}`);
+function refusalText(dir: string, refusal: RecoveryRefusal): string {
+  switch (refusal.code) {
+    case "JOURNAL_UNUSABLE": {
+      const remedy = "put the right file there; if it is permanently lost, start this node and stop it, and try again";
+      return `the last blocks of ${dir} are in its chain.journal, which is ${refusal.fault}: ${remedy}`;
+    }
+    case "OWN_PRODUCER_LOST":
+      return "--lost: this directory's own producer is not lost, its blocks are here";
+    case "QUORUM_LEFT": {
+      const why = `without the lost producers, ${refusal.left} of ${refusal.producers} producers are left, which is a quorum`;
+      return `${why}: start them, then replace the others (docs/guides/producers.md, "Replace a failed producer")`;
+    }
+    case "ALREADY_RECOVERED": {
+      const what = `a chain was made from ${dir} already, and a second chain would contradict it: ${refusal.earlier}`;
+      const file = join(dir, DECISION_LOGS.recoveries);
+      return `${what}\nUse the files of that chain; if nobody has used them, delete ${file}`;
+    }
+    case "LOST_PRODUCER_ANSWERS":
+      return `${nameOrKey(refusal.node)} answers, so it is not lost`;
+    case "PRODUCER_SILENT": {
+      const remedy = "start it, so that it can report its height, or name it with --lost if it is permanently lost";
+      return `${nameOrKey(refusal.node)} does not answer: ${remedy}`;
+    }
+    case "HEIGHT_UNKNOWN":
+      return `${nameOrKey(refusal.node)} does not report its height (${refusal.why}): restart it, and try again`;
+    case "BETTER_BLOCK": {
+      const name = nameOrKey(refusal.node);
+      const remedy = `start this node, stop ${name}, and recover from its directory`;
+      return `${name} has ${placeOf(refusal.theirs)}, ${dir} only ${placeOf(refusal.ours)}: ${remedy}`;
+    }
   }
-  const mute = answering.find((each) => each.last === undefined);
-  if (mute !== undefined) refuse(`${nameOf(mute)} does not report its height (${mute.why}): restart it, and try again`);
-  for (const each of answering) {
-    if (each.last === undefined || !isGreater(each.last, last)) continue;
-    if (answering.some((other) => other.last !== undefined && isGreater(other.last, each.last as BlockRank))) continue;
-    const remedy = `start this node, stop ${nameOf(each)}, and recover from its directory`;
-    refuse(`${nameOf(each)} has ${placeOf(each.last)}, ${dir} only ${placeOf(last)}: ${remedy}`);
-  }
-}
-
-/** A node of the old chain. */
-interface FoundNode {
-  readonly name: string;
-  readonly key: string;
-  readonly role: "producer" | "follower";
-  readonly state: "this directory" | "answers" | "no answer" | "lost";
-  /** Height of the block that a new chain from this node would continue; undefined: the node did not tell it. */
-  readonly height: number | undefined;
-}
-
-function nodesOf(
-  { key }: NodeDirectory,
-  { height, producers }: LastBlock,
-  lost: readonly string[],
-  answering: readonly Answering[],
-): FoundNode[] {
-  const found = ({ key: of, name }: ProducerEntry | Answering, role: FoundNode["role"]): FoundNode => {
-    if (of === key.publicKey) return { name, key: of, role, state: "this directory", height };
-    const answer = answering.find((each) => each.key === of);
-    if (answer !== undefined) return { name, key: of, role, state: "answers", height: answer.last?.height };
-    return { name, key: of, role, state: lost.includes(of) ? "lost" : "no answer", height: undefined };
-  };
-  const others = answering.filter((each) => producers.every((producer) => producer.key !== each.key));
-  return [...producers.map((each) => found(each, "producer")), ...others.map((each) => found(each, "follower"))];
 }
 
 function findings(
@@ -246,6 +190,6 @@ function placeOf({ view, height }: BlockRank): string {
   return `block ${height} of view ${view}`;
 }
 
-function nameOrKey({ name, key }: { readonly name: string; readonly key: string }): string {
+function nameOrKey({ name, key }: NamedNode): string {
   return printable(name) || key.slice(0, 12);
 }

@@ -13,12 +13,13 @@ import { type VsrRecord, vsrRecordMessage } from "../../consensus/vsr/record.ts"
 import { recordAfterLoss } from "../../consensus/record/lostRecord.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
-import { confirmLostRecord, confirmLostRecordCommand } from "../../src/cli/producers/lostRecord.ts";
+import { confirmLostRecordCommand } from "../../src/cli/producers/lostRecord.ts";
 import { initCommand, type InitFlags } from "../../src/cli/setup/init.ts";
 import { DECISION_LOGS } from "../../src/directory/directory.ts";
 import { readGenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
 import { createNetwork } from "../../src/directory/network.ts";
 import { voteRecordWarning } from "../../src/node/disk/restoreFromDisk.ts";
+import { confirmLostRecord } from "../../src/recovery/lostRecord.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { crashedAfter } from "../storage/fixtures.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";

@@ -1,9 +1,9 @@
 /** Recovery of a producer that founded the chain alone, lost its disk, and does not know the producers since. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { confirmLostRecord } from "../../src/cli/producers/lostRecord.ts";
 import { initCommand } from "../../src/cli/setup/init.ts";
 import { createNetwork } from "../../src/directory/network.ts";
+import { confirmLostRecord } from "../../src/recovery/lostRecord.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const BASE_PORT = await reservePorts();

@@ -1,0 +1,180 @@
+/**
+ * Finds the last block of a chain that has stopped, and the state after it.
+ *
+ * The last block is the one from which the engine would continue [S1, B7], as a stopped node knows it. It may be above the
+ * last block that is proven irreversible there, because later blocks may be irreversible, too, and users may rely on them.
+ */
+import type { Application } from "../../chain/execution/application.ts";
+import { type BlockNode, branch } from "../../chain/forkDatabase.ts";
+import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
+import { type BlockRef, isGreater, refOf } from "../../chain/block/header.ts";
+import { EXECUTION_DIFFERS, Ledger } from "../../chain/ledger.ts";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import type { ProducerLookup, ProducerSets } from "../../chain/producers/producerSets.ts";
+import type { StateChange } from "../../chain/state/state.ts";
+import type { Versions } from "../../chain/versions.ts";
+import { decodeRecord, eraAbove } from "../../consensus/engineChange.ts";
+import { engineKit, firstEra } from "../../consensus/engines.ts";
+import { memoryOf } from "../../consensus/record/memory.ts";
+import { RestoreError } from "../../consensus/replica/restore.ts";
+import type { NodeDirectory } from "../directory/directory.ts";
+import { toGenesis } from "../directory/genesisFile.ts";
+import { OperatorList, REJECTED_BLOCKS } from "../directory/operatorList.ts";
+import { ChainDirectory } from "../inspect/chainDirectory.ts";
+import { NodeDisk } from "../node/disk/disk.ts";
+import { rebuildState } from "../node/disk/firstState.ts";
+import { type Restored, restoreFromDisk } from "../node/disk/restoreFromDisk.ts";
+import { decodeStored } from "../storage/chain/storedBlocks.ts";
+import type { ChainReader } from "../storage/chain/chainReader.ts";
+import type { StorageError } from "../storage/types.ts";
+import { SILENT } from "../system/logging.ts";
+
+/** The last block of the old chain, as a node knows it. */
+export interface LastBlock {
+  readonly height: number;
+  readonly view: number;
+  readonly id: string;
+  readonly time: number;
+  /** Number of blocks up to this one that nothing on the node's disk proves irreversible. */
+  readonly undecided: number;
+  /** Number of other blocks on that disk. The new chain does not contain them. */
+  readonly unproven: number;
+  /** Producer sets that decide about the next block. */
+  readonly sets: ProducerSets;
+  /** Versions by which the block was executed. */
+  readonly versions: Versions;
+  /** Damage on that disk, in words. */
+  readonly damaged: readonly string[];
+  readonly producers: readonly ProducerEntry[];
+}
+
+/** Undefined if the old chain has no block. Rejects with a StorageError or a RestoreError. */
+export async function readLastBlock(node: NodeDirectory, application: Application): Promise<LastBlock | undefined> {
+  const directory = ChainDirectory.open(node.dir);
+  const [sets, producers] = [directory.nextSets(), directory.producers()];
+  directory.close();
+  return withLastState(node, application, ({ last, versions, undecided, leftOut, damaged }) => {
+    const { height, view, id } = last;
+    if (height === 0) return undefined;
+    const { time } = last.block.header;
+    return {
+      height,
+      view,
+      id,
+      time,
+      undecided: undecided.length,
+      unproven: leftOut,
+      sets,
+      versions,
+      producers,
+      damaged,
+    };
+  });
+}
+
+/** The chain of a stopped node, executed up to its last block. */
+export interface LastState {
+  readonly last: BlockNode;
+  readonly versions: Versions;
+  /** Blocks up to `last` that are not proven irreversible, oldest first. */
+  readonly undecided: readonly BlockNode[];
+  /** Number of blocks above `last` or on other branches. */
+  readonly leftOut: number;
+  /** Changes that the undecided blocks make to the state in state.db. */
+  readonly changes: readonly StateChange[];
+  readonly chain: ChainReader;
+  /** Damage on the disk, in words. */
+  readonly damaged: readonly string[];
+}
+
+/** Runs `use` while the databases are open. The caller holds the directory's lock. Rejects with a StorageError or RestoreError. */
+export async function withLastState<T>(
+  { dir, genesis: file }: Pick<NodeDirectory, "dir" | "genesis">,
+  application: Application,
+  use: (state: LastState) => T,
+): Promise<T> {
+  const genesis = toGenesis(file);
+  await rebuildState(dir, genesis, application, SILENT);
+  let failure: StorageError | undefined;
+  const failed = (error: StorageError): void => void (failure ??= error);
+  const disk = await NodeDisk.open({ dir, chainId: genesis.chainId, index: false }, { failed }, SILENT);
+  try {
+    const { chain, derived } = disk;
+    const damaged: string[] = [];
+    const log = {
+      ...SILENT,
+      write: (level: string, layer: string, text: string) =>
+        level === "error" && layer === "storage" && damaged.push(text),
+    };
+    const restored = await restoreFromDisk(genesis, application, disk, log);
+    const { height } = restored.oldest.block.header;
+    if (derived.appliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
+    const lookup: ProducerLookup = {
+      findProducerSets: (hash, at) => ledger.findProducerSets(hash, at),
+      isProducer: (key) => ledger.isProducer(key),
+      inForce: () => ledger.setsInForce,
+    };
+    const genesisId = makeGenesisBlock(genesis, application).block.id;
+    const { producerSets } = restored.oldest;
+    const refAt = (at: number): BlockRef | undefined => {
+      const stored = chain.reader.byHeight(at);
+      return stored && refOf({ ...decodeStored(chain.reader.file, stored).header, id: stored.id });
+    };
+    const kit = engineKit(
+      genesis,
+      genesisId,
+      lookup,
+      eraAbove(height, firstEra(genesis, genesisId), producerSets, refAt),
+    );
+    const rejected = OperatorList.open(REJECTED_BLOCKS, dir).ids;
+    const ledger: Ledger = new Ledger(restored.execution, restored.oldest, kit.headerRule, rejected);
+    for (const block of restored.blocks) ledger.add(block);
+    const certified = kit.trustsProducers ? undefined : greatestCertified(ledger, restored);
+    if (certified !== undefined) ledger.choose(certified, true);
+    while (ledger.work(Number.POSITIVE_INFINITY).more);
+    const last = ledger.head;
+    refuseOtherResult(certified === undefined ? [...ledger.nodes()] : [certified], last);
+    const undecided = branch(ledger.oldest, last);
+    const undos = undecided.flatMap(({ execution }) => execution?.undo ?? []);
+    return use({
+      last,
+      versions: ledger.versionsAt("head"),
+      undecided,
+      leftOut: restored.blocks.length - undecided.length,
+      changes: restored.execution.state.netChanges(undos, [], last.height),
+      chain: chain.reader,
+      damaged,
+    });
+  } finally {
+    await disk.close();
+  }
+}
+
+/**
+ * Throws RestoreError if a block that is better than `last` has another result here. It may be irreversible, and then the
+ * application of this node is the one that differs.
+ */
+function refuseOtherResult(nodes: readonly BlockNode[], last: BlockNode): void {
+  for (const node of nodes) {
+    if (node.invalid === undefined || !isGreater(node, last)) continue;
+    let first: BlockNode | undefined = node;
+    while (first?.invalid?.code === "ANCESTOR_INVALID") first = first.parent;
+    if (first?.invalid?.code !== EXECUTION_DIFFERS) continue;
+    const { height, id } = first;
+    const what = `block ${height} ${id} has another result here, and might be irreversible`;
+    const remedy =
+      "install the application that the other nodes ran; if the block was never committed, list it in " +
+      `${REJECTED_BLOCKS.file}`;
+    throw new RestoreError("REPLAY_DIFFERS", height, `${what}: ${remedy}`);
+  }
+}
+
+/** The greatest certified block that the node knows, which under BFT is on the branch of all irreversible blocks. */
+function greatestCertified(ledger: Ledger, { record }: Restored): BlockNode | undefined {
+  const decoded = record && decodeRecord(record);
+  const content = decoded?.ok && decoded.value.engine === "bft" ? decoded.value.content : undefined;
+  // After a loss the record does not tell all that was certified. So the best block counts.
+  if (content === undefined || memoryOf(content) === "lost" || content.highQc.view < (content.unknownUpTo ?? 0))
+    return undefined;
+  return ledger.get(content.highQc.id) ?? ledger.oldest;
+}

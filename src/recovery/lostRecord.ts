@@ -1,0 +1,94 @@
+/**
+ * Replaces the vote record of a producer after its operator has confirmed the loss. The new record keeps the producer out of
+ * every view in which it may have promised anything (`consensus/record/lostRecord.ts`). Nothing else makes such a record.
+ */
+import { mapOk, ok, type Result } from "../../base/result.ts";
+import { refOf } from "../../chain/block/header.ts";
+import type { EngineName } from "../../chain/genesis.ts";
+import { type LossRefusal, recordAfterLoss } from "../../consensus/record/lostRecord.ts";
+import { logDecision } from "../directory/directory.ts";
+import { toGenesis } from "../directory/genesisFile.ts";
+import { ChainDirectory } from "../inspect/chainDirectory.ts";
+import { finishTakeOver } from "../snapshot/takeOver.ts";
+import { ChainStore } from "../storage/chain/chainStore.ts";
+import { replayJournal } from "../storage/chain/journalReplay.ts";
+import { acquireLock } from "../storage/lock.ts";
+
+export interface Loss {
+  readonly verdict: "missing" | "damaged" | "undecodable" | "old";
+  readonly engine: EngineName;
+  /** Highest view in which the producer may have promised something. */
+  readonly unknownUpTo: number;
+}
+
+/**
+ * @param isConfirmed false: only find out whether it can be done
+ * @param isAlone whether the operator says that there is no other producer
+ * @throws StorageError: LOCKED while a node runs here; DAMAGED when the rest of chain.db does not tell enough
+ */
+export async function confirmLostRecord(
+  dir: string,
+  isConfirmed: boolean,
+  nowMs: number,
+  isAlone = false,
+): Promise<Result<Loss, LossRefusal>> {
+  const lock = acquireLock(dir);
+  try {
+    finishTakeOver(dir);
+    replayJournal(dir); // it may hold the last promise
+    const made = newRecord(dir, isAlone);
+    if (!made.ok) return made;
+    const { loss, chainId, record } = made.value;
+    if (isConfirmed) {
+      logDecision(dir, "lostRecords", { time: new Date(nowMs).toISOString(), ...loss });
+      await writeRecord(dir, chainId, record);
+    }
+    return ok(loss);
+  } finally {
+    lock.release();
+  }
+}
+
+function newRecord(
+  dir: string,
+  isAlone: boolean,
+): Result<{ readonly loss: Loss; readonly chainId: string; readonly record: Uint8Array }, LossRefusal> {
+  const directory = ChainDirectory.open(dir);
+  try {
+    const { engine: firstEngine, chainId } = toGenesis(directory.genesis);
+    const vote = directory.voteRecord();
+    const { head, byId } = directory.tree();
+    const left = {
+      firstEngine,
+      sets: directory.nextSets(),
+      view: Math.max(...Array.from(byId.values(), ({ block }) => block.view)),
+      head: refOf(head.block),
+      genesis: directory.genesisRef,
+      old: vote.verdict === "ok" ? vote.record.content : undefined,
+    };
+    const verdict = vote.verdict === "ok" ? "old" : vote.verdict;
+    return mapOk(recordAfterLoss(left, isAlone), ({ record, ...loss }) => ({
+      loss: { verdict, ...loss },
+      chainId,
+      record,
+    }));
+  } finally {
+    directory.close();
+  }
+}
+
+/** Resolves when the record is on disk. */
+async function writeRecord(dir: string, chainId: string, record: Uint8Array): Promise<void> {
+  const written = Promise.withResolvers<void>();
+  const store = await ChainStore.open(
+    dir,
+    { onPersisted: () => written.resolve(), onError: written.reject },
+    { chainId },
+  );
+  try {
+    store.persist({ token: 0, blocks: [], record });
+    await written.promise;
+  } finally {
+    await store.close();
+  }
+}

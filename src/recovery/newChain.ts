@@ -1,0 +1,199 @@
+/**
+ * Makes a new chain that continues an old one, whose producers can decide nothing any more. The genesis of the new chain
+ * names the old chain and its last block, and its first state is the state after that block.
+ */
+import { mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { compareBytes, concatBytes, fromBinaryString } from "../../base/bytes.ts";
+import type { Application } from "../../chain/execution/application.ts";
+import { BLOCK_MAX_BYTES } from "../../chain/block/block.ts";
+import { decodeList, elementsOf } from "../../chain/block/byteList.ts";
+import { HARD_LIMITS } from "../../chain/constants.ts";
+import type { ContinuedChain } from "../../chain/genesis.ts";
+import { FIRST_APPLICATION_KEY, type ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { termsOf } from "../../chain/producers/terms.ts";
+import { type SnapshotEntry, snapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
+import type { StateChange } from "../../chain/state/state.ts";
+import { logDecision, NODE_FILES, type NodeDirectory } from "../directory/directory.ts";
+import { type GenesisFile, parseGenesis } from "../directory/genesisFile.ts";
+import { EarlierCollector, EarlierTransactions } from "../node/reads/earlierTransactions.ts";
+import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
+import { decodeStored } from "../storage/chain/storedBlocks.ts";
+import { writeStoredSnapshot } from "../storage/storedSnapshot.ts";
+import { StateReader } from "../storage/derived/stateDatabase.ts";
+import { writeWhole } from "../system/wholeFile.ts";
+import { findCode } from "../directory/codeFiles.ts";
+import { type LastBlock, type LastState, withLastState } from "./lastBlock.ts";
+
+export interface Recovery {
+  readonly node: NodeDirectory;
+  readonly application: Application;
+  readonly last: LastBlock;
+  /** Keys of the producers that are lost. */
+  readonly lost: readonly string[];
+  /** Producers of the new chain, with names and addresses. */
+  readonly producers: readonly ProducerEntry[];
+  /** Directory for genesis.json and the state; new or empty. */
+  readonly out: string;
+  readonly nowMs: number;
+}
+
+/** The genesis of the new chain. Throws an Error for producers that a genesis cannot have. */
+export function newGenesis(
+  { node: { genesis }, last, producers, nowMs }: Omit<Recovery, "out" | "application" | "lost">,
+  state: ContinuedChain["state"],
+): GenesisFile {
+  const { name, chainId, continues, limits: all } = genesis;
+  const { engine = genesis.engine } = last.sets.current;
+  const { limits } = genesis.value as { readonly limits?: unknown };
+  const { rules, application: version } = last.versions;
+  const terms = termsOf(last.sets.current, genesis.terms);
+  const made = parseGenesis({
+    name,
+    // All transactions of the old chain have expired by then. So none is executed twice, and nobody needs the old blocks.
+    time: Math.max(nowMs, last.time + all.expiryAheadMs),
+    engine,
+    producers: producers.map((each) => ({ name: each.name, key: each.key, address: each.address })),
+    application: { name: genesis.application.name, version, ...(terms.code !== undefined && { code: terms.code }) },
+    ...(terms.private && { private: true }),
+    ...(limits === undefined ? {} : { limits }),
+    continues: {
+      chainId,
+      height: last.height,
+      id: last.id,
+      applicationHeight: (continues?.applicationHeight ?? 0) + last.height,
+      ...(rules > 1 && { rules }),
+      state,
+    },
+  });
+  if (!made.ok) throw new Error(made.error.message);
+  return made.value;
+}
+
+/** Writes genesis.json, the state, and the packed application if the chain names one. The caller holds the lock of the directory. Throws StorageError or the system's error. */
+export async function recover(recovery: Recovery): Promise<GenesisFile> {
+  const { node, application, last, lost, producers, out, nowMs } = recovery;
+  mkdirSync(out, { recursive: true });
+  const stateFile = join(out, FIRST_STATE_FILE);
+  const genesisFile = join(out, NODE_FILES.genesis);
+  try {
+    const state = await withLastState(node, application, (found) => writeState(node, found, stateFile));
+    const genesis = newGenesis(recovery, state);
+    logDecision(node.dir, "recoveries", {
+      time: new Date(nowMs).toISOString(),
+      chainId: node.genesis.chainId,
+      height: last.height,
+      id: last.id,
+      lost,
+      producers: producers.map(({ key }) => key),
+      newChainId: genesis.chainId,
+    });
+    const packed = genesis.terms.code === undefined ? undefined : findCode(node.dir, genesis.terms.code);
+    if (packed !== undefined) writeWhole(join(out, "application.cairn"), packed.bytes);
+    writeWhole(genesisFile, `${JSON.stringify(genesis.value, null, 2)}\n`);
+    return genesis;
+  } catch (error) {
+    rmSync(stateFile, { force: true });
+    throw error;
+  }
+}
+
+function writeState({ dir, genesis }: NodeDirectory, found: LastState, file: string): ContinuedChain["state"] {
+  const { last, changes } = found;
+  const { height, id } = last;
+  const state = StateReader.open(dir, genesis.chainId);
+  try {
+    state.hold();
+    const firstHeight = height + 1;
+    const place = { height, id, firstHeight, time: last.block.header.time };
+    // The new chain needs neither blocks nor producers of the old one.
+    const deleted = { frontier: last.frontier, genesisPath: [] };
+    const anchor = { header: last.block.headerBytes, deleted, firstHeight, producerSets: [] };
+    const earlier = { key: new Uint8Array(0), value: earlierTransactions(dir, genesis, found, state) };
+    const made = writeStoredSnapshot(
+      file,
+      place,
+      snapshotParts(anchor, entriesOf(earlier, state, changes)),
+      () => true,
+    );
+    const { parts, root } = made as SnapshotRoot;
+    return { parts, root };
+  } finally {
+    state.release();
+    state.close();
+  }
+}
+
+/** Number of entries that are read together. It is small, because values may be large. */
+const ENTRIES = 64;
+
+/** Merges the entries in state.db and the changes since, in the order of their keys. */
+function* entriesOf(
+  first: SnapshotEntry,
+  state: StateReader,
+  changes: readonly StateChange[],
+): Generator<SnapshotEntry, void, undefined> {
+  yield first;
+  const changed = changes
+    .filter(({ key }) => key >= FIRST_APPLICATION_KEY)
+    .map(({ key, value }) => ({ key: fromBinaryString(key), value }));
+  let at = 0;
+  function* changedBefore(key: Uint8Array | undefined): Generator<SnapshotEntry, void, undefined> {
+    for (; at < changed.length; at++) {
+      const { key: next, value } = changed[at] as (typeof changed)[number];
+      if (key !== undefined && compareBytes(next, key) >= 0) return;
+      if (value !== null) yield { key: next, value };
+    }
+  }
+  for (let start = fromBinaryString(FIRST_APPLICATION_KEY); ;) {
+    const entries = state.range(start, undefined, ENTRIES);
+    for (const entry of entries) {
+      yield* changedBefore(entry.key);
+      const next = changed[at];
+      if (next === undefined || compareBytes(next.key, entry.key) !== 0) yield entry;
+    }
+    const last = entries.at(-1);
+    if (last === undefined) break;
+    start = concatBytes(last.key, Uint8Array.of(0));
+  }
+  yield* changedBefore(undefined);
+}
+
+/** Number of blocks that are searched for old transactions. All blocks of the last expiry window are searched, too. */
+const EARLIER_BLOCKS = 100_000;
+
+/** Encodes the outcomes of the newest transactions, as many as there is room for. */
+function earlierTransactions(
+  dir: string,
+  { chainId, continues, limits }: GenesisFile,
+  { last, undecided, chain }: LastState,
+  state: StateReader,
+): Uint8Array {
+  const collector = new EarlierCollector(chainId);
+  const receiptsIn = (list: Uint8Array | undefined): readonly Uint8Array[] | undefined => {
+    const bounds = { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: BLOCK_MAX_BYTES };
+    const decoded = list && decodeList(list, bounds);
+    return decoded?.ok ? elementsOf(decoded.value) : undefined;
+  };
+  const horizon = last.block.header.time - limits.expiryAheadMs;
+  let since = last.block.header.time + 1;
+  for (let { height } = last; height > 0; height--) {
+    const node = undecided[undecided.length - 1 - (last.height - height)];
+    const stored = node === undefined ? chain.byHeight(height) : undefined;
+    const block = node?.block ?? (stored && decodeStored(chain.file, stored));
+    if (block === undefined) return collector.encode(since); // it was deleted
+    const { time } = block.header;
+    if (last.height - height >= EARLIER_BLOCKS && time < horizon) return collector.encode(since);
+    const receipts = node?.execution ? elementsOf(node.execution.receipts) : receiptsIn(state.receipts(height));
+    if (!collector.add(height, block.transactionIds, receipts)) return collector.encode(since);
+    since = time;
+  }
+  if (continues === undefined) return collector.encode(0);
+  let earlier: EarlierTransactions | undefined;
+  try {
+    earlier = EarlierTransactions.open(dir, continues);
+  } catch {
+    // The new chain does not know the outcomes either.
+  }
+  return collector.encode(earlier !== undefined && collector.addEarlier(earlier) ? earlier.since : since);
+}

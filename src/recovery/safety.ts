@@ -1,0 +1,123 @@
+/** The checks before a recovery. They keep the new chain from contradicting the old chain, or another recovery. */
+import { err, ok, type Result } from "../../base/result.ts";
+import { type BlockRank, isGreater } from "../../chain/block/header.ts";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { quorumSize, reachesAll } from "../../chain/producers/producerSets.ts";
+import { lastRecovery, type NodeDirectory } from "../directory/directory.ts";
+import type { LastBlock } from "./lastBlock.ts";
+import { finishTakeOver } from "../snapshot/takeOver.ts";
+import { replayJournal } from "../storage/chain/journalReplay.ts";
+import { acquireLock } from "../storage/lock.ts";
+import { type Answering, whoAnswers } from "../diagnosis/whoAnswers.ts";
+import type { Recovery } from "./newChain.ts";
+
+/** Why a recovery must not be made. */
+export type RecoveryRefusal =
+  | { readonly code: "JOURNAL_UNUSABLE"; readonly fault: string }
+  | { readonly code: "OWN_PRODUCER_LOST" }
+  | { readonly code: "QUORUM_LEFT"; readonly left: number; readonly producers: number }
+  /** `earlier` is the line that the directory has logged. */
+  | { readonly code: "ALREADY_RECOVERED"; readonly earlier: string }
+  | { readonly code: "LOST_PRODUCER_ANSWERS"; readonly node: NamedNode }
+  | { readonly code: "PRODUCER_SILENT"; readonly node: NamedNode }
+  | { readonly code: "HEIGHT_UNKNOWN"; readonly node: NamedNode; readonly why: string | undefined }
+  | { readonly code: "BETTER_BLOCK"; readonly node: NamedNode; readonly theirs: BlockRank; readonly ours: BlockRank };
+
+/** Only producers have a name here, since the chain vouches for it. */
+export type NamedNode = Pick<ProducerEntry, "key" | "name">;
+
+/** Locks the directory of a stopped node, completes its databases, and runs `work`. Rejects with a StorageError. */
+export async function withStoppedNode<T>(
+  { dir, genesis }: NodeDirectory,
+  work: () => Promise<T>,
+): Promise<Result<T, RecoveryRefusal>> {
+  const lock = acquireLock(dir);
+  try {
+    finishTakeOver(dir);
+    const fault = replayJournal(dir, genesis.chainId, true);
+    return fault === undefined ? ok(await work()) : err({ code: "JOURNAL_UNUSABLE", fault });
+  } finally {
+    lock.release();
+  }
+}
+
+/** Refuses unless the loss of these producers stops the chain. */
+export function checkLoss({ node, last, lost }: Pick<Recovery, "node" | "last" | "lost">): RecoveryRefusal | undefined {
+  if (lost.includes(node.key.publicKey)) return { code: "OWN_PRODUCER_LOST" };
+  const isLeft = (key: string): boolean => !lost.includes(key);
+  if (!reachesAll(last.sets, (set) => quorumSize(node.genesis.engine, set), isLeft)) return undefined;
+  const left = last.producers.filter(({ key }) => isLeft(key)).length;
+  return { code: "QUORUM_LEFT", left, producers: last.producers.length };
+}
+
+/** Refuses a second chain from one directory: the two would contradict each other. */
+export function checkFirstRecovery(dir: string): RecoveryRefusal | undefined {
+  const earlier = lastRecovery(dir);
+  return earlier === undefined ? undefined : { code: "ALREADY_RECOVERED", earlier };
+}
+
+export interface Survey {
+  readonly nodes: readonly FoundNode[];
+  readonly refusal: RecoveryRefusal | undefined;
+}
+
+/** Asks the other nodes of the old chain for their last blocks. Rejects with a LinkError. */
+export async function surveyNodes({ node, application, last, lost }: Recovery): Promise<Survey> {
+  const answering = await whoAnswers({
+    node,
+    version: application.version,
+    engine: last.sets.current.engine ?? node.genesis.engine,
+    irreversibleHeight: last.height - last.undecided,
+    producers: last.producers,
+  });
+  return { nodes: nodesOf(node, last, lost, answering), refusal: checkAnswers(node, last, lost, answering) };
+}
+
+/** Refuses unless exactly the lost producers are silent, and no other node has a better block. */
+function checkAnswers(
+  { key }: NodeDirectory,
+  last: LastBlock,
+  lost: readonly string[],
+  answering: readonly Answering[],
+): RecoveryRefusal | undefined {
+  const { producers } = last;
+  const named = ({ key: of }: Answering): NamedNode =>
+    producers.find((each) => each.key === of) ?? { key: of, name: "" };
+  const alive = answering.find((each) => lost.includes(each.key));
+  if (alive !== undefined) return { code: "LOST_PRODUCER_ANSWERS", node: named(alive) };
+  const known = new Set([key.publicKey, ...lost, ...answering.map((each) => each.key)]);
+  const silent = producers.find((each) => !known.has(each.key));
+  if (silent !== undefined) return { code: "PRODUCER_SILENT", node: silent };
+  let best: { readonly node: NamedNode; readonly theirs: BlockRank } | undefined;
+  for (const each of answering) {
+    if (each.last === undefined) return { code: "HEIGHT_UNKNOWN", node: named(each), why: each.why };
+    if (isGreater(each.last, best?.theirs ?? last)) best = { node: named(each), theirs: each.last };
+  }
+  return best && { code: "BETTER_BLOCK", ...best, ours: last };
+}
+
+/** A node of the old chain. */
+export interface FoundNode {
+  readonly name: string;
+  readonly key: string;
+  readonly role: "producer" | "follower";
+  readonly state: "this directory" | "answers" | "no answer" | "lost";
+  /** Height of the block that a new chain from this node would continue; undefined: the node did not tell it. */
+  readonly height: number | undefined;
+}
+
+function nodesOf(
+  { key }: NodeDirectory,
+  { height, producers }: LastBlock,
+  lost: readonly string[],
+  answering: readonly Answering[],
+): FoundNode[] {
+  const found = ({ key: of, name }: ProducerEntry | Answering, role: FoundNode["role"]): FoundNode => {
+    if (of === key.publicKey) return { name, key: of, role, state: "this directory", height };
+    const answer = answering.find((each) => each.key === of);
+    if (answer !== undefined) return { name, key: of, role, state: "answers", height: answer.last?.height };
+    return { name, key: of, role, state: lost.includes(of) ? "lost" : "no answer", height: undefined };
+  };
+  const others = answering.filter((each) => producers.every((producer) => producer.key !== each.key));
+  return [...producers.map((each) => found(each, "producer")), ...others.map((each) => found(each, "follower"))];
+}
