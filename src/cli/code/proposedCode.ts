@@ -1,21 +1,15 @@
 /** Proposals that name code: their fields, and the operator's consent, without which no node runs the code. */
-import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { quorumSize } from "../../../chain/producers/producerSets.ts";
-import type { EngineName } from "../../../chain/genesis.ts";
 import { TERMS_RULES } from "../../../chain/versions.ts";
 import { nextAttempt } from "../../application/faultMessages.ts";
 import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
 import { isPackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
 import type { Producers } from "../../client/answers.ts";
-import type { CairnClient } from "../../client/index.ts";
-import { isNodes } from "../../diagnosis/network.ts";
 import { codeFile, findCode, readCode, removeCode, writeCode } from "../../directory/codeFiles.ts";
-import { printable } from "../../system/shownText.ts";
-import { answerOf, type ClientFlags } from "../client.ts";
+import type { ClientFlags } from "../client.ts";
 import { CliError, EXIT, orThrow } from "../error.ts";
-import { genesisIn, keyFor } from "../producers/ownNode.ts";
-import { colour, printError } from "../terminal.ts";
+import { genesisIn } from "../producers/ownNode.ts";
+import { printError } from "../terminal.ts";
 import { installCode, onceArrived } from "./code.ts";
 
 export interface CodeFlags {
@@ -130,48 +124,4 @@ function requireFitting(
       EXIT.no,
       `the proposal names version ${applicationVersion}, and its code has version ${version}`,
     );
-}
-
-/** The state of a proposal. */
-export interface Standing {
-  readonly client: CairnClient;
-  readonly chainId: string;
-  /** Engine of the proposed set. */
-  readonly engine: EngineName;
-  readonly now: Producers;
-}
-
-/**
- * Names the producers that would stop for lack of the proposed code, and warns if the missing approvals cannot keep a quorum.
- * Throws CliError 1 for code that lacks the version in force.
- */
-export async function checkCode(
-  { code, producers }: ProducerProposal,
-  dirs: readonly string[],
-  { client, chainId, engine, now }: Standing,
-): Promise<void> {
-  if (code === undefined) return;
-  const [file] = dirs.flatMap((dir) => findCode(dir, code) ?? []);
-  const { application = 1 } = now.versions ?? {};
-  if (file !== undefined && file.version < application)
-    throw new CliError(
-      EXIT.no,
-      `the proposed code has version ${file.version}, and version ${application} is in force`,
-    );
-  const { nodes } = await answerOf(client.get("/v1/nodes", {}, isNodes));
-  const consenting = new Set([
-    ...dirs.map((dir) => keyFor(dir, chainId).publicKey),
-    ...nodes.flatMap(({ key, application }) => (application?.installed.includes(code) === true ? key : [])),
-  ]);
-  const lacking = producers.filter(({ key }) => !consenting.has(key));
-  if (lacking.length === 0) return;
-  const names = lacking.map(({ key, name }) => printable(name) || key.slice(0, 12)).join(", ");
-  const lines = [`these producers stop at the change unless they approve or run cairn code install first: ${names}`];
-  const needed = quorumSize(engine, makeConfiguration(producers.map(({ key }) => key)));
-  const have = producers.length - lacking.length;
-  // Each approval that is still missing brings one more producer that has the code.
-  const coming = Math.max(0, now.approval.needed - now.producers.filter(({ key }) => consenting.has(key)).length);
-  if (have + coming < needed)
-    lines.push(`the chain would stop until they do: ${needed} producers must have the code, and ${have} have it`);
-  for (const line of lines) printError(colour("yellow", `cairn: ${line}`));
 }

@@ -3,16 +3,18 @@ import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalView } from "../../api/proposals.ts";
 import type { NodeKey } from "../../directory/keys.ts";
+import type { Asked } from "../../governance/checks.ts";
+import { engineOf, factsOf, toleranceText } from "../../governance/engine.ts";
 import { approvalsIn, isLive, withApprovals, withWithdrawal } from "../../node/proposals/signedProposal.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { print, printError, printResult, shortId } from "../terminal.ts";
-import { ask, type Asked, checkProposal, toldOf } from "./checks.ts";
-import { engineOf, factsOf, toleranceText } from "./engineProposal.ts";
+import { ask, checkProposal, tryUpgrade } from "./checks.ts";
 import { fileDifference, wholeProposalText } from "./fileDifference.ts";
 import { awaitSubmitted } from "./outcome.ts";
 import { askingOwnNode, keyFor } from "./ownNode.ts";
-import { approved, readProposal, writeProposal } from "./proposal.ts";
+import { approved } from "../../governance/proposalFile.ts";
+import { readProposal, writeProposal } from "./proposalFile.ts";
 import { findProposal, isProposalId, proposalsAt, publish } from "./published.ts";
 import {
   approvalLines,
@@ -23,7 +25,6 @@ import {
   indented,
   showBeforeSigning,
 } from "./shownProposals.ts";
-import { nodeIn, tryUpgrade } from "./upgradeTrials.ts";
 import { type CodeFlags, takeConsentBack, withConsent } from "../code/proposedCode.ts";
 
 export interface ApproveFlags extends ClientFlags, CodeFlags {
@@ -104,18 +105,17 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   const key = keyFor(dir, chainId);
   const difference = await fileDifference(proposal, dir, flags);
   showBeforeSigning(difference ? differenceText(difference, proposal.expiresAt) : wholeProposalText(proposal), flags);
-  const node = nodeIn(dir);
   const engine = engineOf(proposal);
   if (engine !== undefined) printError(`cairn: ${toleranceText(proposal.producers, engine)}`);
-  const trials = await withConsent(proposal, [dir], flags, {
-    check: () => tryUpgrade(proposal, node === undefined ? [] : [node], flags),
+  const tried = await withConsent(proposal, [dir], flags, {
+    check: () => tryUpgrade(proposal, dir, flags),
     confirm: () => confirmSigning([dir], flags),
   });
   const signed = approved(read, key);
   const out = flags.out ?? file;
   writeProposal(out, signed);
   const approvals = signed.approvals.map(({ producer }) => producer);
-  const told = toldOf(trials, factsOf(proposal.producers, engine));
+  const told = { ...factsOf(proposal.producers, engine), ...tried };
   return printResult(flags, { file: out, approvals, ...told, difference: difference ?? null }, () =>
     [
       `approved: this set in place of ${shortId(proposal.base)}, on chain ${shortId(chainId)}`,

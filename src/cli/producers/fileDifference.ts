@@ -7,12 +7,12 @@ import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/p
 import { type ProducerDifference, proposedDifference } from "../../application/producerDifference.ts";
 import { ClientError } from "../../client/index.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
+import { engineOf } from "../../governance/engine.ts";
 import { governedBy } from "../../node/proposals/pastChanges.ts";
 import { StorageError } from "../../storage/types.ts";
 import { timeText } from "../../system/shownText.ts";
 import { type ClientFlags, clientOf } from "../client.ts";
 import { colour, printError, shortId, table } from "../terminal.ts";
-import { engineOf } from "./engineProposal.ts";
 import { genesisIn, interfaceOf } from "./ownNode.ts";
 import { differenceAt, entryCells } from "./shownProposals.ts";
 

@@ -9,13 +9,14 @@ import type { ProducerDifference } from "../../application/producerDifference.ts
 import type { Producers } from "../../client/answers.ts";
 import { type CairnClient, ClientError, type Outcome, type PreparedTransaction } from "../../client/index.ts";
 import type { NodeKey } from "../../directory/keys.ts";
+import type { Asked } from "../../governance/checks.ts";
 import { answerOf, cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { explaining } from "../operate/operator.ts";
 import { colour, print, printError, printJson, printResult, shortId } from "../terminal.ts";
-import type { Asked, Told } from "./checks.ts";
+import type { Told } from "./checks.ts";
 import { skippedText, waitingText } from "./producers.ts";
-import { payloadOf, type ProposalFile } from "./proposal.ts";
+import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
 import { isProposals, proposalsAt, submittedByNodes } from "./published.ts";
 import { stateText } from "./shownProposals.ts";
 

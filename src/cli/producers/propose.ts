@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { Proposals, ProposalView } from "../../api/proposals.ts";
 import type { NodeKey } from "../../directory/keys.ts";
+import type { Asked } from "../../governance/checks.ts";
 import {
   approvalsIn,
   encodedProposal,
@@ -13,14 +14,14 @@ import {
 import { printable, timeText } from "../../system/shownText.ts";
 import type { ClientFlags } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { requireClosable } from "../followers/closing.ts";
 import { colour, print, printError, printResult, shortId } from "../terminal.ts";
-import { ask, type Asked, checkProposal } from "./checks.ts";
+import { ask, checkProposal, requireClosable } from "./checks.ts";
 import { type DraftFlags, draftOf, lifetimeOf, namesChange, requireChange } from "./draft.ts";
 import { type Approved, awaitSubmitted, submit } from "./outcome.ts";
 import { askingOwnNode, keyFor } from "./ownNode.ts";
 import { changeText } from "./producers.ts";
-import { approved, DEFAULT_FILE, merged, type ProposalFile, readProposal, tally, writeProposal } from "./proposal.ts";
+import { approved, merged, type ProposalFile, tally } from "../../governance/proposalFile.ts";
+import { DEFAULT_FILE, readProposal, writeProposal } from "./proposalFile.ts";
 import { entriesOf, proposalsAt, publish, submittedByNodes } from "./published.ts";
 import { confirmSigning, differenceAt, differenceText, headline, showBeforeSigning } from "./shownProposals.ts";
 import { withConsent } from "../code/proposedCode.ts";

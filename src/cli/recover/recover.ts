@@ -8,6 +8,7 @@ import { LinkError } from "../../../net/link/error.ts";
 import { findApplicationOf } from "../../directory/findApplication.ts";
 import { checkFree, DECISION_LOGS, type NodeDirectory, readNodeDirectory } from "../../directory/directory.ts";
 import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
+import { toleranceText } from "../../governance/engine.ts";
 import { type LastBlock, readLastBlock } from "../../recovery/lastBlock.ts";
 import {
   checkFirstRecovery,
@@ -21,7 +22,6 @@ import {
 import { StorageError } from "../../storage/types.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
-import { toleranceText } from "../producers/engineProposal.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { memberOf, namesOf, readEntry } from "../producers/proposedSet.ts";

@@ -5,7 +5,7 @@ import { PassThrough } from "node:stream";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { EXIT } from "../../../src/cli/error.ts";
-import { readProposal } from "../../../src/cli/producers/proposal.ts";
+import { readProposal } from "../../../src/cli/producers/proposalFile.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { createNetwork } from "../../../src/directory/network.ts";

@@ -8,8 +8,10 @@ import { accounts, allow } from "../../../src/accounts/v1/index.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import { openSource } from "../../../src/cli/inspect/inspectSource.ts";
 import { inspectHistory } from "../../../src/cli/inspect/inspectState.ts";
-import { tryUpgrade } from "../../../src/cli/producers/upgradeTrials.ts";
+import { wordsFor } from "../../../src/cli/producers/concernWords.ts";
 import { newSigner } from "../../../src/client/index.ts";
+import { forbids } from "../../../src/governance/concern.ts";
+import { trialConcerns } from "../../../src/governance/trials.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
 
@@ -23,10 +25,12 @@ const node = await startSoleNode(dir, Object.assign(notes, { unfit: "main.ts:4: 
 afterAll(() => node.stop());
 
 it("A move to the rules of the present sandbox is refused for an application that does not fit it", async () => {
-  const tried = (rulesVersion: number) =>
-    tryUpgrade({ rulesVersion } as never, [{ name: "node0", client: node.client }], {});
-  await expect(tried(SANDBOX_RULES)).rejects.toThrow(/main\.ts:4[^]*transactions may fail[^]*--force/);
-  expect(await tried(SANDBOX_RULES - 1)).toEqual([]);
+  const concernsAt = (rulesVersion: number) =>
+    Array.fromAsync(trialConcerns({ rulesVersion } as never, [{ name: "node0", client: node.client }]));
+  const [failed] = await concernsAt(SANDBOX_RULES);
+  expect([forbids(failed, false), forbids(failed, true)]).toEqual([true, false]);
+  expect(wordsFor(failed, { producers: [] }).refusal).toMatch(/main\.ts:4[^]*transactions may fail[^]*--force/);
+  expect(await concernsAt(SANDBOX_RULES - 1)).toEqual([]);
 });
 
 it("The history of an entry names the accounts that have changed it", async () => {

@@ -4,10 +4,11 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Result } from "../../../base/result.ts";
 import { decodePacked, type Packed } from "../../../src/application/loading/packedFile.ts";
-import { checkCode } from "../../../src/cli/code/proposedCode.ts";
+import { wordsFor } from "../../../src/cli/producers/concernWords.ts";
 import { codeFile, removeCode, writeCode } from "../../../src/directory/codeFiles.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { installedCodeOf } from "../../../src/directory/findApplication.ts";
+import { codeConcerns } from "../../../src/governance/code.ts";
 import { SILENT, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -118,16 +119,12 @@ test("a proposal warns if its approvals leave too few producers with the code", 
       engine: "bft",
       now: { producers, approval: { needed } },
     };
-    const written = vi.spyOn(process.stderr, "write").mockReturnValue(true);
-    try {
-      await checkCode({ base: "", changesBefore: 0, producers, code: SECOND.code }, [], standing as never);
-      return written.mock.calls.join();
-    } finally {
-      written.mockRestore();
-    }
+    const proposal = { base: "", changesBefore: 0, producers, code: SECOND.code };
+    const concerns = await Array.fromAsync(codeConcerns(proposal, [], standing as never));
+    return concerns.flatMap((concern) => wordsFor(concern, proposal).warnings).join("\n");
   };
   expect(await warningsWith(1)).toContain("3 producers must have the code, and 1 have it");
-  expect(await warningsWith(3)).toMatch(/install first: b, c, d\S*\n$/);
+  expect(await warningsWith(3)).toMatch(/install first: b, c, d$/);
 });
 
 test("code with a newer built-in is not packed, and fails its trial", async () => {

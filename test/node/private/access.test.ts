@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import { TERMS_RULES } from "../../../chain/versions.ts";
-import { requireClosable } from "../../../src/cli/followers/closing.ts";
+import { requireClosable } from "../../../src/cli/producers/checks.ts";
 import type { Peers, Producers } from "../../../src/client/answers.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { accessProblems } from "../../../src/node/health/health.ts";

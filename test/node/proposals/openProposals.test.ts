@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { decodeProducerChange, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { SignedProposal } from "../../../src/api/proposals.ts";
-import { approved } from "../../../src/cli/producers/proposal.ts";
+import { approved } from "../../../src/governance/proposalFile.ts";
 import { type NodeKey, nodeKeyFromSeed } from "../../../src/directory/keys.ts";
 import { OpenProposals, TURN_MS } from "../../../src/node/proposals/openProposals.ts";
 import {

@@ -1,13 +1,13 @@
 /** Whether the producers of a proposed set are up and could vote, as one node sees the network. */
-import type { EngineName } from "../../../chain/genesis.ts";
-import { makeConfiguration } from "../../../chain/producers/configuration.ts";
-import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { quorumSize } from "../../../chain/producers/producerSets.ts";
-import { NEWCOMER_RULES } from "../../../chain/versions.ts";
-import type { EngineStatus } from "../../../consensus/engine.ts";
-import { isAddress, parseAddress } from "../../../net/link/address.ts";
-import type { Peers, Producers } from "../../client/answers.ts";
-import { printable } from "../../system/shownText.ts";
+import type { EngineName } from "../../chain/genesis.ts";
+import { makeConfiguration } from "../../chain/producers/configuration.ts";
+import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { quorumSize } from "../../chain/producers/producerSets.ts";
+import { NEWCOMER_RULES } from "../../chain/versions.ts";
+import type { EngineStatus } from "../../consensus/engine.ts";
+import { isAddress, parseAddress } from "../../net/link/address.ts";
+import type { Peers, Producers } from "../client/answers.ts";
+import { printable } from "../system/shownText.ts";
 
 /** The network as a node sees it. */
 export interface NetworkView {

@@ -3,29 +3,23 @@
  * adds a signature and passes the file on. Nothing in it is secret.
  */
 import { z } from "zod";
-import { equalBytes } from "../../../base/bytes.ts";
-import { err, ok, type Result } from "../../../base/result.ts";
-import { PRODUCERS_MAX } from "../../../chain/constants.ts";
-import { isUsableKey } from "../../../chain/block/ed25519.ts";
-import { ENGINE_NAMES } from "../../../chain/genesis.ts";
+import { equalBytes } from "../../base/bytes.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { PRODUCERS_MAX } from "../../chain/constants.ts";
+import { isUsableKey } from "../../chain/block/ed25519.ts";
+import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import {
   type Approval,
   approvalDigest,
   encodeProducerChange,
   type ProducerProposal,
   producerProposalMessage,
-} from "../../../chain/producers/producerChange.ts";
-import { VERSION_MAX } from "../../../chain/versions.ts";
-import type { NodeKey } from "../../directory/keys.ts";
-import { issueOf } from "../../directory/zodIssue.ts";
-import { verifySignature } from "../../system/signatures.ts";
-import { whyNotRead, whyNotWritten } from "../../system/systemError.ts";
-import { jsonFault, readText } from "../../system/textFile.ts";
-import { writeWhole } from "../../system/wholeFile.ts";
-import { CliError, EXIT } from "../error.ts";
-
-/** Name of the file if the user gives none. */
-export const DEFAULT_FILE = "proposal.json";
+} from "../../chain/producers/producerChange.ts";
+import { VERSION_MAX } from "../../chain/versions.ts";
+import type { NodeKey } from "../directory/keys.ts";
+import { issueOf } from "../directory/zodIssue.ts";
+import { verifySignature } from "../system/signatures.ts";
+import { jsonFault } from "../system/textFile.ts";
 
 const PROPOSAL_FORMAT = "cairn-producer-proposal-1";
 
@@ -149,26 +143,4 @@ export function merged(one: ProposalFile, other: ProposalFile): ProposalFile | u
 /** Payload of the transaction that makes the change. */
 export function payloadOf({ proposal, approvals }: ProposalFile): Uint8Array {
   return encodeProducerChange({ proposal, approvals });
-}
-
-/** Throws CliError 3. */
-export function readProposal(file: string): ProposalFile {
-  let text: string;
-  try {
-    text = readText(file, PROPOSAL_MAX_BYTES);
-  } catch (error) {
-    throw new CliError(EXIT.unreachable, whyNotRead(file, error));
-  }
-  const parsed = parseProposal(text);
-  if (parsed.ok) return parsed.value;
-  throw new CliError(EXIT.unreachable, `${file}: ${parsed.error}`);
-}
-
-/** Writes the whole file or nothing: a full disk must not cost the approvals in it. */
-export function writeProposal(file: string, proposal: ProposalFile): void {
-  try {
-    writeWhole(file, proposalText(proposal));
-  } catch (error) {
-    throw new CliError(EXIT.unreachable, whyNotWritten(file, error));
-  }
 }

@@ -1,0 +1,159 @@
+/** The words in which commands tell the concerns of a proposal. */
+import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import { ENGINE_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
+import type { Concern, Tried } from "../../governance/concern.ts";
+import { factsOf, toleranceText } from "../../governance/engine.ts";
+import { printable } from "../../system/shownText.ts";
+import { shortId, table } from "../terminal.ts";
+
+export interface ConcernWords {
+  /** The error if the concern forbids the proposal. */
+  readonly refusal?: string;
+  /** The output of `--json` beside that error. */
+  readonly refusedJson?: object;
+  /** Lines for standard error if the command continues. */
+  readonly warnings?: readonly string[];
+  /** A line for standard error that is no warning. */
+  readonly note?: string;
+  /** Text for standard output, which `--json` leaves out. */
+  readonly report?: string;
+}
+
+/** The members of a proposal that the words mention. */
+export type Subject = Pick<ProducerProposal, "producers" | "applicationVersion" | "code">;
+
+const FORCE = "or override with --force";
+const UPGRADE_FIRST = "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade";
+const VERSIONS = {
+  rules: { of: "the rules of the chain", remedy: "Install the new release of Cairn there first" },
+  application: { of: "the application", remedy: "Restart them with the new application first" },
+} as const;
+
+export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
+  switch (concern.code) {
+    case "ENGINE_NEEDS_RULES": {
+      const why = `the chain has version ${concern.rules} of the rules, and another engine needs version ${ENGINE_RULES}`;
+      return { refusal: `--engine: ${why}\n${UPGRADE_FIRST}` };
+    }
+    case "TOLERANCE":
+      return { note: `cairn: ${toleranceText(concern.producers, concern.engine)}` };
+    case "NO_FAILURE_TOLERATED": {
+      const remedy = `Add producers, so that there are at least ${concern.engine === "bft" ? 4 : 3},`;
+      const refusedJson = { status: "not proposed", ...factsOf(proposal.producers, concern.engine) };
+      return { ...unsafe(["the chain would stop at the first failure"], remedy), refusedJson };
+    }
+    case "BYZANTINE_TRUSTED": {
+      const { engine, accused } = concern;
+      const names = accused.map(({ key, name }) => `${printable(name) || "-"} (${shortId(key)})`).join(", ");
+      const why = `there is evidence that these producers are Byzantine, and ${engine} trusts every producer: ${names}`;
+      const liars = accused.map(({ key }) => key);
+      const refusedJson = { status: "not proposed", ...factsOf(proposal.producers, engine), liars };
+      return { ...unsafe([why], "Add --remove or --replace for them,"), refusedJson };
+    }
+    case "VERSIONS_LACKING": {
+      const each = concern.lacking.map(({ kind, version, names }) => {
+        const why = `these nodes lack version ${version} of ${VERSIONS[kind].of}, and would stop`;
+        return unsafe([`${why}: ${names.map(printable).join(", ")}`], `${VERSIONS[kind].remedy},`);
+      });
+      return {
+        refusal: each.map(({ refusal }) => refusal).join("\n"),
+        warnings: each.flatMap(({ warnings }) => warnings),
+      };
+    }
+    case "CODE_OUTDATED":
+      return {
+        refusal: `the proposed code has version ${concern.version}, and version ${concern.inForce} is in force`,
+      };
+    case "CODE_NOT_INSTALLED": {
+      const names = concern.producers.map(nameOf).join(", ");
+      return warning(
+        `these producers stop at the change unless they approve or run cairn code install first: ${names}`,
+      );
+    }
+    case "CODE_LACKS_QUORUM":
+      return warning(
+        `the chain would stop until they do: ${concern.needed} producers must have the code, and ${concern.have} have it`,
+      );
+    case "NOT_TRIED":
+      return warning(`${concern.node} has not tried ${triedText(proposal)}: ${concern.why}`);
+    case "TRIAL_FAILED": {
+      const { trials } = concern;
+      const faults = trials.flatMap(({ node, trial }) =>
+        trial?.works === false ? `${node}: ${triedText(proposal)} fails its trial: ${trial.because ?? ""}` : [],
+      );
+      const harm = trials.some(({ trial }) => trial?.unfit)
+        ? `Its transactions may fail from version ${SANDBOX_RULES} of the rules on`
+        : "The chain would skip this version permanently";
+      return { ...unsafe(faults, `${harm}. Fix it first,`), refusedJson: { status: "trial failed", trials } };
+    }
+    case "MIGRATION_BLOCKS": {
+      const why = `the migration runs for ${concern.stepMs} ms without a yield, and blocks its node meanwhile`;
+      return warning(`${concern.node}: ${why}; this can cause an election`);
+    }
+    case "TRIED": {
+      const rows = concern.trials.flatMap(rowsOf);
+      return rows.length === 0 ? {} : { report: `${triedText(proposal)} would change\n${table(HEAD, rows)}\n` };
+    }
+    case "NO_QUORUM": {
+      const faults = concern.faults.map((fault) => `no quorum would be left: ${fault}`);
+      const warnings = concern.faults.map((fault) => `cairn: no quorum, as this node sees it: ${fault}`);
+      return { ...unsafe(faults, "The chain could stop. Start the missing producers first,"), warnings };
+    }
+    case "PRODUCERS_ABSENT":
+      return unsafe(concern.faults, "Start it as a follower first, and check its key and address;");
+    case "PRODUCERS_UNFIT":
+      return unsafe(concern.faults, "Create the node again with a new key (cairn join), and propose that key;");
+    case "PRIVATE_NEEDS_RULES": {
+      const why = `the chain has version ${concern.rules} of the rules, and a private chain needs version ${TERMS_RULES}`;
+      const names = concern.outdated.map((each) => `${nameOf(each)} (${each.role})`);
+      const outdated =
+        names.length > 0
+          ? `These nodes run a release before 0.3.0, which cannot refuse outsiders: ${names.join(", ")}`
+          : "No peer of the asked node runs a release before 0.3.0; use --url to ask more nodes";
+      return { refusal: `--private: ${why}\n${outdated}\n${UPGRADE_FIRST}` };
+    }
+    case "CUT_OFF": {
+      const warnings = [
+        "cairn: no producer has admitted these nodes, so they are disconnected when the chain becomes private:",
+        ...concern.nodes.map(({ key, name }) => `  ${printable(name) || "-"}  ${key}`),
+        "Admit a node, before or afterwards, with: cairn followers admit DIR KEY --name NAME",
+      ];
+      return concern.nodes.length === 0 ? {} : { warnings };
+    }
+  }
+}
+
+/** Words for faults that `--force` turns into warnings. */
+function unsafe(
+  faults: readonly string[],
+  remedy: string,
+): { readonly refusal: string; readonly warnings: readonly string[] } {
+  return { refusal: `${faults.join("\n")}\n${remedy} ${FORCE}`, warnings: faults.map((fault) => `cairn: ${fault}`) };
+}
+
+function warning(text: string): ConcernWords {
+  return { warnings: [`cairn: ${text}`] };
+}
+
+function nameOf({ key, name }: Pick<ProducerEntry, "key" | "name">): string {
+  return printable(name) || shortId(key);
+}
+
+/** Names what the nodes try for a proposal. */
+function triedText({ applicationVersion, code }: Subject): string {
+  if (applicationVersion !== undefined) return `version ${applicationVersion} of the application`;
+  return code === undefined ? "the application" : "the proposed code";
+}
+
+const HEAD = ["COLLECTION", "ADDED", "CHANGED", "DELETED", "TRIED BY", "BLOCK", "TIME"];
+
+function rowsOf({ node, trial }: Tried): string[][] {
+  const { collections = [], height = 0, durationMs = 0 } = trial ?? {};
+  return collections.map(({ name, ...counts }) => [
+    name,
+    ...[counts.added, counts.changed, counts.deleted].map(String),
+    node,
+    String(height),
+    `${(durationMs / 1000).toFixed(1)} s`,
+  ]);
+}

@@ -1,0 +1,121 @@
+/** Checks that run before a producer signs a proposal or submits it: the change must not stop the chain. */
+import type { EngineName } from "../../chain/genesis.ts";
+import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { ENGINE_RULES } from "../../chain/versions.ts";
+import type { NodeStatus, Producers } from "../client/answers.ts";
+import type { CairnClient } from "../client/index.ts";
+import { isNodes } from "../diagnosis/network.ts";
+import { answersOf } from "./answering.ts";
+import { cutOffNodes } from "./closing.ts";
+import { codeConcerns, type Signer } from "./code.ts";
+import type { Concern, LackingVersion } from "./concern.ts";
+import { engineConcerns, engineOf } from "./engine.ts";
+import {
+  absentProducers,
+  type NetworkView,
+  quorumFaults,
+  runningSet,
+  toBeDialed,
+  unfitProducers,
+} from "./readiness.ts";
+import { type NamedClient, trialConcerns } from "./trials.ts";
+
+/** The node that is asked, and its answers. */
+export interface Asked {
+  readonly client: CairnClient;
+  readonly status: NodeStatus;
+  readonly now: Producers;
+}
+
+export interface CheckOptions {
+  /** Nodes that are asked about themselves and their neighbours. */
+  readonly nodes: readonly NamedClient[];
+  /** Nodes that try an upgrade. */
+  readonly triers: readonly NamedClient[];
+  readonly signers: readonly Signer[];
+  /** An engine to check the set under, if the proposal brings none. */
+  readonly engine?: EngineName | undefined;
+  /** The operator insists, so the new producers are not looked for. */
+  readonly force?: boolean | undefined;
+}
+
+/**
+ * Yields the concerns of a proposal. Any approval may be the last one, so every signer runs these checks. Later checks run code
+ * and dial nodes, so callers stop at the first concern that `forbids` the proposal. Rejects with a ClientError.
+ */
+export async function* concernsOf(
+  proposal: ProducerProposal,
+  { client, status, now }: Asked,
+  options: CheckOptions,
+): AsyncGenerator<Concern> {
+  const { node, consensus, head } = status;
+  const clients = options.nodes.map((each) => each.client);
+  const engine = engineOf(proposal);
+  const { rules = 1 } = now.versions ?? {};
+  if (engine !== undefined && rules < ENGINE_RULES) yield { code: "ENGINE_NEEDS_RULES", rules };
+  const named = engine ?? options.engine;
+  if (named !== undefined) yield* engineConcerns(client, proposal.producers, named);
+  const peers = await client.peers();
+  const lacking = lackingVersions(proposal, [node, ...peers.peers]);
+  if (lacking.length > 0) yield { code: "VERSIONS_LACKING", lacking };
+  yield* codeConcerns(proposal, options.signers, { client, engine: engine ?? consensus.engine, now });
+  yield* trialConcerns(proposal, options.triers);
+
+  const statuses = await answersOf(clients, (each, limit) => each.status(limit));
+  const ownStatuses = new Map(statuses.map((each) => [each.node.key, each.consensus.status]));
+  const view = { engine: consensus.engine, producers: now, peers, head: head.height, ownStatuses };
+  const running = runningSet(proposal, now);
+  const faults = quorumFaults(running, view, engine);
+  if (faults.length > 0) yield { code: "NO_QUORUM", faults };
+  if (options.force !== true) {
+    const absent = await findAbsent(running, view, status);
+    if (absent.length > 0) yield { code: "PRODUCERS_ABSENT", faults: absent };
+    // Chains with earlier rules would depend on such a producer at once.
+    const unfit = unfitProducers(running, await problemsOf(client, statuses));
+    if (unfit.length > 0) yield { code: "PRODUCERS_UNFIT", faults: unfit };
+  }
+  if (proposal.private === true) yield { code: "CUT_OFF", nodes: await cutOffNodes(clients) };
+}
+
+function lackingVersions(
+  { rulesVersion = 1, applicationVersion = 1, code }: ProducerProposal,
+  nodes: readonly Pick<NodeStatus["node"], "name" | "understands">[],
+): LackingVersion[] {
+  const wanted = [
+    ["rules", rulesVersion],
+    // Proposed code brings its version to the nodes.
+    ["application", code === undefined ? applicationVersion : 1],
+  ] as const;
+  return wanted.flatMap(([kind, version]) => {
+    const names = nodes.filter(({ understands }) => (understands?.[kind] ?? 1) < version).map(({ name }) => name);
+    return names.length === 0 ? [] : { kind, version, names };
+  });
+}
+
+/** Describes the new producers that run nowhere, or that the others could not reach: a typo is enough for either. */
+async function findAbsent(
+  next: readonly ProducerEntry[],
+  view: NetworkView,
+  { chainId, node }: NodeStatus,
+): Promise<string[]> {
+  const dialed = toBeDialed(next, view).filter(({ key }) => key !== node.key);
+  const { understands = { rules: 1, application: 1 } } = node;
+  const found =
+    dialed.length === 0
+      ? new Set<string>()
+      : await (await import("../diagnosis/whoAnswers.ts")).findNodes(dialed, { chainId, understands });
+  return absentProducers(next, view, dialed, found);
+}
+
+/** Codes of the problems that nodes report of themselves, by key: to their neighbours, or in these statuses. */
+async function problemsOf(
+  client: CairnClient,
+  statuses: readonly NodeStatus[],
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  // Earlier releases do not know the other nodes.
+  const [{ nodes = [] } = {}] = await answersOf([client], (each, limit) => each.get("/v1/nodes", limit, isNodes));
+  return new Map([
+    ...nodes.map(({ key, problems = [] }) => [key, problems] as const),
+    ...statuses.map(({ node, problems = [] }) => [node.key, problems.map(({ code }) => code)] as const),
+  ]);
+}

@@ -1,0 +1,47 @@
+/** Checks that enough producers can run the code that a proposal names. */
+import { makeConfiguration } from "../../chain/producers/configuration.ts";
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { quorumSize } from "../../chain/producers/producerSets.ts";
+import type { EngineName } from "../../chain/genesis.ts";
+import type { Producers } from "../client/answers.ts";
+import type { CairnClient } from "../client/index.ts";
+import { isNodes } from "../diagnosis/network.ts";
+import { findCode } from "../directory/codeFiles.ts";
+import type { Concern } from "./concern.ts";
+
+/** A producer that is about to sign a proposal, and so consents to its code. */
+export interface Signer {
+  readonly dir: string;
+  readonly key: string;
+}
+
+interface Standing {
+  readonly client: CairnClient;
+  /** Engine of the proposed set. */
+  readonly engine: EngineName;
+  readonly now: Producers;
+}
+
+export async function* codeConcerns(
+  { code, producers }: ProducerProposal,
+  signers: readonly Signer[],
+  { client, engine, now }: Standing,
+): AsyncGenerator<Concern> {
+  if (code === undefined) return;
+  const [file] = signers.flatMap(({ dir }) => findCode(dir, code) ?? []);
+  const { application: inForce = 1 } = now.versions ?? {};
+  if (file !== undefined && file.version < inForce) yield { code: "CODE_OUTDATED", version: file.version, inForce };
+  const { nodes } = await client.get("/v1/nodes", {}, isNodes);
+  const consenting = new Set([
+    ...signers.map(({ key }) => key),
+    ...nodes.flatMap(({ key, application }) => (application?.installed.includes(code) === true ? key : [])),
+  ]);
+  const lacking = producers.filter(({ key }) => !consenting.has(key));
+  if (lacking.length === 0) return;
+  yield { code: "CODE_NOT_INSTALLED", producers: lacking };
+  const needed = quorumSize(engine, makeConfiguration(producers.map(({ key }) => key)));
+  const have = producers.length - lacking.length;
+  // Each approval that is still missing brings one more producer that has the code.
+  const coming = Math.max(0, now.approval.needed - now.producers.filter(({ key }) => consenting.has(key)).length);
+  if (have + coming < needed) yield { code: "CODE_LACKS_QUORUM", needed, have };
+}

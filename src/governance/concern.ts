@@ -1,0 +1,74 @@
+/** What the checks of a proposal find. */
+import type { EngineName } from "../../chain/genesis.ts";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import type { Versions } from "../../chain/versions.ts";
+import type { Peers } from "../client/answers.ts";
+import type { UpgradeTrial } from "../http/routes/upgradeRoutes.ts";
+
+export type Concern =
+  | { readonly code: "ENGINE_NEEDS_RULES"; readonly rules: number }
+  /** The set and the engine from which the tolerated failures follow. */
+  | { readonly code: "TOLERANCE"; readonly engine: EngineName; readonly producers: readonly ProducerEntry[] }
+  | { readonly code: "NO_FAILURE_TOLERATED"; readonly engine: EngineName }
+  | { readonly code: "BYZANTINE_TRUSTED"; readonly engine: EngineName; readonly accused: readonly ProducerEntry[] }
+  | { readonly code: "VERSIONS_LACKING"; readonly lacking: readonly LackingVersion[] }
+  | { readonly code: "CODE_OUTDATED"; readonly version: number; readonly inForce: number }
+  | { readonly code: "CODE_NOT_INSTALLED"; readonly producers: readonly ProducerEntry[] }
+  /** Even after the missing approvals, fewer producers than a quorum have the code. */
+  | { readonly code: "CODE_LACKS_QUORUM"; readonly needed: number; readonly have: number }
+  | { readonly code: "NOT_TRIED"; readonly node: string; readonly why: string }
+  | { readonly code: "TRIAL_FAILED"; readonly trials: readonly Tried[] }
+  | { readonly code: "MIGRATION_BLOCKS"; readonly node: string; readonly stepMs: number }
+  | { readonly code: "TRIED"; readonly trials: readonly Tried[] }
+  | { readonly code: "NO_QUORUM"; readonly faults: readonly string[] }
+  | { readonly code: "PRODUCERS_ABSENT"; readonly faults: readonly string[] }
+  | { readonly code: "PRODUCERS_UNFIT"; readonly faults: readonly string[] }
+  /** `outdated` are the nodes that lack the rules of private chains. */
+  | { readonly code: "PRIVATE_NEEDS_RULES"; readonly rules: number; readonly outdated: Peers["peers"] }
+  | { readonly code: "CUT_OFF"; readonly nodes: readonly CutOff[] };
+
+/** `fatal`: the change cannot work. `unsafe`: it can harm the chain, so an operator has to insist. `notice`: neither. */
+const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice">> = {
+  ENGINE_NEEDS_RULES: "fatal",
+  TOLERANCE: "notice",
+  NO_FAILURE_TOLERATED: "unsafe",
+  BYZANTINE_TRUSTED: "unsafe",
+  VERSIONS_LACKING: "unsafe",
+  CODE_OUTDATED: "fatal",
+  CODE_NOT_INSTALLED: "notice",
+  CODE_LACKS_QUORUM: "notice",
+  NOT_TRIED: "notice",
+  TRIAL_FAILED: "unsafe",
+  MIGRATION_BLOCKS: "notice",
+  TRIED: "notice",
+  NO_QUORUM: "unsafe",
+  PRODUCERS_ABSENT: "unsafe",
+  PRODUCERS_UNFIT: "unsafe",
+  PRIVATE_NEEDS_RULES: "fatal",
+  CUT_OFF: "notice",
+};
+
+/** Whether a concern forbids signing the proposal. @param force whether the operator insists */
+export function forbids({ code }: Concern, force: boolean): boolean {
+  return SEVERITIES[code] === "fatal" || (SEVERITIES[code] === "unsafe" && !force);
+}
+
+/** A version that a proposal brings, and the names of the nodes that would halt for lack of it. */
+export interface LackingVersion {
+  readonly kind: keyof Versions;
+  readonly version: number;
+  readonly names: readonly string[];
+}
+
+/** A node that was asked for a trial. `untried` says why there was none. */
+export interface Tried {
+  readonly node: string;
+  readonly trial?: UpgradeTrial;
+  readonly untried?: string;
+}
+
+/** A node that has a link and is not admitted. */
+export interface CutOff {
+  readonly key: string;
+  readonly name: string;
+}
