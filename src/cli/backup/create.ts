@@ -9,9 +9,10 @@ import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 import { StorageError } from "../../storage/types.ts";
 import { timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
+import { cliErrorOf } from "../client.ts";
 import { fetchCode } from "../code/code.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { isUrlOf, openSource } from "../inspect/inspectSource.ts";
+import { isUrlOf, openSource } from "../inspect/openSource.ts";
 import { printError, printResult } from "../terminal.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 
@@ -73,7 +74,7 @@ function failureOf(error: unknown, folder: string): unknown {
       error.message,
     );
   }
-  if (!(error instanceof Error && "syscall" in error)) return error;
+  if (!(error instanceof Error && "syscall" in error)) return cliErrorOf(error);
   return new CliError(EXIT.unreachable, `${whyNotWritten(folder, error)}; nothing was added`);
 }
 

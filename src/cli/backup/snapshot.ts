@@ -18,11 +18,11 @@ import { StorageError } from "../../storage/types.ts";
 import { printable } from "../../system/shownText.ts";
 import { messageOf, systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
 import { writeNewFile } from "../../system/streamedFile.ts";
+import { isUrlOf } from "../inspect/openSource.ts";
 import { withProgress } from "./progressLine.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
-import { isUrlOf } from "../inspect/inspectSource.ts";
 import { applicationOfChain, chosenApplication } from "../setup/project.ts";
 import { durationText, fields, print, printError, printJson, printResult } from "../terminal.ts";
 

@@ -1,6 +1,7 @@
 /** The subcommands of `cairn inspect`. Each reads its arguments before it opens the node or the directory. */
 import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 import { StorageError } from "../../storage/types.ts";
+import { cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { asHex } from "../input.ts";
 import { inspectBlock, inspectBlocks } from "./inspectBlocks.ts";
@@ -10,11 +11,12 @@ import { inspectForks } from "./inspectForks.ts";
 import { inspectLost } from "./inspectLost.ts";
 import { inspectProof, type ProofKind } from "./inspectProof.ts";
 import { inspectCertificates, inspectEvidence, inspectVotes } from "./inspectRecords.ts";
-import { openSource, type Source } from "./inspectSource.ts";
+import type { Source } from "../../inspect/source/source.ts";
 import { inspectHistory } from "./inspectState.ts";
 import { inspectSummary } from "./inspectSummary.ts";
 import { digitsOf, inspectTransactions, inspectTx, type SearchFlags } from "./inspectTransactions.ts";
 import { inspectVerify, type VerifyFlags } from "./inspectVerify.ts";
+import { openSource } from "./openSource.ts";
 
 export function summaryCommand(where: string, flags: InspectFlags): Promise<ExitStatus> {
   return withSource(where, flags, (source) => inspectSummary(source, flags));
@@ -116,7 +118,7 @@ async function withErrors(work: () => Promise<ExitStatus>): Promise<ExitStatus> 
   try {
     return await work();
   } catch (error) {
-    if (!(error instanceof StorageError)) throw error;
+    if (!(error instanceof StorageError)) throw cliErrorOf(error);
     const isDamage = error.code === "DAMAGED" || error.code === "TRUNCATED";
     throw new CliError(isDamage ? EXIT.no : EXIT.unreachable, error.message);
   }

@@ -2,14 +2,15 @@
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { type SignersAnswer, signersOf } from "../../http/history/producerHistory.ts";
 import type { BlockAnswer } from "../../http/routes/blockRoutes.ts";
+import { missingBlocks, missingReceipts } from "../../inspect/source/gaps.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { fields, shortId, table } from "../terminal.ts";
-import { incomplete, missingBlocks, missingReceipts, noSuchBlock } from "./gaps.ts";
+import { incomplete, noSuchBlock } from "./gaps.ts";
 import { type InspectFlags, type RangeFlags, rangeIn, showResult } from "./inspectFlags.ts";
 import { showLostBlock } from "./inspectLost.ts";
 import { namesIn } from "./inspectNames.ts";
-import type { Source } from "./inspectSource.ts";
+import type { Source } from "../../inspect/source/source.ts";
 import { doesText } from "./inspectTransactions.ts";
 
 export async function inspectBlocks(source: Source, flags: RangeFlags): Promise<ExitStatus> {

@@ -1,15 +1,15 @@
 /** `cairn inspect WHERE export`: writes exactly the blocks that were asked for, or fails. */
 import { once } from "node:events";
 import { exportBlocks, type ExportedBlock, type ExportFormat } from "../../inspect/exportChain.ts";
+import { missingReceipts } from "../../inspect/source/gaps.ts";
 import { type Sink, writeNewFile } from "../../system/streamedFile.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { shareText, type ShowProgress, withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { heightIn, wholeNumber } from "../input.ts";
 import { printError, printJson } from "../terminal.ts";
-import { missingReceipts } from "./gaps.ts";
 import type { RangeFlags } from "./inspectFlags.ts";
-import type { Source } from "./inspectSource.ts";
+import type { Source } from "../../inspect/source/source.ts";
 
 export interface ExportFlags extends RangeFlags {
   readonly format?: ExportFormat;

@@ -1,13 +1,15 @@
 /** The flags that subcommands of `cairn inspect` share, and where an answer goes. */
 import { existsSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
+import type { Range } from "../../inspect/source/search.ts";
 import { harmless } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { writeNew } from "../../system/wholeFile.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { heightIn, wholeNumber } from "../input.ts";
 import { printError, printResult } from "../terminal.ts";
-import { isUrlOf, type Source } from "./inspectSource.ts";
+import type { Source } from "../../inspect/source/source.ts";
+import { isUrlOf } from "./openSource.ts";
 
 /** The flags of every subcommand. */
 export interface InspectFlags {
@@ -44,13 +46,6 @@ export function checkFlags(where: string, flags: InspectFlags, executes: boolean
 
 const LIMIT_DEFAULT = "20";
 const LIMIT_MAX = 100_000;
-
-export interface Range {
-  /** Undefined: the user has named no first block. */
-  readonly from: number | undefined;
-  readonly to: number;
-  readonly limit: number;
-}
 
 /**
  * Reads `--from`, `--to` and `--limit`. Throws CliError.

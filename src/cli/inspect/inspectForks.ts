@@ -5,7 +5,7 @@ import type { ExitStatus } from "../error.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { lostText, lostWithOutcomes } from "./inspectLost.ts";
 import { type NameOf, namesIn } from "./inspectNames.ts";
-import type { Source } from "./inspectSource.ts";
+import type { Source } from "../../inspect/source/source.ts";
 import { colour, shortId } from "../terminal.ts";
 
 export async function inspectForks(source: Source, flags: InspectFlags): Promise<ExitStatus> {

@@ -7,7 +7,7 @@ import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { colour, fields, shortId, table } from "../terminal.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { type NameOf, namesIn } from "./inspectNames.ts";
-import type { Source } from "./inspectSource.ts";
+import type { Source } from "../../inspect/source/source.ts";
 import { doesText } from "./inspectTransactions.ts";
 
 /** Number of transactions that the list of all lost blocks prints for each. */

@@ -7,7 +7,7 @@ import { printError } from "../terminal.ts";
 import { noSuchBlock } from "./gaps.ts";
 import { findBlock } from "./inspectBlocks.ts";
 import { type KeyFlags, showResult } from "./inspectFlags.ts";
-import type { ProofSubject, Source } from "./inspectSource.ts";
+import type { ProofSubject, Source } from "../../inspect/source/source.ts";
 import { stateKeyOf } from "./inspectState.ts";
 import { findTransaction } from "./inspectTransactions.ts";
 

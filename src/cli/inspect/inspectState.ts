@@ -17,13 +17,15 @@ import { FIRST_STATE_FILE, firstStateBeside } from "../../directory/firstStateFi
 import { parseGenesis, toGenesis } from "../../directory/genesisFile.ts";
 import { transactionContentJson } from "../../http/json/blockJson.ts";
 import { type EntryChange, followEntry } from "../../inspect/entryHistory.ts";
+import { missingHistory } from "../../inspect/source/gaps.ts";
+import { type Range, searchRange } from "../../inspect/source/search.ts";
 import { bytesJson } from "../../kv/kvJson.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { shortId, table } from "../terminal.ts";
-import { type InspectFlags, type KeyFlags, type Range, type RangeFlags, rangeIn } from "./inspectFlags.ts";
-import type { Source } from "./inspectSource.ts";
-import { missingHistory, searchRange, showCovered, transactionsTable } from "./inspectTransactions.ts";
+import { type InspectFlags, type KeyFlags, type RangeFlags, rangeIn } from "./inspectFlags.ts";
+import type { Source } from "../../inspect/source/source.ts";
+import { showCovered, showSearch, transactionsTable } from "./inspectTransactions.ts";
 
 /** A key of the built-in application, or an entry of a collection. */
 export type StateKey = { readonly range: KeyRange } & (
@@ -65,7 +67,7 @@ export async function inspectHistory(source: Source, text: string, flags: RangeF
   if (named.collection !== undefined) return entryHistory(source, named, range, flags);
   const key = bytesJson(named.key);
   const wanted = { key: toBase64Url(named.key), encoding: "base64url" } as const;
-  const found = await searchRange(source, wanted, range);
+  const found = await searchRange(source, wanted, range, showSearch);
   const isOfKey = (operation: object): boolean =>
     JSON.stringify((Object.values(operation)[0] as { readonly key?: unknown }).key) === JSON.stringify(key);
   const answer = { key, ...found };
@@ -84,7 +86,7 @@ async function entryHistory(source: Source, entry: Entry, range: Range, flags: R
   const text = JSON.stringify(Array.isArray(key) ? key.at(-1) : key);
   const followed = await changesOf(source, entry, range, flags);
   if (!followed.ok) {
-    const found = await searchRange(source, { text }, range);
+    const found = await searchRange(source, { text }, range, showSearch);
     const missing = `these transactions only mention ${printable(text)}. The changes of the entry are unknown, because ${followed.error}`;
     const answer = { collection, key, ...found, complete: false, missing };
     return showCovered(source, { text }, flags, answer, () => transactionsTable(found.transactions));

@@ -3,7 +3,7 @@ import { differenceLines } from "../../application/producerDifference.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";
-import type { Source, Summary } from "./inspectSource.ts";
+import type { Source, Summary } from "../../inspect/source/source.ts";
 import { fields, shortId } from "../terminal.ts";
 import { voteRecordLine } from "./voteRecord.ts";
 

@@ -1,21 +1,10 @@
-/** The vote record of a producer as JSON and as text. */
-import { toBase64Url } from "../../../base/base64url.ts";
+/** The vote record of a producer as text. */
 import type { BlockRef } from "../../../chain/block/header.ts";
 import type { EngineRecord } from "../../../consensus/engineChange.ts";
 import type { VoteRecord } from "../../inspect/chainDirectory.ts";
+import type { VoteRecordJson } from "../../inspect/source/voteRecordJson.ts";
 import { printable } from "../../system/shownText.ts";
 import { colour, fields, shortId } from "../terminal.ts";
-
-export type VoteRecordJson = ReturnType<typeof voteRecordJson>;
-
-export function voteRecordJson(vote: VoteRecord) {
-  if (vote.verdict !== "ok") return { verdict: vote.verdict };
-  const { engine, content } = vote.record;
-  if (engine === "raft") return { verdict: "ok" as const, engine, ...content };
-  if (engine === "vsr") return { verdict: "ok" as const, engine, ...content };
-  const { highQcBytes, ...rest } = content;
-  return { verdict: "ok" as const, engine, ...rest, highQcCertificate: toBase64Url(highQcBytes) };
-}
 
 /** A summary in one line. */
 export function voteRecordLine(vote: VoteRecordJson): string {

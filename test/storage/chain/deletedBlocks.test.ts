@@ -4,7 +4,7 @@ import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
-import { openSource } from "../../../src/cli/inspect/inspectSource.ts";
+import { openSource } from "../../../src/cli/inspect/openSource.ts";
 import { verifyKept } from "../../../src/inspect/verifyKept.ts";
 import { createKvApplication } from "../../../src/kv/kv.ts";
 import type { RunningNode } from "../../../src/node/startTypes.ts";

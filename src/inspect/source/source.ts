@@ -1,5 +1,7 @@
-/** What `cairn inspect` reads: a node's directory, or a running node over HTTP. Both give the JSON of the HTTP interface. */
-import { existsSync } from "node:fs";
+/**
+ * Reads a chain from a node's directory, or from a running node over HTTP. Both give the JSON of the HTTP interface. Their
+ * methods reject with a SourceError, a StorageError or a ClientError.
+ */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { ok } from "../../../base/result.ts";
 import type { EngineFrom } from "../../../chain/producers/engineHistory.ts";
@@ -21,17 +23,16 @@ import { type SearchAnswer, searchAnswer, type SearchQuery } from "../../http/ro
 import { type TransactionAnswer, transactionStateJson } from "../../http/routes/transactionRoutes.ts";
 import { TransactionSearch } from "../../http/routes/transactionSearch.ts";
 import { type KeptLostBlock, readLostBlocks } from "../../node/reads/lostBlocks.ts";
-import { blockOfJson, type ReadBlock, type ExportedBlock } from "../../inspect/exportChain.ts";
-import { ChainDirectory, type VoteRecord } from "../../inspect/chainDirectory.ts";
+import { blockOfJson, type ReadBlock, type ExportedBlock } from "../exportChain.ts";
+import { ChainDirectory, type VoteRecord } from "../chainDirectory.ts";
 import type { BlockView, ProofAnswer } from "../../node/api.ts";
 import { jsonFormOf } from "../../application/loading/applicationByName.ts";
 import type { ProducersProof } from "../../client/light/index.ts";
 import type { ProducerDifference } from "../../application/producerDifference.ts";
-import { answerOf, clientOf, cliErrorOf } from "../client.ts";
-import { CliError, EXIT } from "../error.ts";
-import { changesOf } from "../producers/producers.ts";
 import { withAuthorName } from "./authorNames.ts";
-import { type VoteRecordJson, voteRecordJson } from "./voteRecord.ts";
+import { SourceError } from "./error.ts";
+import { changesOf } from "./provenChanges.ts";
+import { type VoteRecordJson, voteRecordJson } from "./voteRecordJson.ts";
 
 export interface Summary {
   readonly chainId: string;
@@ -89,7 +90,7 @@ export interface Source {
   lostBlock(block: LostBlock): Promise<LostBlockAnswer>;
   /** Names of the application's collections. */
   collections(): Promise<readonly string[]>;
-  /** A proof, unchecked and without the changes of the producers. Throws CliError 1 with the reason if there is none. */
+  /** A proof, unchecked and without the changes of the producers. Throws SourceError with the reason if there is none. */
   proof(subject: ProofSubject): Promise<unknown>;
   /** The first certificate at or above a height. */
   certificate(height: number): Promise<Uint8Array | undefined>;
@@ -108,37 +109,26 @@ export interface Source {
   close(): void;
 }
 
-/** Throws StorageError or CliError. */
-export async function openSource(
-  where: string,
-  { token, application }: { readonly token?: string; readonly application?: string } = {},
-): Promise<Source> {
-  if (isUrlOf(where)) return nodeSource(clientOf({ url: where, token }));
-  return directorySource(ChainDirectory.open(where, application));
-}
-
-/** Whether the user names a node. `HOST:PORT` is one, too, unless there is a directory of that name. */
-export function isUrlOf(where: string): boolean {
-  return /^https?:\/\//i.test(where) || (/^[^/\\]+:\d+$/.test(where) && !existsSync(where));
-}
-
-function directorySource(chain: ChainDirectory): Source {
+export function directorySource(chain: ChainDirectory): Source {
   const form = jsonFormOf(chain.genesis.application.name);
   const json = (view: BlockView, transactions: boolean) => [...blockJson(view, { form, transactions })].join("");
   const shown = (view: BlockView, transactions = true) => JSON.parse(json(view, transactions)) as BlockAnswer;
 
-  /** Throws CliError 1 for blocks that were deleted. */
+  /** Throws SourceError for blocks that were deleted. */
   function needKept(height: number): void {
     const first = chain.firstHeight();
     if (height >= first) return;
-    throw new CliError(EXIT.no, `block ${height} is not kept here any more; the first is ${first}. Ask another node`);
+    throw new SourceError(
+      "notKept",
+      `block ${height} is not kept here any more; the first is ${first}. Ask another node`,
+    );
   }
 
   let lost: readonly KeptLostBlock[] | undefined;
   function keptLost(): readonly KeptLostBlock[] {
     const read = lost === undefined ? readLostBlocks(chain.dir, chain.genesis.chainId) : ok(lost);
     if (read.ok) return (lost = read.value);
-    throw new CliError(EXIT.no, `${read.error}; it only lists lost blocks, and may be deleted`);
+    throw new SourceError("wrongData", `${read.error}; it only lists lost blocks, and may be deleted`);
   }
 
   async function proof(subject: ProofSubject): Promise<ProofAnswer<unknown>> {
@@ -196,7 +186,7 @@ function directorySource(chain: ChainDirectory): Source {
         : answer.lasting
           ? "; ask another node"
           : "; try again when the node has run with its peers";
-      throw new CliError(EXIT.no, `there is no proof here: ${answer.refused}${remedy}`);
+      throw new SourceError("noProof", `there is no proof here: ${answer.refused}${remedy}`);
     },
     async certificate(height) {
       needKept(height);
@@ -249,16 +239,16 @@ function directorySummary(chain: ChainDirectory): Summary {
 /** Number of blocks in a request. */
 const PAGE = 100;
 
-function nodeSource(client: CairnClient): Source {
-  const status = () => answerOf(client.status());
-  const genesis = () => answerOf(client.genesis());
-  const forks = () => answerOf(client.get("/v1/forks", {}, isForks));
+export function nodeSource(client: CairnClient): Source {
+  const status = () => client.status();
+  const genesis = () => client.genesis();
+  const forks = () => client.get("/v1/forks", {}, isForks);
 
   async function* pages(from: number, limit: number, transactions: boolean): AsyncGenerator<BlockAnswer> {
     let next: number | null = from;
     for (let left = limit; left > 0 && next !== null;) {
       const path = `/v1/blocks?from=${next}&limit=${Math.min(PAGE, left)}&transactions=${transactions}`;
-      const page: ShownPage = await answerOf(client.get(path, {}, isPage));
+      const page: ShownPage = await client.get(path, {}, isPage);
       if (page.blocks.length === 0) return; // a wrong `next` must not make this loop endless
       yield* page.blocks;
       left -= page.blocks.length;
@@ -273,7 +263,7 @@ function nodeSource(client: CairnClient): Source {
       const code = error instanceof ClientError ? error.details.nodeCode : undefined;
       if (code === "BLOCK_NOT_FOUND") return undefined;
       if (code === "AMBIGUOUS_ID") return "ambiguous";
-      throw cliErrorOf(error);
+      throw error;
     }
   }
 
@@ -284,7 +274,7 @@ function nodeSource(client: CairnClient): Source {
     } catch (error) {
       const { httpStatus, nodeCode } = error instanceof ClientError ? error.details : {};
       if (httpStatus === 404 || nodeCode === "BLOCKS_GONE") return undefined;
-      throw cliErrorOf(error);
+      throw error;
     }
   }
 
@@ -317,14 +307,14 @@ function nodeSource(client: CairnClient): Source {
       const parameters = new URLSearchParams(
         Object.entries(query).map(([name, value]): [string, string] => [name, String(value)]),
       );
-      return answerOf(client.get(`/v1/transactions?${parameters.toString()}`, {}, isSearch));
+      return client.get(`/v1/transactions?${parameters.toString()}`, {}, isSearch);
     },
     producerHistory: async () => (await ifThere("/v1/producers/history", isHistory)) ?? partialHistory(),
     lostBlocks: async () => (await ifThere("/v1/forks/lost", isLostList))?.blocks ?? [],
     lostBlock: async (lost) => (await ifThere(`/v1/forks/lost/${lost.id}`, isLostBlock)) ?? { ...lost, outcomes: [] },
-    collections: async () => (await answerOf(client.get("/v1/collections", {}, isCollections))).collections,
+    collections: async () => (await client.get("/v1/collections", {}, isCollections)).collections,
     async proof(subject) {
-      const ask = (path: string) => answerOf(client.get(path, {}, isObject));
+      const ask = (path: string) => client.get(path, {}, isObject);
       if (subject.kind === "key") {
         const { start, end } = subject.range;
         return ask(`/v1/proofs/state?start=${toBase64Url(start)}&end=${toBase64Url(end)}&limit=1`);
@@ -347,18 +337,18 @@ function nodeSource(client: CairnClient): Source {
       }
     },
     genesis,
-    evidence: async () => (await answerOf(client.get("/v1/evidence", {}, isEvidence))).evidence,
+    evidence: async () => (await client.get("/v1/evidence", {}, isEvidence)).evidence,
     provenChanges: () => changesOf(client),
     voteRecord: () => undefined,
     close() {},
   };
 }
 
-/** The block of a node's answer. Throws CliError 1 if its hashes are wrong. */
+/** The block of a node's answer. Throws SourceError if its hashes are wrong. */
 function readBlock(shown: BlockAnswer): ReadBlock {
   const read = blockOfJson(shown);
   if (read.ok) return read.value;
-  throw new CliError(EXIT.no, `the node's block ${shown.height} is wrong: ${read.error}`);
+  throw new SourceError("wrongData", `the node's block ${shown.height} is wrong: ${read.error}`);
 }
 
 interface ShownPage {

@@ -2,7 +2,7 @@
 import { fromBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString } from "../../../base/bytes.ts";
 import { AUTHOR_NAMES, authorNameKey, nameIn } from "../../application/authorNames.ts";
-import type { ChainDirectory } from "../../inspect/chainDirectory.ts";
+import type { ChainDirectory } from "../chainDirectory.ts";
 
 interface Signed {
   readonly transaction?: { readonly author?: string | undefined } | undefined;

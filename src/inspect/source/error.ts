@@ -1,0 +1,9 @@
+/** A source cannot answer a question. The message says why, and what to do. */
+export class SourceError extends Error {
+  override readonly name = "SourceError";
+  readonly reason: "notKept" | "noProof" | "wrongData" | "noProgress";
+  constructor(reason: SourceError["reason"], message: string) {
+    super(message);
+    this.reason = reason;
+  }
+}

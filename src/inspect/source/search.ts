@@ -1,0 +1,126 @@
+/** Searches the transactions of a source. */
+import { fromBase64Url } from "../../../base/base64url.ts";
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { decodeTransaction } from "../../../chain/block/transaction.ts";
+import type { ForkView } from "../../api/chain.ts";
+import { SEARCH_LIMIT } from "../../directory/limits.ts";
+import { type SearchAnswer, type SearchQuery, wantedOf } from "../../http/routes/searchRoutes.ts";
+import { SourceError } from "./error.ts";
+import { missingHistory, missingReceipts } from "./gaps.ts";
+import type { Source } from "./source.ts";
+
+export type Found = SearchAnswer["transactions"][number];
+export type Wanted = Omit<SearchQuery, "before" | "limit">;
+
+export interface Range {
+  /** Undefined: from the beginning of the history. */
+  readonly from: number | undefined;
+  readonly to: number;
+  readonly limit: number;
+}
+
+/** Gets the height that a search has reached, and undefined at its end. */
+type OnSearch = (height: number | undefined) => void;
+
+/** Number of digits from which on two transactions of a chain are not expected to begin alike. */
+const UNIQUE_DIGITS = 12;
+
+/** Looks at the blocks that are not irreversible yet, and then at the chain from its newest block down. */
+export async function idsBeginningWith(source: Source, digits: string, onSearch?: OnSearch): Promise<string[]> {
+  const ids = new Set<string>();
+  for (const { id } of await undecidedOf(source, { id: digits })) ids.add(id);
+  const enough = digits.length < UNIQUE_DIGITS ? 2 : 1;
+  if (ids.size >= enough) return [...ids];
+  for await (const { transactions } of pagesOf(source, { id: digits }, undefined, 2, onSearch)) {
+    for (const { id } of transactions) ids.add(id);
+    if (ids.size >= enough) break;
+  }
+  return [...ids];
+}
+
+/** Finds transactions in the blocks above the irreversible one that lead to the head, newest first. */
+export async function undecidedOf(source: Source, query: Wanted): Promise<Found[]> {
+  const { matches } = wantedOf(query);
+  const found: Found[] = [];
+  const next = (block: ForkView): ForkView | undefined => block.children.find(({ onBestChain }) => onBestChain);
+  for (let at = next(await source.forks()); at !== undefined; at = next(at)) {
+    const block = at.transactions === 0 ? undefined : await source.block(at.id);
+    const { transactions = [] } = typeof block === "object" ? block : {};
+    for (const { id, index, ...transaction } of transactions) {
+      const bytes = fromBase64Url(transaction.bytes) ?? EMPTY_BYTES;
+      const decoded = decodeTransaction(bytes);
+      if (decoded.ok && matches(decoded.value, bytes))
+        found.push({ id, status: "pending", height: at.height, index, blockId: at.id, time: at.time, transaction });
+    }
+  }
+  return found.reverse();
+}
+
+/** Searches from a block downwards, page by page. */
+async function* pagesOf(
+  source: Source,
+  wanted: Wanted,
+  highest: number | undefined,
+  limit: number,
+  onSearch: OnSearch | undefined,
+): AsyncGenerator<SearchAnswer, void, undefined> {
+  try {
+    for (let before = highest === undefined ? undefined : String(highest + 1); ;) {
+      const page = await source.search({ ...wanted, limit, ...(before !== undefined && { before }) });
+      yield page;
+      if (page.next === null) return;
+      if (before !== undefined && !isBelow(page.next, before))
+        throw new SourceError("noProgress", "the node's search makes no progress; ask another node");
+      before = page.next;
+      onSearch?.(Number.parseInt(before));
+    }
+  } finally {
+    onSearch?.(undefined);
+  }
+}
+
+/** Compares places such as `812.5`. */
+function isBelow(place: string, other: string): boolean {
+  const [[height = 0, index = 0], [otherHeight = 0, otherIndex = 0]] = [place, other].map((each) =>
+    each.split(".").map(Number),
+  ) as [number[], number[]];
+  return height < otherHeight || (height === otherHeight && index < otherIndex);
+}
+
+/** How much of the history an answer covers. */
+export interface Coverage {
+  /** True if the answer has everything in the blocks that were asked for. */
+  readonly complete: boolean;
+  /** True if the limit has left out older entries. */
+  readonly more: boolean;
+  /** The part of the history that this node cannot give, and the remedy. */
+  readonly missing?: string;
+  readonly searched: { readonly from: number; readonly to: number };
+}
+
+/** Finds the newest transactions within a range of blocks. */
+export async function searchRange(
+  source: Source,
+  wanted: Wanted,
+  { from, to, limit }: Range,
+  onSearch?: OnSearch,
+): Promise<Coverage & { readonly transactions: readonly Found[] }> {
+  const found: Found[] = [];
+  const floor = Math.max(1, from ?? 0);
+  let lowest = to + 1;
+  for await (const page of pagesOf(source, wanted, to, Math.min(limit + 1, SEARCH_LIMIT), onSearch)) {
+    found.push(...page.transactions.filter(({ height }) => height >= floor));
+    lowest = page.looked?.from ?? lowest;
+    // The next page may go on within the lowest block of this one.
+    if (found.length > limit || lowest < floor) break;
+  }
+  const transactions = found.slice(0, limit);
+  const more = found.length > limit;
+  const first = lowest > floor ? Math.max(Math.min(lowest, to), await source.firstHeight()) : floor;
+  const withoutResult = transactions.find(({ receipt }) => receipt === undefined);
+  const missing =
+    (more ? undefined : await missingHistory(source, from, first)) ??
+    (withoutResult && (await missingReceipts(source, withoutResult.height)));
+  const searched = { from: more ? (transactions.at(-1) as Found).height : first, to };
+  return { transactions, complete: !more && missing === undefined, more, ...(missing && { missing }), searched };
+}
