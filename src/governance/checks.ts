@@ -113,9 +113,9 @@ async function problemsOf(
   statuses: readonly NodeStatus[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   // Earlier releases do not know the other nodes.
-  const [{ nodes = [] } = {}] = await answersOf([client], (each, limit) => each.get("/v1/nodes", limit, isNodes));
+  const answers = await answersOf([client], (each, limit) => each.get("/v1/nodes", limit, isNodes));
   return new Map([
-    ...nodes.map(({ key, problems = [] }) => [key, problems] as const),
+    ...answers.flatMap(({ nodes }) => nodes).map(({ key, problems = [] }) => [key, problems] as const),
     ...statuses.map(({ node, problems = [] }) => [node.key, problems.map(({ code }) => code)] as const),
   ]);
 }

@@ -16,7 +16,7 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { asHex } from "../input.ts";
 import { chosenApplication } from "../setup/project.ts";
 import { fields, printResult } from "../terminal.ts";
-import { packApplication } from "./packApplication.ts";
+import { packApplication } from "../../application/loading/packApplication.ts";
 
 const HASH = /^[0-9a-f]{64}$/;
 /** Time in which a running node fetches the file of a new proposal, ms. */

@@ -1,35 +1,14 @@
 /** `cairn audit URL...` compares what several nodes prove. They show one history, or there is evidence of two. */
-import {
-  appendFileSync,
-  closeSync,
-  existsSync,
-  fstatSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  readSync,
-  renameSync,
-} from "node:fs";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fromBase64Url } from "../../../base/base64url.ts";
-import { sha256Hex } from "../../../base/hash.ts";
+import { AuditLog } from "../../audit/auditLog.ts";
+import { earlierChainOf } from "../../audit/earlierChain.ts";
+import { reportsOf, type Round, syncOnce, WRONG } from "../../audit/round.ts";
 import { CairnClient, ClientError } from "../../client/index.ts";
-import {
-  type ForkEvidence,
-  LightClient,
-  LightError,
-  type LightHead,
-  type LightState,
-  type NodeReport,
-  type SyncReport,
-  trustedGenesis,
-} from "../../client/light/index.ts";
-import { isObject } from "../../client/shape.ts";
-import { GENESIS_MAX_BYTES, parseGenesis } from "../../directory/genesisFile.ts";
+import { LightClient, LightError, type NodeReport, trustedGenesis } from "../../client/light/index.ts";
+import { GENESIS_MAX_BYTES } from "../../directory/genesisFile.ts";
 import { timeText } from "../../system/shownText.ts";
-import { messageOf, whyNotWritten } from "../../system/systemError.ts";
-import { writeWhole } from "../../system/wholeFile.ts";
+import { messageOf } from "../../system/systemError.ts";
 import { answerOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { durationMs, readJson } from "../input.ts";
@@ -46,15 +25,12 @@ export interface AuditFlags {
   readonly json?: boolean;
 }
 
-/** Findings that an operator has to look into. */
-const WRONG: ReadonlySet<NodeReport["verdict"]> = new Set(["lying", "wentBack", "forked"]);
-
 export async function auditCommand(urls: readonly string[], flags: AuditFlags): Promise<ExitStatus> {
   const intervalMs = durationMs("--interval", flags.interval, { bare: "ms", minMs: 1, maxMs: 3_600_000 });
   const client = clientOf(urls[0] as string, flags);
   for (const url of urls) clientOf(url, flags);
   const genesis = await genesisOf(client, urls[0] as string, flags);
-  const log = new AuditLog(flags.dir);
+  const log = openLog(flags.dir);
   const [light, older] = await start(genesis, urls, flags, log);
   const what = `chain ${light.genesis.chainId} on ${urls.length} nodes, trusting that ${light.trust}`;
   if (!flags.json) print(`auditing ${what}; the log is in ${flags.dir}`);
@@ -90,34 +66,13 @@ export async function auditCommand(urls: readonly string[], flags: AuditFlags): 
   }
 }
 
-/** A round of questions to all nodes; `nothing`: no node proved anything. `--json` prints it. */
-type Round =
-  | { readonly kind: "report"; readonly report: SyncReport }
-  | {
-      readonly kind: "nothing";
-      readonly why: string;
-      readonly nodes: LightError["details"]["nodes"];
-      readonly reports: readonly NodeReport[];
-    };
-
-async function syncOnce(
-  light: LightClient,
-  log?: AuditLog,
-): Promise<Round | { readonly kind: "forked"; readonly error: LightError }> {
+/** Throws CliError 3. */
+function openLog(dir: string): AuditLog {
   try {
-    const report = await light.sync();
-    log?.keep(report.head, light.state);
-    return { kind: "report", report };
+    return new AuditLog(dir);
   } catch (error) {
-    if (!(error instanceof LightError)) throw error;
-    if (error.code === "FORKED") return { kind: "forked", error };
-    const { nodes, reports = [] } = error.details;
-    return { kind: "nothing", why: error.message, nodes, reports };
+    throw new CliError(EXIT.unreachable, `${dir} cannot be made: ${messageOf(error)}`);
   }
-}
-
-function reportsOf(round: Round): readonly NodeReport[] {
-  return round.kind === "report" ? round.report.nodes : round.reports;
 }
 
 /** A node that is down is not wrong. But if all are down, nothing was audited. */
@@ -232,120 +187,23 @@ async function openLight(
 }
 
 /**
- * Sets aside the head of an audit whose chain this one continues. Operators decide to continue a chain, and the new genesis
- * says so. But the new chain has to contain what was proven of the old one.
+ * Sets aside the head of an audit whose chain this one continues.
  * @returns what was done, in words; undefined if the audit was of this chain
  * @throws CliError 1 if the new chain begins below the proven head, or with another block
  */
 function leaveEarlierChain(genesis: unknown, log: AuditLog): string | undefined {
-  const parsed = parseGenesis(genesis);
-  const { continues } = parsed.ok ? parsed.value : {};
-  const kept = readJson(log.headFile);
-  if (continues === undefined || !isObject(kept) || kept["chainId"] !== continues.chainId) return undefined;
-  const { height, header } = kept as { readonly height: number; readonly header: string };
-  const id = sha256Hex(fromBase64Url(header) ?? new Uint8Array(0));
+  const earlier = earlierChainOf(genesis, readJson(log.headFile));
+  if (earlier === undefined) return undefined;
+  const { continues, height, id, verdict } = earlier;
   const begins = `this chain continues ${continues.chainId} from block ${continues.height}`;
-  const isFork = height === continues.height && id !== continues.id;
-  if (height <= continues.height && !isFork) {
+  if (verdict === "contained") {
     const file = log.setAside(continues.chainId);
     return `${begins}, which was audited up to block ${height}; that is kept in ${file}`;
   }
-  const what = isFork
-    ? `although a different block was proven at that height: ${id}`
-    : `though block ${height} was proven`;
+  const what =
+    verdict === "forked"
+      ? `although a different block was proven at that height: ${id}`
+      : `though block ${height} was proven`;
   const why = `${log.headFile}: ${begins}, ${what}. Ask its operators why`;
   throw new CliError(EXIT.no, `${why}. To audit it anyway, move that file away`);
-}
-
-/** Size at which the older half of the log of heads is deleted. */
-const LOG_MAX_BYTES = 4 * 1024 * 1024;
-
-/** The directory of an audit: the proof of the newest head, a log of heads, and evidence. */
-class AuditLog {
-  /** Proof of the newest head. */
-  readonly headFile: string;
-  /** Why the last write failed, such as a full disk. Each round tries again. */
-  notKept: string | undefined;
-  readonly #heads: string;
-  readonly #dir: string;
-  /** Id of the head in {@link headFile}. */
-  #keptId: string | undefined;
-
-  /** Makes the directory. Throws CliError 3. */
-  constructor(dir: string) {
-    this.#dir = dir;
-    this.headFile = join(dir, "head.json");
-    this.#heads = join(dir, "heads.jsonl");
-    try {
-      mkdirSync(dir, { recursive: true });
-    } catch (error) {
-      throw new CliError(EXIT.unreachable, `${dir} cannot be made: ${messageOf(error)}`);
-    }
-  }
-
-  /** @param head that {@link headFile} proves */
-  begin(head: LightHead | undefined): void {
-    this.#keptId = head?.id;
-  }
-
-  /** Renames {@link headFile}, which is of another chain. @returns the new name. Throws the system's error */
-  setAside(chainId: string): string {
-    const file = join(this.#dir, `head-${chainId}.json`);
-    renameSync(this.headFile, file);
-    return file;
-  }
-
-  keep({ height, id, time }: LightHead, state: LightState | undefined): void {
-    if (id === this.#keptId) return;
-    this.#attempt(() => {
-      this.#write("head.json", state);
-      this.#append(`${JSON.stringify({ height, id, time, seen: Date.now() })}\n`);
-      this.#keptId = id;
-    });
-  }
-
-  /**
-   * Writes evidence to a file, in place of earlier evidence: former producers can sign any number of histories.
-   * @returns the file; undefined if it could not be written
-   */
-  keepEvidence(name: string, evidence: ForkEvidence | undefined): string | undefined {
-    return this.#attempt(() => this.#write(name, evidence));
-  }
-
-  #attempt<T>(write: () => T): T | undefined {
-    try {
-      const written = write();
-      this.notKept = undefined;
-      return written;
-    } catch (error) {
-      this.notKept = whyNotWritten(this.#dir, error);
-      return undefined;
-    }
-  }
-
-  #write(name: string, value: unknown): string {
-    const file = join(this.#dir, name);
-    writeWhole(file, `${JSON.stringify(value, null, 1)}\n`);
-    return file;
-  }
-
-  /** Appends a line. If a crash or a full disk has cut the last one, the new one still begins a line. */
-  #append(line: string): void {
-    const { size, isCut } = endOf(this.#heads);
-    appendFileSync(this.#heads, isCut ? `\n${line}` : line);
-    if (size + line.length <= LOG_MAX_BYTES) return;
-    const lines = readFileSync(this.#heads, "utf8").split("\n");
-    writeWhole(this.#heads, lines.slice(Math.floor(lines.length / 2)).join("\n"));
-  }
-}
-
-function endOf(file: string): { readonly size: number; readonly isCut: boolean } {
-  const descriptor = openSync(file, "a+");
-  try {
-    const { size } = fstatSync(descriptor);
-    const last = Buffer.alloc(1);
-    return { size, isCut: size > 0 && readSync(descriptor, last, 0, 1, size - 1) === 1 && last[0] !== 10 };
-  } finally {
-    closeSync(descriptor);
-  }
 }

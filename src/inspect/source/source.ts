@@ -24,7 +24,7 @@ import { type TransactionAnswer, transactionStateJson } from "../../http/routes/
 import { TransactionSearch } from "../../http/routes/transactionSearch.ts";
 import { type KeptLostBlock, readLostBlocks } from "../../node/reads/lostBlocks.ts";
 import { blockOfJson, type ReadBlock, type ExportedBlock } from "../exportChain.ts";
-import { ChainDirectory, type VoteRecord } from "../chainDirectory.ts";
+import type { ChainDirectory, VoteRecord } from "../chainDirectory.ts";
 import type { BlockView, ProofAnswer } from "../../node/api.ts";
 import { jsonFormOf } from "../../application/loading/applicationByName.ts";
 import type { ProducersProof } from "../../client/light/index.ts";

@@ -6,9 +6,9 @@ import { types } from "node:util";
 import type { Plugin } from "rolldown";
 import { err, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { filesFrom, releaseOf } from "../../application/loading/importGraph.ts";
-import { isOfNode, isOwnFile, placeOfApplication } from "../../application/loading/loadApplication.ts";
-import { encodePacked, type Packed, type PackedModule, plainText } from "../../application/loading/packedFile.ts";
+import { filesFrom, releaseOf } from "./importGraph.ts";
+import { isOfNode, isOwnFile, placeOfApplication } from "./loadApplication.ts";
+import { encodePacked, type Packed, type PackedModule, plainText } from "./packedFile.ts";
 import { messageOf } from "../../system/systemError.ts";
 
 const PACKAGES = "node_modules";

@@ -1,0 +1,94 @@
+/** The directory of an audit: the proof of the newest head, a log of heads, and evidence. */
+import { appendFileSync, closeSync, fstatSync, mkdirSync, openSync, readFileSync, readSync, renameSync } from "node:fs";
+import { join } from "node:path";
+import type { ForkEvidence, LightHead, LightState } from "../client/light/index.ts";
+import { whyNotWritten } from "../system/systemError.ts";
+import { writeWhole } from "../system/wholeFile.ts";
+
+/** Size at which the older half of the log of heads is deleted. */
+const LOG_MAX_BYTES = 4 * 1024 * 1024;
+
+export class AuditLog {
+  /** Proof of the newest head. */
+  readonly headFile: string;
+  /** Why the last write failed, such as a full disk. Each round tries again. */
+  notKept: string | undefined;
+  readonly #heads: string;
+  readonly #dir: string;
+  /** Id of the head in {@link headFile}. */
+  #keptId: string | undefined;
+
+  /** Makes the directory. Throws the system's error. */
+  constructor(dir: string) {
+    this.#dir = dir;
+    this.headFile = join(dir, "head.json");
+    this.#heads = join(dir, "heads.jsonl");
+    mkdirSync(dir, { recursive: true });
+  }
+
+  /** @param head that {@link headFile} proves */
+  begin(head: LightHead | undefined): void {
+    this.#keptId = head?.id;
+  }
+
+  /** Renames {@link headFile}, which is of another chain. @returns the new name. Throws the system's error */
+  setAside(chainId: string): string {
+    const file = join(this.#dir, `head-${chainId}.json`);
+    renameSync(this.headFile, file);
+    return file;
+  }
+
+  keep({ height, id, time }: LightHead, state: LightState | undefined): void {
+    if (id === this.#keptId) return;
+    this.#attempt(() => {
+      this.#write("head.json", state);
+      this.#append(`${JSON.stringify({ height, id, time, seen: Date.now() })}\n`);
+      this.#keptId = id;
+    });
+  }
+
+  /**
+   * Writes evidence to a file, in place of earlier evidence: former producers can sign any number of histories.
+   * @returns the file; undefined if it could not be written
+   */
+  keepEvidence(name: string, evidence: ForkEvidence | undefined): string | undefined {
+    return this.#attempt(() => this.#write(name, evidence));
+  }
+
+  #attempt<T>(write: () => T): T | undefined {
+    try {
+      const written = write();
+      this.notKept = undefined;
+      return written;
+    } catch (error) {
+      this.notKept = whyNotWritten(this.#dir, error);
+      return undefined;
+    }
+  }
+
+  #write(name: string, value: unknown): string {
+    const file = join(this.#dir, name);
+    writeWhole(file, `${JSON.stringify(value, null, 1)}\n`);
+    return file;
+  }
+
+  /** Appends a line. If a crash or a full disk has cut the last one, the new one still begins a line. */
+  #append(line: string): void {
+    const { size, isCut } = endOf(this.#heads);
+    appendFileSync(this.#heads, isCut ? `\n${line}` : line);
+    if (size + line.length <= LOG_MAX_BYTES) return;
+    const lines = readFileSync(this.#heads, "utf8").split("\n");
+    writeWhole(this.#heads, lines.slice(Math.floor(lines.length / 2)).join("\n"));
+  }
+}
+
+function endOf(file: string): { readonly size: number; readonly isCut: boolean } {
+  const descriptor = openSync(file, "a+");
+  try {
+    const { size } = fstatSync(descriptor);
+    const last = Buffer.alloc(1);
+    return { size, isCut: size > 0 && readSync(descriptor, last, 0, 1, size - 1) === 1 && last[0] !== 10 };
+  } finally {
+    closeSync(descriptor);
+  }
+}

@@ -1,0 +1,37 @@
+/** A round of an audit: every node proves its head, and the proofs are compared. */
+import { type LightClient, LightError, type NodeReport, type SyncReport } from "../client/light/index.ts";
+import type { AuditLog } from "./auditLog.ts";
+
+/** Findings that an operator has to look into. */
+export const WRONG: ReadonlySet<NodeReport["verdict"]> = new Set(["lying", "wentBack", "forked"]);
+
+/** `nothing`: no node proved anything. */
+export type Round =
+  | { readonly kind: "report"; readonly report: SyncReport }
+  | {
+      readonly kind: "nothing";
+      readonly why: string;
+      readonly nodes: LightError["details"]["nodes"];
+      readonly reports: readonly NodeReport[];
+    };
+
+/** @param log keeps the proven head */
+export async function syncOnce(
+  light: LightClient,
+  log?: AuditLog,
+): Promise<Round | { readonly kind: "forked"; readonly error: LightError }> {
+  try {
+    const report = await light.sync();
+    log?.keep(report.head, light.state);
+    return { kind: "report", report };
+  } catch (error) {
+    if (!(error instanceof LightError)) throw error;
+    if (error.code === "FORKED") return { kind: "forked", error };
+    const { nodes, reports = [] } = error.details;
+    return { kind: "nothing", why: error.message, nodes, reports };
+  }
+}
+
+export function reportsOf(round: Round): readonly NodeReport[] {
+  return round.kind === "report" ? round.report.nodes : round.reports;
+}
