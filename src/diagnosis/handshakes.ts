@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
 import { parseAddress } from "../../net/link/address.ts";
+import { isVeiled } from "../../net/link/init.ts";
 import { LinkLayer } from "../../net/link/layer.ts";
 import { DEFAULT_LIMITS } from "../../net/link/limits.ts";
 import type { Init, Refusal } from "../../net/link/types.ts";
@@ -98,7 +99,8 @@ export async function tryLinks(
         listen: "127.0.0.1:0",
         init: () => init,
         maxPeers: addresses.length,
-        lacking: outdatedPeer,
+        // A node of a private chain hides its versions from a peer that it has not admitted.
+        lacking: (theirs) => (isVeiled(theirs) ? undefined : outdatedPeer(theirs)),
         log: ignore,
       },
       { up: (peer) => void linked.add(peer), down: ignore, message: ignore, drained: ignore, refused: ignore },
