@@ -5,6 +5,7 @@ export const TIERS = {
   /** Functions and classes in memory, and checks of the repository. */
   unit: [
     "accounts",
+    "api",
     "application",
     "base",
     "chain",

@@ -1,8 +1,23 @@
-/** Forks, lost blocks and the genesis. */
+/** Routes for the genesis, forks, lost blocks and snapshots. */
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
-import { type AnswerOf, count, height, hex, time } from "./schemas.ts";
+import { route } from "./route.ts";
+import {
+  type AnswerOf,
+  BLOCK_ID,
+  BYTES_TYPE,
+  count,
+  height,
+  hex,
+  ID,
+  KEY,
+  PARENT_ID,
+  PEER_KEY,
+  rawBytes,
+  time,
+  TIME,
+} from "./schemas.ts";
 
 /** A block of the reversible tree, whose root is the irreversible block. */
 export interface ForkView extends Omit<AnswerOf<typeof forkSchema>, "children"> {
@@ -22,7 +37,7 @@ export interface ChainReports {
   lostBlocks(): readonly LostBlock[];
 }
 
-export const forkSchema = z.object({
+const forkSchema = z.object({
   height,
   id: hex,
   parent: hex,
@@ -55,10 +70,99 @@ export const lostBlockSchema = forkSchema
 
 export const lostBlocksSchema = z.object({ blocks: z.array(lostBlockSchema).describe("newest first, at most 100") });
 
-export const genesisSchema = z.looseObject({
+const genesisSchema = z.looseObject({
   name: z.string(),
   time,
   engine: z.enum(ENGINE_NAMES),
   producers: z.array(z.looseObject({ name: z.string(), key: hex, address: z.string() })),
   application: z.looseObject({ name: z.string() }),
+});
+
+export const genesisRoute = route({
+  method: "GET",
+  path: "/v1/genesis",
+  right: "read",
+  operationId: "genesis",
+  tag: "chain",
+  summary: "The genesis file as the node read it",
+  answer: genesisSchema,
+  example: {
+    name: "devnet",
+    time: 1795634723610,
+    engine: "raft",
+    producers: [{ name: "node0", key: KEY, address: "127.0.0.1:26600" }],
+    application: { name: "kv", version: 2, initialState: {} },
+    limits: {
+      blockBytes: 4194304,
+      blockTransactions: 20000,
+      transactionBytes: 1048576,
+      expiryAheadMs: 60000,
+      duplicateWindowCount: 8000000,
+      clockToleranceMs: 1000,
+      signaturesRequired: false,
+    },
+  },
+});
+
+export const forksRoute = route({
+  method: "GET",
+  path: "/v1/forks",
+  right: "read",
+  operationId: "forks",
+  tag: "chain",
+  summary: "The tree of reversible blocks, the irreversible block at its root",
+  // OpenAPI shows no recursion, so the schema has one level of the tree.
+  answer: forkSchema as z.ZodType<ForkView>,
+  example: {
+    height: 2,
+    id: BLOCK_ID,
+    parent: PARENT_ID,
+    view: 1,
+    producer: KEY,
+    time: TIME,
+    transactions: 1,
+    isHead: true,
+    onBestChain: true,
+    children: [],
+  },
+});
+
+export const LOST_BLOCK = {
+  height: 2,
+  id: ID,
+  parent: PARENT_ID,
+  view: 1,
+  producer: PEER_KEY,
+  time: 1795634729200,
+  transactions: 1,
+  reason: "laterView" as const,
+  winner: { height: 2, id: BLOCK_ID, view: 2, producer: KEY },
+};
+
+export const lostBlocksRoute = route({
+  method: "GET",
+  path: "/v1/forks/lost",
+  right: "read",
+  operationId: "lostBlocks",
+  tag: "chain",
+  summary: "Blocks that this node had, and that lost to another block of the same height",
+  answer: lostBlocksSchema,
+  example: { blocks: [LOST_BLOCK] },
+});
+
+export const snapshotRoute = route({
+  method: "GET",
+  path: "/v1/snapshot",
+  right: "read",
+  operationId: "snapshot",
+  tag: "chain",
+  summary: "A snapshot: the newest state that producers have signed, with the blocks that a new node needs",
+  description:
+    "The format is that of cairn snapshot create. If no state is signed yet, the snapshot has the current " +
+    "state. A node serves one snapshot at a time. With Accept: application/octet-stream; format=3, an " +
+    "unsigned state includes the data that a node needs to give proofs.",
+  answer: rawBytes,
+  answerType: BYTES_TYPE,
+  example: "the bytes of a snapshot",
+  errors: ["NO_SNAPSHOT", "BUSY"],
 });

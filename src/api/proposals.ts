@@ -1,9 +1,12 @@
-/** Schemas of the proposals that nodes keep for producers, and of the difference that a change makes. */
+/** Routes for the proposals that nodes keep for producers, and the schema of the difference that a change makes. */
 import { z } from "zod";
 import type { Result } from "../../base/result.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
-import { type AnswerOf, count, height, hex, producerEntry, time } from "./schemas.ts";
+import { PROPOSAL_BODY_BYTES } from "../directory/limits.ts";
+import { BODY_ERRORS } from "./errorCodes.ts";
+import { route } from "./route.ts";
+import { type AnswerOf, count, height, hex, ID, KEY, PEER_KEY, producerEntry, time, TIME } from "./schemas.ts";
 
 export type SignedProposal = AnswerOf<typeof signedProposalSchema>;
 export type ProposalView = AnswerOf<typeof proposalSchema>;
@@ -64,7 +67,7 @@ export const differenceSchema = z.object({
 export const namedKey = z.object({ key: hex, name: z.string() });
 
 /** States in which a proposal can no longer be approved. */
-export const ENDED_STATES = ["accepted", "withdrawn", "expired", "replaced", "refused"] as const;
+const ENDED_STATES = ["accepted", "withdrawn", "expired", "replaced", "refused"] as const;
 
 export const endSchema = z.object({
   state: z.enum(ENDED_STATES),
@@ -100,3 +103,67 @@ export const proposalsSchema = z.object({
 export const proposalSummarySchema = proposalSchema
   .pick({ id: true, approvedBy: true, missing: true, expiresAt: true })
   .extend({ summary: z.string().describe("what would change, in one line") });
+
+const NO_FAILURE = { producers: 2, crashed: 0, lying: 0 };
+
+const SIGNATURE = "_Ur6wNhNhyKbCwYUVm7R9LgkoGJi_Zc-FZv2oi30fYV_Sf_CY1RGP-bOIlFzAInM8n0AY3hIfRlFTXC_y2nJDg";
+
+const PROPOSAL: ProposalView = {
+  id: ID,
+  state: "open",
+  proposer: { key: KEY, name: "node0" },
+  expiresAt: TIME + 86_400_000,
+  approvedBy: [{ key: KEY, name: "node0" }],
+  withdrawnBy: [],
+  undecided: [{ key: PEER_KEY, name: "node1" }],
+  needed: 2,
+  missing: 1,
+  difference: {
+    joins: [],
+    leaves: [],
+    newKeys: [],
+    edited: [],
+    sharedNames: [],
+    rules: { from: 1, to: 5 },
+    tolerates: { from: NO_FAILURE, to: NO_FAILURE },
+  },
+  signed: {
+    proposal: "CiAyus7N39nd3YjLYcY4Zx0M_mjib6ebl6hOesQUSJOcYiAF",
+    proposer: KEY,
+    openedAt: TIME,
+    expiresAt: TIME + 86_400_000,
+    signature: SIGNATURE,
+    approvals: [{ producer: KEY, signature: SIGNATURE }],
+    withdrawals: [],
+  },
+};
+
+export const proposalsRoute = route({
+  method: "GET",
+  path: "/v1/proposals",
+  right: "read",
+  operationId: "proposals",
+  tag: "node",
+  summary: "Proposals to change the producers, with their approvals and states",
+  description: "Oldest first. The list has the open proposals and recently ended proposals, each with its state.",
+  answer: proposalsSchema,
+  example: { time: TIME, proposals: [PROPOSAL] },
+});
+
+export const publishProposalRoute = route({
+  method: "POST",
+  path: "/v1/proposals",
+  right: "write",
+  operationId: "publishProposal",
+  tag: "node",
+  summary: "Publishes a proposal, or further approvals or withdrawals of it",
+  description:
+    "Only signatures of current producers are accepted; docs/design/network.md says what they cover. The " +
+    "node merges them with the signatures that it has, and passes them on. With enough approvals it " +
+    "submits the change. The request is idempotent.",
+  bodyBytes: PROPOSAL_BODY_BYTES,
+  bodies: { "application/json": { schema: signedProposalSchema, examples: { proposal: PROPOSAL.signed } } },
+  answer: proposalSchema,
+  example: PROPOSAL,
+  errors: [...BODY_ERRORS, "NOT_JSON", "PROPOSAL_REFUSED", "NOT_KEPT"],
+});

@@ -1,6 +1,6 @@
 /** Says why a block lost, and what became of its transactions. The page and `cairn inspect` use the same words. */
 import type { LostBlock } from "../api/chain.ts";
-import type { LostOutcome } from "../http/history/lostBlockJson.ts";
+import type { LostOutcome } from "../api/history.ts";
 
 /** @param nameOf gives the name of a producer */
 export function whyLostText(block: LostBlock, nameOf: (key: string) => string): string {

@@ -8,6 +8,10 @@ export function isText(value: unknown): value is string {
   return typeof value === "string";
 }
 
+export function isNumber(value: unknown): value is number {
+  return typeof value === "number";
+}
+
 /** True for heights, counts, indexes and times. */
 export function isHeight(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
@@ -19,6 +23,29 @@ export function isId(value: unknown): value is string {
 
 export function isListOf<T>(value: unknown, isElement: (element: unknown) => element is T): value is readonly T[] {
   return Array.isArray(value) && value.every(isElement);
+}
+
+export type Guard<T> = (value: unknown) => value is T;
+
+/** A text that has few values in this release can have further ones in a later release. */
+type Widened<T> = T extends string ? string : T;
+
+/** Makes a guard that checks some members of a declared type. The compiler compares their names and types with it. */
+export function objectWith<T>(members: NoInfer<{ readonly [Name in keyof T]?: Guard<Widened<T[Name]>> }>): Guard<T> {
+  const guards = Object.entries(members) as [string, Guard<unknown>][];
+  return (value): value is T => isObject(value) && guards.every(([name, isMember]) => isMember(value[name]));
+}
+
+export function listOf<T>(isElement: Guard<T>): Guard<readonly T[]> {
+  return (value) => isListOf(value, isElement);
+}
+
+export function orNull<T>(isOther: Guard<T>): Guard<T | null> {
+  return (value): value is T | null => value === null || isOther(value);
+}
+
+export function orAbsent<T>(isOther: Guard<T>): Guard<T | undefined> {
+  return (value): value is T | undefined => value === undefined || isOther(value);
 }
 
 /** Returns undefined for invalid JSON. */

@@ -2,6 +2,7 @@
  * Addresses within the page, such as `#/keys?prefix=order%2F`. An address determines all that a view shows, so a link
  * shows the same to others.
  */
+import type { QueryAt } from "../api/paths.ts";
 
 export interface Address {
   /** Empty for the overview. */
@@ -23,10 +24,10 @@ export function addressOf(view: string, target = "", query: Readonly<Record<stri
   return `#/${view}${target === "" ? "" : `/${encodeURIComponent(target)}`}${queryOf(given)}`;
 }
 
-/** Makes a request to the node, such as `/v1/kv?prefix=a`, by the same rules. */
-export function requestOf(path: string, query: Readonly<Record<string, string | number | undefined>>): string {
-  const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== "");
-  return `${path}${queryOf(given.map(([name, value]) => [name, String(value)]))}`;
+/** Makes a request to the node, such as `/v1/kv?prefix=a`, by the same rules. The result keeps the type of its path. */
+export function requestOf<Path extends string>(path: Path, query: QueryAt<Path>): Path {
+  const given = Object.entries(query as object).filter(([, value]) => value !== undefined && value !== "");
+  return `${path}${queryOf(given.map(([name, value]) => [name, String(value)]))}` as Path;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** A block with its transactions. */
+import type { SignersAnswer } from "../api/history.ts";
 import { addressOf } from "./address.ts";
-import type { SignersAnswer } from "../http/history/producerHistory.ts";
 import { ask, NodeError, type ShownBlock } from "./answers.ts";
 import {
   blockLink,
@@ -30,9 +30,9 @@ const NO_RECEIPTS =
 
 /** @throws NodeError */
 export async function blockView(ref: string): Promise<View> {
-  const request = `/v1/blocks/${encodeURIComponent(ref)}`;
+  const request = `/v1/blocks/${encodeURIComponent(ref)}` as const;
   try {
-    const { first, view } = await followUntilDecided<ShownBlock>(request, blockDetails);
+    const { first, view } = await followUntilDecided(request, blockDetails);
     return { title: `Block ${first.height}`, ...view };
   } catch (error) {
     const lost = error instanceof NodeError && error.code === "BLOCK_NOT_FOUND" ? await lostBlockView(ref) : undefined;
@@ -42,7 +42,7 @@ export async function blockView(ref: string): Promise<View> {
 }
 
 async function blockDetails(block: ShownBlock): Promise<Node[]> {
-  const signed = await ask<SignersAnswer>(`/v1/blocks/${encodeURIComponent(block.id)}/signers`).catch(() => undefined);
+  const signed = await ask(`/v1/blocks/${encodeURIComponent(block.id)}/signers`).catch(() => undefined);
   rememberNames([...(signed?.signers ?? []), ...(signed?.producer ? [signed.producer] : [])]);
   const { height, header, transactions = [], receipts } = block;
   const fields = Object.entries(header).map(([name, value]): [string, Child] => [name, fieldOf(name, value)]);

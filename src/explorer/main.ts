@@ -3,7 +3,7 @@
  * no framework and loads nothing from other servers, which a strict Content-Security-Policy enforces.
  */
 import { type Address, addressOf, readAddress } from "./address.ts";
-import { ask, NodeError, type Peer, type Producer, type Status } from "./answers.ts";
+import { ask, NodeError } from "./answers.ts";
 import { blockView } from "./block.ts";
 import { collectionsView } from "./collections.ts";
 import { element, rememberGenesis, rememberNames, pageElement, type View, visible } from "./dom.ts";
@@ -50,13 +50,10 @@ let isToRetry = false;
 let genesisChainId = "";
 
 async function askStatus(): Promise<void> {
-  const status = await ask<Status>("/v1/status", STATUS_TIMEOUT_MS);
+  const status = await ask("/v1/status", STATUS_TIMEOUT_MS);
   const [{ producers }, { peers }] = document.hidden
     ? [{ producers: [] }, { peers: [] }]
-    : await Promise.all([
-        ask<{ readonly producers: readonly Producer[] }>("/v1/producers"),
-        ask<{ readonly peers: readonly Peer[] }>("/v1/peers"),
-      ]);
+    : await Promise.all([ask("/v1/producers"), ask("/v1/peers")]);
   showHealth(status);
   if (document.hidden) return;
   rememberNames(producers);
@@ -148,10 +145,8 @@ async function refresh(): Promise<void> {
 
 /** Renames the tab "Keys" for an application that has collections in place of keys, and learns of an earlier chain. */
 async function readGenesis(): Promise<void> {
-  const genesis = await ask<
-    Parameters<typeof rememberGenesis>[0] & { readonly application: { readonly name: string } }
-  >("/v1/genesis");
-  rememberGenesis(genesis);
+  const genesis = await ask("/v1/genesis");
+  rememberGenesis(genesis as Parameters<typeof rememberGenesis>[0]);
   if (genesis.application.name === "kv") return;
   const entry = pageElement("state") as HTMLAnchorElement;
   entry.href = addressOf("collections");

@@ -3,7 +3,7 @@
  * application are told by their name and the main fields of their input.
  */
 import { changeText } from "../application/producerChangeJson.ts";
-import { hadEffect } from "../client/shape.ts";
+import { hadEffect, isObject } from "../client/shape.ts";
 import type { BytesJson } from "../kv/kvJson.ts";
 import { addressOf } from "./address.ts";
 import type { ShownContent } from "./answers.ts";
@@ -167,8 +167,4 @@ interface Failure {
   readonly failedOperation?: number;
   /** Version that a compare-and-set found; 0 for an absent key. */
   readonly version?: number;
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

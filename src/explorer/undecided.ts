@@ -1,4 +1,5 @@
 /** Views of blocks and transactions, which change until they are irreversible. */
+import type { AnswerAt } from "../api/paths.ts";
 import { ask } from "./answers.ts";
 import { element, jsonLinks, type View } from "./dom.ts";
 
@@ -7,21 +8,22 @@ import { element, jsonLinks, type View } from "./dom.ts";
  * @returns the first answer, and the view without its title
  * @throws NodeError
  */
-export async function followUntilDecided<T extends { readonly status: string }>(
-  request: string,
-  show: (found: T) => readonly Node[] | Promise<readonly Node[]>,
-): Promise<{ readonly first: T; readonly view: Omit<View, "title"> }> {
+export async function followUntilDecided<Request extends string>(
+  request: Request,
+  show: (found: AnswerAt<Request>) => readonly Node[] | Promise<readonly Node[]>,
+): Promise<{ readonly first: AnswerAt<Request>; readonly view: Omit<View, "title"> }> {
   const content = element("div", "");
   let status: string | undefined;
-  const take = async (found: T): Promise<void> => {
-    if (found.status === status) return;
+  const take = async (found: AnswerAt<Request>): Promise<void> => {
+    const { status: newest } = found as { readonly status: string };
+    if (newest === status) return;
     content.replaceChildren(...(await show(found)), jsonLinks(request));
-    ({ status } = found);
+    status = newest;
   };
-  const first = await ask<T>(request);
+  const first = await ask(request);
   await take(first);
   const refresh = async (): Promise<void> => {
-    if (status !== "irreversible") await take(await ask<T>(request));
+    if (status !== "irreversible") await take(await ask(request));
   };
   return { first, view: { content: [content], refresh } };
 }

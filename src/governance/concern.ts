@@ -2,8 +2,8 @@
 import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
+import type { UpgradeTrial } from "../api/upgrade.ts";
 import type { Peers } from "../client/answers.ts";
-import type { UpgradeTrial } from "../http/routes/upgradeRoutes.ts";
 
 export type Concern =
   | { readonly code: "ENGINE_NEEDS_RULES"; readonly rules: number }

@@ -1,9 +1,9 @@
 /** Trials of a new version of the application, at the nodes of the producers who approve it. */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { SANDBOX_RULES } from "../../chain/versions.ts";
+import type { UpgradeTrial } from "../api/upgrade.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
 import { isObject } from "../client/shape.ts";
-import type { UpgradeTrial } from "../http/routes/upgradeRoutes.ts";
 import { printable } from "../system/shownText.ts";
 import type { Concern, Tried } from "./concern.ts";
 

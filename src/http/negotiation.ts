@@ -1,9 +1,7 @@
 /** Content types of requests and answers, and ETags. */
 import type { FastifyRequest, onRequestHookHandler } from "fastify";
+import { BYTES_TYPE } from "../api/schemas.ts";
 import { checking, httpError } from "./errors.ts";
-
-export const BYTES_TYPE = "application/octet-stream";
-export const NDJSON = "application/x-ndjson";
 
 /** A hook for `onRequest` that refuses bodies of other content types before they are read. */
 export function takes(...types: readonly string[]): onRequestHookHandler {

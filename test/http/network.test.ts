@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { RouteJson } from "../../src/api/node.ts";
+import type { RouteJson } from "../../src/api/network.ts";
 import { appOf, FakeNode, PRODUCER } from "./fakeNode.ts";
 
 const [B, C, D, E] = ["b", "c", "d", "e"].map((digit) => digit.repeat(64)) as [string, string, string, string];

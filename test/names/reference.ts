@@ -3,10 +3,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as limits from "../../src/directory/limits.ts";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
+import { ERRORS } from "../../src/api/errorCodes.ts";
 import { ALIAS } from "../../src/cli/flags.ts";
 import { makeProgram } from "../../src/cli/program.ts";
 import { environmentName, SETTINGS } from "../../src/directory/settings.ts";
-import { ERRORS } from "../../src/http/errorCodes.ts";
 import { Metrics, type MetricSources } from "../../src/node/health/metrics.ts";
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "..", "..", file), "utf8");
@@ -91,7 +91,7 @@ export function metricsPage(): string[] {
 }
 
 export function errorsPage(): string[] {
-  const source = read("src/http/errorCodes.ts");
+  const source = read("src/api/errorCodes.ts");
   const ofHttp = Object.entries(ERRORS).map(([name, { status }]) => {
     const meaning = new RegExp(`/\\*\\* (.*) \\*/\\n {2}${name}:`).exec(source)?.[1];
     if (meaning === undefined) throw new Error(`the error code ${name} has no comment`);

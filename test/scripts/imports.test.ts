@@ -21,9 +21,8 @@ const CLEAN: Readonly<Record<string, string>> = {
   "consensus/raft/election.ts": `import "../../chain/block.ts";`,
   "consensus/replica/step.ts": `import type { Lane } from "../../net/types.ts";\nimport "../raft/election.ts";`,
   "src/system/clock.ts": `import "../../consensus/replica/step.ts";\nexport const now = () => Date.now();`,
-  "src/http/api.ts": `export interface Api {}`,
   "src/cli/main.ts": `export const bench = () => import("../../tools/bench.ts");\nimport "../client/index.ts";`,
-  "src/client/index.ts": `import type {} from "../http/api.ts";\nimport "../../base/bytes.ts";`,
+  "src/client/index.ts": `import type {} from "../api/node.ts";\nimport "../../base/bytes.ts";`,
   "tools/bench.ts": `import "../src/system/clock.ts";`,
 };
 
@@ -50,7 +49,8 @@ const FORBIDDEN_IMPORTS: readonly (readonly [file: string, source: string, why: 
   ["src/node/x.ts", `import "../../test/fixture.ts";`, "src/node must not import test/fixture.ts"],
   ["src/cli/x.ts", `import "../../tools/bench.ts";`, "src/cli may load tools by import() only"],
   ["src/node/x.ts", `import "../cli/main.ts";`, "src/node must not import src/cli"],
-  ["src/client/x.ts", `import { Api } from "../http/api.ts";`, "only types of src/http"],
+  ["src/client/x.ts", `import { statusRoute } from "../api/node.ts";`, "only types of src/api"],
+  ["src/client/x.ts", `import type {} from "../http/server.ts";`, "src/client must not import src/http"],
   ["src/storage/x.ts", `import "../directory/config.ts";`, "src/storage must not import src/directory"],
   ["src/node/x.ts", `import type {} from "../http/server.ts";`, "src/node must not import src/http"],
   ["src/utils/x.ts", `export {};`, "belongs to no layer"],

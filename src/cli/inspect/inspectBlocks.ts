@@ -1,7 +1,8 @@
 /** `cairn inspect WHERE blocks` and `block REF`. */
 import { fromBase64Url } from "../../../base/base64url.ts";
-import { type SignersAnswer, signersOf } from "../../http/history/producerHistory.ts";
-import type { BlockAnswer } from "../../http/routes/blockRoutes.ts";
+import type { BlockAnswer } from "../../api/blocks.ts";
+import type { SignersAnswer } from "../../api/history.ts";
+import { signersOf } from "../../http/history/producerHistory.ts";
 import { missingBlocks, missingReceipts } from "../../inspect/source/gaps.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";

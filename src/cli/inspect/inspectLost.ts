@@ -1,7 +1,7 @@
 /** `cairn inspect WHERE lost [ID]`: blocks that lost, why they lost, and what became of their transactions. */
 import type { LostBlock } from "../../api/chain.ts";
+import type { LostBlockAnswer } from "../../api/history.ts";
 import { outcomeText, whyLostText } from "../../client/lostBlockText.ts";
-import type { LostBlockAnswer } from "../../http/history/lostBlockJson.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { colour, fields, shortId, table } from "../terminal.ts";

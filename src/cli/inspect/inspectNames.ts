@@ -1,5 +1,5 @@
 /** Names of present and former producers, as `cairn inspect` prints them. */
-import type { ProducerHistoryAnswer } from "../../http/history/producerHistory.ts";
+import type { ProducerHistoryAnswer } from "../../api/history.ts";
 import { printable } from "../../system/shownText.ts";
 import { shortId } from "../terminal.ts";
 

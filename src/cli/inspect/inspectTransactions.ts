@@ -1,8 +1,8 @@
 /** `cairn inspect WHERE tx ID` and `transactions`, and the output that `history` uses, too. */
+import type { TransactionAnswer } from "../../api/transactions.ts";
 import { changeText } from "../../application/producerChangeJson.ts";
 import { outcomeText } from "../../client/lostBlockText.ts";
 import { hadEffect } from "../../client/shape.ts";
-import type { TransactionAnswer } from "../../http/routes/transactionRoutes.ts";
 import { missingHistory, missingReceipts } from "../../inspect/source/gaps.ts";
 import {
   type Coverage,

@@ -1,8 +1,6 @@
 /** A block that lost: why it lost, and what became of its transactions. */
-import type { LostBlock } from "../../api/chain.ts";
+import type { LostBlockAnswer, LostOutcome } from "../../api/history.ts";
 import { outcomeText, whyLostText } from "../../client/lostBlockText.ts";
-import type { LostBlockAnswer, LostOutcome } from "../../http/history/lostBlockJson.ts";
-import type { ProducerHistoryAnswer } from "../../http/history/producerHistory.ts";
 import { addressOf } from "../address.ts";
 import { ask } from "../answers.ts";
 import {
@@ -27,7 +25,7 @@ import { operationsText } from "../operations.ts";
 
 /** Learns the names of former producers. Without an answer they go by their keys. */
 export async function learnNames(): Promise<void> {
-  const history = await ask<ProducerHistoryAnswer>("/v1/producers/history").catch(() => undefined);
+  const history = await ask("/v1/producers/history").catch(() => undefined);
   rememberNames(history?.producers ?? []);
 }
 
@@ -38,7 +36,7 @@ export function askLost(id: string): Promise<LostBlockAnswer> {
 /** @param digits the beginning of the block's id. @returns undefined if the node keeps no such block */
 export async function lostBlockView(digits: string): Promise<View | undefined> {
   if (digits.length < 8) return undefined;
-  const { blocks } = await ask<{ readonly blocks: readonly LostBlock[] }>("/v1/forks/lost");
+  const { blocks } = await ask("/v1/forks/lost");
   const found = blocks.find(({ id }) => id.startsWith(digits));
   if (found === undefined) return undefined;
   const [block] = await Promise.all([askLost(found.id), learnNames()]);

@@ -1,12 +1,12 @@
 /** Open proposals of the producers, and the changes that the chain has made, each with its difference. */
-import type { Proposals, ProposalView } from "../../api/proposals.ts";
+import type { ProducerHistoryAnswer } from "../../api/history.ts";
+import type { ProposalView } from "../../api/proposals.ts";
 import {
   differenceLines,
   differenceSummary,
   type ProducerDifference,
   shortName,
 } from "../../application/producerDifference.ts";
-import type { ProducerHistoryAnswer } from "../../http/history/producerHistory.ts";
 import { addressOf } from "../address.ts";
 import { ask, type Status } from "../answers.ts";
 import {
@@ -29,10 +29,7 @@ export function changesSection(): { readonly shown: HTMLElement; refresh(): Prom
   const shown = element("div", "");
   let known = "";
   const refresh = async (): Promise<void> => {
-    const [{ proposals }, history] = await Promise.all([
-      ask<Proposals>("/v1/proposals"),
-      ask<ProducerHistoryAnswer>("/v1/producers/history"),
-    ]);
+    const [{ proposals }, history] = await Promise.all([ask("/v1/proposals"), ask("/v1/producers/history")]);
     const data = JSON.stringify([proposals, history]);
     if (data !== known) shown.replaceChildren(...proposalList(proposals), ...historyList(history));
     known = data;

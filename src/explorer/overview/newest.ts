@@ -2,7 +2,7 @@
  * The overview's lists of the newest blocks and transactions. The page polls them, because a stream would send every
  * transaction of a busy chain to the browser.
  */
-import type { SearchAnswer } from "../../http/routes/searchRoutes.ts";
+import type { SearchAnswer } from "../../api/transactions.ts";
 import { addressOf, requestOf } from "../address.ts";
 import { ask, type ShownBlock, type Status } from "../answers.ts";
 import { blockLink, clockText, link, pageElement, producerName, row, shortId } from "../dom.ts";
@@ -21,8 +21,8 @@ export async function showNewest({ irreversible, firstHeight = 0 }: Status): Pro
   const limit = irreversible.height - from + 1;
   const before = irreversible.height + 1;
   const [{ blocks }, { transactions }] = await Promise.all([
-    ask<{ readonly blocks: readonly ShownBlock[] }>(requestOf("/v1/blocks", { from, limit, transactions: "false" })),
-    ask<SearchAnswer>(requestOf("/v1/transactions", { before, limit: TRANSACTIONS_SHOWN })),
+    ask(requestOf("/v1/blocks", { from, limit, transactions: "false" })),
+    ask(requestOf("/v1/transactions", { before, limit: TRANSACTIONS_SHOWN })),
   ]);
   showRows(pageElement("blocks"), blocks.toReversed(), blockRow);
   showRows(pageElement("transactions"), transactions, transactionRow);

@@ -20,7 +20,7 @@ export function lingerAfterAnswers(app: FastifyInstance): void {
     }
     closeLater(raw);
     if (isTooLarge) void reply.header("connection", "close");
-    const readsItself = reply.statusCode === 200 && request.routeOptions.config.readsWhileAnswering === true;
+    const readsItself = reply.statusCode === 200 && request.routeOptions.config.declared?.readsWhileAnswering === true;
     if (isTooLarge || readsItself || reply.raw.shouldKeepAlive || awaitsContinue(raw)) done();
     else whenRead(raw, done);
   });

@@ -1,9 +1,7 @@
 /** The producers of a chain by height, with the names of former producers, and the signers of a certificate. */
-import { z } from "zod";
 import { EMPTY_BYTES, hexBytes } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
-import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
 import {
   decodeChangeReceipt,
   type ProducerSetRecord,
@@ -13,48 +11,13 @@ import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
 import type { TransactionPlace } from "../../../consensus/replica/types.ts";
-import { type AnswerOf, height, hex } from "../../api/schemas.ts";
+import type { ProducerHistoryAnswer, SignersAnswer } from "../../api/history.ts";
 import { producerChangeJson } from "../../application/producerChangeJson.ts";
 import type { NodeApi } from "../../node/api.ts";
-import { differenceSchema } from "../../api/proposals.ts";
 import type { ProducerDifference } from "../../application/producerDifference.ts";
 import { pastDifferences } from "../../node/proposals/pastChanges.ts";
 import { producerEntryOf } from "../../node/nodeProducers.ts";
 import { type SearchSource, TransactionSearch } from "../routes/transactionSearch.ts";
-
-const named = z.object({
-  key: hex,
-  name: z.string().describe("empty: it has none, or this node lacks the block that gave it"),
-});
-
-export const producerHistorySchema = z.object({
-  sets: z
-    .array(
-      z.object({
-        from: height.describe("first block on which these producers vote"),
-        engine: z.enum(ENGINE_NAMES),
-        members: z.array(hex).describe("public keys, in the order in which BFT certificates refer to them"),
-        changing: z.boolean().describe("the old and the new set vote together, and members has both sets"),
-        difference: differenceSchema
-          .optional()
-          .describe("the difference that the change makes; only with changing, for the newest 100"),
-      }),
-    )
-    .describe("the sets of the irreversible chain, oldest first"),
-  producers: z.array(named).describe("all current and former producers"),
-});
-export type ProducerHistoryAnswer = AnswerOf<typeof producerHistorySchema>;
-
-export const signersSchema = z.object({
-  producer: named.nullable().describe("the producer of the block; null for block 0"),
-  certifiedHeight: height
-    .nullable()
-    .describe(
-      "height of the block whose certificate makes this block irreversible; null: this node has no certificate yet",
-    ),
-  signers: z.array(named).describe("of that certificate"),
-});
-export type SignersAnswer = AnswerOf<typeof signersSchema>;
 
 export type HistorySource = SearchSource &
   Pick<NodeApi, "genesis" | "producerSets" | "block"> & {

@@ -5,22 +5,20 @@
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { ok } from "../../../base/result.ts";
 import type { EngineFrom } from "../../../chain/producers/engineHistory.ts";
+import type { BlockAnswer } from "../../api/blocks.ts";
+import { type LostBlockAnswer, type ProducerHistoryAnswer, producerHistorySchema } from "../../api/history.ts";
+import type { SearchAnswer, SearchQuery, TransactionAnswer } from "../../api/transactions.ts";
 import { isBlock, isBlockPage } from "../../client/answers.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import { isHeight, isId, isListOf, isObject, isText } from "../../client/shape.ts";
 import { blockJson } from "../../http/json/blockJson.ts";
-import type { BlockAnswer } from "../../http/routes/blockRoutes.ts";
 import { type ForkView, type LostBlock, lostBlockSchema, lostBlocksSchema } from "../../api/chain.ts";
 import type { KeyRange } from "../../client/light/state.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
-import { type LostBlockAnswer, lostBlockJson } from "../../http/history/lostBlockJson.ts";
-import {
-  ProducerHistory,
-  type ProducerHistoryAnswer,
-  producerHistorySchema,
-} from "../../http/history/producerHistory.ts";
-import { type SearchAnswer, searchAnswer, type SearchQuery } from "../../http/routes/searchRoutes.ts";
-import { type TransactionAnswer, transactionStateJson } from "../../http/routes/transactionRoutes.ts";
+import { lostBlockJson } from "../../http/history/lostBlockJson.ts";
+import { ProducerHistory } from "../../http/history/producerHistory.ts";
+import { searchAnswer } from "../../http/routes/searchRoutes.ts";
+import { transactionStateJson } from "../../http/routes/transactionRoutes.ts";
 import { TransactionSearch } from "../../http/routes/transactionSearch.ts";
 import { type KeptLostBlock, readLostBlocks } from "../../node/reads/lostBlocks.ts";
 import { blockOfJson, type ReadBlock, type ExportedBlock } from "../exportChain.ts";

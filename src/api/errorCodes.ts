@@ -1,7 +1,7 @@
 /** The error codes of the HTTP interface: the status of each, and its text. `/openapi.json` lists them. */
 import { tooLargeText } from "../application/tooLarge.ts";
 import { CHANGE_REFUSALS } from "../../chain/producers/producerChange.ts";
-import { ID, PEER_KEY } from "../api/schemas.ts";
+import { ID, PEER_KEY } from "./schemas.ts";
 
 export interface CodeDescription {
   readonly status: number;

@@ -1,0 +1,143 @@
+/** Routes for the state of an application that is not built in: its collections, their changes, and its operations. */
+import { z } from "zod";
+import { KV_LIMIT } from "../directory/limits.ts";
+import { producersWith, PROVEN_PAGE, provenWith } from "./proofs.ts";
+import { route } from "./route.ts";
+import { addedLater, type AnswerOf, at, cursor, height, wholeNumber, withProof } from "./schemas.ts";
+
+export type CollectionAnswer = AnswerOf<typeof collectionSchema>;
+export type ChangesAnswer = AnswerOf<typeof changesSchema>;
+
+const collectionsSchema = z.object({
+  application: z.string(),
+  collections: z.array(z.string()),
+  keyNames: addedLater(
+    z
+      .record(z.string(), z.array(z.string()))
+      .describe("names of the elements of keys, where the application names them"),
+  ),
+});
+
+export const collectionsRoute = route({
+  method: "GET",
+  path: "/v1/collections",
+  right: "read",
+  operationId: "collections",
+  tag: "application",
+  summary: "The collections of the application's state",
+  notForKv: true,
+  answer: collectionsSchema,
+  example: { application: "tickets", collections: ["tickets"], keyNames: { tickets: ["id"] } },
+});
+
+const collectionSchema = z.object({
+  entries: z.array(
+    z.object({ key: z.unknown().describe("a string, a number, a boolean or an array"), value: z.unknown() }),
+  ),
+  height: height.describe("height of the state that was read"),
+  next: z.string().nullable().describe("cursor of the next request; null at the end"),
+  proof: provenWith,
+  producers: producersWith,
+});
+
+const collectionQuery = z.strictObject({
+  prefix: z.string().default("").meta({
+    description: "prefix of a string key, or the first element of an array key",
+    example: "greet",
+  }),
+  key: z.string().optional().meta({
+    description: 'JSON of a whole key, such as "a" or ["ann",2]: the list has this entry, or none',
+    example: '"a"',
+  }),
+  cursor,
+  limit: wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" }),
+  at,
+  proof: withProof,
+});
+
+export const collectionRoute = route({
+  method: "GET",
+  path: "/v1/collections/:name",
+  right: "read",
+  operationId: "collection",
+  tag: "application",
+  summary: "Entries of a collection in the order of their keys",
+  description:
+    "A page has fewer than limit entries if they exceed 8 MiB together. next is the cursor of the next " +
+    "request. " +
+    PROVEN_PAGE,
+  notForKv: true,
+  params: z.object({ name: z.string().meta({ description: "of the collection", example: "list" }) }),
+  query: collectionQuery,
+  answer: collectionSchema,
+  example: { entries: [{ key: "a", value: { title: "It leaks" } }], height: 2, next: null },
+  errors: ["UNKNOWN_COLLECTION", "NO_PROOF"],
+});
+
+const operationsSchema = z.object({
+  operations: z.array(
+    z.object({
+      name: z.string(),
+      executed: z.number().int().describe("since the node started, including blocks that were undone"),
+      failed: z.number().int().describe("executions whose transaction failed"),
+      seconds: z.number().describe("time spent executing the operation"),
+    }),
+  ),
+});
+
+export const operationsRoute = route({
+  method: "GET",
+  path: "/v1/operations",
+  right: "read",
+  operationId: "operations",
+  tag: "application",
+  summary: "How often this node executed each operation, how many failed, and how long they took",
+  notForKv: true,
+  answer: operationsSchema,
+  example: { operations: [{ name: "open", executed: 12, failed: 1, seconds: 0.0021 }] },
+});
+
+function isKey(value: unknown): boolean {
+  if (Array.isArray(value)) return value.length > 1 && value.every((part) => !Array.isArray(part) && isKey(part));
+  return typeof value === "string" ? value.isWellFormed() : typeof value === "number" || typeof value === "boolean";
+}
+
+const changesSchema = z.object({
+  entries: z.array(
+    z.object({
+      // Clients make the names of SQL tables of it.
+      collection: z.string().refine((name) => /^[a-z]\w{0,63}$/i.test(name)),
+      key: z.unknown().refine(isKey).describe("a string, a number, a boolean or an array"),
+      value: z.unknown().optional().describe("absent: the entry was deleted"),
+    }),
+  ),
+  height: height.describe("height of the state that was read"),
+  next: z
+    .string()
+    .nullable()
+    .describe("cursor of the next request; null: the client has the state of this height, and continues with after"),
+});
+
+export const changesRoute = route({
+  method: "GET",
+  path: "/v1/changes",
+  right: "read",
+  operationId: "changes",
+  tag: "application",
+  summary: "Entries of all collections that have changed since a block, as they are now",
+  description:
+    "Without after and cursor, the response has all entries. A page has about 1000 entries. Continue with " +
+    "cursor until next is null, and apply each entry over the earlier entries. You then have the state at " +
+    "height, and after=height returns later changes. An unchanged entry can appear again. The state is 0.1 " +
+    "s behind the newest irreversible block.",
+  notForKv: true,
+  query: z.strictObject({
+    after: wholeNumber(0, Number.MAX_SAFE_INTEGER)
+      .optional()
+      .meta({ description: "height of the state that the client has", example: "1" }),
+    cursor,
+  }),
+  answer: changesSchema,
+  example: { entries: [{ collection: "tickets", key: "a", value: { title: "It leaks" } }], height: 2, next: null },
+  errors: ["NO_COLLECTIONS", "CHANGES_GONE"],
+});

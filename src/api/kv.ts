@@ -1,0 +1,95 @@
+/** Routes for the state of the key-value application. */
+import { z } from "zod";
+import { KV_LIMIT } from "../directory/limits.ts";
+import { producersWith, PROVEN_PAGE, provenWith } from "./proofs.ts";
+import { route } from "./route.ts";
+import {
+  type AnswerOf,
+  at,
+  base64url,
+  bytesText,
+  cursor,
+  encoding,
+  height,
+  linearizable,
+  wholeNumber,
+  withProof,
+} from "./schemas.ts";
+
+/** A key with its value, and the height of the state that was read. */
+export type KvAnswer = AnswerOf<typeof kvSchema>;
+export type KvListAnswer = AnswerOf<typeof kvListSchema>;
+
+const kvSchema = z.object({
+  key: bytesText,
+  value: base64url,
+  text: z.string().optional().describe("the value, when it is UTF-8"),
+  version: height.describe("height of the last write"),
+  height: height.describe("height of the state that was read"),
+  proof: provenWith,
+  producers: producersWith,
+});
+
+const kvListSchema = z.object({
+  entries: z.array(kvSchema.omit({ height: true, proof: true, producers: true })),
+  height,
+  more: z.boolean(),
+  next: z.string().nullable().describe("cursor of the next request; null at the end"),
+  proof: provenWith,
+  producers: producersWith,
+});
+
+const ENTRY = { key: "greeting", value: "aGVsbG8", text: "hello", version: 2 };
+
+const kvListQuery = z.strictObject({
+  prefix: z.string().default("").meta({ example: "greet" }),
+  after: z.string().optional().meta({ description: "only keys greater than this key", example: "greeting" }),
+  cursor,
+  limit: wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" }),
+  at,
+  encoding,
+  proof: withProof,
+});
+
+export const kvListRoute = route({
+  method: "GET",
+  path: "/v1/kv",
+  right: "read",
+  operationId: "kvList",
+  tag: "kv",
+  summary: "Keys that begin with a prefix, in order, with their values",
+  description:
+    "A page has fewer than limit entries if they exceed 8 MiB together. next is the cursor of the next " +
+    "request. " +
+    PROVEN_PAGE,
+  query: kvListQuery,
+  answer: kvListSchema,
+  example: { entries: [ENTRY], height: 2, more: true, next: "Z3JlZXRpbmc" },
+  errors: ["NO_KV", "NO_PROOF"],
+});
+
+/** The path has a wildcard, because keys may have slashes that are not percent-encoded. */
+export const kvGetRoute = route({
+  method: "GET",
+  path: "/v1/kv/*",
+  right: "read",
+  operationId: "kvGet",
+  tag: "kv",
+  summary: "The value of a key",
+  description:
+    "Slashes in a key need no escaping. A response in bytes has the headers cairn-version and " +
+    "cairn-height. With linearizable, the value includes every write that was irreversible on any node " +
+    "when the request arrived. The node asks the leader (under BFT all producers), which takes one or two " +
+    "round trips.",
+  params: z.object({ "*": z.string().meta({ example: "greeting" }) }),
+  query: z.strictObject({
+    at,
+    encoding,
+    linearizable,
+    proof: withProof,
+  }),
+  answer: kvSchema,
+  example: { ...ENTRY, height: 2 },
+  bytes: "the value",
+  errors: ["NO_KV", "KEY_NOT_FOUND", "NO_PROOF", "NO_LEADER", "NO_QUORUM", "BEHIND"],
+});

@@ -1,0 +1,63 @@
+/** Types of GET requests by their path, for code that runs in web pages, which load neither declarations nor zod. */
+import type * as blocks from "./blocks.ts";
+import type * as chain from "./chain.ts";
+import type * as collections from "./collections.ts";
+import type * as evidence from "./evidence.ts";
+import type * as history from "./history.ts";
+import type * as kv from "./kv.ts";
+import type * as monitoring from "./monitoring.ts";
+import type * as network from "./network.ts";
+import type * as node from "./node.ts";
+import type * as operator from "./operator.ts";
+import type * as proofs from "./proofs.ts";
+import type * as proposals from "./proposals.ts";
+import type * as query from "./query.ts";
+import type { Route, RouteAnswer, Sent } from "./route.ts";
+import type * as transactions from "./transactions.ts";
+import type * as upgrade from "./upgrade.ts";
+
+type GetRoute = GetRoutesOf<
+  | typeof blocks
+  | typeof chain
+  | typeof collections
+  | typeof evidence
+  | typeof history
+  | typeof kv
+  | typeof monitoring
+  | typeof network
+  | typeof node
+  | typeof operator
+  | typeof proofs
+  | typeof proposals
+  | typeof query
+  | typeof transactions
+  | typeof upgrade
+>;
+
+type GetRoutesOf<Module> = Module extends unknown ? Extract<Module[keyof Module], Route<"GET">> : never;
+
+/** The type of a template literal that fills in the parameters of a declared path. */
+type Filled<Path> = Path extends `${infer Start}:${string}/${infer Rest}`
+  ? `${Start}${string}/${Filled<Rest>}`
+  : Path extends `${infer Start}${":" | "*"}${string}`
+    ? `${Start}${string}`
+    : Path;
+
+type WithoutQuery<Request> = Request extends `${infer Path}?${string}` ? Path : Request;
+
+/** Both directions are compared, because `/v1/blocks/${string}` also includes the paths of other routes. */
+type RouteAt<Path, R extends Route = GetRoute> = R extends unknown
+  ? [Path, Filled<R["path"]>] extends [Filled<R["path"]>, Path]
+    ? R
+    : never
+  : never;
+
+/** The answer to a request such as `/v1/status` or `/v1/blocks/${string}`; unknown if no route has that path. */
+export type AnswerAt<Request extends string> = [RouteAt<WithoutQuery<Request>>] extends [never]
+  ? unknown
+  : RouteAnswer<RouteAt<WithoutQuery<Request>>>;
+
+/** The query parameters of a path. Their values can come from a user, so the node checks them. */
+export type QueryAt<Path extends string> = {
+  readonly [Name in keyof Sent<RouteAt<Path>, "query">]: string | number | undefined;
+};

@@ -1,0 +1,194 @@
+/** Routes for proofs, and the proofs that other answers carry. docs/proofs.md specifies the formats. */
+import { z } from "zod";
+import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
+import { PRODUCERS_PROOF_FORMAT } from "../../consensus/proofs/producersProof.ts";
+import { BLOCK_PROOF_FORMAT, HEAD_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
+import { STATE_PROOF_FORMAT } from "../../consensus/proofs/stateProof.ts";
+import { KV_LIMIT } from "../directory/limits.ts";
+import { BLOCK, blockParams } from "./blocks.ts";
+import { route } from "./route.ts";
+import {
+  base64url,
+  CHAIN_ID,
+  count,
+  flag,
+  height,
+  hex,
+  KEY,
+  PARENT_ID,
+  PEER_KEY,
+  terms,
+  wholeNumber,
+} from "./schemas.ts";
+
+export const path = z.array(hex).describe("hashes of siblings, lowest first");
+
+const certifiedMembers = { chainId: hex, historyPath: path, certificate: base64url };
+
+// The examples have the shape of proofs; their hashes do not match.
+const CERTIFIED = { chainId: CHAIN_ID, historyPath: [PARENT_ID], certificate: BLOCK.certificate };
+
+const HEADER = "CAESINzDXn2bgG40FEPhWxeSQj49SB2v1cMAZ7MrpP1MxV1DIiAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAACgB";
+
+const blockProofSchema = z.object({
+  format: z.literal(BLOCK_PROOF_FORMAT),
+  height,
+  header: base64url,
+  ...certifiedMembers,
+});
+
+const BLOCK_PROOF = { format: "cairn-block-proof-1" as const, height: 1, header: HEADER, ...CERTIFIED };
+
+const stateProofSchema = z.object({
+  format: z.literal(STATE_PROOF_FORMAT),
+  block: blockProofSchema,
+  start: base64url,
+  end: base64url.optional().describe("absent: the range has no upper bound"),
+  entries: z.array(z.object({ key: base64url, value: base64url })),
+  tree: base64url.describe("the part of the tree that shows them"),
+});
+
+const producersProofSchema = z.object({
+  format: z.literal(PRODUCERS_PROOF_FORMAT),
+  chainId: hex,
+  above: height,
+  changes: z.array(
+    z.object({
+      header: base64url.describe("header of the block that began the change"),
+      producers: z.array(hex).describe("keys of the new set"),
+      rulesVersion: count.optional().describe("new version of the chain's rules; absent: as in the genesis"),
+      applicationVersion: count.optional(),
+      engine: z.enum(ENGINE_NAMES).optional().describe("new engine; absent: as in the genesis"),
+      ...terms.shape,
+      historyPath: path,
+      certificate: base64url,
+    }),
+  ),
+});
+
+/** Field of answers that have a proof. */
+export const producersWith = z
+  .array(producersProofSchema)
+  .optional()
+  .describe(
+    "changes of the producers and of versions, if there were any: with them, the genesis is enough for a check",
+  );
+
+/** Parameter of routes whose whole answer is a proof. Verifiers of earlier releases refuse a proof with further fields. */
+const withProducers = flag.default(false).meta({
+  description: "adds the changes of the producers, so that a saved response can be verified alone",
+  example: "false",
+});
+
+/** Member of answers from the state. */
+export const provenWith = stateProofSchema
+  .optional()
+  .describe("with proof=true; docs/proofs.md says how it is checked");
+
+const STATE_PROOF = {
+  format: "cairn-state-proof-1" as const,
+  block: BLOCK_PROOF,
+  start: "Z3JlZXRpbmc",
+  end: "Z3JlZXRpbmcA",
+  entries: [{ key: "Z3JlZXRpbmc", value: "AAAAAAAAAAJoZWxsbw" }],
+  tree: "AAhncmVldGluZw",
+};
+
+export const PROVEN_PAGE =
+  "With proof=true, the response shows the state of the newest certified block, and proves that it leaves out " +
+  "no entry.";
+
+export const blockProofRoute = route({
+  method: "GET",
+  path: "/v1/blocks/:ref/proof",
+  right: "read",
+  operationId: "blockProof",
+  tag: "chain",
+  summary: "Proof that a block is irreversible, verifiable with the genesis alone",
+  description: "docs/proofs.md says how it is checked. The first proof after a start reads the ids of all blocks.",
+  params: blockParams,
+  query: z.strictObject({ producers: withProducers }),
+  answer: blockProofSchema.extend({ producers: producersWith }),
+  example: BLOCK_PROOF,
+  errors: ["AMBIGUOUS_ID", "BLOCK_NOT_FOUND", "BLOCKS_GONE", "NO_PROOF"],
+});
+
+export const producersProofRoute = route({
+  method: "GET",
+  path: "/v1/proofs/producers",
+  right: "read",
+  operationId: "producersProof",
+  tag: "chain",
+  summary: "Proof of at most 32 changes of the producers that began above a height (default: 0)",
+  description: "The list is empty if there is no later change. docs/proofs.md says how it is checked.",
+  query: z.strictObject({
+    above: wholeNumber(0, Number.MAX_SAFE_INTEGER).default(0).meta({ example: "0" }),
+  }),
+  answer: producersProofSchema,
+  example: {
+    format: "cairn-producers-proof-1",
+    chainId: CHAIN_ID,
+    above: 0,
+    changes: [
+      {
+        header: HEADER,
+        producers: [KEY, PEER_KEY],
+        historyPath: CERTIFIED.historyPath,
+        certificate: CERTIFIED.certificate,
+      },
+    ],
+  },
+  errors: ["NO_PROOF"],
+});
+
+export const stateProofRoute = route({
+  method: "GET",
+  path: "/v1/proofs/state",
+  right: "read",
+  operationId: "stateProof",
+  tag: "chain",
+  summary: "Proof of all entries of the state with start <= key < end, after the newest certified block",
+  description:
+    "The range can end earlier than asked: after limit entries, or 8 MiB. With end = start and a zero " +
+    "byte, it proves the value of one key, or its absence. The chain needs version 3 of the rules. " +
+    "docs/proofs.md says how it is checked.",
+  query: z.strictObject({
+    start: z.string().default("").meta({ description: "base64url", example: "Z3JlZXRpbmc" }),
+    end: z.string().optional().meta({ description: "base64url; absent: no upper bound", example: "Z3JlZXRpbmcA" }),
+    limit: wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" }),
+    producers: withProducers,
+  }),
+  answer: stateProofSchema.extend({ producers: producersWith }),
+  example: STATE_PROOF,
+  errors: ["NO_PROOF"],
+});
+
+export const headProofRoute = route({
+  method: "GET",
+  path: "/v1/proofs/head",
+  right: "read",
+  operationId: "headProof",
+  tag: "chain",
+  summary: "Proof that the newest certified block descends from the block at height from (default: block 0)",
+  description: "docs/proofs.md says how it is checked.",
+  query: z.strictObject({
+    from: wholeNumber(0, Number.MAX_SAFE_INTEGER).default(0).meta({ example: "2" }),
+    producers: withProducers,
+  }),
+  answer: z.object({
+    format: z.literal(HEAD_PROOF_FORMAT),
+    from: height,
+    fromHeader: base64url,
+    consistencyPath: path,
+    ...certifiedMembers,
+    producers: producersWith,
+  }),
+  example: {
+    format: "cairn-head-proof-1",
+    from: 1,
+    fromHeader: HEADER,
+    consistencyPath: [PARENT_ID],
+    ...CERTIFIED,
+  },
+  errors: ["BLOCK_NOT_FOUND", "BLOCKS_GONE", "NO_PROOF"],
+});

@@ -1,0 +1,67 @@
+/** Routes for the queries of an application that is not built in. The input is in the URL, or in the body if it is long. */
+import { z } from "zod";
+import { QUERY_BODY_BYTES } from "../directory/limits.ts";
+import { route } from "./route.ts";
+import { at, height, linearizable } from "./schemas.ts";
+
+const stateQuery = z.strictObject({ at, linearizable });
+
+const ERRORS = [
+  "UNKNOWN_QUERY",
+  "INVALID_INPUT",
+  "QUERY_FAILED",
+  "QUERY_TOO_LARGE",
+  "NO_LEADER",
+  "NO_QUORUM",
+  "BEHIND",
+] as const;
+
+const common = {
+  tag: "application" as const,
+  notForKv: true,
+  params: z.object({
+    name: z.string().meta({ description: "name of the query, as the application defines it", example: "list" }),
+  }),
+  answer: z.object({
+    result: z.unknown(),
+    isUndefined: z.literal(true).optional().describe("the result is undefined, which JSON shows as null"),
+    height: height.describe("height of the state that was read"),
+    now: z
+      .number()
+      .optional()
+      .describe("the current time, if the query has read it; the result can then change without a block"),
+  }),
+  example: { result: [["a", { title: "It leaks" }]], height: 2 },
+};
+
+export const queryRoute = route({
+  method: "GET",
+  path: "/v1/query/:name",
+  right: "read",
+  ...common,
+  operationId: "query",
+  summary: "Runs a query of the application",
+  description: "Not for the built-in application. The inputs of the queries are described under x-queries.",
+  query: z.strictObject({
+    input: z.string().optional().meta({
+      description: "JSON input of the query (default: {})",
+      example: '{"after":"a"}',
+    }),
+    ...stateQuery.shape,
+  }),
+  errors: ERRORS,
+});
+
+export const queryWithBodyRoute = route({
+  method: "POST",
+  path: "/v1/query/:name",
+  right: "read",
+  ...common,
+  operationId: "queryWithBody",
+  summary: "A query whose input is too long for a URL",
+  description: "The body is the input. The request changes nothing, and needs the same right as a GET.",
+  query: stateQuery,
+  bodyBytes: QUERY_BODY_BYTES,
+  bodies: { "application/json": { schema: z.unknown(), examples: { list: { after: "a" } } } },
+  errors: [...ERRORS, "NOT_JSON", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE"],
+});

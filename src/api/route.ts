@@ -1,0 +1,119 @@
+/**
+ * The declaration of a route. The server's checks (`src/http/serve.ts`), `/openapi.json` and the types of clients
+ * (`paths.ts`, `src/client/call.ts`) follow from it.
+ */
+import type { z } from "zod";
+import type { Right } from "../directory/settings.ts";
+import { conforms } from "./conforms.ts";
+import type { ErrorCode } from "./errorCodes.ts";
+import type { AnswerOf } from "./schemas.ts";
+
+/** Tags group the routes in `/openapi.json`. */
+export const TAGS = {
+  chain: "blocks",
+  transactions: "submit and look up transactions",
+  kv: "state of the key-value application",
+  application: "queries and collections of your own application",
+  node: "the node itself",
+} as const;
+
+export interface Body {
+  readonly schema: z.ZodType;
+  /** Examples by name. */
+  readonly examples?: Readonly<Record<string, unknown>>;
+}
+
+/** The members that no type of a handler or a client depends on. */
+interface Description {
+  /** The right that a request needs. A POST with `read` has the bounds of a GET. */
+  readonly right: Right | "none";
+  /** Unique name of the route, for generated clients. */
+  readonly operationId: string;
+  readonly tag: keyof typeof TAGS;
+  readonly summary: string;
+  readonly description?: string;
+  /** True: `/openapi.json` of a chain with the built-in application leaves the route out. */
+  readonly notForKv?: boolean;
+  /** Size limit of the body. Default: that of a single transaction. */
+  readonly bodyBytes?: number;
+  /** True: a content type that `bodies` lacks is refused before the body is read. */
+  readonly checksContentType?: boolean;
+  /** True: the handler reads the body while it answers, and counts the bytes that it holds itself. */
+  readonly readsWhileAnswering?: boolean;
+  /** True: the answer lasts as long as its reader wants, so it ends when the reader loses the right. */
+  readonly isLasting?: boolean;
+  /** Content type of the answer. Default: JSON. */
+  readonly answerType?: string;
+  /** Content of the answer for clients that accept `application/octet-stream`. */
+  readonly bytes?: string;
+  /** Errors besides `COMMON_ERRORS`. */
+  readonly errors?: readonly ErrorCode[];
+}
+
+interface Declaration<Method, Path, Answer, Params, Query, Headers, Bodies> extends Description {
+  readonly method: Method;
+  /** The path, in which `:name` stands for one segment and a final `*` for the rest. */
+  readonly path: Path;
+  /** Parameters of the path. Here, in `query` and in `headers`, each has an example: `meta({ example: "..." })`. */
+  readonly params?: Params;
+  /** Default: the route refuses every query parameter. */
+  readonly query?: Query;
+  readonly headers?: Headers;
+  /** Bodies by content type. The handler checks them, which gives better messages and is faster for batches. */
+  readonly bodies?: Bodies;
+  /** Schema of the answer with status 200. The server does not check answers at run time. */
+  readonly answer: Answer;
+}
+
+type AnyBodies = Readonly<Record<string, Body>>;
+type Nothing = z.ZodType<Record<never, never>, Record<never, never>>;
+
+export interface Route<
+  Method = "GET" | "POST",
+  Path = string,
+  Answer extends z.ZodType = z.ZodType,
+  Params = z.ZodType,
+  Query = z.ZodType,
+  Headers = z.ZodType,
+  Bodies = AnyBodies,
+> extends Declaration<Method, Path, Answer, Params, Query, Headers, Bodies> {
+  /** Example of the answer with status 200. */
+  readonly example: unknown;
+  /** Whether a JSON value is this route's answer, from a node of any release. */
+  readonly isAnswer: (value: unknown) => boolean;
+}
+
+export function route<
+  Method extends Route["method"],
+  Path extends string,
+  Answer extends z.ZodType,
+  Params extends z.ZodType = Nothing,
+  Query extends z.ZodType = Nothing,
+  Headers extends z.ZodType = Nothing,
+  Bodies extends AnyBodies = Record<never, never>,
+>(
+  declaration: Declaration<Method, Path, Answer, Params, Query, Headers, Bodies> & {
+    readonly example: NoInfer<AnswerOf<Answer>>;
+  },
+): Route<Method, Path, Answer, Params, Query, Headers, Bodies> {
+  return { ...declaration, isAnswer: (value) => conforms(value, declaration.answer) };
+}
+
+export type RouteAnswer<R extends Route> = AnswerOf<R["answer"]>;
+
+/** A part of a request as the handler gets it: parsed, and with its defaults. */
+export type Received<R extends Route, Part extends "params" | "query" | "headers"> = z.output<NonNullable<R[Part]>>;
+
+/** Parameters as a client gives them: parsed or as text, and optional where they have a default. */
+export type Sent<R extends Route, Part extends "params" | "query"> = Given<
+  z.input<NonNullable<R[Part]>>,
+  Received<R, Part>
+>;
+
+type Given<Text, Parsed> = { readonly [Name in keyof Text]: Text[Name] | Parsed[Name & keyof Parsed] };
+
+/** The JSON body that a client sends; undefined if the route takes none. */
+export type JsonBody<R extends Route> =
+  NonNullable<R["bodies"]> extends { readonly "application/json": { readonly schema: infer Schema extends z.ZodType } }
+    ? AnswerOf<Schema>
+    : undefined;

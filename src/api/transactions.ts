@@ -1,0 +1,152 @@
+/** Routes that look up a transaction, and search for transactions. */
+import { z } from "zod";
+import { TRANSACTION_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
+import { SEARCH_LIMIT } from "../directory/limits.ts";
+import { path, producersWith, provenWith } from "./proofs.ts";
+import { route } from "./route.ts";
+import {
+  type AnswerOf,
+  base64url,
+  BLOCK_ID,
+  count,
+  encoding,
+  flag,
+  height,
+  hex,
+  ID,
+  idParams,
+  PEER_KEY,
+  PLACED,
+  receipt,
+  time,
+  TIME,
+  TRANSACTION_CONTENT,
+  transactionSchema,
+  wholeNumber,
+} from "./schemas.ts";
+
+/** What a node knows of a transaction. */
+export type TransactionAnswer = AnswerOf<typeof transactionStateSchema>;
+
+const proofSchema = z.object({
+  format: z.literal(TRANSACTION_PROOF_FORMAT),
+  chainId: hex,
+  id: hex,
+  height,
+  index: count,
+  count: count.describe("transactions of the block"),
+  transaction: base64url,
+  transactionPath: path,
+  receipt: base64url,
+  receiptPath: path,
+  countPeaks: z.array(z.object({ receipt: base64url, path })),
+  header: base64url,
+  historyPath: path,
+  certificate: base64url,
+});
+
+const transactionStateSchema = z.object({
+  id: hex,
+  status: z.enum(["pending", "included", "irreversible"]),
+  chainId: hex
+    .optional()
+    .describe(
+      "the earlier chain that has the transaction, if it is not in this one; blockId and transaction are absent then",
+    ),
+  height: height.optional(),
+  index: count.optional(),
+  blockId: hex.optional(),
+  receipt: receipt.optional(),
+  transaction: transactionSchema.omit({ id: true, index: true }).optional(),
+  authorName: z.string().optional().describe("name that the application has for the key that signed"),
+  authorProof: provenWith.describe("with proof=true: proof of authorName, if the chain has proofs of its state"),
+  proof: proofSchema.optional().describe("with proof=true; docs/proofs.md says how it is checked"),
+  producers: producersWith,
+});
+
+const TRANSACTION = { ...PLACED, blockId: BLOCK_ID, transaction: TRANSACTION_CONTENT };
+
+export const transactionRoute = route({
+  method: "GET",
+  path: "/v1/transactions/:id",
+  right: "read",
+  operationId: "transaction",
+  tag: "transactions",
+  summary: "A transaction and its status",
+  description:
+    "A 404 is final if from <= expiresAt < to in details.absentIfExpired. details.absentThrough is a block " +
+    "up to which the chain does not have the transaction; a node that lacks the first blocks leaves it out.",
+  params: idParams,
+  query: z.strictObject({ proof: flag.default(false).meta({ example: "false" }) }),
+  answer: transactionStateSchema,
+  example: TRANSACTION,
+  bytes: "the transaction as it was submitted",
+  errors: ["TRANSACTION_NOT_FOUND", "BLOCKS_GONE", "NO_PROOF"],
+});
+
+const digits = z.string().regex(/^[0-9a-f]{8,64}$/, "must be 64 lower-case hex digits, or at least the first 8");
+
+const searchQuery = z.strictObject({
+  id: digits.optional().meta({ description: "first digits of the transaction id", example: ID.slice(0, 12) }),
+  author: digits
+    .optional()
+    .meta({ description: "the key that signed the transaction, or its first digits", example: PEER_KEY }),
+  key: z.string().min(1).optional().meta({ description: "kv: a key that the transaction writes", example: "greeting" }),
+  encoding,
+  text: z.string().min(1).optional().meta({ description: "a string in the payload, as UTF-8", example: "hello" }),
+  words: z.string().min(1).max(200).optional().meta({
+    description: "words that are all in the payload, in any order and any case",
+    example: "Hello",
+  }),
+  before: z
+    .string()
+    .regex(/^\d{1,15}(\.\d{1,5})?$/, "must be a height, or the next of the previous response")
+    .optional()
+    .meta({
+      description: "the next of the previous response, or a height: only transactions in lower blocks",
+      example: "812.5",
+    }),
+  limit: wholeNumber(1, SEARCH_LIMIT).default(20).meta({ example: "20" }),
+});
+
+type Query = z.output<typeof searchQuery>;
+export type SearchQuery = Omit<Query, "encoding"> & Partial<Pick<Query, "encoding">>;
+type AnyAnswer = AnswerOf<typeof searchSchema>;
+type Found = AnyAnswer["transactions"][number];
+
+/** Found transactions are in blocks: only the receipt and the name of the author may be absent. */
+export interface SearchAnswer extends Omit<AnyAnswer, "transactions"> {
+  readonly transactions: readonly (Required<Omit<Found, "receipt" | "authorName">> &
+    Pick<Found, "receipt" | "authorName">)[];
+}
+
+const searchSchema = z.object({
+  transactions: z
+    .array(
+      transactionStateSchema
+        .omit({ chainId: true, proof: true, authorProof: true, producers: true })
+        .extend({ time: time.describe("of its block") }),
+    )
+    .describe("newest first"),
+  looked: z
+    .object({ from: height, to: height })
+    .nullable()
+    .describe("the lowest and the highest block that was searched; null if none was searched"),
+  next: z.string().nullable().describe("pass it as before to search further back; null at the end"),
+});
+
+export const searchTransactionsRoute = route({
+  method: "GET",
+  path: "/v1/transactions",
+  right: "read",
+  operationId: "searchTransactions",
+  tag: "transactions",
+  summary: "Searches irreversible transactions by author, written key or content, newest first",
+  description:
+    "The search has no index: a request scans at most 2,000 blocks or 64 MiB, downwards from before, and " +
+    "reports the range. If next is not null, lower blocks can have more matches.",
+  query: searchQuery,
+  answer: searchSchema as z.ZodType<SearchAnswer>,
+  example: { transactions: [{ ...TRANSACTION, time: TIME }], looked: { from: 1, to: 2 }, next: null },
+  errors: ["NO_KV"],
+});

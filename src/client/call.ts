@@ -1,0 +1,42 @@
+/** Requests by the declaration of a route, for commands and other programs in Node.js. */
+import type { JsonBody, Route, RouteAnswer, Sent } from "../api/route.ts";
+import type { CairnClient } from "./client.ts";
+import { ClientError } from "./errors.ts";
+import type { ReadOptions } from "./request/reads.ts";
+
+/** A member that can be left out if `Nothing` is a valid value of it. */
+type Member<Name extends string, Value, Nothing> = Nothing extends Value
+  ? { readonly [_ in Name]?: Value }
+  : { readonly [_ in Name]: Value };
+
+type CallOptions<R extends Route> = ReadOptions &
+  Member<"params", Sent<R, "params">, Record<never, never>> &
+  Member<"query", Sent<R, "query">, Record<never, never>> &
+  Member<"json", JsonBody<R>, undefined>;
+
+type Parameters = Readonly<Record<string, string | number | boolean | undefined>>;
+
+interface AnyOptions extends ReadOptions {
+  readonly params?: Parameters;
+  readonly query?: Parameters;
+  readonly json?: unknown;
+}
+
+/** Asks a route whose answer is JSON, and checks the answer by the declaration. Throws ClientError. */
+export async function call<R extends Route>(
+  client: Pick<CairnClient, "get" | "post">,
+  route: R,
+  options: NoInfer<CallOptions<R>>,
+): Promise<RouteAnswer<R>> {
+  const { params = {}, query = {}, json, ...how } = options as AnyOptions;
+  const path = route.path.replaceAll(/:\w+|\*/g, (name) => encodeURIComponent(params[name.replace(":", "")] ?? ""));
+  const given = Object.entries(query).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
+  );
+  const request = given.length === 0 ? path : `${path}?${given.join("&")}`;
+  const isAnswer = (value: unknown): value is RouteAnswer<R> => route.isAnswer(value);
+  if (route.method === "GET") return client.get(request, how, isAnswer);
+  const answer = await client.post(request, { ...how, json });
+  if (isAnswer(answer)) return answer;
+  throw new ClientError("ANSWER_INVALID", `POST ${path}: the response is not that of a Cairn node`);
+}

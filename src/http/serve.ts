@@ -1,0 +1,50 @@
+/** Makes a route of the server from its declaration in `src/api`. */
+import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from "fastify";
+import { validatorCompiler } from "fastify-type-provider-zod";
+import type { z } from "zod";
+import type { Received, Route } from "../api/route.ts";
+import { noQuery } from "../api/schemas.ts";
+import { takes } from "./negotiation.ts";
+
+declare module "fastify" {
+  interface FastifyContextConfig {
+    /** The declaration, for the guards and `/openapi.json`. Pages have none. */
+    readonly declared?: Route;
+  }
+}
+
+type Request<R extends Route> = FastifyRequest<{
+  Params: Received<R, "params">;
+  Querystring: Received<R, "query">;
+  Headers: Received<R, "headers">;
+}>;
+
+/** A handler returns the declared answer, or the reply if it has sent the answer itself. */
+type Returned<R extends Route> = DeepReadonly<z.output<R["answer"]>> | FastifyReply;
+type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
+
+type Handler<R extends Route> = (request: Request<R>, reply: FastifyReply) => Returned<R> | Promise<Returned<R>>;
+
+/** Has paths, queries and headers checked by the schemas of their routes. */
+export function checkRequests(app: FastifyInstance): void {
+  app.setValidatorCompiler(validatorCompiler);
+}
+
+/** @param head answers HEAD, for a route whose handler does too much work for that */
+export function serve<R extends Route>(
+  app: FastifyInstance,
+  declared: R,
+  handler: NoInfer<Handler<R>>,
+  head?: NoInfer<Handler<R>>,
+): void {
+  const { method, path: url, params, query = noQuery, headers, bodies = {}, bodyBytes } = declared;
+  const options = {
+    url,
+    config: { declared },
+    schema: { querystring: query, ...(params && { params }), ...(headers && { headers }) },
+    ...(bodyBytes !== undefined && { bodyLimit: bodyBytes }),
+    ...(declared.checksContentType && { onRequest: takes(...Object.keys(bodies)) }),
+  };
+  if (head !== undefined) app.route({ ...options, method: "HEAD", handler: head } as RouteOptions);
+  app.route({ ...options, method, handler, exposeHeadRoute: head === undefined } as RouteOptions);
+}

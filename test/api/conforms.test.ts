@@ -1,0 +1,50 @@
+import { expect, test } from "vitest";
+import { BLOCK, blockRoute } from "../../src/api/blocks.ts";
+import { changesRoute, collectionsRoute } from "../../src/api/collections.ts";
+import { nodesRoute, STATUS, statusRoute } from "../../src/api/node.ts";
+
+const withConsensus = (members: object) => ({ ...STATUS, consensus: { ...STATUS.consensus, ...members } });
+
+test.each([
+  ["an earlier release, which lacks a member that was added later", withConsensus({ quorum: undefined })],
+  ["a later release, which has a further member", withConsensus({ epoch: 3 })],
+  ["a later release, which has a further value of an enum", withConsensus({ engine: "paxos" })],
+  ["a node without a leader", withConsensus({ leader: null })],
+])("The check of an answer accepts the status of %s", (_, status) => {
+  expect(statusRoute.isAnswer(status)).toBe(true);
+});
+
+test.each([
+  ["a missing member", withConsensus({ view: undefined })],
+  ["a negative count", withConsensus({ view: -1 })],
+  ["a number for an enum", withConsensus({ engine: 1 })],
+  ["a wrong element in a list", withConsensus({ faulty: ["node1"] })],
+  ["a wrong value in a member that was added later", withConsensus({ quorum: {} })],
+  ["null for an object", { ...STATUS, head: null }],
+])("The check of an answer refuses a status with %s", (_, status) => {
+  expect(statusRoute.isAnswer(status)).toBe(false);
+});
+
+test("The check of an answer looks at the values of a record", () => {
+  const answer = { application: "tickets", collections: ["tickets"], keyNames: { tickets: "id" } };
+  expect(collectionsRoute.isAnswer(answer)).toBe(false);
+});
+
+test("A schema that one answer marks as added later stays required in other answers", () => {
+  expect(nodesRoute.isAnswer({ nodes: [], quorum: STATUS.consensus.quorum })).toBe(true);
+  expect(nodesRoute.isAnswer({ nodes: [] })).toBe(false);
+});
+
+test("The check of a block accepts the operations of any application", () => {
+  const transactions = BLOCK.transactions?.map((each) => ({ ...each, operations: [{ open: { id: "a" } }] }));
+  expect(blockRoute.isAnswer({ ...BLOCK, transactions })).toBe(true);
+});
+
+test.each([
+  { collection: 'a"; DROP TABLE b', key: "a" },
+  { collection: "tickets", key: "\ud800" },
+  { collection: "tickets", key: [["a"], "b"] },
+  { collection: "tickets" },
+])("The check of changes refuses an entry that no SQL table can hold: %j", (entry) => {
+  expect(changesRoute.isAnswer({ entries: [entry], height: 2, next: null })).toBe(false);
+});
