@@ -10,6 +10,7 @@ import { LinkLayer } from "../../net/link/layer.ts";
 import type { Lane } from "../../net/types.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
+import { generateNodeKey } from "../../src/directory/keys.ts";
 import { toGenesis } from "../../src/directory/genesisFile.ts";
 import { Replica } from "../../consensus/replica/replica.ts";
 import { ByzantineProducer, LIE_NAMES, type LieName } from "../../tools/sim/byzantine/producer.ts";
@@ -66,6 +67,10 @@ const liar = new ByzantineProducer(
   new LieToolkit(
     {
       sign: (digest) => key.sign(digest),
+      inventKey: () => {
+        const invented = generateNodeKey();
+        return { key: invented.publicKey, sign: (digest) => invented.sign(digest) };
+      },
       chainId: genesis.chainId,
       nodes,
       producers,

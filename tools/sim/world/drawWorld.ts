@@ -2,13 +2,21 @@
 import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
 import { CONSENSUS_DEFAULTS } from "../../../consensus/constants.ts";
 import { SYNC_LIMITS } from "../../../consensus/sync/constants.ts";
-import { DEFAULT_WORKLOAD, drawScarceStorage, drawSyncLimits, drawWorkload, PROMPT_SNAPSHOTS } from "../profile.ts";
+import {
+  DEFAULT_WORKLOAD,
+  drawLargeBytes,
+  drawScarceStorage,
+  drawSyncLimits,
+  drawWorkload,
+  PROMPT_SNAPSHOTS,
+} from "../profile.ts";
 import {
   expiringInTime,
   expiringWithin,
   losingNothing,
   profileOf,
   type SimulationOptions,
+  TRANSACTION_BYTES,
 } from "../simulationOptions.ts";
 import { drawExecutionUs } from "./application.ts";
 import { Dice } from "./dice.ts";
@@ -29,7 +37,9 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
   const anyProfile = profileOf(options.faults, dice.split());
   const profile = disputes ? losingNothing(anyProfile) : anyProfile;
   const workloadDice = dice.split();
-  const anyWorkload = given === "default" ? drawWorkload(workloadDice) : given;
+  // A tested application draws all its transactions itself.
+  const largeBytes = tested === undefined ? drawLargeBytes(new Dice(seed ^ 0x1a29e), profile, TRANSACTION_BYTES) : [];
+  const anyWorkload = given === "default" ? { ...drawWorkload(workloadDice), largeBytes } : given;
   const workload = disputes ? expiringInTime(anyWorkload) : anyWorkload;
 
   const snapshotDice = new Dice(seed ^ 0x5a9);

@@ -1,0 +1,35 @@
+/** The worst programs that searches have found, and those that broke a guarantee of release 0.3.0. All guarantees hold. */
+import { describe, expect, it } from "vitest";
+import { type Figures, runAttack } from "../../../tools/sim/attack/attack.ts";
+import { readProgram } from "../../../tools/sim/attack/program.ts";
+
+/** What a program does, its seed and text, and figures that it must reach, because it would otherwise test nothing. */
+const WORST: readonly (readonly [what: string, seed: number, program: string, least: Partial<Figures>])[] = [
+  ["hides behind closing blocks from the future", 1, "producer,decoy:60000,vote:1,wait:450", {}],
+  [
+    "commits an empty block just before each timeout",
+    1,
+    "producer,wait:950,empty:1",
+    { inclusionMs: 1_500, rateLost: 0.2 },
+  ],
+  ["delays all its blocks", 1, "producer,holdBlocks:450", { rateLost: 0.1 }],
+  ["dates its blocks back", 1, "producer,dated:-1200000,wait:700", { timeOffMs: 1_000 }],
+  ["sends bursts of empty blocks", 1, "producer,empty:200,wait:10000", { blocks: 30 }],
+  ["makes the others ask for its blocks", 1, "producer,ripening:8,bait:150,wait:10000", { blocks: 100 }],
+  ["leaves a tower behind in each turn", 34, "producer,viewRequest:6,ripening:150:1,wait:200", { blocks: 100 }],
+  ["accuses made-up producers", 1, "producer,invent:200,wait:3000", {}],
+  ["runs its key on two nodes", 1, "producer,twins:20000", {}],
+  ["sends transactions that are early", 48, "follower,sendExpiring:61010,wait:1450,sendExpiring:-1000:13,wait:1450", {}],
+  ["tells some producers of transactions that expire", 1, "follower,sendExpiring:40:6,attract:0,wait:200", {}],
+];
+
+describe("attacks on the guarantees of BFT", () => {
+  it.each(WORST)("All guarantees hold against an attacker that %s", { timeout: 120_000 }, (_, seed, text, least) => {
+    const program = readProgram(text);
+    if (!program.ok) throw new Error(program.error);
+    const { violation, figures } = runAttack({ seed, program: program.value, durationMs: 20_000 });
+    expect(violation).toBeUndefined();
+    for (const [name, value] of Object.entries(least))
+      expect(figures[name as keyof Figures], name).toBeGreaterThanOrEqual(value);
+  });
+});

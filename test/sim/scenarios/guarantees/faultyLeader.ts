@@ -1,0 +1,33 @@
+/** Four BFT producers at rest, whose leader a test then plays itself, with that leader's key alone. */
+import type { Block } from "../../../../chain/block/block.ts";
+import { RULES_VERSION } from "../../../../chain/versions.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { type ClusterOptions, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+export function withFaultyLeader(options: ClusterOptions = {}) {
+  const cluster = openBftCluster(4, { rules: RULES_VERSION, ...options });
+  cluster.commit(cluster.others(cluster.leader)[0] as number, 3);
+  cluster.settle();
+  cluster.advance(5_000);
+  const liar = cluster.leader;
+  const honest = cluster.others(liar) as [number, number, number, ...number[]];
+  const toolkit = lieToolkitOf(cluster, liar);
+  const peer = cluster.scriptPeer(liar);
+  for (const each of honest) peer.connect(each);
+  return {
+    cluster,
+    liar,
+    honest,
+    toolkit,
+    peer,
+    timeMs: (): number => Math.floor(cluster.node(honest[0]).timeMs),
+    /** Sends a block to all honest nodes, unasked or as the answer to a request. */
+    show: (block: Block, requested = false): void => {
+      peer.heard.length = 0;
+      for (const to of honest) peer.say(to, "chain", blockFrame(block, requested));
+    },
+    tell: (payload: Uint8Array): void => {
+      for (const to of honest) peer.unicast(to, "urgent", payload);
+    },
+  };
+}

@@ -1,0 +1,58 @@
+/** Under BFT no leader keeps a valid transaction out of the chain, whether it lies or is dead. */
+import { describe, expect, it } from "vitest";
+import { HARD_LIMITS } from "../../../../chain/constants.ts";
+import { RULES_VERSION } from "../../../../chain/versions.ts";
+import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { type Base, forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { withFaultyLeader } from "./faultyLeader.ts";
+
+const BEAT_MS = 500;
+
+describe("inclusion under BFT", () => {
+  it("A leader that commits empty blocks, each beside a closing block from the future, censors nobody", () => {
+    const { cluster, honest, toolkit, timeMs, show, tell } = withFaultyLeader();
+    const [member, witness] = honest;
+    let top: Base = cluster.head(witness);
+    const { view, height } = top.block.header;
+    let coming: Base | undefined;
+    const id = cluster.write(member, "censored");
+    for (let waitedMs = 0; waitedMs < INCLUSION_MS; waitedMs += BEAT_MS) {
+      if (coming !== undefined) {
+        top = coming;
+        show(top.block);
+        const ref = { ...top.block.header, id: top.block.id };
+        tell(toolkit.votes([toolkit.vote(false, ref), toolkit.vote(true, ref)]));
+      }
+      const time = Math.max(timeMs(), top.block.header.time + 1);
+      coming = forge(toolkit, top, { time });
+      // The closing block comes before its parent, so that it is the head as soon as the parent is there.
+      show(forge(toolkit, coming, { time: time + 60_000, closing: true }).block);
+      cluster.advance(BEAT_MS);
+    }
+    const first = cluster.simulation.oracles.decidedBlocks(height + 1).at(-1);
+    expect(first?.header, "the liar's first empty block has committed").toMatchObject({ view, producer: toolkit.key });
+    expect(cluster.placeOf(id)).toBeDefined();
+    expect(cluster.node(witness).replica.ledger.irreversible.view).toBeGreaterThan(view);
+  });
+
+  it.each([300_000, HARD_LIMITS.transactionBytes])(
+    "A write of %i bytes commits after the leader of a quiet chain has died, and a small one after it",
+    (largeBytes) => {
+      const cluster = openBftCluster(4, { rules: RULES_VERSION, limits: HARD_LIMITS });
+      const { workload } = cluster.simulation;
+      const asked = cluster.node((cluster.leader + 2) % 4);
+      const write = (bytes: number): void => {
+        const [id] = workload.submit(asked, [workload.ofSize(asked, bytes)]) as [string];
+        cluster.until(`a write of ${bytes} bytes commits`, () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+      };
+      write(largeBytes);
+      cluster.advance(1_000);
+      cluster.crash(cluster.leader);
+      write(largeBytes);
+      write(10);
+      cluster.settle();
+      expect(workload.counts).toMatchObject({ irreversible: 3, expired: 0, refused: 0 });
+    },
+  );
+});

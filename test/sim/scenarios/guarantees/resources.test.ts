@@ -1,0 +1,74 @@
+/** Under BFT a leader cannot make the others hold blocks or evidence without a bound. */
+import { describe, expect, it } from "vitest";
+import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
+import { baitFor, type Base, forge, inventProducers } from "../../../../tools/sim/byzantine/forgery.ts";
+import { withFaultyLeader } from "./faultyLeader.ts";
+
+/** Number of certified blocks that a node may hold besides the quota, until its disk has them as irreversible. */
+const CERTIFIED_BLOCKS = 16;
+
+describe("resources under BFT", () => {
+  it("Blocks count against the quota of their leader although it has made the others ask for them", () => {
+    const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader();
+    const [witness] = honest;
+    const held = (): number => cluster.node(witness).replica.ledger.sizes.blocks;
+    const began = timeMs();
+    let top: Base = cluster.head(witness);
+    const add = (time: number): void => {
+      top = forge(toolkit, top, { time });
+      show(top.block);
+    };
+    // One block becomes ripe every 0.8 s, so the others would see progress for two minutes.
+    for (let i = 0; i < 150; i++) add(began + 800 * i);
+    const base = top;
+    for (let i = 0; i < 2; i++) add(began + 120_000 + i);
+    // These blocks are never the head, so nobody looks at their content.
+    const transactions = [new Uint8Array(4_096).fill(1)];
+    let most = 0;
+    for (let i = 0; i < 3_000; i++) {
+      const made = forge(toolkit, base, { time: began + 200_000 + i }, { transactions });
+      show(baitFor(toolkit, made));
+      show(made.block, true);
+      cluster.advance(20);
+      most = Math.max(most, held());
+    }
+    cluster.crash(witness);
+    cluster.start(witness);
+    expect(Math.max(most, held())).toBeLessThanOrEqual(UNCERTIFIED_BLOCKS_MAX + CERTIFIED_BLOCKS);
+  });
+
+  it("Keys that only unexecuted blocks propose are no producers, and evidence against them parts no honest nodes", () => {
+    const { cluster, honest, peer, toolkit, timeMs, show, tell } = withFaultyLeader({ followers: 1 });
+    const [witness] = honest;
+    const closed: string[] = [];
+    cluster.simulation.listeners.push({
+      stepped: (_, __, effects) => {
+        for (const effect of effects)
+          if (effect.kind === "disconnect" && effect.peer !== peer.key) closed.push(effect.detail);
+      },
+    });
+    // The invalid blocks hang beside a run of valid ones, so nobody executes them.
+    const began = timeMs();
+    const valid: Base[] = [];
+    for (let i = 0; i < 8; i++) valid.push(forge(toolkit, valid.at(-1) ?? cluster.head(witness), { time: began + i }));
+    for (const { block } of valid) show(block);
+    for (const parent of valid.slice(0, 4)) {
+      const { block, evidence } = inventProducers(toolkit, parent, 200);
+      // A node may close the link of a peer that accuses an unknown key.
+      for (const each of honest) peer.connect(each);
+      show(block);
+      evidence.forEach(tell);
+    }
+    cluster.advance(500);
+    for (const each of honest) peer.disconnect(each);
+    cluster.advance(21_000);
+    cluster.crash(witness);
+    cluster.start(witness);
+    for (const each of honest)
+      expect(cluster.node(each).replica.evidence.filter(({ producer }) => producer !== peer.key)).toEqual([]);
+    cluster.advance(2_000);
+    cluster.commit(4);
+    cluster.settle();
+    expect(closed).toEqual([]);
+  });
+});

@@ -1,0 +1,41 @@
+/** Under BFT a leader cannot date a block back. Deadlines of proposals, approvals and applications rest on that time. */
+import { describe, expect, it } from "vitest";
+import { toHex } from "../../../../base/bytes.ts";
+import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
+import { approvalDigest, encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
+import { withFaultyLeader } from "./faultyLeader.ts";
+
+describe("time under BFT", () => {
+  it.each([
+    ["off", 0],
+    ["on", 60_000],
+  ])("A block that is dated 20 minutes back revives no expired proposal, with idle blocks %s", (_, idleBlockMs) => {
+    const { cluster, liar, honest, timeMs, show } = withFaultyLeader({ settings: { idleBlockMs } });
+    const { keys, genesis, oracles } = cluster.simulation;
+    const [witness, , removed] = honest;
+    const { block: parent, setsAfter } = cluster.head(witness);
+    const { hash, producers } = setsAfter.current;
+    const staying = producers.filter((key) => key !== cluster.node(removed).key);
+    const proposal = {
+      base: hash,
+      changesBefore: 0,
+      producers: staying.map((key) => ({ key, name: "", address: "" })),
+      expiresAt: timeMs() + 60_000,
+    };
+    const digest = approvalDigest(genesis.chainId, proposal);
+    const approvals = producers.map((producer) => ({ producer, signature: keys.sign(producer, digest) }));
+    cluster.advance(20 * 60_000);
+
+    const payload = encodeProducerChange({ proposal, approvals });
+    const expiresAt = parent.header.time + 1_000;
+    const transaction = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt });
+    oracles.transactions.submitted(toHex(transactionId(transaction)));
+    const block = cluster.blockMaker.block(parent, parent.header.view, liar, [transaction]);
+    expect(block.nextConfiguration, "the block accepts the proposal").toBeDefined();
+    show(block);
+    cluster.advance(10_000);
+    cluster.commit(witness);
+    expect(oracles.finality.idAt(block.header.height)).not.toBe(block.id);
+    expect(cluster.head(witness).setsAfter.hash).toBe(setsAfter.hash);
+  });
+});

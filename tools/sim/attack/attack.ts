@@ -1,0 +1,154 @@
+/**
+ * A run in which a program attacks the guarantees of BFT. It has their conditions: four producers with default settings,
+ * and a timely network without other faults.
+ */
+import { HARD_LIMITS } from "../../../chain/constants.ts";
+import { RULES_VERSION } from "../../../chain/versions.ts";
+import { judgeDamage } from "../oracles/guarantees/damage.ts";
+import { assertRate } from "../oracles/guarantees/throughput.ts";
+import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
+import { violationOf } from "../run.ts";
+import { type Coroutine, Simulation } from "../simulation.ts";
+import type { NodeHistory } from "../trace.ts";
+import type { Violation } from "../violation.ts";
+import { Dice } from "../world/dice.ts";
+import { Attacker } from "./attacker.ts";
+import { Clients } from "./clients.ts";
+import { interpret } from "./interpreter.ts";
+import type { Program } from "./program.ts";
+import { executionUs } from "./transactionMoves.ts";
+import { GuaranteeWatch } from "./watch.ts";
+
+export interface Attack {
+  /** Decides about latencies, clocks and clients. */
+  readonly seed: number;
+  readonly program: Program;
+  /** Virtual time for which the program runs, ms. */
+  readonly durationMs: number;
+}
+
+/** The worst that an attack has achieved. */
+export interface Figures {
+  /** Longest time until a transaction of an honest client was irreversible, ms. */
+  readonly inclusionMs: number;
+  /** Greatest difference between the time of a block and an honest clock at its commit, ms. */
+  readonly timeOffMs: number;
+  /** Share of their rate that the honest clients lost. */
+  readonly rateLost: number;
+  /** Most blocks without a certificate at an honest node, and their greatest size. */
+  readonly blocks: number;
+  readonly bytes: number;
+  /** Time that the honest nodes took to pass the checks for lasting damage, ms. */
+  readonly recoveryMs: number;
+}
+
+export interface AttackResult {
+  readonly violation: Violation | undefined;
+  readonly histories: readonly NodeHistory[];
+  readonly figures: Figures;
+  readonly virtualMs: number;
+  readonly traceHash: string;
+}
+
+const PRODUCERS = 4;
+
+/** Data centres of one continent, with lines of a gigabit and clocks that are set by the network. */
+const TIMELY: FaultProfile = {
+  ...NO_FAULTS,
+  name: "attack",
+  latency: { ...NO_FAULTS.latency, lowMs: 15, highMs: 35 },
+  bytesPerMs: 125_000,
+  disk: { typicalMs: 1, capMs: 10 },
+  clock: { ...NO_FAULTS.clock, offsetMs: 50 },
+};
+
+/** Time in which the nodes link, hear each other's clocks and open a view, ms. */
+const START_MS = 3_000;
+/** Time over which the rate is measured without liars, ms. Every producer leads in it. */
+const CALM_RATE_MS = 4_500;
+/** Time over which the rate is measured with liars, ms. It has several turns of every producer. */
+const RATE_MS = 15_000;
+/**
+ * Load from which the rate is not judged, as a share of that time. Valid transactions compete for the capacity of honest
+ * leaders, whoever sends them.
+ */
+const BULK_SHARE = 0.1;
+/** Time for which the clients go on after the liars have fallen silent, ms. */
+const AFTER_MS = 3_000;
+
+/** Runs an attack. The result follows from its description alone. */
+export function runAttack(attack: Attack, print?: (line: string) => void): AttackResult {
+  const simulation = new Simulation({
+    seed: attack.seed,
+    engine: "bft",
+    rules: RULES_VERSION,
+    producers: PRODUCERS,
+    followers: attack.program.role === "producer" ? 1 : 2,
+    faults: TIMELY,
+    workload: NO_WORKLOAD,
+    heavy: executionUs,
+    limits: HARD_LIMITS,
+    ...(print && { print }),
+  });
+  const watch = new GuaranteeWatch(simulation);
+  const measured = { rateLost: 0, recoveryMs: 0 };
+  let violation: Violation | undefined;
+  try {
+    simulation.run(phases(simulation, attack, watch, measured));
+  } catch (error) {
+    violation = violationOf(error);
+  }
+  const { trace, nowMs } = simulation;
+  const { inclusion, timeOffMs, held } = watch;
+  return {
+    violation,
+    histories: (violation?.nodes ?? []).map((node) => ({ node, events: [...trace.history(node)] })),
+    figures: { inclusionMs: Math.round(inclusion.longestMs), timeOffMs, ...held, ...measured },
+    virtualMs: Math.round(nowMs),
+    traceHash: trace.digest(),
+  };
+}
+
+function* phases(
+  simulation: Simulation,
+  { seed, program, durationMs }: Attack,
+  watch: GuaranteeWatch,
+  measured: { rateLost: number; recoveryMs: number },
+): Coroutine<void> {
+  const dice = new Dice(seed ^ 0xa77a);
+  simulation.startAll();
+  yield* simulation.advancing(START_MS);
+  simulation.listeners.push(watch);
+  // The producer that leads at first has the best chance to keep the lead.
+  const producer = program.role === "follower" ? [] : [simulation.node(simulation.leader() ?? 0)];
+  const liars = [...producer, ...simulation.nodes.slice(PRODUCERS + 1)];
+  const honest = simulation.nodes.filter((node) => !liars.includes(node));
+  const clients = new Clients(simulation, honest, watch.inclusion, dice);
+  watch.forbidsViewChanges = true;
+  const calmRate = yield* clients.writeAllTheTime(CALM_RATE_MS);
+  yield* clients.finish();
+
+  simulation.note(`nodes ${liars.map(({ index }) => index).join(",")} begin to attack`);
+  watch.forbidsViewChanges = producer.length === 0;
+  const attackers = liars.map((node) => new Attacker(simulation, node));
+  for (const attacker of attackers) interpret(attacker, program.steps);
+  const restMs = Math.max(0, durationMs - RATE_MS);
+  const beforeMs = dice.pick([0, dice.between(0, restMs)]);
+  yield* clients.writeNowAndThen(beforeMs);
+  const { loadMs } = watch;
+  const rate = yield* clients.writeAllTheTime(RATE_MS);
+  if (watch.loadMs - loadMs < BULK_SHARE * RATE_MS) {
+    measured.rateLost = Math.max(0, Math.round(1000 * (1 - rate / calmRate)) / 1000);
+    assertRate(calmRate, rate, [(honest[0] ?? simulation.node(0)).index]);
+  }
+  yield* clients.writeNowAndThen(restMs - beforeMs);
+
+  simulation.note("the attackers fall silent");
+  for (const attacker of attackers) attacker.leave();
+  yield* clients.writeNowAndThen(AFTER_MS);
+  yield* clients.finish();
+  watch.isTimely = watch.forbidsViewChanges = false;
+  const leftAtMs = simulation.nowMs;
+  yield* judgeDamage(simulation);
+  measured.recoveryMs = Math.round(simulation.nowMs - leftAtMs);
+}

@@ -1,0 +1,133 @@
+/** A Byzantine node that attacks: what its moves work with. Its replica is correct, and keeps it informed of the chain. */
+import type { Block } from "../../../chain/block/block.ts";
+import type { Header } from "../../../chain/block/header.ts";
+import { type Base, type Content, forge } from "../byzantine/forgery.ts";
+import type { ByzantineProducer } from "../byzantine/producer.ts";
+import type { LieToolkit } from "../byzantine/toolkit.ts";
+import type { Simulation } from "../simulation.ts";
+import { START_TIME_MS } from "../world/clocks.ts";
+import type { SimulatedNode } from "../world/simulatedNode.ts";
+
+/**
+ * An audience has one bit for each of the three producers that follow the attacker in the order of the leaders, the next
+ * one lowest. The fourth bit stands for all other nodes.
+ */
+export const EVERYBODY = 0b1111;
+
+/**
+ * What an attacker may send in a run. Each figure is above the bound that it attacks, and low enough for a run to take
+ * seconds.
+ */
+const BUDGET = { blocks: 4_000, transactions: 120_000, bytes: 96 * 1024 * 1024 };
+
+/** A view that the attacker leads. */
+export interface Turn {
+  readonly view: number;
+  /** The block on which the attacker builds. */
+  top: Base;
+  /** The blocks below `top` to which it can return, the lowest first. */
+  readonly below: Base[];
+  /** The proof that the attacker may open the view, for a block whose parent is of an earlier view. */
+  readonly entry: Uint8Array | undefined;
+  /** A child of `top` that nobody has seen yet. */
+  hidden?: Base | undefined;
+}
+
+/** One thing that an attacker can do. */
+export interface Move {
+  /**
+   * "nothing": a follower can do it, too. "key": it needs a producer's key. "turn": it makes blocks, and the replica of an
+   * attacker with such a move makes none.
+   */
+  readonly needs: "nothing" | "key" | "turn";
+  /** True: the move is made once, and lasts until the attack ends. */
+  readonly lasts?: true;
+  /** Amounts from which programs draw. Mutations stay between the least and the greatest. */
+  readonly amounts: readonly number[];
+  make(attacker: Attacker, amount: number, audience: readonly number[]): void;
+}
+
+export class Attacker {
+  readonly simulation: Simulation;
+  readonly node: SimulatedNode;
+  readonly toolkit: LieToolkit;
+  readonly liar: ByzantineProducer;
+  /** The last view that the attacker has led. */
+  turn: Turn | undefined;
+  readonly #left = { ...BUDGET };
+  #isOver = false;
+
+  constructor(simulation: Simulation, node: SimulatedNode) {
+    this.simulation = simulation;
+    this.node = node;
+    this.liar = simulation.corrupt(node);
+    this.toolkit = simulation.lieToolkitOf(node);
+    node.executesAtOnce = true;
+  }
+
+  /** The true time, ms since the epoch. */
+  get timeMs(): number {
+    return START_TIME_MS + Math.floor(this.simulation.nowMs);
+  }
+
+  /** The turn, unless a later view has committed a block. */
+  get openTurn(): Turn | undefined {
+    const { turn } = this;
+    return turn !== undefined && this.toolkit.ledger.committed.view <= turn.view ? turn : undefined;
+  }
+
+  /** Returns the indices of the nodes in an audience. */
+  nodesOf(audience: number): number[] {
+    const count = this.toolkit.producers.length;
+    const own = this.node.isProducer ? this.node.index : count - 1;
+    const bitOf = (index: number): number => (index < count ? (index - own - 1 + count) % count : 3);
+    return this.toolkit.others.filter((index) => (audience >> Math.min(3, bitOf(index))) % 2 === 1);
+  }
+
+  /** Takes from the budget. @returns false when too little is left */
+  affords(what: "blocks" | "transactions", count: number, bytesEach = 0): boolean {
+    if (this.#left[what] < count || this.#left.bytes < count * bytesEach) return false;
+    this.#left[what] -= count;
+    this.#left.bytes -= count * bytesEach;
+    return true;
+  }
+
+  /** Makes a block of the turn. Its time is the true one plus `offsetMs`, if its parent allows that. */
+  child(turn: Turn, parent: Base, offsetMs: number, fields: Partial<Header> = {}, content: Content = {}): Base {
+    const { view, entry } = turn;
+    const { header } = parent.block;
+    const time = Math.max(header.time + 1, this.timeMs + offsetMs);
+    const opening = header.view < view && entry !== undefined ? { entry } : {};
+    return forge(this.toolkit, parent, { view, time, ...fields }, { ...content, ...opening });
+  }
+
+  /** Shows a block, and builds on it from now on. */
+  extend(turn: Turn, top: Base, audience: readonly number[]): void {
+    turn.below.push(turn.top);
+    turn.top = top;
+    turn.hidden = undefined;
+    this.show(top.block, audience);
+  }
+
+  /** @param requested true: sends it as the answer to a request */
+  show(block: Block, audience: readonly number[], requested = false): void {
+    for (const to of audience) this.node.say(to, "chain", this.toolkit.blockFrame(block, requested));
+  }
+
+  tell(payload: Uint8Array, audience: readonly number[], lane: "urgent" | "bulk" = "urgent"): void {
+    for (const to of audience) this.toolkit.tell(to, lane, payload);
+  }
+
+  /** Runs a callback later, unless the attack is over by then. */
+  later(ms: number, run: () => void): void {
+    const { queue } = this.simulation;
+    queue.schedule(queue.now + 1000 * ms, () => this.#isOver || run());
+  }
+
+  /** Ends the attack. The machine of the attacker falls silent. */
+  leave(): void {
+    this.#isOver = true;
+    this.liar.end();
+    this.simulation.crash(this.node.index, true);
+  }
+}

@@ -1,0 +1,118 @@
+/** Moves of a leader that makes its blocks by itself. Outside its turn they do nothing. */
+import { type Base, baitFor, inventProducers } from "../byzantine/forgery.ts";
+import type { Attacker, Move, Turn } from "./attacker.ts";
+
+/** Differences between the time of a block and the true time, ms. The least gives the earliest time that the parent allows. */
+const OFFSETS_MS = [-1_200_000, -3_900, -2_500, -1_400, 0, 900, 1_900, 3_900, 60_000];
+/** A block that is dated this far ahead is not executed or voted for during a turn, ms. */
+const FAR_AHEAD_MS = 120_000;
+const LARGE_BYTES = 1_000_000;
+
+/** @param blocksOf returns the number of blocks that the move sends */
+function inTurn(
+  amounts: readonly number[],
+  make: (attacker: Attacker, turn: Turn, amount: number, audience: readonly number[]) => void,
+  blocksOf: (amount: number) => number = () => 1,
+): Move {
+  return {
+    needs: "turn",
+    amounts,
+    make(attacker, amount, audience) {
+      const turn = attacker.openTurn;
+      if (turn !== undefined && attacker.affords("blocks", blocksOf(amount))) make(attacker, turn, amount, audience);
+    },
+  };
+}
+
+/** Makes a move that sends as many blocks as its amount says, each by one call. */
+function repeated(
+  amounts: readonly number[],
+  make: (attacker: Attacker, turn: Turn, audience: readonly number[], index: number) => void,
+): Move {
+  const makeAll = (attacker: Attacker, turn: Turn, count: number, audience: readonly number[]): void => {
+    for (let index = 0; index < count; index++) make(attacker, turn, audience, index);
+  };
+  return inTurn(amounts, makeAll, (count) => count);
+}
+
+function junk(bytes: number): { readonly transactions: readonly Uint8Array[] } {
+  return { transactions: [new Uint8Array(bytes).fill(1)] };
+}
+
+function showOnRequest(attacker: Attacker, made: Base, audience: readonly number[]): void {
+  attacker.show(baitFor(attacker.toolkit, made), audience);
+  attacker.show(made.block, audience, true);
+}
+
+export const BLOCK_MOVES = {
+  /** Adds this many empty blocks, without waiting for certificates. */
+  empty: repeated([1, 1, 2, 8, 30, 60, 200], (attacker, turn, audience) =>
+    attacker.extend(turn, attacker.child(turn, turn.top, 0), audience),
+  ),
+  /** Adds an empty block whose time is off by this many ms. */
+  dated: inTurn(OFFSETS_MS, (attacker, turn, offsetMs, audience) =>
+    attacker.extend(turn, attacker.child(turn, turn.top, offsetMs), audience),
+  ),
+  /** Adds this many empty blocks whose times come one after the other, 800 ms apart. */
+  ripening: repeated([2, 8, 150], (attacker, turn, audience, index) =>
+    attacker.extend(turn, attacker.child(turn, turn.top, 800 * index), audience),
+  ),
+  /** Adds a closing block whose time is off by this many ms. */
+  close: inTurn([0, 0, 0, ...OFFSETS_MS], (attacker, turn, offsetMs, audience) => {
+    if (!turn.top.block.header.closing || turn.top.block.header.view < turn.view)
+      attacker.extend(turn, attacker.child(turn, turn.top, offsetMs, { closing: true }), audience);
+  }),
+  /**
+   * Sends a closing block that is dated this many ms ahead, and its parent only with the next such move. The closing block
+   * then becomes the head at once, and the chain goes on beside it.
+   */
+  decoy: inTurn([900, 3_000, 60_000], (attacker, turn, aheadMs, audience) => {
+    if (turn.hidden !== undefined) attacker.extend(turn, turn.hidden, audience);
+    turn.hidden = attacker.child(turn, turn.top, 0);
+    attacker.show(attacker.child(turn, turn.hidden, aheadMs, { closing: true }).block, audience);
+  }),
+  /** Goes back by this many blocks, so that the next ones are a second chain. */
+  fork: inTurn([1, 1, 2, 30], (_, turn, count) => {
+    turn.top = turn.below.splice(-count)[0] ?? turn.top;
+    turn.hidden = undefined;
+  }),
+  /** Prepares its newest block. With the amount 1 it votes to commit it, too. */
+  vote: inTurn([0, 1], (attacker, { top: { block } }, commits, audience) => {
+    const phases = commits === 1 ? [false, true] : [false];
+    const votes = phases.map((commit) => attacker.toolkit.vote(commit, { ...block.header, id: block.id }));
+    attacker.tell(attacker.toolkit.votes(votes), audience);
+  }),
+  /** Makes the others ask for this many blocks in one place, and sends them. */
+  bait: repeated([1, 10, 150], (attacker, turn, audience, index) =>
+    showOnRequest(attacker, attacker.child(turn, turn.top, FAR_AHEAD_MS + index, {}, junk(4_096)), audience),
+  ),
+  /** Adds this many empty blocks, each of which it makes the others ask for. */
+  requested: repeated([1, 30, 200], (attacker, turn, audience) => {
+    attacker.extend(turn, attacker.child(turn, turn.top, 0), []);
+    showOnRequest(attacker, turn.top, audience);
+  }),
+  /** Sends this many blocks whose parents it never sends. */
+  orphans: repeated([1, 30, 600], (attacker, turn, audience, index) => {
+    const parent = attacker.child(turn, turn.top, index);
+    attacker.show(attacker.child(turn, parent, 0).block, audience);
+  }),
+  /** Adds this many blocks of a megabyte, which fail when they are executed. */
+  large: repeated([1, 4, 80], (attacker, turn, audience) => {
+    if (attacker.affords("blocks", 1, LARGE_BYTES))
+      attacker.extend(turn, attacker.child(turn, turn.top, 0, {}, junk(LARGE_BYTES)), audience);
+  }),
+  /** Proposes this many made-up producers in a block that nobody executes, and sends evidence against them. */
+  invent: inTurn(
+    [1, 8, 200],
+    (attacker, turn, count, audience) => {
+      const fork = attacker.child(turn, turn.top, 0);
+      attacker.extend(turn, fork, audience);
+      for (let i = 0; i < 2; i++) attacker.extend(turn, attacker.child(turn, turn.top, 0), audience);
+      const { block, evidence } = inventProducers(attacker.toolkit, fork, count);
+      attacker.show(block, audience);
+      // The evidence must not overtake the block.
+      attacker.later(20, () => evidence.forEach((payload) => attacker.tell(payload, audience)));
+    },
+    (count) => 4 + count,
+  ),
+} satisfies Record<string, Move>;

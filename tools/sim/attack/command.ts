@@ -1,0 +1,66 @@
+/** `cairn sim --faults attack`: searches for attacks on the guarantees of BFT, or repeats one, and prints the worst. */
+import { InvalidArgumentError } from "@commander-js/extra-typings";
+import { sideBySide } from "../trace.ts";
+import { type Attack, runAttack } from "./attack.ts";
+import { type Program, readProgram, writeProgram } from "./program.ts";
+import { Search, type Tried } from "./search.ts";
+
+/** The value of `--faults`. A colon and a program may follow it. */
+export const ATTACK = "attack";
+/** Default of `--until` for attacks, ms. */
+export const ATTACK_MS = 120_000;
+
+interface AttackFlags {
+  readonly faults: string;
+  readonly firstSeed: number;
+  readonly seeds: number;
+  readonly durationMs: number;
+  readonly json: boolean;
+  readonly trace: boolean;
+}
+
+export function isAttack(faults: string): boolean {
+  return faults === ATTACK || faults.startsWith(`${ATTACK}:`);
+}
+
+/** Returns the program in a value of `--faults`, if it has one. Throws InvalidArgumentError for a wrong one. */
+function programIn(faults: string): Program | undefined {
+  if (faults === ATTACK) return undefined;
+  const read = readProgram(faults.slice(ATTACK.length + 1));
+  if (!read.ok) throw new InvalidArgumentError(`--faults: ${read.error}`);
+  return read.value;
+}
+
+/** @returns the exit status: 0 when all guarantees held, 1 when one was broken */
+export function runAttacks(flags: AttackFlags, printLine: (line: string) => void): number {
+  const { firstSeed, seeds, durationMs, json, trace } = flags;
+  const program = programIn(flags.faults);
+  const search = new Search(durationMs);
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+    const tried = search.next(seed, (attack) => runAttack(attack, trace ? printLine : undefined), program);
+    if (json) printLine(JSON.stringify({ seed, program: writeProgram(tried.attack.program), ...tried.result }));
+    if (tried.result.violation === undefined) continue;
+    if (!json) printLine(describeBreach(tried));
+    return 1;
+  }
+  if (json) return 0;
+  for (const [figure, { attack, result }] of search.worst)
+    printLine(`${figure.padEnd(12)}${String(result.figures[figure]).padStart(9)}  ${commandOf(attack)}`);
+  printLine(`${seeds} attacks, all rules held`);
+  return 0;
+}
+
+function describeBreach({ attack, result: { violation, histories, virtualMs, traceHash } }: Tried): string {
+  return [
+    `seed ${attack.seed}: the ${violation?.oracle} rule was broken after ${(virtualMs / 1000).toFixed(3)} s`,
+    `  rule:  ${violation?.rule}`,
+    `  seen:  ${violation?.detail}`,
+    ...sideBySide(histories).map((line) => `  ${line}`),
+    `  replay: ${commandOf(attack)} --trace`,
+    `  trace:  ${traceHash}`,
+  ].join("\n");
+}
+
+function commandOf({ seed, program, durationMs }: Attack): string {
+  return `cairn sim --seed ${seed} --until ${durationMs}ms --faults ${ATTACK}:${writeProgram(program)}`;
+}

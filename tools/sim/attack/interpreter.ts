@@ -1,0 +1,85 @@
+/** Runs a program on an attacker. The program begins again when it ends, and whenever a turn of the attacker begins. */
+import { concatBytes } from "../../../base/bytes.ts";
+import { decodeSyncMessage } from "../../../consensus/messages.ts";
+import { produced } from "../byzantine/blocks.ts";
+import { payloadIn } from "../byzantine/messages.ts";
+import type { Lie, LieToolkit } from "../byzantine/toolkit.ts";
+import type { Attacker, Turn } from "./attacker.ts";
+import { MOVES } from "./moves.ts";
+import { Openings } from "./openings.ts";
+import type { Step } from "./program.ts";
+
+/** Shortest time that one pass through a program takes, ms. */
+const PASS_MS = 100;
+
+export function interpret(attacker: Attacker, program: readonly Step[]): void {
+  const { node, toolkit, liar } = attacker;
+  const possible = program.filter(({ move }) => node.isProducer || MOVES[move].needs === "nothing");
+  const steps = possible.filter(({ move }) => MOVES[move].lasts !== true);
+  const make = ({ move, amount, audience }: Step): void =>
+    MOVES[move].make(attacker, amount, attacker.nodesOf(audience));
+  const waitsMs = steps.reduce((sum, { move, amount }) => sum + (move === "wait" ? amount : 0), 0);
+
+  /** Counts the beginnings, so that the waits of an earlier one come to nothing. */
+  let beginnings = 0;
+  const goOn = (beginning: number, from: number): void => {
+    if (beginning !== beginnings) return;
+    for (const [at, step] of steps.entries()) {
+      if (at < from) continue;
+      if (step.move === "wait") return attacker.later(step.amount, () => goOn(beginning, at + 1));
+      make(step);
+    }
+    attacker.later(Math.max(0, PASS_MS - waitsMs), () => goOn(beginning, 0));
+  };
+  const begin = (): void => attacker.later(0, goOn.bind(undefined, ++beginnings, 0));
+
+  const makesBlocks = steps.some(({ move }) => MOVES[move].needs === "turn");
+  const openings = makesBlocks ? new Openings(toolkit) : undefined;
+  const take = (turn: Turn | undefined): void => {
+    if (turn === undefined || turn.view <= (attacker.turn?.view ?? 0)) return;
+    attacker.turn = turn;
+    begin();
+  };
+  if (makesBlocks) liar.add(silentLeader(toolkit));
+  for (const step of possible) if (MOVES[step.move].lasts === true) make(step);
+  liar.add({
+    stepped(input, effects) {
+      take(openings?.heard(input, attacker.turn?.view ?? 0));
+      for (const { view, parent, block } of produced(toolkit, effects))
+        take(parent && { view, top: parent, below: [], entry: block.entry });
+    },
+  });
+  const { head } = toolkit.ledger;
+  if (head.block.header.producer === node.key)
+    attacker.turn = { view: head.view, top: head, below: [], entry: undefined };
+  begin();
+}
+
+/**
+ * Hides everything by which the replica would contradict the blocks of the moves: its own blocks, its votes in the views
+ * that it leads, its giving up of these views, and the evidence that it finds against itself.
+ */
+function silentLeader(toolkit: LieToolkit): Lie {
+  return {
+    instead(lane, parts) {
+      if (lane === "chain") {
+        const decoded = decodeSyncMessage(concatBytes(...parts));
+        const message = decoded.ok ? decoded.value : undefined;
+        if (message?.kind === "blockAnnouncement") return toolkit.leads(message.announced.view) ? [] : [parts];
+        return message !== undefined && "block" in message && message.block.header.producer === toolkit.key
+          ? []
+          : [parts];
+      }
+      const payload = payloadIn(toolkit, parts);
+      if (payload?.kind === "votes")
+        return payload.votes.votes.some(({ vote }) => toolkit.leads(vote.view)) ? [] : [parts];
+      if (payload?.kind === "signed" && payload.message.kind === "viewChange")
+        return toolkit.leads(payload.message.content.view - 1) ? [] : [parts];
+      if (payload?.kind === "signed" && payload.message.kind === "summary") {
+        const { view } = payload.message.content;
+        return toolkit.leads(view - 1) && toolkit.ledger.head.view < view ? [] : [parts];
+      }
+      return payload?.kind === "evidence" ? [] : [parts];
+    },
+  };
+}

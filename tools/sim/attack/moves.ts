@@ -1,0 +1,63 @@
+/** All moves of attackers, by name. This file also has those with consensus messages, processes and links. */
+import type { Summary } from "../../../consensus/bft/messages.ts";
+import type { Attacker, Move } from "./attacker.ts";
+import { BLOCK_MOVES } from "./blockMoves.ts";
+import { HABITS } from "./habits.ts";
+import { TRANSACTION_MOVES } from "./transactionMoves.ts";
+
+/** Number of the question in a summary that requests a view [B11]. */
+const VIEW_REQUEST = 0;
+
+function viewOf({ node }: Attacker): number {
+  return node.replica.status().engine.view;
+}
+
+function summarizing(amounts: readonly number[], lie: (attacker: Attacker, amount: number) => Partial<Summary>): Move {
+  const make = (attacker: Attacker, amount: number, audience: readonly number[]): void => {
+    const truth = { view: viewOf(attacker), irreversibleHeight: attacker.toolkit.ledger.irreversible.height };
+    attacker.tell(
+      attacker.toolkit.signed({ kind: "summary", content: { ...truth, ...lie(attacker, amount) } }),
+      audience,
+    );
+  };
+  return { needs: "key", amounts, make };
+}
+
+const OTHER_MOVES = {
+  /** Lets this many ms pass before the next move. */
+  wait: { needs: "nothing", amounts: [10, 50, 200, 450, 700, 950, 1_200, 1_450, 3_000, 10_000], make: () => undefined },
+  /** Asks for the view that is this far above its own. */
+  viewChange: {
+    needs: "key",
+    amounts: [0, 1, 1, 2, 4, 1_000_000],
+    make(attacker, ahead, audience) {
+      const content = { view: viewOf(attacker) + ahead, highQc: attacker.toolkit.genesis };
+      attacker.tell(attacker.toolkit.signed({ kind: "viewChange", content }), audience);
+    },
+  },
+  /** Says that it may vote only in the view that is this far above its own. */
+  viewRequest: summarizing([1, 3, 6], (attacker, ahead) => ({
+    view: viewOf(attacker) + ahead,
+    question: VIEW_REQUEST,
+  })),
+  /** Says that it is this many views ahead. */
+  falseView: summarizing([1, 4, 1_000_000], (attacker, ahead) => ({ view: viewOf(attacker) + ahead })),
+  falseHeight: summarizing([0, 1_000_000], (_, irreversibleHeight) => ({ irreversibleHeight })),
+  /** Tells a time that is off by this many ms. */
+  falseTime: summarizing([-86_400_000, -3_000, 3_000, 86_400_000], ({ timeMs }, offsetMs) => ({
+    clock: { clock: timeMs + offsetMs, time: timeMs + offsetMs },
+  })),
+  /** Runs its key on a second node for this many ms. Each of the two is correct, and has links with half of the others. */
+  twins: { needs: "key", amounts: [700, 3_000, 20_000], make: ({ node }, durationMs) => node.startSecond(durationMs) },
+  breakLinks: {
+    needs: "nothing",
+    amounts: [0],
+    make({ simulation, node }, _, audience) {
+      for (const peer of audience) simulation.network.breakLink(node.index, peer);
+    },
+  },
+} satisfies Record<string, Move>;
+
+const ALL = { ...OTHER_MOVES, ...BLOCK_MOVES, ...HABITS, ...TRANSACTION_MOVES };
+export type MoveName = keyof typeof ALL;
+export const MOVES: Readonly<Record<MoveName, Move>> = ALL;

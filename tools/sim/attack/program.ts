@@ -1,0 +1,94 @@
+/**
+ * Programs of attackers: short lists of moves that are repeated for minutes. A program is drawn from a seed, is changed by
+ * mutations, and has a text by which a run can be repeated, such as `producer,empty:1,wait:450,holdVotes:0:3`.
+ */
+import { err, ok, type Result } from "../../../base/result.ts";
+import type { Dice } from "../world/dice.ts";
+import { EVERYBODY } from "./attacker.ts";
+import { MOVES, type MoveName } from "./moves.ts";
+
+/** Who runs the program: one producer of four, one follower, or each of the two. */
+const ROLES = ["producer", "follower", "both"] as const;
+export type Role = (typeof ROLES)[number];
+
+export interface Step {
+  readonly move: MoveName;
+  /** A time, a size or a count, as the move defines it. */
+  readonly amount: number;
+  /** Nodes at which the move aims, as bits (see {@link EVERYBODY}). */
+  readonly audience: number;
+}
+
+export interface Program {
+  readonly role: Role;
+  readonly steps: readonly Step[];
+}
+
+const STEPS_MAX = 10;
+const MOVE_NAMES = Object.keys(MOVES) as MoveName[];
+
+export function drawProgram(dice: Dice): Program {
+  const role = dice.pick(["producer", "producer", "producer", "producer", "follower", "both"] as const);
+  return { role, steps: Array.from({ length: dice.integer(2, 6) }, () => drawStep(dice, role)) };
+}
+
+function drawStep(dice: Dice, role: Role): Step {
+  const possible = MOVE_NAMES.filter((name) => role !== "follower" || MOVES[name].needs === "nothing");
+  // Most strategies depend on when they act.
+  if (dice.chance(0.25)) return varied(dice, "wait");
+  const leading = possible.filter((name) => MOVES[name].needs === "turn");
+  return varied(dice, dice.pick(leading.length > 0 && dice.chance(0.2) ? leading : possible));
+}
+
+function varied(dice: Dice, move: MoveName): Step {
+  const audience = move === "wait" || dice.chance(0.5) ? EVERYBODY : dice.integer(1, EVERYBODY);
+  return { move, amount: dice.pick(MOVES[move].amounts), audience };
+}
+
+/** Returns the program with one step added, removed, moved, replaced, or given other numbers. */
+export function mutated({ role, steps: before }: Program, dice: Dice): Program {
+  const steps = [...before];
+  const [step] = steps.splice(dice.below(steps.length), 1) as [Step];
+  const at = before.indexOf(step);
+  const kind = dice.below(6);
+  if (kind === 0 && steps.length > 0) return { role, steps };
+  if (kind === 1) steps.splice(dice.below(steps.length + 1), 0, step);
+  else if (kind === 2) steps.splice(at, 0, varied(dice, step.move));
+  else if (kind === 3) steps.splice(at, 0, { ...step, amount: nudged(step, dice) });
+  else if (before.length < STEPS_MAX) steps.splice(at, 0, ...dice.shuffled([step, drawStep(dice, role)]));
+  else steps.splice(at, 0, drawStep(dice, role));
+  return { role, steps };
+}
+
+function nudged({ move, amount }: Step, dice: Dice): number {
+  const { amounts } = MOVES[move];
+  const changed = Math.round(amount * dice.between(0.7, 1.3));
+  return Math.max(Math.min(...amounts), Math.min(Math.max(...amounts), changed));
+}
+
+export function writeProgram({ role, steps }: Program): string {
+  const words = steps.map(({ move, amount, audience }) =>
+    [move, amount, ...(audience === EVERYBODY ? [] : [audience])].join(":"),
+  );
+  return [role, ...words].join(",");
+}
+
+export function readProgram(text: string): Result<Program, string> {
+  const [first, ...words] = text.split(",");
+  const role = ROLES.find((each) => each === first);
+  if (role === undefined || words.length === 0)
+    return err(`a program begins with one of ${ROLES.join(", ")}, and has moves`);
+  const steps: Step[] = [];
+  for (const word of words) {
+    const [, name, amount, audience = EVERYBODY] = /^(\w+):(-?\d{1,9})(?::(\d{1,2}))?$/.exec(word) ?? [];
+    const move = MOVE_NAMES.find((each) => each === name);
+    if (move === undefined) return err(`${word} is not MOVE:AMOUNT[:AUDIENCE]; the moves are ${MOVE_NAMES.join(", ")}`);
+    const step = { move, amount: Number(amount), audience: Number(audience) };
+    const [least, most] = [Math.min(...MOVES[move].amounts), Math.max(...MOVES[move].amounts)];
+    if (step.amount < least || step.amount > most) return err(`${word}: the amount must be from ${least} to ${most}`);
+    if (step.audience < 1 || step.audience > EVERYBODY)
+      return err(`${word}: the audience must be from 1 to ${EVERYBODY}`);
+    steps.push(step);
+  }
+  return ok({ role, steps });
+}

@@ -1,0 +1,118 @@
+/** Blocks that a liar makes without its replica, and evidence against keys that it has made up. */
+import { hexBytes, toHex } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import { assembleBlock, type Block, encodeBody, hashOf } from "../../../chain/block/block.ts";
+import { encodeList } from "../../../chain/block/byteList.ts";
+import { type BlockRef, type Header, headerMessage } from "../../../chain/block/header.ts";
+import { signingDigest } from "../../../chain/block/signing.ts";
+import * as merkle from "../../../chain/history/merkle.ts";
+import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { evidenceOfBlocks, evidenceOfReport, evidenceOfVotes } from "../../../consensus/bft/evidence.ts";
+import { viewChangeDigest, voteDigest } from "../../../consensus/bft/messages.ts";
+import { encodeEvidencePayload } from "../../../consensus/messages.ts";
+import type { LieMaker, LieToolkit, Signer } from "./toolkit.ts";
+
+/** A block on which another one can be built. */
+export interface Base {
+  readonly block: Block;
+  /** Merkle frontier over the ids of all blocks up to and including this one. */
+  readonly frontier: merkle.Frontier;
+}
+
+export interface Content {
+  readonly transactions?: readonly Uint8Array[];
+  readonly nextConfiguration?: Configuration;
+  readonly entry?: Uint8Array;
+}
+
+/**
+ * Makes a block in the view of its parent, one millisecond after it. With transactions or a next producer set it fails
+ * when it is executed, and not before.
+ */
+export function forge(toolkit: LieToolkit, parent: Base, fields: Partial<Header> = {}, content: Content = {}): Base {
+  const { transactions = [], nextConfiguration, entry } = content;
+  const list = encodeList(transactions);
+  const { entryHash: _, proofHash: __, nextConfiguration: ___, ...above } = parent.block.header;
+  const entryHash = hashOf(entry);
+  const { headerBytes, signature } = signHeader(toolkit.chainId, toolkit, {
+    ...above,
+    height: above.height + 1,
+    parent: parent.block.id,
+    producer: toolkit.key,
+    time: above.time + 1,
+    transactionRoot: toHex(merkle.rootOfLeafHashes(merkle.leafHashesOf(list.buffer, list.offsets))),
+    receiptRoot: toHex(merkle.EMPTY_ROOT),
+    historyRoot: toHex(merkle.frontierRoot(parent.frontier)),
+    closing: false,
+    ...(entryHash !== undefined && { entryHash }),
+    ...(nextConfiguration && { nextConfiguration: nextConfiguration.hash }),
+    ...fields,
+  });
+  const body = encodeBody(list.buffer, { ...(nextConfiguration && { nextConfiguration }), ...(entry && { entry }) });
+  const made = assembleBlock(headerBytes, signature, body);
+  if (!made.ok) throw new Error(`not even a block: ${made.error.code}`);
+  return { block: made.value, frontier: merkle.append(parent.frontier, merkle.leafHash(hexBytes(made.value.id))) };
+}
+
+/** Makes a bait for a block: a child that fits nowhere, and makes its receiver ask for the block. */
+export function baitFor(toolkit: LieToolkit, wanted: Base): Block {
+  return forge(toolkit, wanted, { historyRoot: "0".repeat(64) }).block;
+}
+
+/**
+ * Makes up keys, and a block that proposes them as producers without any approval.
+ * @returns the block, and payloads with evidence of each kind against each key
+ */
+export function inventProducers(
+  toolkit: LieToolkit,
+  parent: Base,
+  count: number,
+  fields: Partial<Header> = {},
+): Base & { readonly evidence: readonly Uint8Array[] } {
+  const signers = Array.from({ length: count }, () => toolkit.inventKey());
+  const nextConfiguration = makeConfiguration(signers.map(({ key }) => key));
+  const evidence = signers.flatMap((signer) => evidenceAgainst(toolkit.chainId, signer, parent.block.header));
+  return { ...forge(toolkit, parent, fields, { nextConfiguration }), evidence };
+}
+
+function evidenceAgainst(chainId: string, signer: Signer, header: Header): Uint8Array[] {
+  const { key } = signer;
+  const block = (time: number) => signHeader(chainId, signer, { ...header, producer: key, time });
+  const vote = (commit: boolean, ref: BlockRef) => ({
+    commit,
+    vote: ref,
+    signature: signer.sign(voteDigest(chainId, commit, ref)),
+  });
+  const [one, other] = ["1", "2"].map((digit) => ({ view: 1, height: 1, id: digit.repeat(64) })) as [
+    BlockRef,
+    BlockRef,
+  ];
+  const report = { view: 2, highQc: { ...one, view: 0 } };
+  return [
+    evidenceOfBlocks(block(1), block(2)),
+    evidenceOfVotes(key, vote(false, one), vote(false, other), []),
+    evidenceOfReport(key, vote(true, one), { ...report, signature: signer.sign(viewChangeDigest(chainId, report)) }),
+  ].map(encodeEvidencePayload);
+}
+
+function signHeader(chainId: string, signer: Signer, header: Header): Pick<Block, "headerBytes" | "signature"> {
+  const headerBytes = headerMessage.encode(header);
+  return { headerBytes, signature: signer.sign(signingDigest("block", chainId, hexBytes(sha256Hex(headerBytes)))) };
+}
+
+/** Proposes made-up producers beside its newest block, once in each view that it leads, and then accuses them. */
+export const inventedProducers: LieMaker = (toolkit) => {
+  let lastView = 0;
+  return {
+    tick() {
+      const { block, parent, view } = toolkit.ledger.head;
+      if (block.header.producer !== toolkit.key || parent?.view !== view || view <= lastView) return;
+      lastView = view;
+      const invented = inventProducers(toolkit, parent, toolkit.dice.integer(1, 4), { time: block.header.time });
+      for (const to of toolkit.others) {
+        toolkit.node.say(to, "chain", toolkit.blockFrame(invented.block));
+        for (const payload of invented.evidence) toolkit.tell(to, "urgent", payload);
+      }
+    },
+  };
+};

@@ -1,0 +1,50 @@
+/** The guarantee of time under BFT: every committed block has a time near the honest producers' clocks, whoever made it. */
+import type { Block } from "../../../../chain/block/block.ts";
+import { BLOCK_TIME_OFF_MS } from "../../../../consensus/bft/guarantees.ts";
+import { RuleBroken } from "../../violation.ts";
+
+/** Times that the right clocks among the producers show, ms. Undefined while nobody can know which clocks are right. */
+type Clocks = readonly number[] | undefined;
+
+const RULE = `the time of a committed block is within ${BLOCK_TIME_OFF_MS} ms of the honest producers' clocks`;
+
+/**
+ * Checks a block in a timely network, at the moment at which it commits.
+ * @returns the greatest difference between its time and a clock, ms
+ */
+export function assertTimeAtCommit(block: Block, clocks: readonly number[], node: number): number {
+  const behindMs = Math.max(...clocks) - block.header.time;
+  const aheadMs = block.header.time - Math.min(...clocks);
+  assertNear(block, behindMs, aheadMs, node);
+  return Math.max(behindMs, aheadMs);
+}
+
+/**
+ * Checks blocks amid faults, which can delay a commit for any time. So a block must not be late when the first honest node
+ * takes it, and not early when it commits.
+ */
+export class BlockTimeOracle {
+  /** Time of the slowest right clock when the first honest node took a block that is not committed yet, by id, ms. */
+  readonly #takenAt = new Map<string, number>();
+
+  taken(id: string, clocks: Clocks): void {
+    if (clocks !== undefined) this.#takenAt.set(id, Math.min(...clocks));
+  }
+
+  committed(block: Block, parent: Block, clocks: Clocks, node: number): void {
+    const takenAt = this.#takenAt.get(block.id);
+    this.#takenAt.delete(block.id);
+    if (takenAt === undefined || clocks === undefined) return;
+    const fastest = Math.max(...clocks);
+    // Wrong clocks may have taken the chain ahead earlier, and its time never goes back.
+    const aheadMs = parent.header.time > fastest ? 0 : block.header.time - fastest;
+    assertNear(block, takenAt - block.header.time, aheadMs, node);
+  }
+}
+
+function assertNear({ header }: Block, behindMs: number, aheadMs: number, node: number): void {
+  if (Math.max(behindMs, aheadMs) <= BLOCK_TIME_OFF_MS) return;
+  const off = behindMs > aheadMs ? `${behindMs} ms behind` : `${aheadMs} ms ahead`;
+  const detail = `block ${header.view}/${header.height} of ${header.producer.slice(0, 8)} is ${off}`;
+  throw new RuleBroken("times", RULE, detail, [node]);
+}

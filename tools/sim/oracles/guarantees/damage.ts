@@ -1,0 +1,72 @@
+/** The guarantee of no lasting damage under BFT: when the liars have gone, honest nodes work as before, without an operator. */
+import type { Effect } from "../../../../consensus/replica/types.ts";
+import type { Coroutine, Simulation } from "../../simulation.ts";
+import { RuleBroken } from "../../violation.ts";
+import type { SimulatedNode } from "../../world/simulatedNode.ts";
+import { assertStates } from "../convergence.ts";
+import { readBftRecord } from "../wire.ts";
+
+const RULE = "when the liars have gone, every honest node syncs and votes as before";
+
+/** Longest time until all nodes are sound, ms. */
+const SOUND_MS = 30_000;
+/** Interval of the transactions that give the producers something to vote for, ms. */
+const WRITE_EVERY_MS = 1_000;
+
+/** Checks a step of an honest node in a network without faults. */
+export function assertLinksKept(simulation: Simulation, node: SimulatedNode, effects: readonly Effect[]): void {
+  for (const effect of effects) {
+    if (effect.kind !== "disconnect") continue;
+    const peer = simulation.node(simulation.indexOf(effect.peer));
+    if (simulation.liars.includes(peer)) continue;
+    const detail = `${effect.reason}: ${effect.detail}`;
+    throw new RuleBroken("conduct", "no link between honest nodes is closed", detail, [node.index, peer.index]);
+  }
+}
+
+/**
+ * Checks the honest nodes after the liars have gone: as they are, after all have restarted, and with a follower that
+ * begins again from nothing.
+ */
+export function* judgeDamage(simulation: Simulation): Coroutine<void> {
+  const { honest, oracles } = simulation;
+  yield* becomeSound(simulation, "without the liars");
+  for (const { index } of honest) simulation.crash(index);
+  for (const { index } of honest) simulation.start(index);
+  yield* becomeSound(simulation, "after a restart of all nodes");
+  for (const node of honest.filter(({ isProducer }) => !isProducer)) {
+    simulation.crash(node.index);
+    node.damageDisk("disk");
+    oracles.damaged(node, "disk");
+    simulation.start(node.index);
+  }
+  yield* becomeSound(simulation, "with a new follower");
+  assertStates(simulation);
+}
+
+function* becomeSound(simulation: Simulation, when: string): Coroutine<void> {
+  const { honest, oracles, workload, dice } = simulation;
+  const { height } = oracles.finality;
+  for (let waitedMs = WRITE_EVERY_MS; ; waitedMs += WRITE_EVERY_MS) {
+    const taking = honest.filter(({ replica }) => replica.isTimeKnown);
+    if (taking.length > 0) workload.submitLasting(dice.pick(taking));
+    yield* simulation.advancing(WRITE_EVERY_MS);
+    const unsound = honest.find((node) => whyUnsound(simulation, node, height) !== undefined);
+    if (unsound === undefined) return;
+    if (waitedMs < SOUND_MS) continue;
+    const detail = `${when}, node ${unsound.index} ${whyUnsound(simulation, unsound, height)}`;
+    throw new RuleBroken("liveness", RULE, detail, [unsound.index]);
+  }
+}
+
+/** @param height height above which the node must have an irreversible block, and a producer a vote */
+function whyUnsound({ honest, network }: Simulation, node: SimulatedNode, height: number): string | undefined {
+  const { sync, irreversible, peers } = node.replica.status();
+  const unlinked = honest.find((peer) => peer !== node && !network.isLinked(node.index, peer.index));
+  if (unlinked !== undefined) return `has no link with node ${unlinked.index}`;
+  if (honest.some(({ key }) => peers.some(({ peer, slowed }) => slowed && peer === key))) return "slows an honest peer";
+  if (sync.state !== "synced") return `is ${sync.state}`;
+  if (irreversible.height <= height) return `stays at height ${irreversible.height}`;
+  const voted = node.disk.record && readBftRecord(node.disk.record).committed;
+  return node.isProducer && (voted?.height ?? 0) <= height ? "does not vote" : undefined;
+}

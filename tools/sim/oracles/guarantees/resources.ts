@@ -1,0 +1,78 @@
+/**
+ * The guarantee of resources under BFT: the blocks without a certificate that an honest node holds, in memory and on disk,
+ * stay within the quota of their producer and view. It makes no difference whether the node has asked for them.
+ */
+import { type Block, blockBytes } from "../../../../chain/block/block.ts";
+import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../../../consensus/bft/guarantees.ts";
+import { RuleBroken } from "../../violation.ts";
+
+/** An amount of blocks. */
+export interface Held {
+  readonly blocks: number;
+  readonly bytes: number;
+}
+
+const QUOTA = `a node holds at most ${UNCERTIFIED_BLOCKS_MAX} blocks without a certificate of one producer and view, and ${UNCERTIFIED_BYTES_MAX} bytes before the last of them`;
+
+export class ResourceOracle {
+  readonly #blockOf: (id: string) => Block | undefined;
+  /** Ids of the blocks that an honest node knows to be certified or committed, and of their ancestors. */
+  readonly #certified = new Set<string>();
+
+  constructor(blockOf: (id: string) => Block | undefined) {
+    this.#blockOf = blockOf;
+  }
+
+  certified(id: string): void {
+    for (let at = this.#blockOf(id); at !== undefined && !this.#certified.has(at.id);) {
+      this.#certified.add(at.id);
+      at = this.#blockOf(at.header.parent);
+    }
+  }
+
+  /**
+   * Checks the blocks that a node holds in one place.
+   * @returns those without a certificate, of all producers and views together
+   */
+  held(node: number, where: "in memory" | "on disk", blocks: Iterable<Block>): Held {
+    const turns = new Map<string, { blocks: number; bytes: number; largest: number }>();
+    for (const block of blocks) {
+      if (this.#certified.has(block.id)) continue;
+      const name = `${block.header.producer.slice(0, 8)} in view ${block.header.view}`;
+      const turn = turns.get(name) ?? { blocks: 0, bytes: 0, largest: 0 };
+      turns.set(name, turn);
+      turn.blocks++;
+      turn.bytes += blockBytes(block);
+      turn.largest = Math.max(turn.largest, blockBytes(block));
+    }
+    const all = { blocks: 0, bytes: 0 };
+    for (const [name, { blocks, bytes, largest }] of turns) {
+      if (exceedsQuota({ blocks, bytes: bytes - largest }))
+        throw new RuleBroken("bounds", QUOTA, `${blocks} blocks with ${bytes} bytes of ${name} ${where}`, [node]);
+      all.blocks += blocks;
+      all.bytes += bytes;
+    }
+    return all;
+  }
+}
+
+export function exceedsQuota({ blocks, bytes }: Held): boolean {
+  return blocks > UNCERTIFIED_BLOCKS_MAX || bytes > UNCERTIFIED_BYTES_MAX;
+}
+
+/** Checks the key that new evidence names. A liar can make up any number of keys, and evidence against each. */
+export function assertAccusedProduces(node: number, accused: string, producers: readonly string[]): void {
+  if (producers.includes(accused)) return;
+  const detail = `${accused.slice(0, 8)} has never been a producer`;
+  throw new RuleBroken("bounds", "a node keeps evidence only against producers", detail, [node]);
+}
+
+/**
+ * Checks all blocks without a certificate that a node holds in a timely network with one liar. They are at most the quota
+ * of the liar and that of an honest leader, because what earlier turns have left is dropped.
+ */
+export function assertAllTurnsBounded(node: number, where: string, { blocks, bytes }: Held): void {
+  if (!exceedsQuota({ blocks: blocks / 2, bytes: bytes / 2 })) return;
+  const detail = `${blocks} blocks with ${bytes} bytes ${where}`;
+  throw new RuleBroken("bounds", "blocks without a certificate do not pile up from turn to turn", detail, [node]);
+}

@@ -1,0 +1,23 @@
+/** The guarantee of throughput under BFT: liars take a limited share of the rate, and followers cause no view change. */
+import { RATE_SHARE_MIN } from "../../../../consensus/bft/guarantees.ts";
+import { RuleBroken } from "../../violation.ts";
+import { readWire } from "../wire.ts";
+
+/**
+ * Compares the rates of the same clients without and with liars, in transactions per second.
+ * @returns the share that is left
+ */
+export function assertRate(without: number, withLiars: number, nodes: readonly number[]): number {
+  const share = withLiars / without;
+  if (share >= RATE_SHARE_MIN) return share;
+  const detail = `${withLiars.toFixed(1)} transactions a second instead of ${without.toFixed(1)}`;
+  throw new RuleBroken("liveness", `honest clients keep at least ${RATE_SHARE_MIN} of their rate`, detail, nodes);
+}
+
+/** Checks a frame that an honest node sends on the urgent lane while all producers are honest and timely. */
+export function assertNoViewChange(node: number, parts: readonly Uint8Array[]): void {
+  const message = readWire("urgent", parts);
+  if (message.kind !== "viewChange") return;
+  const detail = `${message.signer.slice(0, 8)} asks for view ${message.view}`;
+  throw new RuleBroken("liveness", "a follower cannot cause a view change", detail, [node]);
+}
