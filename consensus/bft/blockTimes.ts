@@ -45,9 +45,8 @@ export class BlockTimes {
    * Whether a block opens its view above blocks that nobody has voted for. They would commit with it, whatever their times.
    * An honest leader builds on a certified block.
    */
-  #hasUnjudgedParent({ block: { entry }, parent }: BlockNode): boolean {
-    const reported = entry && reportedBy(entry);
-    return reported !== undefined && parent !== undefined && parent.height > reported.height && !this.#isJudged(parent);
+  #hasUnjudgedParent(node: BlockNode): boolean {
+    return node.parent !== undefined && opensAboveReports(node) && !this.#isJudged(node.parent);
   }
 
   /**
@@ -73,4 +72,10 @@ export class BlockTimes {
     const mayStep = this.#host.earlyByMs(base) > 0 || stepMs === node.height - base.height;
     return mayStep && stepMs <= AHEAD_STEP_MAX_MS ? stepMs : Number.POSITIVE_INFINITY;
   }
+}
+
+/** Whether a block opens its view, and its parent is higher than the greatest block that its entry reports. */
+export function opensAboveReports({ block: { entry }, height }: BlockNode): boolean {
+  const reported = entry && reportedBy(entry);
+  return reported !== undefined && height - 1 > reported.height;
 }

@@ -2,7 +2,25 @@
  * Transactions that wait for a block, in one queue for each neighbour that has brought some. The queues take turns, so a
  * neighbour that floods the node delays only its own transactions. Each queue keeps the order of arrival, because the
  * transactions of one sender may depend on each other.
+ *
+ * A Byzantine member can run any number of followers. So only this node and each producer have a turn of their own, and all
+ * other queues share one.
  */
+
+/**
+ * Names the queue for what a neighbour brings. What it only relays has a queue of its own, so that it does not delay the
+ * neighbour's transactions.
+ */
+export function queueOf(neighbour: string, origin: "producer" | "follower" | "relayed"): string {
+  return origin === "producer" ? neighbour : `${SHARED} ${origin} ${neighbour}`;
+}
+
+const SHARED = "shared";
+
+function turnOf(via: string | undefined): string | undefined {
+  return via?.startsWith(SHARED) === true ? SHARED : via;
+}
+
 interface Queued {
   readonly id: string;
   readonly bytes: Uint8Array;
@@ -11,8 +29,10 @@ interface Queued {
 }
 
 export class PendingQueues<T extends Queued> {
-  /** Queues that are not empty. The one whose turn it is comes first. */
+  /** Queues that are not empty. */
   readonly #queues = new Map<string | undefined, { readonly entries: Map<string, T>; bytes: number }>();
+  /** The names of those queues, by the turn that they share. The next turn comes first, and so does its next queue. */
+  readonly #turns = new Map<string | undefined, Set<string | undefined>>();
   #count = 0;
   #bytes = 0;
 
@@ -25,7 +45,8 @@ export class PendingQueues<T extends Queued> {
 
   /** The transaction whose turn it is. */
   get first(): T | undefined {
-    return this.#queues.values().next().value?.entries.values().next().value;
+    const [via] = this.#turns.values().next().value ?? [];
+    return this.#queues.get(via)?.entries.values().next().value;
   }
 
   has(entry: T): boolean {
@@ -34,7 +55,11 @@ export class PendingQueues<T extends Queued> {
 
   add(entry: T): void {
     let queue = this.#queues.get(entry.via);
-    if (queue === undefined) this.#queues.set(entry.via, (queue = { entries: new Map(), bytes: 0 }));
+    if (queue === undefined) {
+      this.#queues.set(entry.via, (queue = { entries: new Map(), bytes: 0 }));
+      const turn = turnOf(entry.via);
+      this.#turns.set(turn, (this.#turns.get(turn) ?? new Set<string | undefined>()).add(entry.via));
+    }
     queue.entries.set(entry.id, entry);
     queue.bytes += entry.bytes.length;
     this.#count++;
@@ -47,15 +72,20 @@ export class PendingQueues<T extends Queued> {
     queue.bytes -= entry.bytes.length;
     this.#count--;
     this.#bytes -= entry.bytes.length;
-    if (queue.entries.size === 0) this.#queues.delete(entry.via);
+    if (queue.entries.size > 0) return;
+    this.#queues.delete(entry.via);
+    const sharing = this.#turns.get(turnOf(entry.via));
+    if (sharing?.delete(entry.via) === true && sharing.size === 0) this.#turns.delete(turnOf(entry.via));
   }
 
   /** Lets all other queues go before this one. */
   endTurn(via: string | undefined): void {
-    const queue = this.#queues.size > 1 ? this.#queues.get(via) : undefined;
-    if (queue === undefined) return;
-    this.#queues.delete(via);
-    this.#queues.set(via, queue);
+    const turn = turnOf(via);
+    const sharing = this.#queues.size > 1 ? this.#turns.get(turn) : undefined;
+    if (sharing === undefined) return;
+    if (sharing.delete(via)) sharing.add(via);
+    this.#turns.delete(turn);
+    this.#turns.set(turn, sharing);
   }
 
   /** The neighbours that have a queue. */
@@ -73,7 +103,7 @@ export class PendingQueues<T extends Queued> {
     return { count: queue?.entries.size ?? 0, bytes: queue?.bytes ?? 0 };
   }
 
-  /** The transactions of some queues or of all, in the order in which blocks would take them. */
+  /** The transactions of some queues or of all, one of each queue in turn. */
   *inTurn(queues: Iterable<string | undefined> = this.#queues.keys()): Generator<T> {
     const open = new Set([...queues].map((via) => this.of(via)[Symbol.iterator]()));
     while (open.size > 0) {

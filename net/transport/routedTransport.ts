@@ -4,13 +4,13 @@
  */
 import type { Lane, PeerKey } from "../types.ts";
 import { BroadcastTree } from "./broadcastTree.ts";
-import { HOPS_MAX, RETURN_PATH_EXPIRY_MS, RETURN_PATHS_MAX } from "./constants.ts";
+import { HOPS_MAX, LINK_COST_MAX_MS, RETURN_PATH_EXPIRY_MS, RETURN_PATHS_MAX } from "./constants.ts";
 import { decodeEnvelope, envelopePrefix } from "./envelope.ts";
 import { LinkStates } from "./linkStates.ts";
 import type { RoutingMessage, SignedSeqno } from "./routeMessages.ts";
 import { Routing, type RoutingHost } from "./routing.ts";
 import { decodeTreeMessage, encodeAnnouncement, encodeGraft, encodePrune, isTreeMessage } from "./treeMessages.ts";
-import type { Delivery, RouteView, SendFrame, SendOptions, Transport } from "./types.ts";
+import type { Delivery, Routed, RouteView, SendFrame, SendOptions, Transport } from "./types.ts";
 
 export interface TransportHost extends RoutingHost {
   readonly send: SendFrame;
@@ -20,6 +20,8 @@ export interface TransportHost extends RoutingHost {
   readonly shapesTree: (payload: Uint8Array) => boolean;
   /** Whether a neighbour may make another request whose answer is larger than the request. */
   readonly admits: (from: PeerKey) => boolean;
+  /** Whether the messages of a node must get past a relay that attracts routes and drops what it gets. */
+  readonly needsDetours: (source: PeerKey) => boolean;
 }
 
 /** Encoded envelopes between this node and a neighbour. They are the same for all messages. */
@@ -30,6 +32,8 @@ interface Neighbour {
 }
 
 const NOBODY: readonly PeerKey[] = [];
+/** Number of links that a copy on a detour may cross: to a neighbour of its destination, and from there to the destination. */
+const DETOUR_HOPS = 2;
 
 export class RoutedTransport implements Transport {
   readonly links: LinkStates;
@@ -120,8 +124,8 @@ export class RoutedTransport implements Transport {
     const via = this.#nextHop(destination);
     if (via === undefined) return false;
     const neighbour = via === destination ? this.#neighbours.get(via) : undefined;
-    const envelope = neighbour?.to ?? this.#envelope([destination]);
-    this.#host.send(via, lane, [envelope, payload], options);
+    if (neighbour === undefined) this.multicast([destination], lane, payload, options);
+    else this.#host.send(via, lane, [neighbour.to, payload], options);
     return true;
   }
 
@@ -131,24 +135,41 @@ export class RoutedTransport implements Transport {
   }
 
   multicast(destinations: readonly PeerKey[], lane: Lane, payload: Uint8Array, options: SendOptions): void {
-    for (const [via, those] of this.#byNextHop(destinations)) {
-      const only = those.length === 1 && those[0] === via ? this.#neighbours.get(via) : undefined;
-      this.#host.send(via, lane, [only?.to ?? this.#envelope(those), payload], options);
-    }
+    this.#route({ source: this.#host.self, payload, onward: destinations, ttl: HOPS_MAX }, lane, options);
   }
 
   multicastAs(source: PeerKey, destinations: readonly PeerKey[], payload: Uint8Array, options: SendOptions): void {
-    for (const [via, those] of this.#byNextHop(destinations.filter((key) => key !== source))) {
-      const envelope = envelopePrefix({ source, destinations: those, ttl: HOPS_MAX, broadcast: false });
-      this.#host.send(via, "urgent", [envelope, payload], options);
-    }
+    const onward = destinations.filter((key) => key !== source);
+    this.#route({ source, payload, onward, ttl: HOPS_MAX }, "urgent", options);
   }
 
-  forward({ source, payload, onward, ttl }: Pick<Delivery, "source" | "payload" | "onward" | "ttl">, lane: Lane): void {
-    for (const [via, destinations] of this.#byNextHop(onward)) {
-      const envelope = envelopePrefix({ source, destinations, ttl, broadcast: false });
-      this.#host.send(via, lane, [envelope, payload], { durable: false });
+  forward(routed: Routed, lane: Lane): void {
+    this.#route(routed, lane, { durable: false });
+  }
+
+  /** Sends a message along the routes, and along detours if it needs them. Destinations with the same next hop share a frame. */
+  #route({ source, payload, onward, ttl }: Routed, lane: Lane, options: SendOptions): void {
+    const { self } = this.#host;
+    const send = (byHop: ByHop, hops: number): void => {
+      for (const [via, destinations] of byHop) {
+        const isDirect = source === self && destinations.length === 1 && destinations[0] === via;
+        const known = isDirect ? this.#neighbours.get(via)?.to : undefined;
+        const envelope = known ?? envelopePrefix({ source, destinations, ttl: hops, broadcast: false });
+        this.#host.send(via, lane, [envelope, payload], options);
+      }
+    };
+    const [routes, detours]: [ByHop, ByHop] = [new Map(), new Map()];
+    for (const destination of onward) {
+      const via = destination === self ? undefined : this.#nextHop(destination);
+      if (via === undefined) continue;
+      addTo(routes, via, destination);
+      if (via === destination || ttl <= DETOUR_HOPS || !this.#host.needsDetours(source)) continue;
+      for (const { route } of this.#routing.candidates(destination))
+        if (route.via !== via && route.via !== source && route.metric <= LINK_COST_MAX_MS)
+          addTo(detours, route.via, destination);
     }
+    send(routes, ttl);
+    send(detours, DETOUR_HOPS);
   }
 
   broadcast(lane: Lane, payload: Uint8Array, except?: PeerKey): void {
@@ -170,8 +191,9 @@ export class RoutedTransport implements Transport {
     if (broadcast) return this.#received(from, source, payload);
     if (ttl < 1 || ttl > HOPS_MAX) return "undecodable";
     const { self } = this.#host;
-    if (source !== from && source !== self && !this.#host.isDestination(source))
-      this.#returnPaths.heard(source, from, this.#host.now());
+    // The next node would take what this node relays in its own name for this node's own.
+    if (source === self) return "taken";
+    if (source !== from && !this.#host.isDestination(source)) this.#returnPaths.heard(source, from, this.#host.now());
     const onward = ttl > 1 ? [...new Set(destinations)].filter((key) => key !== self) : NOBODY;
     return { source, payload, broadcast: false, isMine: destinations.includes(self), onward, ttl: ttl - 1 };
   }
@@ -217,23 +239,6 @@ export class RoutedTransport implements Transport {
     return this.#neighbours.has(destination) ? destination : this.#returnPaths.to(destination, this.#host.now());
   }
 
-  /** Groups destinations by the neighbour that leads to them. Unreachable ones are left out. */
-  #byNextHop(destinations: readonly PeerKey[]): Map<PeerKey, PeerKey[]> {
-    const byHop = new Map<PeerKey, PeerKey[]>();
-    for (const destination of destinations) {
-      const via = destination === this.#host.self ? undefined : this.#nextHop(destination);
-      if (via === undefined) continue;
-      const those = byHop.get(via);
-      if (those === undefined) byHop.set(via, [destination]);
-      else those.push(destination);
-    }
-    return byHop;
-  }
-
-  #envelope(destinations: readonly PeerKey[]): Uint8Array {
-    return envelopePrefix({ source: this.#host.self, destinations, ttl: HOPS_MAX, broadcast: false });
-  }
-
   #unicastFrom(from: PeerKey, payload: Uint8Array): Delivery | "taken" | "undecodable" {
     if (!isTreeMessage(payload)) return toMe(from, payload, false);
     const message = decodeTreeMessage(payload);
@@ -245,6 +250,15 @@ export class RoutedTransport implements Transport {
   #received(from: PeerKey, source: PeerKey, payload: Uint8Array): Delivery | "duplicate" {
     return this.#tree.received(from, payload) ? toMe(source, payload, true) : "duplicate";
   }
+}
+
+/** Destinations by the neighbour that leads to them. */
+type ByHop = Map<PeerKey, PeerKey[]>;
+
+function addTo(byHop: ByHop, via: PeerKey, destination: PeerKey): void {
+  const those = byHop.get(via);
+  if (those === undefined) byHop.set(via, [destination]);
+  else those.push(destination);
 }
 
 function toMe(source: PeerKey, payload: Uint8Array, broadcast: boolean): Delivery {

@@ -138,7 +138,7 @@ export class Routing {
   route(producer: PeerKey): Route | undefined {
     return this.#table.route(producer);
   }
-  /** All known routes to a producer, and whether each may be used. For display. */
+  /** All known routes to a producer, and whether each may be used. */
   candidates(producer: PeerKey): { readonly route: Route; readonly isFeasible: boolean }[] {
     return this.#table
       .routes(producer)

@@ -32,6 +32,9 @@ export interface Delivery {
   readonly ttl: number;
 }
 
+/** A message on its way to other nodes. */
+export type Routed = Pick<Delivery, "source" | "payload" | "onward" | "ttl">;
+
 /** The route to a producer, for display. */
 export interface RouteView {
   readonly producer: PeerKey;
@@ -80,7 +83,7 @@ export interface Transport {
    */
   receive(from: PeerKey, frame: Uint8Array): Delivery | "duplicate" | "taken" | "undecodable";
   /** Passes on a message from {@link receive} after it was checked. */
-  forward(delivery: Pick<Delivery, "source" | "payload" | "onward" | "ttl">, lane: Lane): void;
+  forward(routed: Routed, lane: Lane): void;
   /** Signatures that must be checked before a message about routes is used. */
   unproven(message: RoutingMessage): readonly SignedSeqno[];
   /** Takes a neighbour's message about routes, whose signatures are valid. */

@@ -93,7 +93,8 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       const isProven = message.signer === from && !isForOthers && PROVEN_BY_LINK.has(message.kind);
       const own = isProven && kit().trustsProducers ? [] : [claim];
       const isCertified = message.kind === "ack" || message.kind === "viewChange";
-      return { claims: [...own, ...checks.unverified(beside.value)], isCertified, take: () => hear(parts, message) };
+      const take = (): void => hear(parts, message, from);
+      return { claims: [...own, ...checks.unverified(beside.value)], isCertified, take };
     },
     votes({ votes: { signer, votes: all } }, { source, isForOthers }) {
       const refused = notOf(source, signer, "votes");
@@ -170,14 +171,16 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
 }
 
 /** Hands a signed message to the engine, and notes what it tells of its signer. */
-function hear(parts: Parts, message: ConsensusMessage): void {
+function hear(parts: Parts, message: ConsensusMessage, from: PeerKey): void {
   if (message.signer === parts.start.self) return parts.returned.received(message);
   if (parts.catchUp.mayBeSuperseded || !isHeard(message, parts)) return;
   if ("view" in message.content && parts.catchUp.doubtsView(message.content.view)) return;
-  // Only from its signer: what others pass on may be a replay.
-  if (parts.sync.connections().has(message.signer)) parts.watch.heard(message.signer);
-  if ("clock" in message.content && message.content.clock !== undefined)
-    parts.commonTime.heard(message.signer, message.content.clock);
+  // What others pass on may be a replay. Notices tell of the producers that have no link with this node.
+  if (from === message.signer) {
+    parts.watch.heard(from);
+    if ("clock" in message.content && message.content.clock !== undefined)
+      parts.commonTime.heard(from, message.content.clock);
+  }
   parts.engine.receive(message);
 }
 

@@ -1,6 +1,7 @@
 /** Under BFT each neighbour has a queue of its own in the mempool, so that a flood delays only its sender. */
 import { expect, it } from "vitest";
 import { Mempool } from "../../../consensus/mempool/mempool.ts";
+import { queueOf } from "../../../consensus/mempool/pendingQueues.ts";
 
 function open() {
   const pool = new Mempool({ maxBytes: 1_000_000, maxCount: 40 });
@@ -24,6 +25,15 @@ it("The queues take turns, and each keeps its order", () => {
   expect(take(6)).toEqual(order);
   pool.putAllBack(0);
   expect(take(6)).toEqual(order);
+});
+
+it("All followers and relayed transactions share one turn, however many queues they have", () => {
+  const { pool, add } = open();
+  const shared = [queueOf("a", "follower"), queueOf("b", "follower"), queueOf("p", "relayed")];
+  for (const n of [1, 2]) for (const via of [...shared, queueOf("p", "producer"), undefined]) add(via, n);
+  const [a, b, relayed] = shared;
+  const order = [a, "p", undefined, b, "p", undefined, relayed, a, b, relayed];
+  expect(order.map(() => pool.take().via)).toEqual(order);
 });
 
 it.each([

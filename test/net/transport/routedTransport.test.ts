@@ -28,7 +28,10 @@ let producers: readonly PeerKey[];
 let former: PeerKey | undefined;
 /** Neighbours that exceed their rate limit. */
 let paced: readonly PeerKey[];
+/** The node whose messages take detours. */
+let detoured: PeerKey | undefined;
 beforeEach(() => {
+  detoured = undefined;
   sent = [];
   now = 1_000;
   paced = [];
@@ -44,6 +47,7 @@ beforeEach(() => {
     linkChanged: () => undefined,
     shapesTree: () => true,
     admits: (from) => !paced.includes(from),
+    needsDetours: (source) => source === detoured,
     send: (to, lane, parts, { durable }) => {
       const opened = decodeEnvelope(concatBytes(...parts));
       if (opened === undefined) throw new Error("not an envelope");
@@ -99,6 +103,31 @@ describe("messages to one node (docs/design/network.md, Routes)", () => {
     expect(viaTo(D)).toBe(A);
     transport.measured(A, 1_000);
     expect(viaTo(D)).toBe(C);
+  });
+
+  it("A message that needs detours also goes to each neighbour that may have a link with its destination, and no further", () => {
+    detoured = SELF;
+    told(A, D, 0);
+    told(B, D, 200);
+    told(C, D, 2_400);
+    const ways = (send: () => void) => ((sent = []), send(), sent.map(({ to, envelope }) => [to, envelope.ttl]));
+    expect(ways(() => transport.unicast(D, "urgent", PAYLOAD, { durable: false }))).toEqual([
+      [A, 64],
+      [B, 2],
+    ]);
+    expect(ways(() => transport.forward({ source: SELF, payload: PAYLOAD, onward: [D], ttl: 1 }, "urgent"))).toEqual([
+      [A, 1],
+    ]);
+    expect(ways(() => transport.forward({ source: C, payload: PAYLOAD, onward: [D], ttl: 9 }, "urgent"))).toEqual([
+      [A, 9],
+    ]);
+    transport.peerUp(D);
+    told(D, D, 0);
+    expect(ways(() => transport.unicast(D, "urgent", PAYLOAD, { durable: false }))).toEqual([[D, 1]]);
+  });
+
+  it("A message in this node's own name is neither delivered nor relayed", () => {
+    expect(transport.receive(C, relayed(SELF, [SELF, A]))).toBe("taken");
   });
 
   it("A way over a former producer is no better than one over a follower", () => {

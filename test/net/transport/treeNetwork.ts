@@ -144,6 +144,7 @@ export class TreeNetwork {
       linkChanged: () => undefined,
       shapesTree: (payload) => !new TextDecoder().decode(payload).startsWith(PRESENCE),
       admits: () => true,
+      needsDetours: () => false,
       isDestination: () => false,
       isDeciding: () => false,
       signSeqno: () => new Uint8Array(64),

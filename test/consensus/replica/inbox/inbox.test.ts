@@ -127,6 +127,7 @@ class Node {
     linkChanged: () => undefined,
     shapesTree: () => true,
     admits: () => true,
+    needsDetours: () => false,
     send: (to, _, parts) => {
       const decoded = decodeEnvelope(concatBytes(...parts));
       if (decoded !== undefined) this.forwarded.push({ to, ...decoded.envelope, payload: decoded.payload });

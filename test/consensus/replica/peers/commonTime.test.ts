@@ -57,6 +57,9 @@ class Nodes {
   hear(to: number, from: number, reading: ClockReading): void {
     (this.#times[to] as CommonTime).heard(this.#keys[from] as string, reading);
   }
+  hearNotice(to: number, from: number, at: number, clock: ClockReading): void {
+    (this.#times[to] as CommonTime).noticed({ signer: this.#keys[from], at, clock });
+  }
   /** @param lateMs time that the message needs */
   tell(from: number, to: number, lateMs = 0): void {
     const reading = this.reading(from);
@@ -228,4 +231,15 @@ describe("The report of a wrong clock", () => {
       expect(logged(nodes, 0, 0)).toEqual([]);
     }
   });
+});
+
+it("A replayed notice from a time when a clock was wrong does not count while the producer's own link tells its clock", () => {
+  const nodes = new Nodes([0, HOUR_MS, 0]);
+  const wrong = nodes.reading(1);
+  nodes.off[1] = 0;
+  nodes.pass(CLOCK_KNOWN_MS, [0, 1, 2]);
+  const { time } = nodes.reading(0);
+  nodes.hear(0, 2, wrong);
+  nodes.hearNotice(0, 1, wrong.clock, wrong);
+  expect(nodes.reading(0).time).toBe(time);
 });

@@ -2,9 +2,12 @@
 import { describe, expect, it } from "vitest";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
+import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { type Base, forge } from "../../../../tools/sim/byzantine/forgery.ts";
-import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 const BEAT_MS = 500;
@@ -34,6 +37,30 @@ describe("inclusion under BFT", () => {
     expect(first?.header, "the liar's first empty block has committed").toMatchObject({ view, producer: toolkit.key });
     expect(cluster.placeOf(id)).toBeDefined();
     expect(cluster.node(witness).replica.ledger.irreversible.view).toBeGreaterThan(view);
+  });
+
+  it("A certificate that only the next leader is shown, after its view change, does not cost it its turn", () => {
+    const { cluster, liar, peer, toolkit, timeMs } = withFaultyLeader();
+    const [next, voter, absent] = [1, 2, 3].map((after) => (liar + after) % 4) as [number, number, number];
+    const top = cluster.head(next);
+    const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(next).disk.record).value;
+    const leave = (to: number): boolean =>
+      peer.signed(to, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
+    leave(absent);
+    const { block } = forge(toolkit, top, { time: timeMs() });
+    for (const to of [next, voter]) peer.say(to, "chain", blockFrame(block));
+    const ref = { ...block.header, id: block.id };
+    const prepares = [liar, next, voter]
+      .sort((a, b) => a - b)
+      .map((signer) => ({ signer, signature: lieToolkitOf(cluster, signer).vote(false, ref).signature }));
+    leave(next);
+    const certificate = encodeQuorumCertificate(false, block.headerBytes, prepares);
+    peer.signed(next, { kind: "summary", content: { view: 0, irreversibleHeight: 0 } }, certificate);
+    leave(voter);
+    cluster.commit(next);
+    const opener = cluster.simulation.oracles.decidedBlocks(ref.height + 1)[ref.height];
+    expect(opener?.header).toMatchObject({ view: top.view + 1, parent: block.id });
+    expect(cluster.head(next).view).toBe(top.view + 1);
   });
 
   it.each([300_000, HARD_LIMITS.transactionBytes])(

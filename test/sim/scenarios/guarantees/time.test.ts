@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
 import { approvalDigest, encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
+import { encodeSigned } from "../../../../consensus/messages.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 describe("time under BFT", () => {
@@ -37,5 +38,26 @@ describe("time under BFT", () => {
     cluster.commit(witness);
     expect(oracles.finality.idAt(block.header.height)).not.toBe(block.id);
     expect(cluster.head(witness).setsAfter.hash).toBe(setsAfter.hash);
+  });
+
+  it("A replayed summary from a time when an honest clock was wrong does not move the common time", () => {
+    const { cluster, honest, peer, timeMs } = withFaultyLeader();
+    const [witness, , corrected] = honest;
+    const { keys, genesis } = cluster.simulation;
+    const wrong = timeMs() + 86_400_000;
+    const summary = {
+      kind: "summary",
+      content: { view: 0, irreversibleHeight: 0, clock: { clock: wrong, time: wrong } },
+    } as const;
+    const { key } = cluster.node(corrected);
+    peer.pass(
+      corrected,
+      witness,
+      "urgent",
+      encodeSigned(genesis.chainId, key, summary, (digest) => keys.sign(key, digest)),
+    );
+    peer.signed(witness, summary);
+    cluster.advance(10);
+    expect(timeMs()).toBeLessThan(wrong - 3_600_000);
   });
 });
