@@ -23,7 +23,7 @@ export class BlockTimes {
 
   /**
    * Judges a block that is about to be prepared.
-   * @param timeoutMs time that a commit may take at present
+   * @param timeoutMs time that a commit may take on this network
    * @returns 0 if it may be prepared; otherwise the time until the next attempt, ms. Clock readings and certificates that
    *   arrive meanwhile may change the answer.
    */

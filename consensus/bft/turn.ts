@@ -32,6 +32,8 @@ export class Turn {
   #countedAt = 0;
   /** Length of the current pause, ms; undefined while there is work. */
   #pausedMs: number | undefined;
+  /** The counts before the current work, until a block arrives. */
+  #before: { readonly usedMs: number; readonly pausedMs: number } | undefined;
 
   constructor(settings: TurnSettings) {
     this.#settings = settings;
@@ -45,6 +47,7 @@ export class Turn {
     if (view !== this.#view) {
       this.#view = view;
       this.#usedMs = this.#blocks = this.#emptyBlocks = 0;
+      this.#before = undefined;
     } else if (this.#pausedMs === undefined) this.#usedMs += passedMs;
     else {
       this.#usedMs += Math.max(0, Math.min(passedMs, this.#countedPauseMs - this.#pausedMs));
@@ -54,12 +57,21 @@ export class Turn {
 
   /** Says whether there is work to do from the last {@link count} on. */
   works(hasWork: boolean): void {
-    this.#pausedMs = hasWork ? undefined : (this.#pausedMs ?? 0);
+    const before = this.#before;
+    if (hasWork) {
+      if (this.#pausedMs !== undefined && !this.#isOwn)
+        this.#before = { usedMs: this.#usedMs, pausedMs: this.#pausedMs };
+      this.#pausedMs = undefined;
+    } else if (before === undefined) this.#pausedMs ??= 0;
+    else {
+      // The work has vanished without a block, so the leader may never have heard of it.
+      [this.#usedMs, this.#pausedMs, this.#before] = [before.usedMs, before.pausedMs, undefined];
+    }
   }
 
   blockArrived({ header, transactions }: Pick<Block, "header" | "transactions">): void {
     if (header.view !== this.#view) return;
-    this.#pausedMs = undefined;
+    this.#pausedMs = this.#before = undefined;
     this.#blocks++;
     if (transactions.count === 0) this.#emptyBlocks++;
   }

@@ -2,7 +2,7 @@
  * How long steps last. It decides how the execution of blocks is divided into steps and blocks, so that consensus
  * messages are handled in between. No result depends on it.
  */
-import { HEAD_OVERDUE_MS, STEP_MS } from "./constants.ts";
+import { BLOCK_MS, HEAD_OVERDUE_MS, STEP_MS } from "./constants.ts";
 
 export class StepTime {
   readonly #now: () => number;
@@ -27,6 +27,11 @@ export class StepTime {
   /** Notes whether this step leaves work for the next one. */
   worked(hasMore: boolean): void {
     this.#unfinishedSince = hasMore ? Math.min(this.#unfinishedSince, this.#now()) : Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether the work towards the next head has taken longer than an ordinary block does. */
+  get isHeadSlow(): boolean {
+    return this.#now() >= this.#unfinishedSince + BLOCK_MS;
   }
 
   get isHeadOverdue(): boolean {

@@ -79,8 +79,8 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
   "cut-off-leader": (run, engine) => {
     const old = leaderOf(run.at(900)).index;
     const apart = run.at({ raft: 1_410, vsr: 2_090, bft: 4_290 }[engine]);
-    const own = apart.nodes[old]?.head;
-    expect(blockAt(apart, 2).find(({ id }) => id === own?.id)).toMatchObject({ producer: old, heldBy: [old] });
+    const own = blockAt(apart, 2).find(({ producer }) => producer === old);
+    expect(own?.heldBy).toEqual([old]);
     expect(
       leaderOf({ ...apart, nodes: apart.nodes.filter(({ index }) => index !== old) }).irreversible.height,
     ).toBeGreaterThan(1);

@@ -2,24 +2,35 @@
 import { expect, it } from "vitest";
 import { LearnedTimeout } from "../../../consensus/bft/learnedTimeout.ts";
 
+/** Seven producers, of which two may be Byzantine. */
+const producers = [..."abcdefg"];
+
 class Chain {
-  readonly timeout = new LearnedTimeout(1_000);
+  readonly timeout = new LearnedTimeout(1_000, () => ({ producers }));
   now = 0;
   block = { view: 1, height: 0, id: "" };
 
+  get leader(): string {
+    return producers[this.block.view % producers.length];
+  }
   /** Decides blocks that take this long each. @returns the timeout after them, ms */
   decide(tookMs: number, blocks = 1): number {
     for (let i = 0; i < blocks; i++) {
       this.block = { ...this.block, height: this.block.height + 1 };
       this.timeout.arrived(this.block, this.now);
       this.now += tookMs;
-      this.timeout.decided(this.block, this.now);
+      this.timeout.decided(this.block, this.leader, this.now);
     }
     return Math.round(this.timeout.ms);
   }
   changeView(times = 1): void {
-    for (let i = 0; i < times; i++) this.timeout.viewGivenUp();
-    this.block = { ...this.block, view: this.block.view + times };
+    for (let i = 0; i < times; i++) {
+      this.timeout.viewGivenUp(this.leader);
+      this.handOver();
+    }
+  }
+  handOver(): void {
+    this.block = { ...this.block, view: this.block.view + 1 };
   }
 }
 
@@ -27,27 +38,40 @@ it("A leader that delays every block does not raise the timeout while it leads",
   expect(new Chain().decide(990, 100)).toBe(1_000);
 });
 
-it("The timeout doubles at most with each view change, up to three times a decision", () => {
+it("Byzantine leaders do not raise the timeout, although they lead in a row, round after round", () => {
   const chain = new Chain();
-  const timeouts = [1, 2, 3, 4].map(() => {
-    chain.changeView();
-    return chain.decide(1_600, 5);
-  });
-  expect(timeouts).toEqual([2_000, 4_000, 4_800, 4_800]);
+  for (let view = 0; view < 21; view++) {
+    const isByzantine = view % 7 < 2;
+    expect(chain.decide(isByzantine ? 990 : 50, 5)).toBe(1_000);
+    if (isByzantine) chain.changeView();
+    else chain.handOver();
+  }
 });
+
+it.each(["changeView", "handOver"])(
+  "The timeout is three times a commit when more than f leaders were that slow (%s)",
+  (next) => {
+    const chain = new Chain();
+    const timeouts = [1, 2, 3, 4].map(() => {
+      const ms = chain.decide(1_600, 5);
+      chain[next]();
+      return ms;
+    });
+    expect(timeouts).toEqual([1_000, 1_000, 4_800, 4_800]);
+  },
+);
 
 it("The timeout is at most eight times the setting, and comes down with fast decisions", () => {
   const chain = new Chain();
   chain.changeView(50);
   expect(chain.decide(60_000)).toBe(8_000);
   expect(chain.decide(5, 20)).toBe(1_000);
-  expect(chain.decide(990)).toBe(1_000);
 });
 
 it("The time that a block waits for a view change teaches nothing", () => {
   const chain = new Chain();
   chain.timeout.arrived({ view: 1, height: 1, id: "" }, 0);
-  chain.changeView();
+  chain.changeView(3);
   chain.now = 1_200;
   expect(chain.decide(5)).toBe(1_000);
 });

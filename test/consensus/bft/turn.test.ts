@@ -59,3 +59,14 @@ it("Each view has a turn of its own", () => {
   const { pass } = begun(true);
   expect([pass(TURN_MS, true), pass(1, true, 2), pass(TURN_MS - 1, true, 2)]).toEqual([true, false, false]);
 });
+
+it("Work that vanishes without a block does not use up the turn of a leader that never heard of it", () => {
+  const turn = new Turn({ tenureBlocks: 1_000, tenureMs: 60_000, viewTimeoutMs: 1_000 });
+  for (let now = 0; now < 60_000; now += 300) {
+    turn.count(1, false, now);
+    turn.works(true);
+    turn.count(1, false, now + 40);
+    turn.works(false);
+  }
+  expect(turn.isOver(1_000)).toBe(false);
+});

@@ -60,3 +60,11 @@ it.each(["honest", undefined])("A transaction behind a flood moves to the queue 
   pool.cameAgain(pool.get("flood19"), "flood");
   expect(take(2)).toEqual(["flood0", "flood19"]);
 });
+
+it("A refused transaction is pending again when a block is undone, because that block's state may have refused it", () => {
+  const { pool, add, take } = open();
+  add(undefined, 1);
+  pool.refuse(pool.get("own1"));
+  pool.blockUndone({ block: { transactionIds: [] } }, 0);
+  expect([take(1), [...pool.refused]]).toEqual([["own1"], []]);
+});

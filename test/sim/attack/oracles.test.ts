@@ -1,6 +1,7 @@
 /** The oracles of BFT's guarantees accept what is just within a figure, and refuse what is just beyond it. */
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../chain/block/block.ts";
+import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
 import {
   BLOCK_TIME_OFF_MS,
   INCLUSION_MS,
@@ -46,13 +47,13 @@ describe("the oracles of the guarantees", () => {
     ];
     expect(assertTimeAtCommit(near, [NOW], 0)).toBe(BLOCK_TIME_OFF_MS);
     expect(() => assertTimeAtCommit(far, [NOW], 0)).toThrow(word);
-    const oracle = new BlockTimeOracle();
+    const oracle = new BlockTimeOracle(GENESIS_DEFAULTS);
     oracle.taken("a", [NOW]);
     expect(() => oracle.committed(far, blockOf("parent", { time: 0 }), [NOW], 0)).toThrow(word);
   });
 
   it("Time: amid faults, a block that came in time may commit at any time", () => {
-    const oracle = new BlockTimeOracle();
+    const oracle = new BlockTimeOracle(GENESIS_DEFAULTS);
     oracle.taken("a", [NOW]);
     expect(() => oracle.committed(blockOf("a"), blockOf("parent", { time: 0 }), [2 * NOW], 0)).not.toThrow();
   });

@@ -65,7 +65,7 @@ export const SITUATIONS: readonly Situation[] = [
     runs: {
       raft: "raft3+1;length=5000;1:kill.3;1.2:submit.0;1.4:submit.0;1.6:submit.0;1.8:submit.0;2.5:restart.3",
       vsr: "vsr3+1;length=5000;1:kill.3;1.2:submit.0;1.4:submit.0;1.6:submit.0;1.8:submit.0;2.5:restart.3",
-      bft: "bft4+1;length=5000;1:kill.4;1.2:submit.0;1.4:submit.0;1.6:submit.0;1.8:submit.0;2.5:restart.4",
+      bft: "bft4+1;length=5000;1:kill.4;1.2:submit.0;1.3:submit.0;1.4:submit.0;1.5:submit.0;2.5:restart.4",
     },
   },
   {

@@ -378,13 +378,17 @@ describe("a turn", () => {
   it("The next leader takes over when the closing block's certificate comes before the others' votes [B3]", () => {
     const [leader, next] = [1, 2];
     const cluster = openBftCluster(4, { settings: { tenureBlocks: 4 } });
+    cluster.advance(500);
     const late: (() => void)[] = [];
     let isLate = true;
     for (const index of cluster.others(next))
       cluster.intercept(index, (lane, parts, to) => {
-        if (!isLate || to !== next || lane !== "urgent") return [parts];
+        if (!isLate || to !== next) return [parts];
+        if (lane !== "urgent") return index === leader ? [parts] : [];
         const frame = concatBytes(...parts);
-        if (decodeEnvelope(frame)?.source === cluster.node(leader).key) return [parts];
+        // Release 0.3.0 does not pass the prepare certificate on in a summary.
+        if (readWire(lane, parts).kind === "summary") return [];
+        if (index === leader) return [parts];
         late.push(() => cluster.node(index).say(next, lane, [frame]));
         return [];
       });

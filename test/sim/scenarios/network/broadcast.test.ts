@@ -126,8 +126,8 @@ it.each([
   // One block to each of the two followers, and one ack from each.
   ["raft", 3, 4],
   ["vsr", 3, 4],
-  // Each producer also sends two votes to each other one, and a certificate now and then.
-  ["bft", 4, 28],
+  // Each producer also sends two votes to each other one, and now and then a certificate or a handoff.
+  ["bft", 4, 29],
 ] as const)(
   "%s, %d producers, one transaction after the other: A block costs at most %d frames, and one write at each node",
   (engine, producers, most) => {

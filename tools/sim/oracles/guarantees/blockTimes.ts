@@ -1,5 +1,7 @@
 /** The guarantee of time under BFT: every committed block has a time near the honest producers' clocks, whoever made it. */
 import type { Block } from "../../../../chain/block/block.ts";
+import { GENESIS_DEFAULTS } from "../../../../chain/constants.ts";
+import type { ChainLimits } from "../../../../chain/genesis.ts";
 import { BLOCK_TIME_OFF_MS } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
 
@@ -26,6 +28,12 @@ export function assertTimeAtCommit(block: Block, clocks: readonly number[], node
 export class BlockTimeOracle {
   /** Time of the slowest right clock when the first honest node took a block that is not committed yet, by id, ms. */
   readonly #takenAt = new Map<string, number>();
+  /** Time that the chain tolerates beyond the default, to which the figure applies, ms. */
+  readonly #extraMs: () => number;
+
+  constructor(limits: Pick<ChainLimits, "clockToleranceMs">) {
+    this.#extraMs = () => Math.max(0, limits.clockToleranceMs - GENESIS_DEFAULTS.clockToleranceMs);
+  }
 
   taken(id: string, clocks: Clocks): void {
     if (clocks !== undefined) this.#takenAt.set(id, Math.min(...clocks));
@@ -38,7 +46,7 @@ export class BlockTimeOracle {
     const fastest = Math.max(...clocks);
     // Wrong clocks may have taken the chain ahead earlier, and its time never goes back.
     const aheadMs = parent.header.time > fastest ? 0 : block.header.time - fastest;
-    assertNear(block, takenAt - block.header.time, aheadMs, node);
+    assertNear(block, takenAt - block.header.time - this.#extraMs(), aheadMs - this.#extraMs(), node);
   }
 }
 
