@@ -53,7 +53,7 @@ function makeVoter(view: number, certified = root) {
     engine,
     record,
     { mayVote: true },
-    { entered: () => undefined, isLeading: false, timeoutMs: TIMEOUT_MS },
+    { entered: () => undefined, isLeading: false, usualTimeoutMs: TIMEOUT_MS },
     {} as MisbehaviourDetector,
     refOf(root),
     () => undefined,

@@ -34,6 +34,8 @@ class Node {
   /** Whether a block that arrives over a backup link makes the link active. */
   activates = false;
   readonly grafts: string[] = [];
+  /** Peers that are BFT producers, like this node. */
+  voters: readonly string[] = [];
   diskReads = 0;
   bytesABlock = 1;
   readonly sync = new Sync({
@@ -61,6 +63,7 @@ class Node {
       return outcome;
     },
     isKnown: (id) => this.ledger.get(id) !== undefined || this.ledger.isOrphan(id),
+    votesWith: (peer) => this.voters.includes(peer),
     lowestMissing: (id) => this.ledger.lowestMissing(id),
     newestCertificate: () => undefined,
     fault: (_, what) => void this.faults.push(what),
@@ -250,10 +253,10 @@ describe("orphans", () => {
     NaiveBlock,
   ];
 
-  it("The sender of an orphan is asked for its lowest missing ancestor, only once", () => {
+  it("Each sender of an orphan is asked for its lowest missing ancestor, only once", () => {
     for (const each of [fourth, fifth, sixth]) node.block(A, each);
     node.block(B, fifth);
-    expect(node.requests).toEqual([[A, third.id]]);
+    expect(node.requests).toEqual([A, B].map((peer) => [peer, third.id]));
     expect([node.sync.requests, node.sync.pending().has(third.id), node.sync.pending().has(fourth.id)]).toEqual([
       1,
       true,
@@ -310,6 +313,22 @@ describe("orphans", () => {
     expect(node.sync.pending().has(third.id)).toBe(true);
     for (let i = 0; i <= REQUESTS_PER_PEER; i++) node.block(B, lone(i + 100));
     expect(node.sync.pending().has(third.id)).toBe(false);
+  });
+
+  it("Each time that the engine wants a block, one more producer is asked, whoever was asked before", () => {
+    node.voters = [B, C];
+    node.block(A, fourth);
+    for (let i = 0; i < 3; i++) node.sync.want(fourth.id);
+    expect(node.requests).toEqual([A, B, C].map((peer) => [peer, third.id]));
+  });
+
+  it("A block that takes long to execute is announced once to the other producers, which ask for it when it is overdue", () => {
+    node.voters = [B];
+    const ref = { ...third.block.header, id: third.id };
+    for (let i = 0; i < 2; i++) node.sync.executing(ref);
+    node.sync.receive(B, { kind: "blockAnnouncement", announced: ref });
+    node.pass(GRAFT_AFTER_MS);
+    expect([node.announcements, node.requests]).toEqual([[[B, third.id]], [[B, third.id]]]);
   });
 
   it("Requests of the engine have an allowance of their own", () => {

@@ -108,7 +108,7 @@ it("Chains that were asked for before a change of the producers are compared wit
   const bench = new Bench("early", "late");
   bench.chains.received("early", chainOf(800, 40, 60));
   expect(bench.pass(CHAINS_HEARD_MS)).toBe(800);
-  bench.chains.producersChanged(41);
+  bench.chains.producersChanged({ height: 41, setsAfter: { current: SECOND } });
   bench.chains.received("late", chainOf(900, 60));
   bench.look();
   expect(bench.chains.fits(chainOf(700, 40, 60))).toBe(true);
@@ -208,6 +208,6 @@ it("A chain in which the first producers end later is forgotten once this node h
   const { chains } = new Bench();
   chains.peerUp("former");
   chains.received("former", chainOf(300, 17));
-  chains.producersChanged(8);
+  chains.producersChanged({ height: 8, setsAfter: { current: SECOND } });
   expect(chains.highest).toBe(0);
 });
