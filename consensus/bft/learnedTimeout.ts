@@ -1,6 +1,6 @@
 /**
  * The view timeout that the network needs, learned from how long blocks take from their arrival to their commit. A leader can
- * delay that at will. So a slow commit counts only as far as more than f leaders were that slow, or failed, in their last turn.
+ * delay that at will. So a slow commit counts only as far as more than f leaders were that slow in their last turn.
  */
 import type { BlockRef } from "../../chain/block/header.ts";
 import type { Configuration } from "../../chain/producers/configuration.ts";
@@ -19,7 +19,7 @@ export class LearnedTimeout {
   readonly maxMs: number;
   readonly #timeout: AdaptiveTimeout;
   readonly #producers: () => Configuration;
-  /** Time of each leader's last measured commit, ms; Infinity if its view was given up since. */
+  /** Time of each leader's last measured commit, ms. */
   readonly #tookMs = new Map<string, number>();
   /** The block that is timed, with its arrival. Blocks in flight together tell nothing new, so it is one at a time. */
   #timed: { readonly view: number; readonly height: number; readonly at: number } | undefined;
@@ -50,14 +50,10 @@ export class LearnedTimeout {
     this.#timeout.heardAfter(Math.min(tookMs, this.#honestMs, this.maxMs / LEARNING.silences));
   }
 
-  viewGivenUp(leader: string): void {
-    this.#tookMs.set(leader, Number.POSITIVE_INFINITY);
-  }
-
   /** A time that some honest leader has needed at least, ms. */
   get #honestMs(): number {
     const set = this.#producers();
     for (const key of this.#tookMs.keys()) if (!set.producers.includes(key)) this.#tookMs.delete(key);
-    return [...this.#tookMs.values()].sort((a, b) => (a === b ? 0 : b - a))[faultsOf(set)] ?? 0;
+    return [...this.#tookMs.values()].sort((a, b) => b - a)[faultsOf(set)] ?? 0;
   }
 }

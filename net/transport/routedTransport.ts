@@ -34,6 +34,8 @@ interface Neighbour {
 const NOBODY: readonly PeerKey[] = [];
 /** Number of links that a copy on a detour may cross: to a neighbour of its destination, and from there to the destination. */
 const DETOUR_HOPS = 2;
+/** Largest message of another node that takes detours. Its source may be forged, to make this node send many copies. */
+const RELAYED_DETOUR_BYTES = 64 * 1024;
 
 export class RoutedTransport implements Transport {
   readonly links: LinkStates;
@@ -158,12 +160,13 @@ export class RoutedTransport implements Transport {
         this.#host.send(via, lane, [envelope, payload], options);
       }
     };
+    const mayDetour = ttl > DETOUR_HOPS && (source === self || payload.length <= RELAYED_DETOUR_BYTES);
     const [routes, detours]: [ByHop, ByHop] = [new Map(), new Map()];
     for (const destination of onward) {
       const via = destination === self ? undefined : this.#nextHop(destination);
       if (via === undefined) continue;
       addTo(routes, via, destination);
-      if (via === destination || ttl <= DETOUR_HOPS || !this.#host.needsDetours(source)) continue;
+      if (via === destination || !mayDetour || !this.#host.needsDetours(source)) continue;
       for (const { route } of this.#routing.candidates(destination))
         if (route.via !== via && route.via !== source && route.metric <= LINK_COST_MAX_MS)
           addTo(detours, route.via, destination);

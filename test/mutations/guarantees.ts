@@ -210,4 +210,12 @@ export const GUARANTEES: readonly MutationSpec[] = [
     replace: "!this.#mayChoose()",
     tests: ["test/sim/scenarios/guarantees/neighbours.test.ts"],
   },
+  {
+    tag: "fairness",
+    name: "a returned message is relayed in its bringer's name",
+    file: "consensus/replica/inbox/messageFilter.ts",
+    find: "source === from && onward.length === 0;",
+    replace: "source === from;",
+    tests: ["test/sim/scenarios/guarantees/neighbours.test.ts"],
+  },
 ];

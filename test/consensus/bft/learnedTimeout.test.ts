@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { LearnedTimeout } from "../../../consensus/bft/learnedTimeout.ts";
 
 /** Seven producers, of which two may be Byzantine. */
-const producers = [..."abcdefg"];
+const producers = ["a", "b", "c", "d", "e", "f", "g"];
 
 class Chain {
   readonly timeout = new LearnedTimeout(1_000, () => ({ producers }));
@@ -23,15 +23,17 @@ class Chain {
     }
     return Math.round(this.timeout.ms);
   }
-  changeView(times = 1): void {
-    for (let i = 0; i < times; i++) {
-      this.timeout.viewGivenUp(this.leader);
-      this.handOver();
-    }
-  }
   handOver(): void {
     this.block = { ...this.block, view: this.block.view + 1 };
   }
+}
+
+/** Lets leaders commit this slowly, one after the other. @returns the timeout after each turn, ms */
+function slowTurns(chain: Chain, tookMs: number, turns: number): number[] {
+  return Array.from({ length: turns }, () => {
+    chain.handOver();
+    return chain.decide(tookMs, 5);
+  });
 }
 
 it("A leader that delays every block does not raise the timeout while it leads", () => {
@@ -43,35 +45,27 @@ it("Byzantine leaders do not raise the timeout, although they lead in a row, rou
   for (let view = 0; view < 21; view++) {
     const isByzantine = view % 7 < 2;
     expect(chain.decide(isByzantine ? 990 : 50, 5)).toBe(1_000);
-    if (isByzantine) chain.changeView();
-    else chain.handOver();
+    chain.handOver();
   }
 });
 
-it.each(["changeView", "handOver"])(
-  "The timeout is three times a commit when more than f leaders were that slow (%s)",
-  (next) => {
-    const chain = new Chain();
-    const timeouts = [1, 2, 3, 4].map(() => {
-      const ms = chain.decide(1_600, 5);
-      chain[next]();
-      return ms;
-    });
-    expect(timeouts).toEqual([1_000, 1_000, 4_800, 4_800]);
-  },
-);
+it("The timeout is three times a commit when more than f leaders were that slow", () => {
+  expect(slowTurns(new Chain(), 1_600, 4)).toEqual([1_000, 1_000, 4_800, 4_800]);
+});
 
 it("The timeout is at most eight times the setting, and comes down with fast decisions", () => {
   const chain = new Chain();
-  chain.changeView(50);
-  expect(chain.decide(60_000)).toBe(8_000);
+  expect(slowTurns(chain, 60_000, 3).at(-1)).toBe(8_000);
   expect(chain.decide(5, 20)).toBe(1_000);
 });
 
 it("The time that a block waits for a view change teaches nothing", () => {
   const chain = new Chain();
-  chain.timeout.arrived({ view: 1, height: 1, id: "" }, 0);
-  chain.changeView(3);
-  chain.now = 1_200;
-  expect(chain.decide(5)).toBe(1_000);
+  for (let turn = 0; turn < 7; turn++) {
+    chain.timeout.arrived({ ...chain.block, height: chain.block.height + 1 }, chain.now);
+    chain.handOver();
+    chain.now += 1_200;
+    chain.timeout.decided({ ...chain.block, height: chain.block.height + 1 }, chain.leader, chain.now);
+  }
+  expect(chain.timeout.ms).toBe(1_000);
 });

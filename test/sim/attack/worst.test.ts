@@ -19,7 +19,12 @@ const WORST: readonly (readonly [what: string, seed: number, program: string, le
   ["leaves a tower behind in each turn", 34, "producer,viewRequest:6,ripening:150:1,wait:200", { blocks: 100 }],
   ["accuses made-up producers", 1, "producer,invent:200,wait:3000", {}],
   ["runs its key on two nodes", 1, "producer,twins:20000", {}],
-  ["sends transactions that are early", 48, "follower,sendExpiring:61010,wait:1450,sendExpiring:-1000:13,wait:1450", {}],
+  [
+    "sends transactions that are early",
+    48,
+    "follower,sendExpiring:61010,wait:1450,sendExpiring:-1000:13,wait:1450",
+    {},
+  ],
   ["tells some producers of transactions that expire", 1, "follower,sendExpiring:40:6,attract:0,wait:200", {}],
 ];
 

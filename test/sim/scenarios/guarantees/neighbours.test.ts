@@ -6,7 +6,7 @@ import { decodeSyncMessage, encodeHello, encodeReadIndex } from "../../../../con
 import { REQUESTS_AT_ONCE } from "../../../../consensus/replica/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { attract } from "../../../../tools/sim/byzantine/liar.ts";
-import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 describe("Byzantine followers", () => {
   it("They cannot get a producer throttled by making it relay their requests", () => {
@@ -67,4 +67,16 @@ describe("Byzantine followers", () => {
     }
     expect(cluster.height(victim)).toBeGreaterThan(level.height);
   });
+});
+
+it("A Byzantine producer cannot get an honest one blamed by having it relay its own messages in another name", () => {
+  const cluster = openBftCluster(4);
+  const [liar, relay, next] = [3, 1, 2];
+  const peer = cluster.scriptPeer(liar);
+  peer.connect(relay);
+  const summary = lieToolkitOf(cluster, relay).signed({ kind: "summary", content: { view: 1, irreversibleHeight: 0 } });
+  const envelope = { source: peer.key, destinations: [cluster.node(next).key], ttl: 2, broadcast: false };
+  peer.say(relay, "urgent", concatBytes(...encodeEnvelope(envelope, summary)));
+  cluster.advance(200);
+  expect([relay, next].map((index) => cluster.status(index).faults["refusedMessage"])).toEqual([1, 0]);
 });
