@@ -44,19 +44,29 @@ describe("inclusion under BFT", () => {
     const [next, voter, absent] = [1, 2, 3].map((after) => (liar + after) % 4) as [number, number, number];
     const top = cluster.head(next);
     const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(next).disk.record).value;
-    const leave = (to: number): boolean =>
-      peer.signed(to, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
-    leave(absent);
-    const { block } = forge(toolkit, top, { time: timeMs() });
-    for (const to of [next, voter]) peer.say(to, "chain", blockFrame(block));
+    peer.signed(absent, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
+    let held: (() => void)[] | undefined = [];
+    for (const index of [voter, absent])
+      cluster.intercept(index, (lane, parts, to) => {
+        if (held === undefined || to !== next || lane !== "urgent") return [parts];
+        held.push(() => cluster.node(index).say(to, lane, parts));
+        return [];
+      });
+    const secret = forge(toolkit, top, { time: timeMs() });
+    const { block } = secret;
+    for (const to of [next, voter, absent]) peer.say(to, "chain", blockFrame(block));
     const ref = { ...block.header, id: block.id };
     const prepares = [liar, next, voter]
       .sort((a, b) => a - b)
       .map((signer) => ({ signer, signature: lieToolkitOf(cluster, signer).vote(false, ref).signature }));
-    leave(next);
+    // An invalid block makes the next leader ask for its view.
+    peer.say(next, "chain", blockFrame(forge(toolkit, secret, { stateHash: "f".repeat(64) }).block));
+    cluster.advance(30);
     const certificate = encodeQuorumCertificate(false, block.headerBytes, prepares);
     peer.signed(next, { kind: "summary", content: { view: 0, irreversibleHeight: 0 } }, certificate);
-    leave(voter);
+    const late = held;
+    held = undefined;
+    for (const send of late) send();
     cluster.commit(next);
     const opener = cluster.simulation.oracles.decidedBlocks(ref.height + 1)[ref.height];
     expect(opener?.header).toMatchObject({ view: top.view + 1, parent: block.id });
