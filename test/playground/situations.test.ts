@@ -159,7 +159,7 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
     expect(leaderOf(after).index).not.toBe(liar);
   },
   "old-keys": (run) => {
-    const before = run.at(5_450);
+    const before = run.at(6_150);
     expect(before.sets).toEqual([[1, 2, 3, 4]]);
     const first = blockAt(before, 1);
     const after = run.end();

@@ -159,7 +159,7 @@ export const SITUATIONS: readonly Situation[] = [
     title: "A former producer forges a block",
     text: "A began this chain alone and handed it over to four others. Now it signs another first block with its old key, and the other nodes reject the block.",
     point: "with its old key",
-    beginMs: 5_450,
-    runs: { bft: "bft1+4;length=6500;1:propose.0.1+2+3+4;2:submit.1;5.5:lie.0.formerSet;6:submit.2" },
+    beginMs: 6_150,
+    runs: { bft: "bft1+4;length=7200;1:propose.0.1+2+3+4;2:submit.1;6.2:lie.0.formerSet;6.7:submit.2" },
   },
 ];
