@@ -104,7 +104,9 @@ describe.skipIf(CHROMIUM === undefined)(
           await page.locator(`#blocks a[href="#/block/${height}"]`).waitFor();
           await page.locator("#transactions tr:first-child", { hasText: VALUE }).waitFor();
           const newer = await put("another", "one");
-          await page.locator(`#blocks tr:first-child a[href="#/block/${newer.height}"]`).waitFor();
+          // Under BFT the write may end a turn, and the next leader's first block follows it.
+          const newest = engine === "bft" ? "tr:nth-child(-n+3)" : "tr:first-child";
+          await page.locator(`#blocks ${newest} a[href="#/block/${newer.height}"]`).waitFor();
 
           await page.locator("#ref").fill(String(height));
           await page.getByRole("button", { name: "Find" }).click();
@@ -139,7 +141,10 @@ describe.skipIf(CHROMIUM === undefined)(
           await shared.close();
 
           await page.getByRole("link", { name: "Producers" }).first().click();
-          await page.locator("#shown td", { hasText: /^100 %/ }).waitFor();
+          await page
+            .locator("#shown td", { hasText: engine === "bft" ? /^[1-9][\d.]* %/ : /^100 %/ })
+            .first()
+            .waitFor();
           await expect.poll(() => page.locator("#shown tbody tr").count()).toBe(producers);
           await expect.poll(() => page.locator("#shown .strip .leader").count()).toBeGreaterThan(0);
           await page.getByRole("link", { name: "Network" }).click();
