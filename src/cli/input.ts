@@ -1,4 +1,4 @@
-/** What users give to a command: numbers, durations, ids, files, standard input. */
+/** Parsers for a command's input: numbers, durations, ids, files, standard input. */
 import { readFile } from "node:fs/promises";
 import { buffer } from "node:stream/consumers";
 import { whyNotRead } from "../system/systemError.ts";

@@ -1,4 +1,4 @@
-/** What the checks of a proposal find. */
+/** Findings of the checks of a proposal. */
 import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { type Figures, runAttack } from "../../../tools/sim/attack/attack.ts";
 import { readProgram } from "../../../tools/sim/attack/program.ts";
 
-/** What a program does, its seed and text, and figures that it must reach, because it would otherwise test nothing. */
+/** Each row has a program's effect, its seed and text, and figures that it must reach, because it would otherwise test nothing. */
 const WORST: readonly (readonly [what: string, seed: number, program: string, least: Partial<Figures>])[] = [
   ["hides behind closing blocks from the future", 1, "producer,decoy:60000,vote:1,wait:450", {}],
   [

@@ -26,7 +26,7 @@ const ROW_NAMES = Object.keys(ROWS) as RowName[];
 /** Rows that can happen without bad intent. All others are Byzantine. */
 const BENIGN: ReadonlySet<RowName> = new Set(["honest", "dead", "silent"]);
 
-/** What the chain shows of the fourth producer during a measurement. */
+/** Traces that the fourth producer leaves in the chain during a measurement. */
 interface Turns {
   /** Views in which it has an irreversible block. */
   readonly opened: number;

@@ -1,4 +1,4 @@
-/** What a faulty BFT producer of `cairn bench faults` does with its blocks and messages. */
+/** The ways in which a faulty BFT producer of `cairn bench faults` changes its blocks and messages. */
 import type { NextBlock } from "../../../consensus/engine.ts";
 import type { Payload } from "../../../consensus/messages.ts";
 
