@@ -90,6 +90,8 @@ export const OUTSTANDING_BYTES_MAX = 256 * 1024 * 1024;
 /** Score of faults at which a peer that is not a producer loses its link, and at which any peer is slowed. */
 export const SCORE_BOUND = 100;
 export const SCORE_SLOW = 50;
+/** Interval in which a flood of one class counts as one fault, ms. */
+export const FLOOD_FAULT_EVERY_MS = 10;
 /** Time in which a score halves, ms. Ten honest slips in a minute are forgiven, a hundred are not. */
 export const SCORE_HALF_LIFE_MS = 30_000;
 /** Peers whose score is kept: some hundred times as many as have a link. */

@@ -97,9 +97,18 @@ describe("Scores of peers", () => {
   it("A burst of requests is served, and a flood costs its sender the link", () => {
     const node = new Node();
     expect([node.admitted(PEER, REQUESTS_AT_ONCE), node.disconnected]).toEqual([REQUESTS_AT_ONCE, []]);
-    expect(node.admitted(PEER, SCORE_BOUND)).toBe(0);
+    for (; node.now < 2_100 && node.disconnected.length === 0; node.now++) node.admitted(PEER, 2);
     expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
     expect([node.admitted(OTHER, 10), node.peerScore.score(OTHER)]).toEqual([10, 0]);
+  });
+
+  it("A backlog that a blocked lane delivers at once neither slows nor disconnects its sender", () => {
+    const node = new Node();
+    expect(node.admitted(PEER, 10 * REQUESTS_AT_ONCE)).toBe(REQUESTS_AT_ONCE);
+    for (let i = 0; i < 20 * DUPLICATES_BEYOND_REASON; i++) node.peerScore.duplicate(PEER);
+    node.fault(PEER, "unrequested", 1_000);
+    node.fault(PEER, "hellos", 10_000);
+    expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([false, []]);
   });
 
   it("A request that costs as much as several ones counts as so many", () => {
@@ -135,7 +144,7 @@ describe("Scores of peers", () => {
       for (const peer of [PEER, OTHER]) node.peerScore.duplicate(peer);
     }
     expect(node.peerScore.score(PEER)).toBe(0);
-    for (let i = 0; i <= 10 * DUPLICATES_BEYOND_REASON + 10; i++) node.peerScore.duplicate(PEER);
+    for (; node.now < 3_000 && node.disconnected.length === 0; node.now += 0.25) node.peerScore.duplicate(PEER);
     expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
     expect(node.peerScore.score(OTHER)).toBe(0);
   });
