@@ -38,18 +38,22 @@ export function knownVersions({ version }: { readonly version: number }): Versio
   return { rules: RULES_VERSION, application: version };
 }
 
-/**
- * Why a node cannot judge blocks by the current versions, and what to do; undefined if it can.
- * @param who name of the node for the message
- * @param known newest versions that the node contains
- */
-export function lackingVersion(who: string, known: Versions, inForce: Versions): string | undefined {
-  const lacking =
-    known.rules < inForce.rules
-      ? `version ${inForce.rules} of the rules of the chain`
-      : known.application < inForce.application
-        ? `version ${inForce.application} of the application`
-        : undefined;
-  const what = known.rules < inForce.rules ? "a newer release" : "a newer release of the application";
-  return lacking && `${who} lacks ${lacking}, which is in force: install ${what}`;
+/** A version that is in force, and that a program does not contain. */
+export interface MissingVersion {
+  readonly code: "VERSION_MISSING";
+  readonly of: keyof Versions;
+  readonly version: number;
+}
+
+/** @param known newest versions that the program contains */
+export function missingVersion(known: Versions, inForce: Versions): MissingVersion | undefined {
+  const of = known.rules < inForce.rules ? "rules" : "application";
+  return known[of] < inForce[of] ? { code: "VERSION_MISSING", of, version: inForce[of] } : undefined;
+}
+
+/** @param who name of the program */
+export function missingVersionText(who: string, { of, version }: MissingVersion): string {
+  return of === "rules"
+    ? `${who} lacks version ${version} of the rules of the chain, which is in force: install a newer release`
+    : `${who} lacks version ${version} of the application, which is in force: install a newer release of the application`;
 }

@@ -1,8 +1,8 @@
 /** The choice of the code that executes a block, on a chain whose terms name the code of its application. */
-import { err, ok, type Result } from "../../base/result.ts";
+import { ok, type Result } from "../../base/result.ts";
 import { type ProducerSets, versionsOf } from "../producers/producerSets.ts";
 import type { Terms } from "../producers/terms.ts";
-import { knownVersions, lackingVersion, type Versions } from "../versions.ts";
+import { knownVersions, type MissingVersion, missingVersion, missingVersionText, type Versions } from "../versions.ts";
 import type { Application } from "./application.ts";
 
 /** Versions and terms of the genesis. */
@@ -23,22 +23,40 @@ export function applicationUnder(application: Application, sets: Sets, first: Fi
   return application.withCode?.(codeOf(sets, first), versionsOf(sets, first.versions).application) ?? ok(application);
 }
 
-/**
- * Why a program cannot judge the blocks about which these sets decide, and what to do; undefined if it can.
- * @param who name of the program for the message
- */
-export function lackingUnder(who: string, application: Application, sets: Sets, first: First): string | undefined {
+/** What a program lacks to judge blocks. */
+export type Lack =
+  | MissingVersion
+  | {
+      readonly code: "CODE_MISSING";
+      /** Hash of the code that the chain names; undefined if it names none. */
+      readonly hash: string | undefined;
+      /** Why the application cannot be loaded; undefined if later code is installed in its place. */
+      readonly detail: string | undefined;
+    };
+
+/** What a program lacks to judge the blocks under these sets; undefined if it can judge them. */
+export function lackUnder(application: Application, sets: Sets, first: First): Lack | undefined {
   const found = applicationUnder(application, sets, first);
-  return found.ok ? lackingVersion(who, knownVersions(found.value), versionsOf(sets, first.versions)) : found.error;
+  if (!found.ok) return { code: "CODE_MISSING", hash: codeOf(sets, first), detail: found.error };
+  return missingVersion(knownVersions(found.value), versionsOf(sets, first.versions));
 }
 
 /**
- * The application with which a producer may vote on the blocks about which these sets decide: the code that the chain
- * names, and no later code in its place [U5].
+ * What a producer lacks to vote on the blocks under these sets: the code that the chain names, and no later code in its
+ * place [U5].
  */
-export function votingApplication(application: Application, sets: Sets, first: First): Result<Application, string> {
+export function lackToVote(application: Application, sets: Sets, first: First): Lack | undefined {
   const found = applicationUnder(application, sets, first);
-  const code = codeOf(sets, first);
-  if (!found.ok || application.withCode === undefined || code === undefined || found.value.code === code) return found;
-  return err(`the chain names the application code ${code}, and a producer does not vote with other code`);
+  const hash = codeOf(sets, first);
+  if (!found.ok) return { code: "CODE_MISSING", hash, detail: found.error };
+  const isNamed = application.withCode === undefined || hash === undefined || found.value.code === hash;
+  return isNamed ? undefined : { code: "CODE_MISSING", hash, detail: undefined };
+}
+
+/** @param who name of the program */
+export function lackText(who: string, lack: Lack): string {
+  if (lack.code === "VERSION_MISSING") return missingVersionText(who, lack);
+  return (
+    lack.detail ?? `the chain names the application code ${lack.hash}, and a producer does not vote with other code`
+  );
 }

@@ -20,6 +20,7 @@ import {
   OUTSTANDING_PERSISTS_MAX,
 } from "./constants.ts";
 import type { Effect } from "./types.ts";
+import type { Halt } from "../reasons.ts";
 
 /** What is done when a write is on disk. */
 export type AfterPersist =
@@ -62,7 +63,7 @@ export class StepEffects {
   readonly #unreported: { readonly token: number; readonly nodes: readonly BlockNode[] }[] = [];
   /** Actions of earlier steps that wait for a write, by token, ascending. */
   readonly #waiting: { readonly token: number; readonly after: readonly AfterPersist[] }[] = [];
-  #halted: string | undefined;
+  #halted: Halt | undefined;
 
   constructor(now: () => number) {
     this.#now = now;
@@ -107,15 +108,14 @@ export class StepEffects {
    * Stops the replica for good: this node or a quorum is broken.
    * @param certificates those that contradict each other
    */
-  halt(why: string, certificates: readonly Uint8Array[] = []): void {
+  halt(reason: Halt, certificates: readonly Uint8Array[] = []): void {
     if (this.#halted !== undefined) return;
-    this.#halted = why;
-    this.log("error", "consensus", "halts", { why });
-    this.add({ kind: "halt", why, certificates });
+    this.#halted = reason;
+    this.add({ kind: "halt", reason, certificates });
   }
 
   /** Why the replica has halted; undefined while it runs. */
-  get halted(): string | undefined {
+  get halted(): Halt | undefined {
     return this.#halted;
   }
 

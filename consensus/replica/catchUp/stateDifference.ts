@@ -43,7 +43,7 @@ export class StateDifference {
   }
 
   tick(): void {
-    if (this.#found !== undefined && this.#core.now() >= this.#found.until) this.#halt("");
+    if (this.#found !== undefined && this.#core.now() >= this.#found.until) this.#halt(undefined);
   }
 
   /** True if this piece has the hashes that were asked for. */
@@ -57,15 +57,12 @@ export class StateDifference {
     let part = 0;
     const hashAt = (hashes: Uint8Array): Uint8Array => hashes.subarray(part * HASH_BYTES, (part + 1) * HASH_BYTES);
     while (part < this.#found.theirs.parts && equalBytes(hashAt(mine), hashAt(content))) part++;
-    this.#halt(`, from part ${part} on`);
+    this.#halt(part);
   }
 
-  #halt(where: string): void {
+  #halt(part: number | undefined): void {
     const { mine, theirs } = this.#found as Difference;
     this.#found = undefined;
-    const values = `here ${mine.root}, there ${theirs.root}`;
-    this.#core.effects.halt(
-      `the state after block ${mine.height} is another one than a quorum of producers has${where}: ${values}`,
-    );
+    this.#core.effects.halt({ code: "STATE_DIFFERS", height: mine.height, own: mine.root, other: theirs.root, part });
   }
 }

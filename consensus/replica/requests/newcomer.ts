@@ -21,7 +21,7 @@ import type { Core } from "../core.ts";
 import type { KeyRotation } from "../keyRotation.ts";
 import type { OtherKey } from "../start.ts";
 import type { Submissions } from "./submissions.ts";
-import { votingApplication } from "../../../chain/execution/code.ts";
+import { lackToVote } from "../../../chain/execution/code.ts";
 
 /** Interval at which an awaited node looks whether it can confirm, or has to do so again, ms. */
 const LOOK_EVERY_MS = 500;
@@ -98,7 +98,7 @@ export class Newcomer {
     const setsAfter = singleSet(setOf(waiting));
     const isUnderstood =
       ledger.lackingAbove({ setsAfter }) === undefined &&
-      votingApplication(start.application, setsAfter, start.genesis).ok;
+      lackToVote(start.application, setsAfter, start.genesis) === undefined;
     return isUnderstood ? { payload: encodeConfirmation(sets.current, record), author } : undefined;
   }
 

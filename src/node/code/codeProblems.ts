@@ -81,11 +81,3 @@ function groups<T extends { readonly name: string }>(nodes: readonly T[], labelO
 function short(code: string): string {
   return code.slice(0, 12);
 }
-
-/** Advice that follows the reason of a halt if a transaction had another result here; else empty. */
-export function haltAdvice(why: string): string {
-  if (!why.includes("has another result here")) return "";
-  const commands =
-    "cairn status --all shows the code of each node, and cairn inspect DIR verify --against OTHER the transaction";
-  return `. Compare the application's files and packages with those of the other nodes: ${commands}`;
-}

@@ -10,6 +10,7 @@ import { installAdvice, type InstalledCode } from "../../directory/installedCode
 import { messageOf } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";
 import { CodeExchange, type ExchangeHost } from "./codeExchange.ts";
+import type { Halt } from "../../../consensus/reasons.ts";
 
 /** Most files that are fetched at a time, and most received files that stay when nothing names them any more. */
 const RECEIVED_MAX = 16;
@@ -112,9 +113,10 @@ export class NodeCode {
   }
 
   /** Takes note of a halt. @returns the words for the log if the node goes on once its operator installs code */
-  halted(why: string): string | undefined {
+  halted(reason: Halt): string | undefined {
     const code = this.inForce;
-    if (code === undefined || !why.includes(code) || this.isInstalled(code)) return undefined;
+    const isAwaited = reason.code === "CODE_MISSING" && code !== undefined && reason.hash === code;
+    if (!isAwaited || this.isInstalled(code)) return undefined;
     this.#awaited = code;
     const advice = installAdvice(this.#options.dir, code);
     return (

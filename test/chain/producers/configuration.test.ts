@@ -5,7 +5,7 @@ import {
   encodeConfiguration,
   makeConfiguration,
 } from "../../../chain/producers/configuration.ts";
-import { lackingVersion, VERSION_MAX } from "../../../chain/versions.ts";
+import { missingVersion, missingVersionText, VERSION_MAX } from "../../../chain/versions.ts";
 import { concatBytes, hexBytes } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 
@@ -35,8 +35,10 @@ test("An impossible version is refused", () => {
 });
 
 test("A node can judge blocks by its own version and all earlier ones, and is told which later one it lacks", () => {
-  const lacking = (rules, application) =>
-    lackingVersion("this node", { rules: 2, application: 3 }, { rules, application });
+  const lacking = (rules, application) => {
+    const missing = missingVersion({ rules: 2, application: 3 }, { rules, application });
+    return missing && missingVersionText("this node", missing);
+  };
   expect(lacking(1, 3)).toBeUndefined();
   expect(lacking(3, 1)).toBe(
     "this node lacks version 3 of the rules of the chain, which is in force: install a newer release",

@@ -190,9 +190,12 @@ describe("A violated invariant", () => {
   it("A violation in the core halts the replica with the rule, its values and the stack", () => {
     const { driver, replica, told, errors, done } = running();
     driver.persisted(99);
-    const why = expect.stringMatching(/the disk confirms only writes that it was given \(token 99, last \d+\)/);
-    expect(replica.status().halted).toEqual(why);
-    expect(told.at(-1)).toMatchObject({ kind: "halt", why });
+    const reason = {
+      code: "INVARIANT_VIOLATED",
+      invariant: expect.stringMatching(/the disk confirms only writes that it was given \(token 99, last \d+\)/),
+    };
+    expect(replica.status().halted).toEqual(reason);
+    expect(told.at(-1)).toMatchObject({ kind: "halt", reason });
     expect(told).toContainEqual(
       expect.objectContaining({ fields: { input: "persisted", stack: expect.stringContaining("stepEffects") } }),
     );
@@ -207,7 +210,10 @@ describe("A violated invariant", () => {
     const { driver, shell, done, inputs } = makeDriver((input) => (input.kind === "tick" ? [persist, send("a")] : []));
     shell.persist = () => invariant(false, "writes are in order");
     driver.step(tick);
-    expect(inputs.at(-1)).toEqual({ kind: "halt", why: expect.stringContaining("writes are in order") });
+    expect(inputs.at(-1)).toEqual({
+      kind: "halt",
+      reason: { code: "INVARIANT_VIOLATED", invariant: expect.stringContaining("writes are in order") },
+    });
     expect(done).toEqual(["log"]);
   });
 });

@@ -20,6 +20,8 @@ const silent = (key: string): ProducerState => ({
   heardAt: NOW - 42_000,
 });
 
+const recovering = (abstention) => replicaOf({ engine: { status: "recovering" }, abstention });
+
 type ReplicaChanges = Partial<Omit<ReplicaStatus, "engine">> & { readonly engine?: Partial<ReplicaStatus["engine"]> };
 
 function replicaOf({ engine, ...changes }: ReplicaChanges = {}): ReplicaStatus {
@@ -84,10 +86,10 @@ describe("One more failure stops the chain", () => {
   });
 
   test.each([
-    ["recovering", { replica: replicaOf({ engine: { status: "recovering" } }) }, "NOT_VOTING"],
+    ["recovering", { replica: recovering({ code: "RECORD_LOST" }) }, "NOT_VOTING"],
     ["the disk is full", { diskFault: "the disk is full" }, "DISK_FAULT"],
     ["900 blocks behind", { replica: replicaOf({ sync: { state: "syncing", target: 1_000 } }) }, "BEHIND"],
-    ["halted", { replica: replicaOf({ halted: "two truths" }) }, "HALTED"],
+    ["halted", { replica: replicaOf({ halted: { code: "FINALITY_CONFLICT", own: A, other: B } }) }, "HALTED"],
   ] as const)("if this producer itself does not vote: %s", (why, changes, code) => {
     const { codes, notVotingBecause } = look(changes);
     expect(notVotingBecause).toBe(why);
@@ -124,6 +126,25 @@ describe("The minority side of a partition", () => {
     expect(look({ sets }).quorum).toEqual({ producers: 3, needed: 2, up: 1, voting: 1, spare: -1 });
     expect(look({ sets }).codes).toEqual(["QUORUM_UNREACHABLE"]);
   });
+});
+
+test.each([
+  [{ code: "RECORD_LOST" }, "confirm-lost-record"],
+  [{ code: "AWAITS_PRODUCERS", producers: [B, C] }, "Start node b and node c"],
+  [{ code: "AWAITS_QUORUM" }, "Start the other producers"],
+  [{ code: "AWAITS_VIEW" }, "Wait"],
+  [{ code: "AWAITS_BLOCK", height: 7 }, "Wait"],
+])("Only a lost vote record leads to confirm-lost-record: %o", (abstention, action) => {
+  const found = look({ replica: recovering(abstention) }).problems.find(({ code }) => code === "NOT_VOTING");
+  expect(found).toMatchObject({ action: expect.stringContaining(action), facts: { reason: abstention.code } });
+  expect(/no record|confirm-lost-record/.test(found.message + found.action)).toBe(abstention.code === "RECORD_LOST");
+});
+
+test("A halt for another result advises to compare the application, whatever the words of its cause", () => {
+  const actionOf = (code, detail) =>
+    look({ replica: replicaOf({ halted: { code, id: A, cause: { code, detail } } }) }).problems[0].action;
+  expect(actionOf("EXECUTION_DIFFERS", "")).toContain("Compare the application");
+  expect(actionOf("CERTIFIED_BLOCK_INVALID", "has another result here")).not.toContain("Compare the application");
 });
 
 test("A chain whose producers are reachable and do not vote stands still, and its nodes stay ready for readers", () => {

@@ -4,6 +4,7 @@ import { makeConfiguration } from "../../../../chain/producers/configuration.ts"
 import { CHAINS_HEARD_MS, PROOF_AGAIN_MS, UNFETCHABLE_SHUN_MS } from "../../../../consensus/replica/constants.ts";
 import { ShownChains } from "../../../../consensus/replica/catchUp/shownChains.ts";
 import { KEYS } from "../../../fixtures/naiveChain.ts";
+import { haltText } from "../../../../src/node/health/reasonTexts.ts";
 
 const SECOND = makeConfiguration(KEYS.slice(1, 4));
 
@@ -33,7 +34,10 @@ class Bench {
       kit: () => ({ trustsProducers: false }),
       ledger: { committed: this.committed, irreversible: { setsAfter: "first" } },
       now: () => this.now,
-      effects: { log: () => undefined, halt: (why, certificates) => this.halted.push({ why, certificates }) },
+      effects: {
+        log: () => undefined,
+        halt: (reason, certificates) => this.halted.push({ why: haltText(reason), certificates }),
+      },
     },
     { toNeighbour: (peer) => this.asked.push(peer) },
     { irreversibleIdAt: (height) => `block ${height}` },

@@ -9,6 +9,7 @@ import { snapshotRootOf } from "../../../../chain/snapshot.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { SnapshotRoots } from "../../../../consensus/replica/catchUp/snapshotRoots.ts";
 import { CHAIN_ID } from "../../../fixtures/naiveChain.ts";
+import { haltText } from "../../../../src/node/health/reasonTexts.ts";
 
 const KEYS = ["aa", "bb", "cc"].map((text) => text.repeat(32));
 const NEIGHBOUR = "ee".repeat(32);
@@ -51,7 +52,7 @@ function make({ self = KEYS[0], made, newest = 0, since = 0 } = {}) {
     kit: () => ({ hasQuorum: hasMajority }),
     effects: {
       add: ({ height }) => done.proven.push(height),
-      halt: (why) => done.halted.push(why),
+      halt: (reason) => done.halted.push(haltText(reason)),
       log: () => undefined,
     },
   };

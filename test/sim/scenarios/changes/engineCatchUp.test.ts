@@ -166,9 +166,9 @@ it("A node that halted for lack of a version goes on with a newer release, acros
   }
   cluster.elect(undefined, 10_000);
   cluster.simulation.proposeVersions(0, { application: newest });
-  const halted = (): string | undefined => cluster.status(FOLLOWER).halted;
+  const halted = () => cluster.status(FOLLOWER).halted;
   cluster.until("the follower halts", () => halted() !== undefined, 10_000);
-  expect(halted()).toContain("version 2 of the application");
+  expect(halted()).toEqual({ code: "VERSION_MISSING", of: "application", version: 2 });
   cluster.crash(FOLLOWER);
   changeEngine(cluster, "bft");
   cluster.grow(0, 10);

@@ -278,7 +278,7 @@ describe("more liars than BFT tolerates", () => {
     cluster.until("it is found out", () => halts.length > 0, 10_000);
     assertConflictNoticed(cluster.simulation);
     const [halt] = halts as [(typeof halts)[0]];
-    expect(halt.why).toContain("FINALITY_CONFLICT");
+    expect(halt.reason.code).toBe("FINALITY_CONFLICT");
     const { chainId, configuration } = cluster.simulation.genesis;
     const context = {
       chainId,

@@ -50,7 +50,10 @@ describe.each(ENGINES)("%s: one producer of four with another result", (engine) 
     const { disputed, others } = submitAmong(cluster, cluster.others(odd)[0] as number, 5);
     cluster.until("all is decided", () => areDecided(cluster, [disputed, ...others]), SOON_MS);
     cluster.until("the odd one halts", () => cluster.status(odd).halted !== undefined, SOON_MS);
-    expect(cluster.status(odd).halted).toMatch(/transactions? (\w+ )?has another result here/);
+    expect(cluster.status(odd).halted).toMatchObject({
+      code: "EXECUTION_DIFFERS",
+      cause: { detail: expect.stringMatching(/transactions? (\w+ )?has another result here/) },
+    });
     for (const each of cluster.others(odd)) expect(cluster.status(each).halted).toBeUndefined();
 
     // With the same application the node halts again. With the application of the others it goes on.

@@ -26,6 +26,18 @@ function isOutdated(cluster: Cluster, index: number): boolean {
   return record.ok && record.value.outdated === true;
 }
 
+it("A BFT producer that starts before the others waits for a quorum, and reports no lost record", () => {
+  const cluster = openBftCluster(4);
+  cluster.settle();
+  for (const index of [0, 1, 2, 3]) cluster.crash(index);
+  cluster.start(0);
+  cluster.advance(2_000);
+  expect(cluster.status(0).abstention).toEqual({ code: "AWAITS_QUORUM" });
+  for (const index of [1, 2]) cluster.start(index);
+  cluster.until("it votes", () => cluster.status(0).abstention === undefined, 5_000);
+  expect(cluster.status(0).engine.status).not.toBe("recovering");
+});
+
 describe("a BFT producer restored from an old backup", () => {
   const VOTER = 2;
 
@@ -67,7 +79,10 @@ describe("a BFT producer restored from an old backup", () => {
     }
     cluster.settle();
     cluster.advance(2_000);
-    expect(cluster.status(VOTER).engine.status).toBe("recovering");
+    expect(cluster.status(VOTER)).toMatchObject({
+      engine: { status: "recovering" },
+      abstention: { code: "RECORD_LOST" },
+    });
     expect(cluster.head(VOTER).height).toBeGreaterThan(1);
   });
 
@@ -184,6 +199,17 @@ describe.each([
       if (status(cluster, loser) !== "recovering") expect(view(cluster, loser)).toBeGreaterThan(known);
     }
     expect(status(cluster, loser)).not.toBe("recovering");
+  });
+
+  it("The producer names the producers whose answers it lacks", () => {
+    const { cluster, loser } = lost(true);
+    cluster.crash(loser);
+    cluster.cutOff(loser);
+    cluster.start(loser);
+    expect(cluster.status(loser).abstention).toEqual({
+      code: "AWAITS_PRODUCERS",
+      producers: expect.arrayContaining(cluster.others(loser).map((index) => cluster.node(index).key)),
+    });
   });
 
   it("The producer takes part in the next view, and in decisions that need it", () => {

@@ -176,10 +176,7 @@ describe("a follower that is far behind", () => {
     cluster.cutOff(FOLLOWER);
     cluster.advance(10_000);
     const { sync } = cluster.status(FOLLOWER);
-    expect([sync.state, sync.stalledBecause]).toEqual([
-      "syncing",
-      "no connected peer serves the blocks that come next",
-    ]);
+    expect([sync.state, sync.stall?.code]).toEqual(["syncing", "BLOCKS_NOT_SERVED"]);
     cluster.heal();
     caughtUp(cluster);
   });

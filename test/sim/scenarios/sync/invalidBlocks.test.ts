@@ -110,21 +110,21 @@ function certified(order: "block first" | "votes first"): {
     expect(halt).toBeUndefined();
     act();
   }
-  return { cluster, honest, why: halt?.why };
+  return { cluster, honest, reason: halt?.reason };
 }
 
 describe("a quorum certified a block that is invalid here", () => {
   it("A node that has found the block invalid before halts, and has never voted for it", () => {
-    const { cluster, honest, why } = certified("block first");
-    expect(why).toMatch(/^block \w+ is certified and not valid here: /);
+    const { cluster, honest, reason } = certified("block first");
+    expect(reason).toMatchObject({ code: "EXECUTION_DIFFERS" });
     expect(cluster.status(honest).engine.status).toBe("halted");
     const record = bftRecordMessage.decode(cluster.node(honest).disk.record as Uint8Array);
     expect(record.ok && [record.value.lastPrepared, record.value.lastCommitted]).toEqual([undefined, undefined]);
   });
 
   it("A node that executes the block after it was certified halts", () => {
-    const { cluster, honest, why } = certified("votes first");
-    expect(why).toMatch(/^block \w+ is certified and not valid here: /);
+    const { cluster, honest, reason } = certified("votes first");
+    expect(reason).toMatchObject({ code: "EXECUTION_DIFFERS" });
     expect(cluster.status(honest).engine.status).toBe("halted");
   });
 });

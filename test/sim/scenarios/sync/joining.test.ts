@@ -165,9 +165,7 @@ describe("a node that is far behind", () => {
       wrong.cluster.start(NEWCOMER);
       wrong.cluster.advance(20_000);
       expect(wrong.cluster.height(NEWCOMER)).toBe(0);
-      expect(wrong.cluster.status(NEWCOMER).sync.stalledBecause).toMatch(
-        /shows that the trusted block is in its chain/,
-      );
+      expect(wrong.cluster.status(NEWCOMER).sync.stall).toEqual({ code: "TRUSTED_BLOCK_UNSEEN" });
       const right = longChain(options);
       trusted.id = right.cluster.simulation.oracles.finality.idAt(20);
       right.cluster.start(NEWCOMER);

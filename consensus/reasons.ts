@@ -1,0 +1,70 @@
+/**
+ * Why a node halts, receives no blocks, or does not vote. Programs branch on the codes, which never change their
+ * meaning. `src/node/health/reasonTexts.ts` writes the sentences.
+ */
+import type { Lack } from "../chain/execution/code.ts";
+import { type BlockNode, type InvalidReason, OPERATOR_REJECTED, rootCauseOf } from "../chain/forkDatabase.ts";
+import { EXECUTION_DIFFERS } from "../chain/ledger.ts";
+import type { SetEnd } from "./sync/shownChain.ts";
+
+/** Why a replica has stopped for good. `src/api/codes.ts` has the meaning of each code. */
+export type Halt =
+  | Lack
+  | {
+      readonly code: "EXECUTION_DIFFERS" | "OPERATOR_REJECTED" | "CERTIFIED_BLOCK_INVALID";
+      /** Id of the certified block. The cause may be in one of its ancestors. */
+      readonly id: string;
+      readonly cause: InvalidReason;
+    }
+  | { readonly code: "FINALITY_CONFLICT"; readonly own: string; readonly other: string }
+  | { readonly code: "PREPARE_CONFLICT"; readonly view: number; readonly own: string; readonly other: string }
+  | {
+      readonly code: "STATE_DIFFERS";
+      readonly height: number;
+      /** Roots of this node's snapshot and of the quorum's. */
+      readonly own: string;
+      readonly other: string;
+      /** First part of the snapshot that differs; undefined if no peer has sent its hashes. */
+      readonly part: number | undefined;
+    }
+  | { readonly code: "TRUSTED_BLOCK_DIFFERS"; readonly height: number; readonly own: string; readonly other: string }
+  | { readonly code: "TWO_CHAINS"; readonly first: SetEnd; readonly second: SetEnd }
+  | { readonly code: "FALSE_CHAIN"; readonly own: string; readonly end: SetEnd }
+  | { readonly code: "INVARIANT_VIOLATED"; readonly invariant: string };
+
+/** Why a node that is behind receives no blocks. */
+export interface Stall {
+  readonly code:
+    | "TRUSTED_BLOCK_UNSEEN"
+    | "SNAPSHOT_NOT_SERVED"
+    | "SNAPSHOT_NEEDED"
+    | "BLOCKS_NOT_SERVED"
+    | "BLOCKS_NOT_SENT"
+    | "PEERS_BEHIND"
+    | "PEERS_SILENT"
+    | "STATE_WRITES_BEHIND"
+    | "BLOCK_WRITES_BEHIND";
+}
+
+/** Why a producer with the status `recovering` does not vote [S6, S13]. */
+export type Abstention =
+  | { readonly code: "RECORD_LOST" }
+  | { readonly code: "AWAITS_PRODUCERS"; readonly producers: readonly string[] }
+  | { readonly code: "AWAITS_QUORUM" }
+  | { readonly code: "AWAITS_VIEW" }
+  | { readonly code: "AWAITS_BLOCK"; readonly height: number };
+
+/** The halt for a certified block that the ledger has marked as invalid. */
+export function invalidBlockHalt(node: BlockNode): Halt {
+  return refusedBlockHalt(node.id, rootCauseOf(node));
+}
+
+/** The halt for a certified block that this node cannot accept. */
+export function refusedBlockHalt(id: string, cause: InvalidReason): Halt {
+  const { code } = cause;
+  return {
+    code: code === EXECUTION_DIFFERS || code === OPERATOR_REJECTED ? code : "CERTIFIED_BLOCK_INVALID",
+    id,
+    cause,
+  };
+}
