@@ -3,7 +3,7 @@ import { availableParallelism } from "node:os";
 import { Command } from "commander";
 import { integer } from "../../tools/bench/common.ts";
 import { CONTROL, MODEL_CONTROL, MUTATIONS, testsControl } from "./mutations.ts";
-import { type Mutation, runMutation } from "./runner.ts";
+import { copySources, type Mutation, runMutation } from "./runner.ts";
 import { SHARE_SEEDS, shareOf } from "./share.ts";
 
 /** Time for one mutation or control of a full run, ms. */
@@ -40,13 +40,13 @@ const CAUGHT: Record<Mutation["check"], (at: number) => string> = {
   tests: (failed) => `${failed} tests`,
 };
 
-async function judge(mutation: Mutation): Promise<[outcome: keyof typeof outcomes, detail: string]> {
+async function judge(mutation: Mutation, copy: string): Promise<[outcome: keyof typeof outcomes, detail: string]> {
   const maxSeeds = share === undefined ? mutation.maxSeeds : Math.min(mutation.maxSeeds, SHARE_SEEDS);
   const signal = endOfShare ?? AbortSignal.timeout(CHECK_MS);
   try {
-    const { caughtAt, how, seconds } = await runMutation({ ...mutation, maxSeeds }, signal);
+    const { caughtAt, how, seconds } = await runMutation({ ...mutation, maxSeeds }, copy, signal);
     const took = `after ${seconds.toFixed(1)} s`;
-    if (caughtAt !== undefined) return ["found", `${CAUGHT[mutation.check](caughtAt)} ${took}: ${how.slice(0, 160)}`];
+    if (caughtAt !== undefined) return ["found", `${CAUGHT[mutation.check](caughtAt)} ${took}: ${how.slice(0, 240)}`];
     if (mutation.check !== "sweep" || maxSeeds === mutation.maxSeeds) return ["NOT FOUND", took];
     return ["undecided", `not in the first ${maxSeeds} of its ${mutation.maxSeeds} seeds`];
   } catch (error) {
@@ -54,23 +54,24 @@ async function judge(mutation: Mutation): Promise<[outcome: keyof typeof outcome
   }
 }
 
-async function work(): Promise<void> {
+async function work(copy: string): Promise<void> {
   for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-    const [outcome, detail] = await judge(next);
+    const [outcome, detail] = await judge(next, copy);
     outcomes[outcome]++;
     console.log(`${outcome.padEnd(9)} [${next.tag}] ${next.name}\n          ${detail}`);
   }
 }
 
+const copies = Array.from({ length: availableParallelism() }, copySources);
 // A share has no controls, because CI has run the same tests, the model and sweeps on the unchanged sources before it.
 const controls = share === undefined ? [CONTROL, MODEL_CONTROL, testsControl(waiting)] : [];
 for (const unchanged of controls.filter(({ check }) => waiting.some((each) => each.check === check))) {
-  const { caughtAt, how } = await runMutation(unchanged, AbortSignal.timeout(CHECK_MS));
+  const { caughtAt, how } = await runMutation(unchanged, copies[0] as string, AbortSignal.timeout(CHECK_MS));
   if (caughtAt === undefined) continue;
   console.error(`without any mutation the ${unchanged.check} already finds a broken rule, at ${caughtAt}: ${how}`);
   process.exit(1);
 }
-await Promise.all(Array.from({ length: availableParallelism() }, work));
+await Promise.all(copies.map(work));
 const { found, undecided, "NOT FOUND": missed } = outcomes;
 const run = found + missed + undecided;
 console.log(`${run} of ${MUTATIONS.length} mutations: ${found} found, ${missed} not found, ${undecided} undecided`);
