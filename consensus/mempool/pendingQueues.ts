@@ -6,6 +6,7 @@
  * A Byzantine member can run any number of followers. So only this node and each producer have a turn of their own, and all
  * other queues share one.
  */
+import { invariant } from "../../base/invariant.ts";
 
 /**
  * Names the queue for what a neighbour brings. What it only relays has a queue of its own, so that it does not delay the
@@ -60,6 +61,7 @@ export class PendingQueues<T extends Queued> {
       const turn = turnOf(entry.via);
       this.#turns.set(turn, (this.#turns.get(turn) ?? new Set<string | undefined>()).add(entry.via));
     }
+    invariant(!queue.entries.has(entry.id), "a transaction waits in its queue once");
     queue.entries.set(entry.id, entry);
     queue.bytes += entry.bytes.length;
     this.#count++;
@@ -119,5 +121,8 @@ export class PendingQueues<T extends Queued> {
   sort(all: Iterable<T>): void {
     for (const { entries } of this.#queues.values()) entries.clear();
     for (const entry of all) this.#queues.get(entry.via)?.entries.set(entry.id, entry);
+    let sorted = 0;
+    for (const { entries } of this.#queues.values()) sorted += entries.size;
+    invariant(sorted === this.#count, "the queues hold only pending transactions", { sorted, count: this.#count });
   }
 }

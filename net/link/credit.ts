@@ -11,6 +11,7 @@
  * The code is deterministic: times are arguments, in ms of any steady clock.
  */
 
+import { invariant } from "../../base/invariant.ts";
 import type { Fault } from "./frame.ts";
 
 /** Sizes for flow control. `limits.ts` contains the values. */
@@ -130,6 +131,7 @@ export class CreditWindow {
   /** Reports that a chunk was sent. */
   sent(bytes: number, nowMs: number): void {
     this.#sentBytes += bytes;
+    invariant(this.#sentBytes <= this.#grantedBytes, "a lane sends no more than its credit");
     this.#waitsSinceMs = undefined;
     // The receiver sends credit after reading a chunk of this size, whether more follows or not.
     if (this.#sample === undefined && bytes >= this.#limits.refillBytes) {

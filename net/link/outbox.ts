@@ -3,6 +3,7 @@
  * libp2p costs tens of microseconds whatever its size, and large payloads are sent without a copy.
  */
 
+import { invariant } from "../../base/invariant.ts";
 import { HEADER_BYTES, writeHeader } from "./frame.ts";
 import type { FrameType } from "./frame.ts";
 
@@ -198,6 +199,7 @@ export class Outbox {
    */
   #compact(): void {
     if (this.#head === this.#entries.length) {
+      invariant(this.queuedBytes === 0, "an empty send queue counts no bytes");
       this.#entries = [];
       this.#head = 0;
     } else if (this.#head >= 1024 && this.#head * 2 >= this.#entries.length) {

@@ -4,6 +4,7 @@
  * nodes, and of nodes that were reached before are kept. Among the others, the neighbour that has announced most loses
  * a record first.
  */
+import { invariant } from "../../base/invariant.ts";
 import type { PeerKey } from "../types.ts";
 import type { AddressRecord } from "./addressMessages.ts";
 import { type AddressScope, isWithin, scopeOf } from "./addressScope.ts";
@@ -94,6 +95,7 @@ export class AddressBook {
     if (!this.#makeRoom(from)) return false;
     const entry = { record, usable, linkedAt: undefined, source: from, failures: 0, notBefore: 0 };
     this.#entries.set(record.node, entry);
+    invariant(this.#entries.size <= ADDRESS_BOOK_MAX, "the address book stays within its limit");
     return true;
   }
 

@@ -7,6 +7,7 @@
  * is never better than the neighbour's own feasible distance. So feasible distances always fall along a route, and no
  * loop is possible.
  */
+import { invariant } from "../../base/invariant.ts";
 import type { PeerKey } from "../types.ts";
 import {
   FOLLOWER_COST_MS,
@@ -140,6 +141,8 @@ export class RouteTable {
   /** Selects a route. */
   select(producer: PeerKey): Route | undefined {
     const best = this.#bestRoute(producer);
+    // Otherwise the feasibility condition would not prevent loops.
+    invariant(best === undefined || best.total > best.metric, "metrics grow along a route");
     if (best === undefined) this.#selected.delete(producer);
     else this.#selected.set(producer, best.via);
     return best;

@@ -4,6 +4,7 @@
  * Neighbours that are late or send false data are asked last. If nobody has the snapshot any more, the search starts
  * again; equal parts of a newer snapshot are not fetched twice.
  */
+import { invariant } from "../../../base/invariant.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { areHashesOf, isPart } from "../../../chain/snapshot.ts";
 import { HASH_BYTES } from "../../../base/hash.ts";
@@ -252,6 +253,10 @@ export class SnapshotPull {
     }
     if (state.kind !== "parts") return;
     if (state.held === state.parts.length) {
+      invariant(
+        state.parts.every((part) => part === HELD),
+        "a snapshot is complete only with all its parts",
+      );
       this.#state = { kind: "done" };
       return;
     }

@@ -9,6 +9,7 @@
  * Over a backup link blocks are only announced, not streamed. If no other link delivers an announced block, it is
  * requested by a graft, which makes the link active (as in Plumtree, "Epidemic Broadcast Trees").
  */
+import { invariant } from "../../../base/invariant.ts";
 import { type BlockRef, compareRanks, compareRefs, refOf } from "../../../chain/block/header.ts";
 import type { Hello } from "../../messages.ts";
 import type { BestChain, RawBlock } from "../bestChain.ts";
@@ -284,6 +285,7 @@ export class Connection {
   push(): void {
     this.#hasMore = false;
     if (!this.#isCalm() || this.#isPulled) return;
+    invariant(this.#mine !== undefined && this.#theirs !== undefined, "blocks follow the hellos of both sides");
     if (!this.#out.isActive()) return this.#announce();
     for (let sent = 0; this.#budgetBytes > 0; sent++) {
       // Reading thousands of small blocks in one step would delay consensus messages.

@@ -183,3 +183,11 @@ test("A credit frame with another length, lane or count is refused", () => {
   expect(readCredit(Uint8Array.of(3, ...frame.subarray(1)))).toBeUndefined();
   expect(readCredit(Uint8Array.of(2, 255, ...frame.subarray(2)))).toBeUndefined();
 });
+
+test("A sender obeys a grant that is smaller than its own window", () => {
+  const window = new CreditWindow(LIMITS);
+  window.granted({ readBytes: 0, windowBytes: LIMITS.refillBytes }, 0);
+  expect(window.windowBytes).toBeGreaterThan(LIMITS.refillBytes);
+  expect(window.room(Number.MAX_SAFE_INTEGER, 0)).toBe(LIMITS.refillBytes);
+  expect(() => window.sent(LIMITS.refillBytes + 1, 0)).toThrow("no more than its credit");
+});

@@ -283,3 +283,12 @@ test("a node that has lost a confirmed write has no vote record, and reports tha
   removeDirectory(copy);
   removeDirectory(chain);
 });
+
+test("a gap in the numbers, or a chain.db that is ahead or goes back, violates an invariant", async () => {
+  const opened = new Opened(4);
+  await opened.append(5);
+  expect(() => opened.journal.append(7, writeOf(7))).toThrow("consecutive numbers");
+  expect(() => opened.journal.settled(6)).toThrow("the journal before chain.db");
+  expect(() => opened.journal.settled(3)).toThrow("never goes back");
+  opened.journal.close(true);
+});

@@ -269,17 +269,17 @@ describe("pulling ranges", () => {
 describe("states of a range", () => {
   it("Each method throws in a state that does not allow it", () => {
     const batch = new RangeBatch(1, 10, anchorAt(100));
-    expect(() => batch.giveBack()).toThrow("waiting");
-    expect(() => batch.take()).toThrow("waiting");
+    expect(() => batch.giveBack()).toThrow("state waiting");
+    expect(() => batch.take()).toThrow("state waiting");
     batch.ask("a", 1);
-    expect(() => batch.ask("b", 1)).toThrow("asked");
-    expect(() => batch.take()).toThrow("asked");
+    expect(() => batch.ask("b", 1)).toThrow("state asked");
+    expect(() => batch.take()).toThrow("state asked");
     batch.giveBack();
     batch.ask("b", 2);
     const rest = batch.arrive([(chain[1] as NaiveBlock).block]);
     expect(rest && [rest.from, rest.to, rest.state.kind]).toEqual([2, 10, "waiting"]);
-    expect(() => batch.arrive([])).toThrow("arrived");
-    expect(() => batch.giveBack()).toThrow("arrived");
+    expect(() => batch.arrive([])).toThrow("state arrived");
+    expect(() => batch.giveBack()).toThrow("state arrived");
     expect(batch.take()).toHaveLength(1);
   });
 });
