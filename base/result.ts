@@ -1,6 +1,6 @@
 /**
- * `Result`: a value or an error. Expected failures are returned this way (a block is invalid, a peer lied); exceptions
- * are for bugs.
+ * `Result`: a value or an error. Expected failures are returned this way (a block is invalid, a peer is Byzantine);
+ * exceptions are for bugs.
  */
 
 export type Result<T, E> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: E };

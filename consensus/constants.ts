@@ -83,7 +83,7 @@ export const READ_ROUND_EVERY_MS = 2;
 
 /**
  * Longest step between the times of two blocks under BFT while the chain is ahead of the clocks, ms. A producer that was
- * away does not know when the others prepared the last block, so this limits what a liar gains from it.
+ * away does not know when the others prepared the last block, so this limits what a Byzantine producer gains from it.
  */
 export const AHEAD_STEP_MAX_MS = 250;
 

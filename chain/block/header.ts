@@ -26,7 +26,7 @@ export const headerMessage = message("Header", {
   historyRoot: hash(9),
   /** Height up to which the producer knew blocks to be irreversible (Raft: its commit index). */
   irreversibleHeight: uint(10),
-  /** Hash of the producer sets that decide about the block. */
+  /** Hash of the producer sets that vote on the block. */
   configuration: hash(11),
   /** Hash of the producer set that the block proposes. The set itself is in the body. */
   nextConfiguration: optional(hash(12)),

@@ -13,12 +13,12 @@ interface First {
 
 type Sets = Pick<ProducerSets, "current">;
 
-/** Hash of the code for the blocks about which these sets decide; undefined if the chain names none. */
+/** Hash of the code for the blocks that these sets commit; undefined if the chain names none. */
 export function codeOf({ current }: Sets, { terms }: Pick<First, "terms">): string | undefined {
   return current.code ?? terms?.code;
 }
 
-/** The application that executes the blocks about which these sets decide, or why this node has none. */
+/** The application that executes the blocks that these sets commit, or why this node has none. */
 export function applicationUnder(application: Application, sets: Sets, first: First): Result<Application, string> {
   return application.withCode?.(codeOf(sets, first), versionsOf(sets, first.versions).application) ?? ok(application);
 }

@@ -1,8 +1,8 @@
-/** Which engine decided which blocks of a chain. */
+/** Which engine committed which blocks of a chain. */
 import type { EngineName } from "./engineName.ts";
 import type { SetsFrom } from "./producerSets.ts";
 
-/** `engine` decides about the blocks from height `from` on, until the next entry. */
+/** `engine` commits the blocks from height `from` on, until the next entry. */
 export interface EngineFrom {
   readonly from: number;
   readonly engine: EngineName;
@@ -17,7 +17,7 @@ export function engineHistory(first: EngineName, history: readonly SetsFrom[]): 
   return engines.filter(({ engine }, index) => engine !== engines[index - 1]?.engine);
 }
 
-/** Engine that decides about the block at a height. */
+/** Engine that commits the block at a height. */
 export function engineAt(history: readonly EngineFrom[], height: number): EngineName {
   const found = history.findLast(({ from }) => from <= height);
   if (found === undefined) throw new RangeError(`no engine is known at height ${height}`);

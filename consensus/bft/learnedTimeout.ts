@@ -39,7 +39,7 @@ export class LearnedTimeout {
     if (this.#timed === undefined || view > this.#timed.view) this.#timed = { view, height, at: now };
   }
 
-  decided({ view, height }: BlockRef, leader: string, now: number): void {
+  committed({ view, height }: BlockRef, leader: string, now: number): void {
     const timed = this.#timed;
     if (timed === undefined || view < timed.view || (view === timed.view && height < timed.height)) return;
     this.#timed = undefined;

@@ -1,7 +1,7 @@
 /**
  * Requests of producers that may vote only in a later view, as after a lost record [B11]. The others move on to that view, even
- * if they have nothing to decide. A liar can ask, too. So a request covers few views, and each producer has to wait twice as
- * long for its next request as for the one before.
+ * if they have nothing to commit. A Byzantine producer can ask, too. So a request covers few views, and each producer
+ * has to wait twice as long for its next request as for the one before.
  */
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 

@@ -74,18 +74,18 @@ export interface BlockProof extends CommonMembers {
   readonly header: string;
 }
 
-/** Engines by which producers have decided. Whom one has to trust depends on them (docs/guides/verify-proofs.md). */
-export interface DecidedBy {
-  /** Engine that decided the proven block; undefined if the known changes do not tell. */
+/** Engines that have committed the blocks. Whom one has to trust depends on them (docs/guides/verify-proofs.md). */
+export interface CommittedBy {
+  /** Engine that committed the proven block; undefined if the known changes do not tell. */
   readonly engine: EngineName | undefined;
   /** Height of the certified block: the proven one, or a later one. */
   readonly certifiedHeight: number;
-  /** Engine that decided the certified block. */
+  /** Engine that committed the certified block. */
   readonly certifiedEngine: EngineName;
 }
 
 /** What a block proof shows if the signatures of all `claims` are valid. */
-export interface ProvenBlock extends DecidedBy {
+export interface ProvenBlock extends CommittedBy {
   readonly height: number;
   readonly id: string;
   readonly header: Header;
@@ -145,7 +145,7 @@ export interface HeadProof extends CommonMembers {
 }
 
 /** What a head proof shows if the signatures of all `claims` are valid. */
-export interface ProvenHead extends DecidedBy {
+export interface ProvenHead extends CommittedBy {
   readonly height: number;
   readonly id: string;
   readonly header: Header;
@@ -193,8 +193,8 @@ export function checkHeadProof(
     if (!verifyConsistency(known.height, height, first, second, path))
       throw new InvalidProof("consistencyPath", "does not show that one history goes on with the other");
     const { height: from, id: fromId, engine, certifiedHeight, certifiedEngine } = known;
-    const decided = { engine, certifiedHeight, certifiedEngine };
-    return { height, id, header, headerBytes: headerMessage.encode(header), from, fromId, ...decided, claims };
+    const committed = { engine, certifiedHeight, certifiedEngine };
+    return { height, id, header, headerBytes: headerMessage.encode(header), from, fromId, ...committed, claims };
   });
 }
 
@@ -223,7 +223,7 @@ export interface TransactionProof extends CommonMembers {
 }
 
 /** What a transaction proof shows if the signatures of all `claims` are valid. */
-export interface ProvenTransaction extends DecidedBy {
+export interface ProvenTransaction extends CommittedBy {
   readonly id: string;
   readonly height: number;
   readonly index: number;

@@ -3,7 +3,7 @@
  * (docs/proofs.md).
  *
  * It is not known where a change ended, and this is not needed. When the block that began it is irreversible, both sets
- * decide together, and later the new set alone. The old set never decides alone again.
+ * commit together, and later the new set alone. The old set never commits alone again.
  */
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import type { EngineName } from "../../chain/producers/engineName.ts";
@@ -24,7 +24,7 @@ export interface ProvenChange {
   readonly next: Configuration;
 }
 
-/** Producer sets that may decide about a block at a height, found by the hash in its header. */
+/** Producer sets that may vote on a block at a height, found by the hash in its header. */
 export function provenSets(first: Configuration, changes: readonly ProvenChange[]): FindProducerSets {
   const known: { readonly sets: ProducerSets; readonly from: number; readonly to: number }[] = [];
   let current = first;
@@ -34,7 +34,7 @@ export function provenSets(first: Configuration, changes: readonly ProvenChange[
     known.push({ sets: singleSet(current), from, to: height });
     known.push({ sets: jointSets(current, next, height), from: height + 1, to });
     current = next;
-    // Both sets decide about the block that ends the change, so the new set alone begins above it.
+    // Both sets vote on the block that ends the change, so the new set alone begins above it.
     from = height + 2;
   });
   known.push({ sets: singleSet(current), from, to: Number.POSITIVE_INFINITY });
@@ -57,7 +57,8 @@ export interface KnownProducers {
 /**
  * Finds out whether the signers of a certificate have been replaced. Former producers, or thieves of their keys, can
  * certify any block at their old heights. This proves nothing to somebody who knows the change [L1]. Producers who have
- * changed to BFT may lie since then. So what they signed before, by an engine that trusts them, does not count either.
+ * changed to BFT may be Byzantine since then. So what they signed before, by an engine that trusts them, does not count
+ * either.
  * @param certified header of a certificate that the sets of its height have signed
  * @returns height of the block that began to replace them; undefined if they are still producers, as far as known
  */
@@ -67,10 +68,10 @@ export function replacedAt(
 ): number | undefined {
   const sets = provenSets(configuration, changes)(certified.configuration, certified.height);
   if (sets === undefined) return undefined;
-  const mayLie = ({ engine = first }: Configuration): boolean => engine === "bft";
+  const mayBeByzantine = ({ engine = first }: Configuration): boolean => engine === "bft";
   // A change of only the versions or the order replaces nobody.
   const isCounted = (now: Configuration): boolean =>
-    configurationsOf(sets).some((each) => hasSameKeys(each, now) && (mayLie(each) || !mayLie(now)));
+    configurationsOf(sets).some((each) => hasSameKeys(each, now) && (mayBeByzantine(each) || !mayBeByzantine(now)));
   if (isCounted(newestSet(configuration, changes))) return undefined;
   return changes.find(({ height, next }) => height >= certified.height && !isCounted(next))?.height;
 }
@@ -82,7 +83,7 @@ function hasSameKeys({ producers }: Configuration, other: Configuration): boolea
 
 /**
  * Producer sets that may sign the certificate of the block that begins a change: those known before it, and the old and
- * the new set together. The new set alone does not count, because nothing proves yet that it may decide.
+ * the new set together. The new set alone does not count, because nothing proves yet that it may commit.
  */
 export function setsProving(
   first: Configuration,

@@ -9,7 +9,9 @@ import type { SignedContent, SignedContentKind } from "../messages.ts";
 import type { Core } from "./core.ts";
 import type { OtherKey } from "./start.ts";
 
-/** Time for which the old key waits for the decision of the last block of the change, before the new key takes over, ms. */
+/**
+ * Time for which the old key waits for the commit of the last block of the change, before the new key takes over, ms.
+ */
 const LAST_BLOCK_MS = 1_000;
 
 /** Messages that count towards a quorum. A node leads, and stands for election, only with the key of its links. */
@@ -85,7 +87,7 @@ export class KeyRotation {
 
   /**
    * Whether the new set needs the next key to lead or to vote [K2]. Usually the last block of the change is irreversible by
-   * then. If it is not, only a view of the new set may be able to decide it.
+   * then. If it is not, only a view of the new set may be able to commit it.
    */
   #mustSwitch(next: string): boolean {
     const { ledger, effects, now } = this.#core;

@@ -149,7 +149,7 @@ export const HELLOS_AT_ONCE = 8;
 export const HELLO_EVERY_MS = 250;
 
 /**
- * Number of views with undecided blocks from which a leader opens another one only if a quorum has got so far. Ordinary
- * faults stay below it, because it may take a hello, and so some seconds, to learn that.
+ * Number of views with uncommitted blocks from which a leader opens another one only if a quorum has got so far.
+ * Ordinary faults stay below it, because it may take a hello, and so some seconds, to learn that.
  */
-export const UNDECIDED_VIEWS_MAX = 8;
+export const UNCOMMITTED_VIEWS_MAX = 8;

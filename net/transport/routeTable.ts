@@ -53,11 +53,11 @@ export class RouteTable {
   readonly #selected = new Map<PeerKey, PeerKey>();
   /** Feasible distances. They are never forgotten while the process runs; there are as many as producers. */
   readonly #sources = new Map<PeerKey, Distance>();
-  readonly #isDeciding: (key: PeerKey) => boolean;
+  readonly #isVoter: (key: PeerKey) => boolean;
 
-  /** @param isDeciding whether a neighbour is a present producer, so that a way over it costs no more than its time */
-  constructor(isDeciding: (key: PeerKey) => boolean) {
-    this.#isDeciding = isDeciding;
+  /** @param isVoter whether a neighbour is a present producer, so that a way over it costs no more than its time */
+  constructor(isVoter: (key: PeerKey) => boolean) {
+    this.#isVoter = isVoter;
   }
 
   get neighbours(): IterableIterator<PeerKey> {
@@ -187,7 +187,7 @@ export class RouteTable {
     const cost = this.#costs.get(via);
     if (entry === undefined || cost === undefined) return undefined;
     const { seqno, metric, signature } = entry;
-    const total = metric + cost + (this.#isDeciding(via) ? 0 : FOLLOWER_COST_MS);
+    const total = metric + cost + (this.#isVoter(via) ? 0 : FOLLOWER_COST_MS);
     return { seqno, metric, signature, via, total: Math.min(INFINITE_METRIC, total) };
   }
 }

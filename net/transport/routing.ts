@@ -37,8 +37,8 @@ export interface RoutingHost {
   now(): number;
   /** Whether there are routes to a node at all. They exist for current, recent and future producers. */
   isDestination(key: PeerKey): boolean;
-  /** Whether a node decides about new blocks. Messages to producers go over such nodes where that is possible. */
-  isDeciding(key: PeerKey): boolean;
+  /** Whether a node votes on new blocks. Messages to producers go over such nodes where that is possible. */
+  isVoter(key: PeerKey): boolean;
   /** Signs an encoded seqno of this node. */
   signSeqno(seqno: Uint8Array): Uint8Array;
   /** Reports that the last route to a producer is gone, though its own link did not break just now. */
@@ -87,7 +87,7 @@ export class Routing {
   constructor(host: RoutingHost, send: (to: PeerKey, payload: Uint8Array) => void) {
     this.#host = host;
     this.#send = send;
-    this.#table = new RouteTable((key) => host.isDeciding(key));
+    this.#table = new RouteTable((key) => host.isVoter(key));
     this.producersChanged();
     this.#changed.clear(); // there are no neighbours yet
     this.#tellAllAt = host.now() + UPDATE_EVERY_MS;

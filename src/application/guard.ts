@@ -41,7 +41,9 @@ export interface GuardedCall<Input> {
  * @template Result what the guard returns in place of the operation's result; `never` if it passes that result on
  */
 export interface Guard<P, Input, Added extends object, Result = never> {
-  /** Refuses a transaction before it enters a block, by `fail`. A leader that lies can skip this check, but not `run`. */
+  /**
+   * Refuses a transaction before it enters a block, by `fail`. A Byzantine leader can skip this check, but not `run`.
+   */
   admit?(input: Input, state: ViewOf<P>, context: AdmissionContext): void;
   /** Runs in the block. `next` runs the operation and returns its result. */
   run(call: GuardedCall<Input>, state: StateOf<P>, context: CallContext, next: (added: Added) => unknown): unknown;

@@ -15,10 +15,10 @@ export interface Governed {
   readonly terms: Terms;
 }
 
-/** How many producers may fail while the others go on deciding. */
+/** How many producers may fail while the others go on committing. */
 export interface Tolerance {
   readonly crashed: number;
-  /** Number of producers that may lie. They count as crashed ones, too. */
+  /** Number of producers that may be Byzantine. They count as crashed ones, too. */
   readonly lying: number;
 }
 

@@ -29,7 +29,7 @@ export interface BackupSource {
   readonly firstHeight: number;
   readonly irreversibleHeight: number;
   /** Number of blocks above the irreversible one in the directory of a node that does not run. */
-  readonly undecided?: number;
+  readonly uncommitted?: number;
   readonly evidence: Manifest["evidence"];
   /** Irreversible blocks from a height on. The blocks end early if one is missing. */
   blocks(from: number): AsyncIterable<ReadBlock> | Iterable<ReadBlock>;
@@ -61,7 +61,7 @@ export async function directorySource(dir: string): Promise<BackupSource> {
       firstState: existsSync(firstState) ? firstState : undefined,
       firstHeight,
       irreversibleHeight,
-      undecided: isRunning ? 0 : [...chain.blocksAbove(irreversibleHeight)].length,
+      uncommitted: isRunning ? 0 : [...chain.blocksAbove(irreversibleHeight)].length,
       evidence: chain.evidence().map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),
       *blocks(from) {
         for (let height = from; height <= irreversibleHeight; height++) {

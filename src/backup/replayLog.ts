@@ -3,7 +3,7 @@
  * an import, the blocks and the results of their execution are stored on the way.
  *
  * A block counts as irreversible only if a certificate of it or of a later block says so, as it does for a node [S9], or if the
- * user trusts a later block. The blocks after that are checked, too, and stored as undecided blocks.
+ * user trusts a later block. The blocks after that are checked, too, and stored as uncommitted blocks.
  */
 import type { Block } from "../../chain/block/block.ts";
 import type { Application } from "../../chain/execution/application.ts";
@@ -81,17 +81,17 @@ export async function replayLog(
       refuseUntrusted(log, block);
     };
     refuseUntrusted(log, verifier.block);
-    const undecided: Block[] = [];
-    for await (const { block, certificate } of decidedBlocks(log, undecided)) {
+    const uncommitted: Block[] = [];
+    for await (const { block, certificate } of committedBlocks(log, uncommitted)) {
       check(block, certificate, log.mayBeSpoiled === true ? tolerate(block.header.height) : undefined);
       chain?.irreversible(verifier, certificate);
       if (verifier.isBusy) await verifier.pause();
       onProgress(verifier.counts);
     }
     const irreversibleHeight = verifier.block.header.height;
-    // The state is written before the undecided blocks are executed, because state.db has only irreversible blocks.
+    // The state is written before the uncommitted blocks are executed, because state.db has only irreversible blocks.
     await verifier.reexecution.settled();
-    for (const block of undecided) check(block);
+    for (const block of uncommitted) check(block);
     await verifier.signaturesChecked();
     const { id, header } = verifier.block;
     if (log.trusted !== undefined && log.trusted.height > header.height)
@@ -100,7 +100,7 @@ export async function replayLog(
       });
     const evidenceRows = () => log.evidence.map((piece) => ({ ...piece, isIntact: true }));
     const evidence = checkStoredEvidence({ file: log.name, evidenceRows }, verifier.kit);
-    chain?.end(undecided, log.evidence);
+    chain?.end(uncommitted, log.evidence);
     const record = readProducerSetRecord(verifier.reexecution.read(PRODUCER_SET_KEY));
     const signers = [...verifier.signers].map((key) => ({ key, name: producerEntryOf(key, record, log.genesis).name }));
     return {
@@ -131,7 +131,7 @@ function refuseUntrusted({ trusted }: Log, { id, header: { height } }: Block): v
  * many wait. Then a later proof must cover it.
  * @param waiting has the blocks that were not passed on
  */
-async function* decidedBlocks(log: Log, waiting: Block[]): AsyncGenerator<ReadBlock, void, undefined> {
+async function* committedBlocks(log: Log, waiting: Block[]): AsyncGenerator<ReadBlock, void, undefined> {
   const { blocks, trusted, waitingMaxBytes = WAITING_MAX_BYTES } = log;
   const sizeOf = ({ body }: Block): number => body.length + BLOCK_OVERHEAD_BYTES;
   let [bytes, passed, proven] = [0, 0, trusted?.height ?? 0];

@@ -35,8 +35,8 @@ export class RestoredChain {
   }
 
   /** Stores blocks above the irreversible block and evidence. Everything is on the disk when this returns. */
-  end(undecided: readonly Block[], evidence: readonly StoredEvidence[]): void {
-    for (const block of undecided) this.#write({ blocks: [toStoredBlock(block)] });
+  end(uncommitted: readonly Block[], evidence: readonly StoredEvidence[]): void {
+    for (const block of uncommitted) this.#write({ blocks: [toStoredBlock(block)] });
     this.#write({ blocks: [], evidence });
     asStorage(this.#file, "chain", () => {
       this.#commit();

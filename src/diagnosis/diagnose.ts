@@ -107,7 +107,7 @@ interface ChainFacts {
   readonly time: number;
   /** Whether the node knows what it has promised as a producer. */
   readonly hasRecord: boolean;
-  /** Producer sets that decide about the next block; absent if the databases cannot be read. */
+  /** Producer sets that vote on the next block; absent if the databases cannot be read. */
   readonly sets?: ProducerSets;
 }
 

@@ -31,7 +31,7 @@ export interface Asking {
   readonly node: Pick<NodeDirectory, "dir" | "config" | "genesis" | "key">;
   /** Version of the application. */
   readonly version: number;
-  /** Engine that decides next. */
+  /** Engine that commits next. */
   readonly engine: EngineName;
   readonly irreversibleHeight: number;
   readonly producers: readonly ProducerEntry[];

@@ -3,7 +3,7 @@
  * crash the node starts with either key, and finds the other key beside it.
  *
  *     node.key (old)  next.key (new)        the change is proposed, approved and under way
- *     node.key (new)  previous.key (old)    the node has switched, and the new set has decided no block yet
+ *     node.key (new)  previous.key (old)    the node has switched, and the new set has committed no block yet
  *     node.key (new)  former-....key (old)  the old key is retired
  */
 import { chownSync, existsSync, linkSync, renameSync, rmSync, statSync } from "node:fs";

@@ -21,7 +21,7 @@ import {
 } from "./dom.ts";
 import { lostBlockView } from "./history/lostBlock.ts";
 import { operationsText } from "./operations.ts";
-import { followUntilDecided } from "./undecided.ts";
+import { followUntilCommitted } from "./uncommitted.ts";
 
 /** Number of transactions that the page lists for a block. */
 const TRANSACTIONS_SHOWN = 200;
@@ -32,7 +32,7 @@ const NO_RECEIPTS =
 export async function blockView(ref: string): Promise<View> {
   const request = `/v1/blocks/${encodeURIComponent(ref)}` as const;
   try {
-    const { first, view } = await followUntilDecided(request, blockDetails);
+    const { first, view } = await followUntilCommitted(request, blockDetails);
     return { title: `Block ${first.height}`, ...view };
   } catch (error) {
     const lost = error instanceof NodeError && error.code === "BLOCK_NOT_FOUND" ? await lostBlockView(ref) : undefined;

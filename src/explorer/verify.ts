@@ -3,7 +3,7 @@
  * whose hash is the chain id. This file reports which of its checks passed.
  */
 import { toBase64Url } from "../../base/base64url.ts";
-import { decidedText } from "../client/light/condition.ts";
+import { committedText } from "../client/light/condition.ts";
 import type { LightClient, LightError, ProvenAt } from "../client/light/index.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
 import { compareFields } from "../client/light/readableFields.ts";
@@ -133,9 +133,9 @@ async function verifyState(
     await light.sync();
     const { found, isSame, what } = await read(light);
     const { height } = found;
-    const decided = `The block was committed ${decidedText(found, light.genesis)}`;
+    const committed = `The block was committed ${committedText(found, light.genesis)}`;
     if (isSame)
-      return { holds: true, text: `${what} after block ${height} of chain ${light.genesis.chainId}. ${decided}` };
+      return { holds: true, text: `${what} after block ${height} of chain ${light.genesis.chainId}. ${committed}` };
     return { holds: false, text: `after block ${height} the proven state differs from this page: reload the page` };
   } catch (error) {
     const failure = failureOf(error, "inclusion");
@@ -171,7 +171,7 @@ async function verify(
   const signers = new Set(proven.claims.map(({ key }) => key)).size;
   holds(
     "certificates",
-    `a quorum of ${signers} producers signed block ${proven.certifiedHeight}; the newest proven block is ${newest}. The transaction was committed ${decidedText(proven, light.genesis)}`,
+    `a quorum of ${signers} producers signed block ${proven.certifiedHeight}; the newest proven block is ${newest}. The transaction was committed ${committedText(proven, light.genesis)}`,
   );
   const { height, index, blockId } = proven;
   const { operations, payload } = provenContent(proven.transaction);

@@ -20,7 +20,7 @@ export interface NetworkView {
   readonly ownStatuses: ReadonlyMap<string, EngineStatus>;
 }
 
-/** A producer that is further behind has to catch up before it takes part in decisions. */
+/** A producer that is further behind has to catch up before it takes part in commits. */
 const BEHIND_BLOCKS = 1_000;
 
 /**
@@ -41,7 +41,7 @@ export function runningSet({ producers: next, force }: ProducerProposal, now: Pr
 }
 
 /**
- * Why a change would leave no quorum that is up. Until it has ended both sets decide, so both need one.
+ * Why a change would leave no quorum that is up. Until it has ended both sets vote, so both need one.
  * @param engine engine of the new set
  */
 export function quorumFaults(

@@ -36,10 +36,10 @@ export interface LastBlock {
   readonly id: string;
   readonly time: number;
   /** Number of blocks up to this one that nothing on the node's disk proves irreversible. */
-  readonly undecided: number;
+  readonly uncommitted: number;
   /** Number of other blocks on that disk. The new chain does not contain them. */
   readonly unproven: number;
-  /** Producer sets that decide about the next block. */
+  /** Producer sets that vote on the next block. */
   readonly sets: ProducerSets;
   /** Versions by which the block was executed. */
   readonly versions: Versions;
@@ -53,7 +53,7 @@ export async function readLastBlock(node: NodeDirectory, application: Applicatio
   const directory = ChainDirectory.open(node.dir);
   const [sets, producers] = [directory.nextSets(), directory.producers()];
   directory.close();
-  return withLastState(node, application, ({ last, versions, undecided, leftOut, damaged }) => {
+  return withLastState(node, application, ({ last, versions, uncommitted, leftOut, damaged }) => {
     const { height, view, id } = last;
     if (height === 0) return undefined;
     const { time } = last.block.header;
@@ -62,7 +62,7 @@ export async function readLastBlock(node: NodeDirectory, application: Applicatio
       view,
       id,
       time,
-      undecided: undecided.length,
+      uncommitted: uncommitted.length,
       unproven: leftOut,
       sets,
       versions,
@@ -77,10 +77,10 @@ export interface LastState {
   readonly last: BlockNode;
   readonly versions: Versions;
   /** Blocks up to `last` that are not proven irreversible, oldest first. */
-  readonly undecided: readonly BlockNode[];
+  readonly uncommitted: readonly BlockNode[];
   /** Number of blocks above `last` or on other branches. */
   readonly leftOut: number;
-  /** Changes that the undecided blocks make to the state in state.db. */
+  /** Changes that the uncommitted blocks make to the state in state.db. */
   readonly changes: readonly StateChange[];
   readonly chain: ChainReader;
   /** Damage on the disk, in words. */
@@ -134,13 +134,13 @@ export async function withLastState<T>(
     while (ledger.work(Number.POSITIVE_INFINITY).more);
     const last = ledger.head;
     refuseOtherResult(certified === undefined ? [...ledger.nodes()] : [certified], last);
-    const undecided = branch(ledger.oldest, last);
-    const undos = undecided.flatMap(({ execution }) => execution?.undo ?? []);
+    const uncommitted = branch(ledger.oldest, last);
+    const undos = uncommitted.flatMap(({ execution }) => execution?.undo ?? []);
     return use({
       last,
       versions: ledger.versionsAt("head"),
-      undecided,
-      leftOut: restored.blocks.length - undecided.length,
+      uncommitted,
+      leftOut: restored.blocks.length - uncommitted.length,
       changes: restored.execution.state.netChanges(undos, [], last.height),
       chain: chain.reader,
       damaged,

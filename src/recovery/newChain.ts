@@ -1,6 +1,6 @@
 /**
- * Makes a new chain that continues an old one, whose producers can decide nothing any more. The genesis of the new chain
- * names the old chain and its last block, and its first state is the state after that block.
+ * Makes a new chain that continues an old one, whose producers can commit nothing any more. The genesis of the new
+ * chain names the old chain and its last block, and its first state is the state after that block.
  */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -166,7 +166,7 @@ const EARLIER_BLOCKS = 100_000;
 function earlierTransactions(
   dir: string,
   { chainId, continues, limits }: GenesisFile,
-  { last, undecided, chain }: LastState,
+  { last, uncommitted, chain }: LastState,
   state: StateReader,
 ): Uint8Array {
   const collector = new EarlierCollector(chainId);
@@ -178,7 +178,7 @@ function earlierTransactions(
   const horizon = last.block.header.time - limits.expiryAheadMs;
   let since = last.block.header.time + 1;
   for (let { height } = last; height > 0; height--) {
-    const node = undecided[undecided.length - 1 - (last.height - height)];
+    const node = uncommitted[uncommitted.length - 1 - (last.height - height)];
     const stored = node === undefined ? chain.byHeight(height) : undefined;
     const block = node?.block ?? (stored && decodeStored(chain.file, stored));
     if (block === undefined) return collector.encode(since); // it was deleted

@@ -67,7 +67,7 @@ export async function surveyNodes({ node, application, last, lost }: Recovery): 
     node,
     version: application.version,
     engine: last.sets.current.engine ?? node.genesis.engine,
-    irreversibleHeight: last.height - last.undecided,
+    irreversibleHeight: last.height - last.uncommitted,
     producers: last.producers,
   });
   return { nodes: nodesOf(node, last, lost, answering), refusal: checkAnswers(node, last, lost, answering) };

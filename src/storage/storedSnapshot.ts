@@ -166,7 +166,7 @@ export class StoredSnapshot {
 
   /**
    * Reads a part; undefined: there is none, or it is damaged. Other nodes would take the sender of a damaged part for a
-   * liar.
+   * Byzantine node.
    */
   part(index: number): Uint8Array | undefined {
     const length = partLength(index, this.partsBytes);

@@ -84,7 +84,7 @@ describe("cairn backup create", () => {
     expect(filesOf(folder)[0]).toEqual(filesOf("first")[0]);
   });
 
-  test("A run says that the undecided blocks of a stopped node are left out", async () => {
+  test("A run says that the uncommitted blocks of a stopped node are left out", async () => {
     expect((await cairn(`backup create node ${copyOf("whole")}`)).err).toContain(
       "2 newer blocks in node are not in the backup",
     );
@@ -139,12 +139,12 @@ describe("cairn backup create", () => {
     lock.release();
   });
 
-  test("Blocks without a certificate are restored as undecided, until a later run adds the certificate", async () => {
+  test("Blocks without a certificate are restored as uncommitted, until a later run adds the certificate", async () => {
     const lacking = copyOf("early");
     edit(lacking, "DELETE FROM certificates WHERE height = 12");
     expect((await cairn(`backup create ${lacking} late`)).err).toContain("no certificate for blocks 9 to 12");
-    expect(await json("backup restore late undecided")).toMatchObject({ height: 12, irreversibleHeight: 8 });
-    expect(await json("inspect undecided")).toMatchObject({
+    expect(await json("backup restore late uncommitted")).toMatchObject({ height: 12, irreversibleHeight: 8 });
+    expect(await json("inspect uncommitted")).toMatchObject({
       head: { height: 12 },
       irreversible: { height: 8 },
       stateHeight: 8,

@@ -1,4 +1,6 @@
-/** `cairn inspect export` and its counterpart `cairn import`, on a chain of 20 irreversible and 2 undecided blocks. */
+/**
+ * `cairn inspect export` and its counterpart `cairn import`, on a chain of 20 irreversible and 2 uncommitted blocks.
+ */
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
@@ -110,7 +112,7 @@ describe("cairn import", () => {
     ["A late beginning", (lines) => lines.slice(5), /all blocks from height 1 on/],
     ["A line that is cut short", (lines) => lines.with(22, lines[22]!.slice(0, 99)), /line 23: .*cut short/],
     ["A forged signature of a block", (lines) => forged(lines, 7, "signature"), /signature at height 7/],
-    ["A forged signature of an undecided block", (lines) => forged(lines, 22, "signature"), /signature at height 22/],
+    ["A forged signature of an uncommitted block", (lines) => forged(lines, 22, "signature"), /signature at height 22/],
     ["A forged certificate", (lines) => forged(lines, 20, "certificate"), /certificate at height 20/],
     ["An empty file", () => [], /it is empty/],
   ])("%s is refused, and leaves no directory", async (_, change, words) => {

@@ -296,13 +296,13 @@ describe("Commands that ask a node", () => {
     expect(out).not.toBe("");
   });
 
-  test("missingProducers says why nothing is decided, and nothing about other problems", async () => {
+  test("missingProducers says why nothing is committed, and nothing about other problems", async () => {
     const problem = (code: string, message: string) => ({ code, severity: "critical", message, action: "", facts: {} });
     const client = (...problems: readonly object[]) =>
       ({ status: async () => ({ problems }) }) as unknown as CairnClient;
-    const undecided = problem("QUORUM_UNREACHABLE", "2 of 3 producers are needed, 1 is up");
-    expect(await missingProducers(client(problem("DISK_FAULT", "the disk is full"), undecided))).toBe(
-      undecided.message,
+    const uncommitted = problem("QUORUM_UNREACHABLE", "2 of 3 producers are needed, 1 is up");
+    expect(await missingProducers(client(problem("DISK_FAULT", "the disk is full"), uncommitted))).toBe(
+      uncommitted.message,
     );
     expect(await missingProducers(client(problem("DISK_FAULT", "the disk is full")))).toBeUndefined();
   });
@@ -467,7 +467,7 @@ cairn: nothing was submitted; a file has one transaction, or one per line
         expiresAt: NOW,
       });
     followed.add(transaction(1));
-    followed.decide();
+    followed.finalize();
     const open = await startHttp(followed, { host: "127.0.0.1", port: 0, token: undefined, log: SILENT });
     const watching = launch(["kv", "watch", "w/", "--from", "1", "--url", open.url, "--json"]);
     const lines = createInterface({ input: watching.stdout! })[Symbol.asyncIterator]();
@@ -475,7 +475,7 @@ cairn: nothing was submitted; a file has one transaction, or one per line
     expect(await next()).toMatchObject({ height: 1, index: 0, put: { key: "w/a", value: "1" } });
     expect(await next()).toMatchObject({ height: 1, delete: { key: "w/b" } });
     followed.add(transaction(2));
-    followed.decide();
+    followed.finalize();
     expect(await next()).toMatchObject({ height: 2, put: { key: "w/a" } });
     expect(await endOf(watching, "SIGINT")).toBe(0);
     await open.close();

@@ -1,4 +1,4 @@
-/** `cairn producers propose --engine`: what operators are told before another engine decides. */
+/** `cairn producers propose --engine`: what operators are told before another engine commits. */
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
@@ -46,16 +46,16 @@ describe("A proposal of another engine", () => {
     await server.close();
   });
 
-  /** Lets the node say who decides, by which engine and rules, and who has lied. */
-  function serve(engine: EngineName, producers: number, { rules = 4, liar = -1 } = {}): void {
+  /** Lets the node say who produces, by which engine and rules, and who is Byzantine. */
+  function serve(engine: EngineName, producers: number, { rules = 4, byzantine = -1 } = {}): void {
     const set = SET.slice(0, producers).map((each) => ({ ...each, state: "active" }));
-    const accused = EVIDENCE.evidence.map((each) => ({ ...each, producer: SET[liar]?.key }));
+    const accused = EVIDENCE.evidence.map((each) => ({ ...each, producer: SET[byzantine]?.key }));
     const setting = { versions: { rules, application: 1 }, engine, approval: { rule: "quorum", needed: 2 } };
     const before = new FakeNode(node.genesis).producerSet();
     Object.assign(node, {
       producers: () => set,
       producerSet: () => ({ ...before, config: "ab".repeat(32), ...setting }),
-      evidence: () => (liar < 0 ? [] : accused),
+      evidence: () => (byzantine < 0 ? [] : accused),
     });
   }
   const propose = (...flags: readonly string[]): Promise<Answer> =>
@@ -95,8 +95,8 @@ describe("A proposal of another engine", () => {
     expect([status, err]).toEqual([EXIT.no, expect.stringMatching(/has version 3 .* needs version 4\n.*--upgrade/)]);
   });
 
-  it("A producer that lied under BFT has to leave before an engine that trusts it, or together with BFT", async () => {
-    serve("bft", 4, { liar: 2 });
+  it("A Byzantine producer under BFT has to leave before an engine that trusts it, or together with BFT", async () => {
+    serve("bft", 4, { byzantine: 2 });
     const refused = await propose("--engine", "raft", "--json");
     expect([refused.status, refused.err]).toEqual([EXIT.no, expect.stringContaining("trusts every producer: node2")]);
     expect(JSON.parse(refused.out)).toMatchObject({ status: "not proposed", liars: [SET[2]?.key] });
@@ -104,7 +104,7 @@ describe("A proposal of another engine", () => {
     expect(proposal()).toMatchObject({ engine: "raft", producers: [{}, {}, {}] });
   });
 
-  it("The engine that decides already is not a change, and other changes leave it out", async () => {
+  it("The engine that is in force already is not a change, and other changes leave it out", async () => {
     serve("bft", 4);
     const { status, err } = await propose("--engine", "bft");
     expect([status, err]).toEqual([EXIT.no, "cairn: --engine: the chain already uses bft\n"]);

@@ -123,16 +123,16 @@ test("propose names the nodes that stop meanwhile, and goes on when they are bac
   const restart = async (): Promise<void> => {
     await server.close();
     await expect.poll(() => vi.mocked(process.stderr).write.mock.calls.join()).toContain("does not answer");
-    node.decide();
+    node.finalize();
     const set = node.producerSet();
     node.producerSet = () => ({ ...set, activeFrom: 7 });
     server = await startHttp(node, { host: "127.0.0.1", port, log: SILENT });
   };
-  const decided = node.answer;
+  const committed = node.answer;
   let restarted: Promise<void> | undefined;
   node.answer = (id, index) => {
     restarted ??= sleep(200).then(restart);
-    return decided(id, index);
+    return committed(id, index);
   };
   const dir = join(root, "restarted");
   const key = nodeKeyFromSeed(new Uint8Array(32).fill(7));

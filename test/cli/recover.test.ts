@@ -45,14 +45,14 @@ function fillerOf(name: string, producers: readonly string[]): Promise<ChainFill
   return ChainFiller.open({ dir: join(root, name), genesis, keys, view: 1, transaction: transactionOf });
 }
 
-async function fill(name: string, blocks: number, undecided: number): Promise<void> {
+async function fill(name: string, blocks: number, uncommitted: number): Promise<void> {
   const filler = await fillerOf(
     `net/${name}`,
     [0, 1, 2, 3, 4].map((index) => `net/node${index}`),
   );
   const run = Array.from({ length: blocks }, () => filler.make(2));
   await filler.finish(run, true);
-  if (undecided > 0) filler.leaveReversible(Array.from({ length: undecided }, () => filler.make(2)));
+  if (uncommitted > 0) filler.leaveReversible(Array.from({ length: uncommitted }, () => filler.make(2)));
   await filler.close();
 }
 
@@ -291,7 +291,7 @@ test("Under BFT a new chain continues the greatest certified block, since it may
   expect(JSON.parse(answer.out)).toMatchObject({ height: 11, id: certified.id, undecided: 1, unproven: 1 });
 });
 
-test("After a change from BFT to Raft an undecided block counts, and the new chain has Raft", async () => {
+test("After a change from BFT to Raft an uncommitted block counts, and the new chain has Raft", async () => {
   const names = ["changed/node0", "changed/node1"];
   const shape = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 2, signed: false, blocks: 14 };
   const changes = [

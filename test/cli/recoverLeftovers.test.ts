@@ -139,7 +139,7 @@ test("recover takes the best block under BFT if no vote record says what was cer
     Array.from({ length: 10 }, () => filler.make(1)),
     true,
   );
-  filler.leaveReversible([filler.make(1)]); // the vote record names it: it may have been decided
+  filler.leaveReversible([filler.make(1)]); // the vote record names it: it may have been committed
   await filler.close();
   const flags = ["--lost", "node1", "--lost", "node2", "--lost", "node3", "--producer", "node0"];
   const whole = await answerOf(["recover", "bft/node0", ...flags, "--json"], root);

@@ -10,7 +10,7 @@ import { answerOf } from "../fixtures/commandLine.ts";
 import { directoryOf, fillNode } from "../node/filledNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
-test("A node gets a new key and keeps the old one, unless the other producers could not decide without it", async () => {
+test("A node gets a new key and keeps the old one, unless the other producers could not commit without it", async () => {
   const root = scratchDirectory();
   const dir = join(root, "node");
   await fillNode(dir, 6);

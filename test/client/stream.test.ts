@@ -1,4 +1,4 @@
-/** Streams of blocks from nodes that fail, fall behind or lie. */
+/** Streams of blocks from nodes that fail, fall behind or are Byzantine. */
 import { describe, expect, test } from "vitest";
 import { type CairnClient, ClientError, type StreamOptions } from "../../src/client/index.ts";
 import { block, event, events, holds, idOf, streamed } from "./streamedBlocks.ts";

@@ -49,7 +49,7 @@ function residentMegabytes(): number {
   return Number(match?.[1]) / 1024;
 }
 
-test("a node decides transactions in bounded memory while 200 connections send nothing, random bytes, or endless headers", async () => {
+test("a node commits transactions in bounded memory while 200 connections send nothing, random bytes, or endless headers", async () => {
   const before = residentMegabytes();
   const header = Buffer.from(`GET /v1/status HTTP/1.1\r\nHost: x\r\nX-Endless: ${"a".repeat(200_000)}`);
   const kinds = [

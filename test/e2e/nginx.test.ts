@@ -105,7 +105,7 @@ test.skipIf(!isThere)("nginx passes each block of a stream on at once", async ()
   stream.setEncoding("utf8").on("data", (chunk: string) => (told += chunk));
   for (const height of [1, 2, 3]) {
     node.add();
-    node.decide();
+    node.finalize();
     await expect.poll(() => told, { timeout: 10_000 }).toContain(`id: ${height}\n`);
   }
   expect(stream.complete).toBe(false);

@@ -136,7 +136,7 @@ test("A node that caught up across a change of the engine labels each block as a
   expect((await json(urls.late)).changes).toEqual((await json("stopped")).changes);
 });
 
-test("A history lists the transactions of undecided blocks apart", async () => {
+test("A history lists the transactions of uncommitted blocks apart", async () => {
   const history = await json("short", "history", "key 8.1");
   expect(history).toMatchObject({ transactions: [], undecided: [{ height: 8, index: 1 }], searched: { to: 6 } });
   expect((await json("short", "history", "key 8.1", "--to", "irreversible")).undecided).toEqual([]);

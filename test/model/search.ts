@@ -14,7 +14,7 @@ import { onOneBranch, Universe, type Shape, type UniverseBlock } from "./univers
 export interface Bounds {
   readonly connects: number;
   /** Blocks of which certificates come up, all on one branch. */
-  readonly decisions: number;
+  readonly commits: number;
   /** Timers that fire, on both nodes together, while messages are still under way. */
   readonly ticks: number;
   /** Hellos, on both nodes together, that come when their allowance is used up. */
@@ -63,7 +63,7 @@ interface World {
   readonly chain: readonly [readonly number[], readonly number[]];
   readonly isUp: boolean;
   /** Names of the blocks of which there are certificates, lowest first. */
-  readonly decided: readonly UniverseBlock[];
+  readonly committed: readonly UniverseBlock[];
   readonly connects: number;
   readonly ticks: number;
   readonly holds: number;
@@ -120,7 +120,7 @@ export class Search {
     const { start } = this.#machine;
     const { connects, ticks, holds } = this.#bounds;
     const none = [[], []] as const;
-    return { nodes: [start, start], urgent: none, chain: none, isUp: false, decided: [], connects, ticks, holds };
+    return { nodes: [start, start], urgent: none, chain: none, isUp: false, committed: [], connects, ticks, holds };
   }
 
   #expand(number: number): void {
@@ -187,16 +187,16 @@ export class Search {
     for (const block of gainable)
       yield this.#input(world, side, { kind: "gain", block }, `gains ${block.name}`, block.name);
     for (const block of learnable) {
-      const isNew = !world.decided.includes(block);
-      if (isNew && !this.#mayDecide(world, block)) continue;
-      const decided = isNew ? [...world.decided, block] : world.decided;
+      const isNew = !world.committed.includes(block);
+      if (isNew && !this.#mayCommit(world, block)) continue;
+      const committed = isNew ? [...world.committed, block] : world.committed;
       const text = `learns that ${block.name} is irreversible`;
-      yield this.#input({ ...world, decided }, side, { kind: "learn", block }, text, block.name);
+      yield this.#input({ ...world, committed }, side, { kind: "learn", block }, text, block.name);
     }
   }
 
-  #mayDecide(world: World, block: UniverseBlock): boolean {
-    return world.decided.length < this.#bounds.decisions && world.decided.every((each) => onOneBranch(each, block));
+  #mayCommit(world: World, block: UniverseBlock): boolean {
+    return world.committed.length < this.#bounds.commits && world.committed.every((each) => onOneBranch(each, block));
   }
 
   #tick(world: World, side: Side): Step {
@@ -328,8 +328,8 @@ function replaced<T>(pair: readonly [T, T], side: Side, value: T): readonly [T, 
 
 /** The two are alike, so a world and its mirror image are one state. */
 function canonicalKey(world: World): string {
-  const { isUp, decided, connects, ticks, holds } = world;
-  const names = decided.map(({ name }) => name).sort();
+  const { isUp, committed, connects, ticks, holds } = world;
+  const names = committed.map(({ name }) => name).sort();
   return `${quietKey(world)}|${isUp ? 1 : 0},${connects},${ticks},${holds},${names.join()}`;
 }
 

@@ -9,7 +9,7 @@ const ALWAYS_OPENS = {
   find: "return !kit().hasQuorum(head.setsAfter, keepsUp);",
   replace: "return false;",
 };
-const STACKS = { file: "consensus/leading/leaderTerm.ts", find: ", parent: decidedWith(head) }", replace: " }" };
+const STACKS = { file: "consensus/leading/leaderTerm.ts", find: ", parent: committedWith(head) }", replace: " }" };
 
 export const CHANGES: readonly MutationSpec[] = [
   {
@@ -33,7 +33,7 @@ export const CHANGES: readonly MutationSpec[] = [
     tag: "E1",
     name: "a carrier takes the place of a report on another branch",
     file: "consensus/bft/headerRule.ts",
-    find: " && decidedWith(below) === parent",
+    find: " && committedWith(below) === parent",
     replace: "",
     tests: ["test/consensus/bft/carriers.test.ts"],
   },

@@ -140,7 +140,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   },
   {
     tag: "E3",
-    name: "a view that a liar has raised under Raft keeps a producer from voting under BFT",
+    name: "a view that a Byzantine producer has raised under Raft keeps a producer from voting under BFT",
     file: "consensus/engineChange.ts",
     find: "const ENTRY_VIEWS_MAX = 5;",
     replace: "const ENTRY_VIEWS_MAX = Infinity;",
@@ -198,7 +198,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tag: "fairness",
     name: "a producer's messages take no detours",
     file: "consensus/replica/hosts.ts",
-    find: "!kit().trustsProducers && ledger.isDeciding(source),",
+    find: "!kit().trustsProducers && ledger.isVoter(source),",
     replace: 'source === "",',
     tests: ["test/sim/scenarios/guarantees/neighbours.test.ts"],
   },

@@ -14,8 +14,8 @@ export const LIGHT_CLIENT: readonly MutationSpec[] = [
     tag: "L1",
     name: "producers of BFT are believed what they signed while they were trusted",
     file: "consensus/proofs/provenSets.ts",
-    find: "hasSameKeys(each, now) && (mayLie(each) || !mayLie(now))",
-    replace: "hasSameKeys(each, now) && (mayLie(each) || now.producers.length > 0)",
+    find: "hasSameKeys(each, now) && (mayBeByzantine(each) || !mayBeByzantine(now))",
+    replace: "hasSameKeys(each, now) && (mayBeByzantine(each) || now.producers.length > 0)",
     tests: ["test/consensus/proofs/provenSets.test.ts"],
   },
   {
@@ -68,7 +68,7 @@ export const LIGHT_CLIENT: readonly MutationSpec[] = [
   },
   {
     tag: "light",
-    name: "an unknown change of the producers counts as a lie",
+    name: "an unknown change of the producers counts as a forgery",
     file: "src/client/light/node.ts",
     find: 'if (shown.kind === "proven" || !shown.isOfOthers || trust.above === 0) return shown;',
     replace: "if (trust.above >= 0) return shown;",
@@ -156,7 +156,7 @@ export const LIGHT_CLIENT: readonly MutationSpec[] = [
   },
   {
     tag: "light",
-    name: "two sets decide the block that begins their change",
+    name: "two sets commit the block that begins their change",
     file: "consensus/proofs/provenSets.ts",
     find: "from: height + 1, to });",
     replace: "from: height, to });",
@@ -164,7 +164,7 @@ export const LIGHT_CLIENT: readonly MutationSpec[] = [
   },
   {
     tag: "light",
-    name: "the new set alone decides the first block of both sets",
+    name: "the new set alone commits the first block of both sets",
     file: "consensus/proofs/provenSets.ts",
     find: "from = height + 2;",
     replace: "from = height + 1;",

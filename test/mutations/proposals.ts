@@ -47,7 +47,7 @@ export const PROPOSALS: readonly MutationSpec[] = [
     tag: "change",
     name: "nodes submit a proposal while the chain stands still",
     file: "src/node/proposals/openProposals.ts",
-    find: " || !this.#host.canDecide()",
+    find: " || !this.#host.canCommit()",
     replace: "",
     tests,
   },

@@ -30,7 +30,7 @@ class Shown {
 
 const leaderOf = ({ nodes }: View): NodeView => nodes.find(({ role }) => role === "leader") as NodeView;
 const blockAt = ({ blocks }: View, height: number): BlockView[] => blocks.filter((block) => block.height === height);
-const decided = ({ nodes }: View): number[] => nodes.map(({ irreversible }) => irreversible.height);
+const committed = ({ nodes }: View): number[] => nodes.map(({ irreversible }) => irreversible.height);
 
 /** Checks of each example. `run` is at its start. */
 const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
@@ -49,7 +49,7 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
     const down = without.nodes.find(({ isUp }) => !isUp) as NodeView;
     expect(down.index).not.toBe(leader);
     expect(blockAt(without, 2)[0]?.heldBy).toHaveLength(without.nodes.length - 1);
-    expect(decided(without)[leader]).toBe(2);
+    expect(committed(without)[leader]).toBe(2);
     expect(run.end().nodes[down.index]?.irreversible.height).toBe(2);
   },
   "leader-dies": (run) => {
@@ -65,8 +65,8 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
     const away = run.at(2_490);
     const last = away.nodes.at(-1) as NodeView;
     expect(last).toMatchObject({ isUp: false, isProducer: false });
-    expect(decided(away)[0]).toBe(last.irreversible.height + 4);
-    expect(new Set(decided(run.end())).size).toBe(1);
+    expect(committed(away)[0]).toBe(last.irreversible.height + 4);
+    expect(new Set(committed(run.end())).size).toBe(1);
   },
   idle: (run) => {
     const { height } = leaderOf(run.at(1_000)).head;
@@ -91,7 +91,7 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
   "no-majority": (run) => {
     const alone = run.at(2_990);
     expect(alone.nodes.filter(({ isUp }) => isUp)).toHaveLength(1);
-    expect(Math.max(...decided(alone))).toBe(1);
+    expect(Math.max(...committed(alone))).toBe(1);
     const after = run.end();
     expect(after.nodes.filter(({ isUp }) => isUp)).toHaveLength(2);
     expect(after.blocks.find(({ transactions }) => transactions > 0)?.irreversibleAt).toHaveLength(2);
@@ -136,7 +136,7 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
     expect([after.sets, after.engines]).toEqual([[[0, 1, 2, 3]], ["bft"]]);
     // The chain has the blocks of both.
     expect(after.blocks.filter(({ transactions }) => transactions > 0).map(({ height }) => height)).toHaveLength(3);
-    expect(new Set(decided(after)).size).toBe(1);
+    expect(new Set(committed(after)).size).toBe(1);
   },
   "lost-disk": (run) => {
     expect(run.at(1_990).nodes[0]).toMatchObject({ role: "down", promises: [], head: { height: 0 } });
@@ -148,15 +148,15 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
     );
   },
   "liar-caught": (run) => {
-    const liar = leaderOf(run.at(890)).index;
+    const byzantine = leaderOf(run.at(890)).index;
     const proven = run.at(1_190);
-    expect(blockAt(proven, 2).map(({ producer }) => producer)).toEqual([liar, liar]);
-    for (const { index, accuses } of proven.nodes) if (index !== liar) expect(accuses).toEqual([liar]);
+    expect(blockAt(proven, 2).map(({ producer }) => producer)).toEqual([byzantine, byzantine]);
+    for (const { index, accuses } of proven.nodes) if (index !== byzantine) expect(accuses).toEqual([byzantine]);
     const [first, second] = proven.contradiction?.ids ?? [];
     expect(new Set([first, second])).toEqual(new Set(blockAt(proven, 2).map(({ id }) => id)));
     const after = run.end();
     expect(after.sets).toEqual([[0, 2, 3, 4]]);
-    expect(leaderOf(after).index).not.toBe(liar);
+    expect(leaderOf(after).index).not.toBe(byzantine);
   },
   "old-keys": (run) => {
     const before = run.at(6_150);
@@ -167,7 +167,7 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
       expect.stringContaining("former producers have signed a block that is not in the chain"),
     );
     expect(blockAt(after, 1)).toEqual(first);
-    expect(Math.min(...decided(after))).toBeGreaterThan(Math.max(...decided(before)));
+    expect(Math.min(...committed(after))).toBeGreaterThan(Math.max(...committed(before)));
   },
 };
 

@@ -18,9 +18,9 @@ test("a chain may end earlier than another by blocks without transactions", () =
   expect(differences([stopped("a", ["1", "2"]), stopped("b", ["1", "2", "3"]), stopped("c", ["1"])])).toEqual([]);
 });
 
-test("a chain that ends before a transaction that another one has decided is named", () => {
+test("a chain that ends before a transaction that another one has committed is named", () => {
   const faults = differences([stopped("a", ["1"], ["t"]), stopped("b", ["1", "2"], ["t", "u"])]);
-  expect(faults).toEqual(["a: ends at block 1 with 1 transactions, 2 decided"]);
+  expect(faults).toEqual(["a: ends at block 1 with 1 transactions, 2 committed"]);
 });
 
 test("chains that part are named, whichever is longer", () => {

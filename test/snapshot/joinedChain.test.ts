@@ -21,7 +21,7 @@ import { STATE_FORMAT, stateFile } from "../../src/storage/derived/stateDatabase
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { naiveStateHash } from "../fixtures/naiveTree.ts";
-import { ServedChain } from "../fixtures/lyingServer.ts";
+import { ServedChain } from "../fixtures/byzantineServer.ts";
 import { chainOf } from "../node/filledNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 

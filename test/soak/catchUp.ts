@@ -1,4 +1,4 @@
-/** Followers that have a long chain to fetch, from sources that fail and lie, while the chain grows. */
+/** Followers that have a long chain to fetch, from sources that fail or are Byzantine, while the chain grows. */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -14,7 +14,7 @@ import { stateDifferences, stateDigest } from "../../tools/network/stoppedNodes.
 import { usageOf } from "../../tools/network/usage.ts";
 import { Load, type SoakOptions, type SoakReport, underLoad } from "./underLoad.ts";
 
-const LYING_SOURCE = fileURLToPath(new URL("./lyingSource.ts", import.meta.url));
+const BYZANTINE_SOURCE = fileURLToPath(new URL("./byzantineSource.ts", import.meta.url));
 /** A live node may be this many blocks behind what another node says a moment later. */
 const LIVE_BLOCKS = 64;
 const SYNCED_WITHIN_MS = 1_800_000;
@@ -114,14 +114,14 @@ const LAST_WORD_BLOCKS = 4 * SYNC_LIMITS.rangeBlocks;
 export function pullFromBadSources(options: SoakOptions): Promise<SoakReport> {
   const { blocks, times, note } = options;
   return withOldChain(options, { producers: 3, followers: 2, filled: 4 }, async (network) => {
-    const [liar, follower] = network.nodes.slice(3) as [NodeProcess, NodeProcess];
+    const [byzantine, follower] = network.nodes.slice(3) as [NodeProcess, NodeProcess];
     const producers = network.nodes.slice(0, 3);
     const faults: string[] = [];
-    await Promise.all([...producers.map((node) => node.start()), liar.start([], LYING_SOURCE)]);
+    await Promise.all([...producers.map((node) => node.start()), byzantine.start([], BYZANTINE_SOURCE)]);
     const leader = await network.awaitLeader();
     const [slow, dying] = producers.filter((node) => node !== leader) as [NodeProcess, NodeProcess];
     const load = new Load([leader]);
-    const startFollower = (): Promise<void> => follower.start([...REPLAYS, "--peer", liar.node.address]);
+    const startFollower = (): Promise<void> => follower.start([...REPLAYS, "--peer", byzantine.node.address]);
     const lost: number[] = [];
     const kill = async (at: number): Promise<void> => {
       await follower.end("SIGKILL");
@@ -160,9 +160,9 @@ export function pullFromBadSources(options: SoakOptions): Promise<SoakReport> {
     } finally {
       void load.stop();
     }
-    const lies = readFileSync(`${follower.node.dir}.log`, "utf8").split("reason=misbehaviour").length - 1;
-    if (lies === 0) faults.push("no damaged block was found");
-    return { figures: { kills: lost.length, "damaged ranges found": lies }, faults };
+    const forgeries = readFileSync(`${follower.node.dir}.log`, "utf8").split("reason=misbehaviour").length - 1;
+    if (forgeries === 0) faults.push("no damaged block was found");
+    return { figures: { kills: lost.length, "damaged ranges found": forgeries }, faults };
   });
 }
 

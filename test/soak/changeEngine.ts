@@ -1,5 +1,5 @@
 /**
- * Three Raft producers that become more, and decide by another engine, while clients write through all nodes. Later the
+ * Three Raft producers that become more, and commit by another engine, while clients write through all nodes. Later the
  * same three go on alone with Raft. One of them is stopped in the middle of the first change, and is down during the second.
  */
 import { type NodeProcess, poll } from "../../tools/network/processes.ts";

@@ -15,7 +15,7 @@ interface Soak {
 
 const crashes = () => import("./crashes.ts");
 const catchUp = () => import("./catchUp.ts");
-const liars = () => import("./liars.ts");
+const byzantine = () => import("./byzantine.ts");
 const growth = () => import("./growth.ts");
 
 const STRIKES = { engine: "raft", producers: 4, times: 20 } as const;
@@ -62,15 +62,15 @@ const SOAKS = {
     defaults: { engine: "bft", producers: 7, times: 2 },
     run: async (options) => (await import("./changeEngine.ts")).changeEngine(options),
   },
-  lies: {
-    about: "has a BFT producer lie in every way, each for some seconds",
+  byzantine: {
+    about: "has a BFT producer misbehave in every way, each for some seconds",
     defaults: { seconds: 10 },
-    run: async (options) => (await liars()).hearEveryLie(options),
+    run: async (options) => (await byzantine()).surviveEveryBehaviour(options),
   },
   evidence: {
-    about: "has a BFT producer lie, and kills nodes that hold the evidence",
+    about: "has a BFT producer equivocate, and kills nodes that hold the evidence",
     defaults: {},
-    run: async (options) => (await liars()).keepEvidence(options),
+    run: async (options) => (await byzantine()).keepEvidence(options),
   },
   "late-follower": {
     about: "stops a follower for a while",
@@ -78,7 +78,7 @@ const SOAKS = {
     run: async (options) => (await catchUp()).comeBackLate(options),
   },
   "far-behind": {
-    about: "has a new follower pull a long chain from sources that stall, die and lie",
+    about: "has a new follower pull a long chain from sources that stall, die or are Byzantine",
     defaults: { times: 5, blocks: 200_000, transactions: 2_000_000 },
     run: async (options) => (await catchUp()).pullFromBadSources(options),
   },
@@ -162,7 +162,7 @@ async function main(): Promise<number> {
   const command = new Command("npm run soak --")
     .description("Runs real processes for long while something goes wrong, and checks what they promise.")
     .argument("[names...]", "soaks to run one after the other, or `all`")
-    .addOption(new Option("--engine <name>", "how the producers decide").choices(ENGINE_NAMES))
+    .addOption(new Option("--engine <name>", "how the producers commit").choices(ENGINE_NAMES))
     .option("--producers <n>", "number of producers (grow-shrink: the most at a time)", count)
     .option("--followers <n>", "number of followers", count)
     .option("--times <n>", "how often something goes wrong (prune: how often all kept blocks are replaced)", count)

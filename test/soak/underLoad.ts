@@ -44,7 +44,7 @@ export interface SoakReport {
 /** Number of transactions that a client submits together. */
 export const BATCH = 50;
 const LOOK_EVERY_MS = 10;
-/** A network that decides nothing for this long is stuck, also on a busy machine. */
+/** A network that commits nothing for this long is stuck, also on a busy machine. */
 const STUCK_AFTER_MS = 180_000;
 
 export interface LoadOptions {
@@ -152,11 +152,11 @@ export class Load {
         continue;
       }
       const answeredAt = performance.now();
-      const decided = results.filter(({ status }) => status === "irreversible");
-      for (const { id } of decided) this.acknowledged.add(id);
+      const committed = results.filter(({ status }) => status === "irreversible");
+      for (const { id } of committed) this.acknowledged.add(id);
       for (const { id, status } of results) if (status === "expired") this.expired.add(id);
-      if (decided.length === batch.length) this.latenciesMs.push(answeredAt - submittedAt);
-      if (decided.length > 0 && submittedAt > this.#newest.submittedAt) this.#newest = { submittedAt, answeredAt };
+      if (committed.length === batch.length) this.latenciesMs.push(answeredAt - submittedAt);
+      if (committed.length > 0 && submittedAt > this.#newest.submittedAt) this.#newest = { submittedAt, answeredAt };
       for (const { id, status } of results) if (status === "inChain") this.acknowledged.add(id);
       batch = batch.filter(({ id }) => !this.acknowledged.has(id));
       if (batch.length === 0 && begunAt !== undefined) this.waitsMs.push(answeredAt - begunAt);

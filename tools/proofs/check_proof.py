@@ -268,7 +268,7 @@ def configuration_hash(producers):
 
 
 class Sets:
-    """Producer sets that decide together about the blocks from one height to another: one, or two during a change."""
+    """Producer sets that together commit the blocks from one height to another: one, or two during a change."""
 
     def __init__(self, producers, following, first, last):
         self.all = [producers] if following is None else [producers, following]
@@ -277,11 +277,11 @@ class Sets:
         self.hash = configuration_hash(producers)
         if following is not None:
             self.hash = sha256(b"\x0a\x20" + self.hash + b"\x12\x20" + configuration_hash(following))
-        # The old engine decides until the change has ended.
+        # The old engine commits until the change has ended.
         self.engine = producers.engine
 
     def counts(self, now):
-        """Does it still count what they signed when these are the producers? Not if they were trusted then and may lie now."""
+        """Does it still count what they signed when these are the producers? Not if they were trusted then and may be Byzantine now."""
         return any(set(each) == set(now) and (each.engine == "bft" or now.engine != "bft") for each in self.all)
 
     def judges(self, header):
@@ -387,7 +387,7 @@ def by_acks(chain, data, known):
     view, path = number(fields[1]), [Header(each) for each in fields[2]]
     for below, above in zip(path, path[1:]):
         demand(above.parent == below.id, "headers do not connect")
-        # Only carriers of a later view can decide a block of an earlier one, and only under the same sets.
+        # Only carriers of a later view can commit a block of an earlier one, and only under the same sets.
         demand(below.view == view or above.configuration == below.configuration, "headers of several producer sets")
     demand(all(each.view == view or (each.view < view and each.closing) for each in path), "a header of another view")
     sets, signers = chain.sets_of(path[0], known), set()
@@ -410,7 +410,7 @@ def by_commits(chain, data, known):
     fields = fields_of(data, {1: "bool", 2: "bytes", 3: "bytes", 4: "bytes"})
     demand(number(fields[1]) == 1, "made of prepares, not of commits")
     header, last, signers = Header(only(fields[2])), -1, set()
-    # The last block of an engine may have been decided by a carrier above it.
+    # The last block of an engine may have been committed by a carrier above it.
     path = [*map(Header, fields[4]), header]
     for below, above in zip(path, path[1:]):
         demand(above.parent == below.id and above.configuration == below.configuration, "headers do not connect")
@@ -508,7 +508,7 @@ def check_transaction(chain, proof):
     shown = {"id": leaf.hex(), "height": height, "index": index, "failure": failure_in(receipt)}
     shown |= attempt(content_in, members.bytes("transaction")) or {}
     shown["receipt"] = attempt(receipt_in, chain, receipt) or base64url(receipt)
-    return shown | decided(chain, header, top)
+    return shown | committed(chain, header, top)
 
 
 def tree_size(peaks, root):
@@ -535,10 +535,10 @@ def check_block(chain, proof):
     demand(header.height == members.count("height"), "height is not the header's")
     top = certified(chain, members.bytes("certificate"))
     demand_history(header.id, header.height, top, members.hashes("historyPath"))
-    return {"id": header.id.hex(), "height": header.height} | decided(chain, header, top)
+    return {"id": header.id.hex(), "height": header.height} | committed(chain, header, top)
 
 
-def decided(chain, header, top):
+def committed(chain, header, top):
     """A block, and who has certified it. Its own engine is unknown when its producers are."""
     judges = [each for each in chain.sets if each.judges(header)]
     block = {"chainId": chain.id.hex(), "blockId": header.id.hex(), "time": header.time}
@@ -642,7 +642,7 @@ def check_head(chain, proof):
     path = members.hashes("consistencyPath")
     consistent = is_consistent(old.height, new.height, old.history_root, new.history_root, path)
     demand(consistent, "consistencyPath does not show that one history goes on with the other")
-    return {"from": old.id.hex(), "id": new.id.hex(), "height": new.height} | decided(chain, new, new)
+    return {"from": old.id.hex(), "id": new.id.hex(), "height": new.height} | committed(chain, new, new)
 
 
 # Members of a change that may be missing, and how they begin in an encoded Configuration.
@@ -711,8 +711,8 @@ def check_producer(chain, proof):
     """Two things that one producer signed, of which no correct one signs both: everything stands in `evidence`."""
     names = "format chainId kind producer view height first second evidence"
     members = Members(proof, names.split())
-    has_liars = any(producers.engine == "bft" for each in chain.sets for producers in each.all)
-    demand(has_liars and members.hash("chainId") == chain.id, "another chain, or one without such evidence")
+    has_bft = any(producers.engine == "bft" for each in chain.sets for producers in each.all)
+    demand(has_bft and members.hash("chainId") == chain.id, "another chain, or one without such evidence")
     fields = fields_of(members.bytes("evidence"), {1: "bytes", 2: "bytes", 3: "bytes"})
     demand(sum(len(each) for each in fields.values()) == 1, "not exactly one kind")
     kind = next(each for each in fields if fields[each])

@@ -2,7 +2,7 @@
  * The last phase of some runs: one fault lasts from ten minutes to a day, on a network that has come to rest. It may strike
  * while the producers change. All of it follows from the seed.
  */
-import { UNDECIDED_VIEWS_MAX } from "../../consensus/sync/constants.ts";
+import { UNCOMMITTED_VIEWS_MAX } from "../../consensus/sync/constants.ts";
 import type { Coroutine, Simulation } from "./simulation.ts";
 import { RuleBroken } from "./violation.ts";
 import { Dice } from "./world/dice.ts";
@@ -60,8 +60,8 @@ function cut({ network, nodes }: Simulation, victims: readonly SimulatedNode[], 
 }
 
 /**
- * Lets a fault strike any number of these nodes, and ends it much later. Throws RuleBroken when undecided blocks pile up
- * meanwhile.
+ * Lets a fault strike any number of these nodes, and ends it much later. Throws RuleBroken when uncommitted blocks pile
+ * up meanwhile.
  */
 export function* sufferLongFault(simulation: Simulation, core: readonly SimulatedNode[]): Coroutine<void> {
   const dice = new Dice(simulation.seed ^ 0x10f6);
@@ -88,7 +88,7 @@ export function* sufferLongFault(simulation: Simulation, core: readonly Simulate
     const taking = core.filter((node) => node.isUp && node.replica.isTimeKnown);
     if (taking.length > 0) simulation.workload.submitLasting(dice.pick(taking));
     yield* simulation.advancing(Math.min(leftMs, WRITE_EVERY_MS));
-    if (isMesh && lastedMs >= SETTLED_MS) assertNoGain(core, (settled ??= core.map(undecidedAt)));
+    if (isMesh && lastedMs >= SETTLED_MS) assertNoGain(core, (settled ??= core.map(uncommittedAt)));
   }
   simulation.note("the long fault ends");
   end();
@@ -104,21 +104,21 @@ function* beginChange(simulation: Simulation, core: readonly SimulatedNode[], di
   }
 }
 
-function undecidedAt(node: SimulatedNode): number {
+function uncommittedAt(node: SimulatedNode): number {
   if (!node.isUp) return 0;
   const { ledger } = node.replica;
-  // Under BFT each view that decides nothing leaves a branch behind (docs/limits.md).
+  // Under BFT each view that commits nothing leaves a branch behind (docs/limits.md).
   if (node.engine === "bft") return ledger.head.height - ledger.committed.height;
   return [...ledger.nodes()].filter(({ height }) => height > ledger.committed.height).length;
 }
 
 function assertNoGain(nodes: readonly SimulatedNode[], before: readonly number[]): void {
   // Each leader may still open some views on a branch of its own, and a follower may get all branches.
-  const gainMax = (nodes.length + 1) * UNDECIDED_VIEWS_MAX;
+  const gainMax = (nodes.length + 1) * UNCOMMITTED_VIEWS_MAX;
   for (const [at, node] of nodes.entries()) {
-    const [first, now] = [before[at] as number, undecidedAt(node)];
+    const [first, now] = [before[at] as number, uncommittedAt(node)];
     if (now <= first + gainMax) continue;
-    const detail = `${first} undecided blocks have become ${now}`;
+    const detail = `${first} uncommitted blocks have become ${now}`;
     throw new RuleBroken("bounds", "nothing grows for as long as a fault lasts", detail, [node.index]);
   }
 }

@@ -2,7 +2,7 @@
  * Faults as data: what goes wrong, at which node, and when. A run records the faults that it draws. The recorded
  * schedule can be replayed, whole or in part, which is how a failing run is made smaller.
  */
-import type { LieName } from "./byzantine/producer.ts";
+import type { BehaviourName } from "./byzantine/producer.ts";
 
 /** One fault. Nodes are given by their index, times in milliseconds. */
 export type Fault =
@@ -43,8 +43,8 @@ export type Fault =
   | { readonly kind: "clockJump"; readonly node: number; readonly jumpMs: number }
   /** An operator does something to a healthy node. `durationMs` is the time until it is undone. */
   | { readonly kind: "operate"; readonly node: number; readonly how: Operation; readonly durationMs: number }
-  /** A lying producer begins to lie in this way. An infinite duration means for good. */
-  | { readonly kind: "lie"; readonly node: number; readonly how: LieName; readonly durationMs: number };
+  /** A Byzantine producer begins this behaviour. An infinite duration means for good. */
+  | { readonly kind: "lie"; readonly node: number; readonly how: BehaviourName; readonly durationMs: number };
 
 /**
  * What operators do.
@@ -128,7 +128,7 @@ export function describeFault({ atUs, fault }: ScheduledFault): string {
     case "clockJump":
       return `${at} the clock of node ${fault.node} jumps by ${ms(fault.jumpMs)}`;
     case "lie":
-      return `${at} node ${fault.node} lies: ${fault.how} ${fault.durationMs === Infinity ? "for good" : `for ${ms(fault.durationMs)}`}`;
+      return `${at} node ${fault.node} misbehaves: ${fault.how} ${fault.durationMs === Infinity ? "for good" : `for ${ms(fault.durationMs)}`}`;
   }
 }
 

@@ -47,6 +47,6 @@ export class HandOver {
     // Other nodes may still lack the last certificate.
     this.#certificates.flush();
     this.#watch.announceStop();
-    effects.add({ kind: "handedOver", undecided: mempool.local().length });
+    effects.add({ kind: "handedOver", uncommitted: mempool.local().length });
   }
 }

@@ -3,7 +3,7 @@ import type { Core } from "../core.ts";
 
 /**
  * Time until an empty block is due, ms; 0 or less if it is due. Infinity if the settings ask for none, or while a block is
- * undecided: without a quorum, empty blocks would pile up.
+ * uncommitted: without a quorum, empty blocks would pile up.
  */
 export function idleBlockInMs(core: Core): number {
   const { head, committed } = core.ledger;

@@ -188,11 +188,11 @@ function hear(parts: Parts, message: ConsensusMessage, from: PeerKey): void {
 const OF_LEADERS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commitNotice"] as const);
 
 /**
- * May the signer still say this? A producer that no longer decides raises no view and leads none. In the view in which it
+ * May the signer still say this? A producer that no longer votes raises no view and leads none. In the view in which it
  * made the last block, it may still hand over to the next leader [P3].
  */
 function isHeard({ kind, signer, content }: ConsensusMessage, { ledger, engine }: Parts): boolean {
-  if (ledger.isDeciding(signer) || !("view" in content)) return true;
+  if (ledger.isVoter(signer) || !("view" in content)) return true;
   if (OF_LEADERS.has(kind)) return false;
   const { view } = engine.state;
   const isLeader = ledger.head.view === view && ledger.head.block.header.producer === signer;

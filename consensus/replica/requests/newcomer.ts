@@ -74,7 +74,10 @@ export class Newcomer {
     this.#submitted = this.#submissions.submitOwn(this.#signed(this.#wanted));
   }
 
-  /** Whether a liar has put this node in a view that BFT may never reach. It could not vote before that view [E3]. */
+  /**
+   * Whether a Byzantine producer has put this node in a view that BFT may never reach. It could not vote before that
+   * view [E3].
+   */
   get #isAhead(): boolean {
     const { bft, state } = this.#engine();
     return bft !== undefined && state.view > this.#core.ledger.head.view + 2 * DOUBTED_ABOVE_VIEWS;

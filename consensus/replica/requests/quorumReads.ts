@@ -106,7 +106,7 @@ export class QuorumReads {
     if (newest !== undefined && this.#againAt <= now) this.#send(newest);
   }
 
-  /** Whether nothing above the irreversible block was decided when the question was sent. */
+  /** Whether nothing above the irreversible block was committed when the question was sent. */
   #isConfirmed(question: Question): boolean {
     return hasQuorum(this.#core.ledger.irreversible.setsAfter, (key) => this.#isReached(question, key));
   }

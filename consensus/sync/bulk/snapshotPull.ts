@@ -22,7 +22,7 @@ import { Sources } from "./sources.ts";
 export interface SnapshotPullHost {
   now(): number;
   neighbours(): Iterable<PeerKey>;
-  /** Height since which the producers known here decide. Neighbours must prove later changes. */
+  /** Height since which the producers known here vote. Neighbours must prove later changes. */
   producersSince(): number;
   /** Whether an offered snapshot belongs to the right chain, and is more useful than the blocks that are here. */
   isWorth(offer: SnapshotOffer): boolean;

@@ -19,7 +19,7 @@ import {
   PUSH_BLOCKS_MAX,
   SEARCH_STALL_MS,
   SEND_BUDGET_BYTES,
-  UNDECIDED_VIEWS_MAX,
+  UNCOMMITTED_VIEWS_MAX,
 } from "../constants.ts";
 import { type Interval, isExact, locate, type LocatorEntry, makeLocator, narrowLocator } from "./locator.ts";
 import { PeerKnowledge } from "./peerKnowledge.ts";
@@ -448,10 +448,12 @@ export class Connection {
     }
   }
 
-  /** Whether a leader may wait for a hello with my head: it lies many undecided views up, and my last hello was below. */
+  /**
+   * Whether a leader may wait for a hello with my head: it lies many uncommitted views up, and my last hello was below.
+   */
   get #isHeadAwaited(): boolean {
     const { head, certified } = this.#chain;
-    return head.view > (this.#mine?.head.view ?? 0) && head.view - certified.view + 1 >= UNDECIDED_VIEWS_MAX;
+    return head.view > (this.#mine?.head.view ?? 0) && head.view - certified.view + 1 >= UNCOMMITTED_VIEWS_MAX;
   }
 
   /**

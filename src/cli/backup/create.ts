@@ -37,9 +37,9 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
         `${where} has no certificate for ${blocks} yet: they are in the backup, and a later run adds their proof`,
       );
     }
-    const { undecided = 0 } = source;
-    if (undecided > 0) {
-      const why = `${undecided} newer blocks in ${where} are not in the backup, because they are not irreversible there`;
+    const { uncommitted = 0 } = source;
+    if (uncommitted > 0) {
+      const why = `${uncommitted} newer blocks in ${where} are not in the backup, because they are not irreversible there`;
       printError(
         `${why}. After a crash they can contain confirmed transactions: start the node, and run this command ` +
           "again",
@@ -105,7 +105,7 @@ async function urlSource(url: string, flags: CreateFlags): Promise<BackupSource>
     evidence: evidence.data,
     async *blocks(from) {
       for await (const { read, isIrreversible } of node.exported(from, irreversibleHeight)) {
-        // Behind a load balancer, another node may answer, for which the block is still undecided.
+        // Behind a load balancer, another node may answer, for which the block is still uncommitted.
         if (!isIrreversible) return;
         yield read();
       }

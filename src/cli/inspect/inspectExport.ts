@@ -20,7 +20,7 @@ interface Range {
   /** Below `from` if no block is to be written. */
   readonly to: number;
   /** Height up to which the blocks must be irreversible. */
-  readonly decided: number;
+  readonly committed: number;
 }
 
 /** Writes blocks to standard output or a file, one in memory at a time. */
@@ -28,10 +28,10 @@ export async function inspectExport(source: Source, flags: ExportFlags): Promise
   const { format = "jsonl", json } = flags;
   const out = flags.out === "-" ? undefined : flags.out;
   const range = await rangeOf(source, flags);
-  const { from, to, decided } = range;
+  const { from, to, committed } = range;
   const write = (sink: Sink, show: ShowProgress = () => undefined): Promise<number> => {
     const blocks = wholeRange(source, range, async ({ lacksReceipts }, height) => {
-      if (format === "jsonl" && height <= decided && lacksReceipts()) {
+      if (format === "jsonl" && height <= committed && lacksReceipts()) {
         const otherwise = "Or export later blocks with --from, or all blocks without receipts with --format protobuf";
         throw new CliError(EXIT.no, `the export is incomplete: ${await missingReceipts(source, height)}\n${otherwise}`);
       }
@@ -51,7 +51,7 @@ export async function inspectExport(source: Source, flags: ExportFlags): Promise
     if (json) printJson({ file: out, format, blocks, from, to: blocks === 0 ? null : to });
     else printError(`${blocks} blocks in ${out}`);
   }
-  if (to > decided) printError(`blocks above ${decided} have the status pending: the chain can still drop them`);
+  if (to > committed) printError(`blocks above ${committed} have the status pending: the chain can still drop them`);
   return EXIT.ok;
 }
 
@@ -85,13 +85,13 @@ async function rangeOf(source: Source, flags: ExportFlags): Promise<Range> {
     throw new CliError(EXIT.no, `${why}. Ask another node, or export what it has in full with --from ${whole}`);
   }
   const to = named ?? (end === "head" ? head : irreversible).height;
-  return { from, to: Math.min(to, from + limit - 1), decided: irreversible.height };
+  return { from, to: Math.min(to, from + limit - 1), committed: irreversible.height };
 }
 
 /** The blocks of a range. Throws CliError 1 unless each block is there and follows the block before it. */
 async function* wholeRange(
   source: Source,
-  { from, to, decided }: Range,
+  { from, to, committed }: Range,
   onBlock: (block: ExportedBlock, height: number) => Promise<void>,
 ): AsyncGenerator<ExportedBlock, void, undefined> {
   if (to < from) return;
@@ -100,7 +100,7 @@ async function* wholeRange(
   for await (const each of source.exported(from, to)) {
     const read = each.read();
     const { id, header } = read.block;
-    if (header.height !== next || (next <= decided && !each.isIrreversible)) break;
+    if (header.height !== next || (next <= committed && !each.isIrreversible)) break;
     if (parent !== undefined && header.parent !== parent)
       throw new CliError(
         EXIT.no,

@@ -95,7 +95,7 @@ async function entryHistory(source: Source, entry: Entry, range: Range, flags: R
   const missing = more ? undefined : await missingHistory(source, range.from, 0);
   const searched = { from: (more ? changes.at(-1)?.height : range.from) ?? 0, to: range.to };
   const answer = { collection, key, changes, complete: !more && !missing, more, ...(missing && { missing }), searched };
-  // Any transaction of an undecided block may change the entry.
+  // Any transaction of an uncommitted block may change the entry.
   return showCovered(source, {}, flags, answer, () => {
     const rows = changes.map(({ height, id, time, transaction, authorName, value }) => [
       String(height),

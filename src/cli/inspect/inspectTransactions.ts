@@ -9,7 +9,7 @@ import {
   type Found,
   idsBeginningWith,
   searchRange,
-  undecidedOf,
+  uncommittedOf,
   type Wanted,
 } from "../../inspect/source/search.ts";
 import { printable, timeText } from "../../system/shownText.ts";
@@ -22,8 +22,8 @@ import type { Source } from "../../inspect/source/source.ts";
 
 type Content = NonNullable<TransactionAnswer["transaction"]>;
 const DOES_LENGTH = 100;
-/** Number of transactions of undecided blocks that the text lists. */
-const UNDECIDED_LISTED = 20;
+/** Number of transactions of uncommitted blocks that the text lists. */
+const UNCOMMITTED_LISTED = 20;
 
 /** Reads the first digits of an id or a key. Throws CliError 2. @param what such as "a transaction's id" */
 export function digitsOf(text: string, what: string): string {
@@ -111,7 +111,8 @@ export async function inspectTransactions(source: Source, flags: SearchFlags): P
 
 /**
  * Shows a part of the history with the blocks that it covers. If the node lacks some of them, the exit status is 1.
- * @param wanted transactions that are listed apart if undecided blocks have them. A node that was killed may have confirmed these
+ * @param wanted transactions that are listed apart if uncommitted blocks have them. A node that was killed may have
+ *   confirmed these
  */
 export async function showCovered(
   source: Source,
@@ -120,12 +121,12 @@ export async function showCovered(
   answer: Coverage,
   textOf: () => string,
 ): Promise<ExitStatus> {
-  const undecided = (flags.to ?? "head") === "head" ? await undecidedOf(source, wanted) : [];
-  const listed = undecided.slice(0, UNDECIDED_LISTED);
+  const uncommitted = (flags.to ?? "head") === "head" ? await uncommittedOf(source, wanted) : [];
+  const listed = uncommitted.slice(0, UNCOMMITTED_LISTED);
   const newer =
-    undecided.length === 0
+    uncommitted.length === 0
       ? ""
-      : `In blocks that are not irreversible here yet (${listed.length} of ${undecided.length}):\n${transactionsTable(listed)}\n\nIrreversible:\n`;
+      : `In blocks that are not irreversible here yet (${listed.length} of ${uncommitted.length}):\n${transactionsTable(listed)}\n\nIrreversible:\n`;
   const { more, missing, searched } = answer;
   const blocks = searched.from > searched.to ? "no blocks" : `irreversible blocks ${searched.from} to ${searched.to}`;
   const end =
@@ -134,7 +135,7 @@ export async function showCovered(
       : more
         ? `there are older transactions: raise --limit, or continue with --to ${searched.from}`
         : `complete for ${blocks}`;
-  showResult(flags, { ...answer, undecided }, () => `${newer}${textOf()}\n\n${end}`);
+  showResult(flags, { ...answer, undecided: uncommitted }, () => `${newer}${textOf()}\n\n${end}`);
   if (missing === undefined) return EXIT.ok;
   return flags.json || flags.out !== undefined ? incomplete(missing) : EXIT.no;
 }

@@ -46,8 +46,8 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
       const { engine, accused } = concern;
       const names = accused.map(({ key, name }) => `${printable(name) || "-"} (${shortId(key)})`).join(", ");
       const why = `there is evidence that these producers are Byzantine, and ${engine} trusts every producer: ${names}`;
-      const liars = accused.map(({ key }) => key);
-      const refusedJson = { status: "not proposed", ...factsOf(proposal.producers, engine), liars };
+      const accusedKeys = accused.map(({ key }) => key);
+      const refusedJson = { status: "not proposed", ...factsOf(proposal.producers, engine), liars: accusedKeys };
       return { ...unsafe([why], "Add --remove or --replace for them,"), refusedJson };
     }
     case "VERSIONS_LACKING": {

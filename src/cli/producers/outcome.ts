@@ -20,7 +20,7 @@ import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
 import { isProposals, proposalsAt, submittedByNodes } from "./published.ts";
 import { stateText } from "./shownProposals.ts";
 
-/** Longest wait for the end of a change, which takes a few blocks unless the network decides nothing. */
+/** Longest wait for the end of a change, which takes a few blocks unless the network commits nothing. */
 const ACTIVE_WITHIN_MS = 60_000;
 /** Longest wait for nodes that have stopped. */
 const AWAY_WITHIN_MS = 600_000;

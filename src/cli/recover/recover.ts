@@ -70,11 +70,12 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
   refuse(checkFirstRecovery(dir));
   orThrow(checkFree(out));
 
-  const { height, id, time, undecided, unproven, damaged } = last;
+  const { height, id, time, uncommitted, unproven, damaged } = last;
   const { engine = genesis.engine } = last.sets.current;
   const { nodes, refusal } = await surveyNodes(recovery);
   if (!json) print(`${findings(node, last, nodes)}\n\nthe new chain: ${toleranceText(producers, engine)}`);
-  else if (!confirm) printJson({ chainId: genesis.chainId, height, id, time, undecided, unproven, damaged, nodes });
+  else if (!confirm)
+    printJson({ chainId: genesis.chainId, height, id, time, undecided: uncommitted, unproven, damaged, nodes });
   refuse(refusal);
   if (!confirm) {
     const next = "read --help, compare with the other operators, then add --confirm";
@@ -170,15 +171,15 @@ function refusalText(dir: string, refusal: RecoveryRefusal): string {
 
 function findings(
   { dir, genesis }: NodeDirectory,
-  { height, id, time, undecided, unproven, damaged }: LastBlock,
+  { height, id, time, uncommitted, unproven, damaged }: LastBlock,
   nodes: readonly FoundNode[],
 ): string {
   const lines: [string, string][] = [
     ["chain", `${genesis.name} (${genesis.chainId})`],
     ["last block", `${height} ${id}, ${timeText(time)}`],
   ];
-  if (undecided > 0)
-    lines.push(["undecided", `${undecided} blocks up to it: they might be irreversible, and are kept`]);
+  if (uncommitted > 0)
+    lines.push(["uncommitted", `${uncommitted} blocks up to it: they might be irreversible, and are kept`]);
   if (unproven > 0)
     lines.push(["left out", `${unproven} other blocks in ${dir}: a new leader would not keep them either`]);
   for (const text of damaged) lines.push(["damaged", `${text}. The blocks after this one might be irreversible, too`]);

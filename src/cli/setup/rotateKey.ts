@@ -116,7 +116,7 @@ function lockUnlessRunning(dir: string): Lock | undefined {
 }
 
 /**
- * The entry of the producer with this key; undefined: it is none. Throws CliError 1 if the others could not decide about the
+ * The entry of the producer with this key; undefined: it is none. Throws CliError 1 if the others could not commit the
  * change, since they are too few without it.
  */
 function producerOf(

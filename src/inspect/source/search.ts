@@ -29,7 +29,7 @@ const UNIQUE_DIGITS = 12;
 /** Looks at the blocks that are not irreversible yet, and then at the chain from its newest block down. */
 export async function idsBeginningWith(source: Source, digits: string, onSearch?: OnSearch): Promise<string[]> {
   const ids = new Set<string>();
-  for (const { id } of await undecidedOf(source, { id: digits })) ids.add(id);
+  for (const { id } of await uncommittedOf(source, { id: digits })) ids.add(id);
   const enough = digits.length < UNIQUE_DIGITS ? 2 : 1;
   if (ids.size >= enough) return [...ids];
   for await (const { transactions } of pagesOf(source, { id: digits }, undefined, 2, onSearch)) {
@@ -40,7 +40,7 @@ export async function idsBeginningWith(source: Source, digits: string, onSearch?
 }
 
 /** Finds transactions in the blocks above the irreversible one that lead to the head, newest first. */
-export async function undecidedOf(source: Source, query: Wanted): Promise<Found[]> {
+export async function uncommittedOf(source: Source, query: Wanted): Promise<Found[]> {
   const { matches } = wantedOf(query);
   const found: Found[] = [];
   const next = (block: ForkView): ForkView | undefined => block.children.find(({ onBestChain }) => onBestChain);

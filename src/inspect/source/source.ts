@@ -35,15 +35,18 @@ import { type VoteRecordJson, voteRecordJson } from "./voteRecordJson.ts";
 export interface Summary {
   readonly chainId: string;
   readonly name: string;
-  /** Engine that decides about the next block. */
+  /** Engine that commits the next block. */
   readonly engine: string;
-  /** All engines of the chain, each with the first block that it decided. */
+  /** All engines of the chain, each with the first block that it committed. */
   readonly engines?: readonly EngineFrom[];
   readonly application: string;
   readonly producers: readonly { readonly name: string; readonly key: string }[];
   readonly head: { readonly height: number; readonly id: string; readonly view: number; readonly time: number };
   readonly irreversible: { readonly height: number; readonly id: string; readonly time: number };
-  /** Irreversible changes of the producers. `activeFrom`: the first block that the new set decides alone; null: none yet. */
+  /**
+   * Irreversible changes of the producers. `activeFrom`: the first block that the new set commits alone; null: none
+   * yet.
+   */
   readonly changes?: readonly {
     readonly height: number;
     readonly activeFrom: number | null;

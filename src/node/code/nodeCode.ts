@@ -18,7 +18,7 @@ const RECEIVED_MAX = 16;
 export const REPORTED_CODES_MAX = 8;
 
 export interface CodeHost extends Pick<ExchangeHost, "now" | "links" | "send"> {
-  /** Producer sets that decide about the next block. */
+  /** Producer sets that vote on the next block. */
   sets(): ProducerSets;
   /** Hashes of code that is decided or proposed, and not in force yet. */
   coming(): readonly (string | undefined)[];

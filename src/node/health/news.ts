@@ -23,26 +23,26 @@ export interface News {
   readonly isCutOff: boolean;
 }
 
-/** @param liars number of producers that may report a false height */
+/** @param byzantineCount number of producers that may report a false height */
 export function reportedHeight(
   reports: ReadonlyMap<PeerKey, KnownReport>,
   producers: readonly PeerKey[],
-  liars: number,
+  byzantineCount: number,
 ): number {
   const heights = producers.flatMap((key) => reports.get(key)?.report.height ?? []);
-  return heights.sort((a, b) => b - a)[liars] ?? 0;
+  return heights.sort((a, b) => b - a)[byzantineCount] ?? 0;
 }
 
 export function newsOf(
   reports: ReadonlyMap<PeerKey, KnownReport>,
   producers: readonly PeerKey[],
-  liars: number,
+  byzantineCount: number,
   neighbours: readonly Neighbour[],
 ): News {
   const bringsNoNews = ({ key, isNew }: Neighbour): boolean =>
     !producers.includes(key) && (reports.get(key)?.report.problems.some((code) => LACKS_BLOCKS.has(code)) ?? isNew);
   return {
-    height: reportedHeight(reports, producers, liars),
+    height: reportedHeight(reports, producers, byzantineCount),
     isCutOff: neighbours.length > 0 && neighbours.every(bringsNoNews),
   };
 }

@@ -53,7 +53,7 @@ export function openProposals(parts: Parts): OpenProposals {
       irreversibleHeight: () => replica.ledger.irreversible.height,
       chain: () => chainFacts(parts),
       acceptedAbove: (height) => acceptedAbove(parts, height),
-      canDecide: () => replica.status().sync.state === "synced" && reporter.health().quorum.spare >= 0,
+      canCommit: () => replica.status().sync.state === "synced" && reporter.health().quorum.spare >= 0,
       verify: verifySignature,
       keep: (board) => writeBoard(file, board),
       submit: (payload, expiresAt) => submit(parts, payload, expiresAt),

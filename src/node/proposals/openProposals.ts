@@ -25,7 +25,7 @@ import {
 import { type ExchangeHost, ProposalExchange } from "./proposalExchange.ts";
 import { approvalsIn, isLive, proposalIn } from "./signedProposal.ts";
 
-/** Time between the turns of two nodes to submit an approved proposal, ms. A chain usually decides much sooner. */
+/** Time between the turns of two nodes to submit an approved proposal, ms. A chain usually commits much sooner. */
 export const TURN_MS = 3_000;
 /** Followers take their turns after the producers, spread over this many turns by their keys. */
 const FOLLOWER_TURNS = 16;
@@ -42,8 +42,8 @@ export interface ProposalsHost extends ExchangeHost {
   chain(): ChainFacts;
   /** Changes of the producers that irreversible blocks above a height have accepted. */
   acceptedAbove(height: number): readonly AcceptedChange[];
-  /** Whether this node is synced, and sees enough producers for a decision. */
-  canDecide(): boolean;
+  /** Whether this node is synced, and sees enough producers for a commit. */
+  canCommit(): boolean;
   readonly verify: (claim: SignatureClaim) => boolean;
   /** Stores the board. Throws NotKeptError. */
   keep(board: Board): void;
@@ -60,7 +60,7 @@ export class OpenProposals {
   #kept: Board;
   /** Irreversible height up to which the board has followed the chain. */
   #followed = 0;
-  /** Since when an approved proposal has waited while the chain could decide, by {@link ProposalsHost.now}. */
+  /** Since when an approved proposal has waited while the chain could commit, by {@link ProposalsHost.now}. */
   #dueSince: number | undefined;
   #logLinesLeft = LOG_LINES_MAX;
   #isSubmitting = false;
@@ -147,7 +147,7 @@ export class OpenProposals {
     this.#exchange.spread(this.#board, positionOf(chain));
     const approved = this.#live().find(({ state }) => state === "approved");
     // Turns begin anew after a standstill, in which the transactions of all nodes would pile up.
-    if (approved === undefined || this.#isSubmitting || chain.base.isUnderWay || !this.#host.canDecide()) {
+    if (approved === undefined || this.#isSubmitting || chain.base.isUnderWay || !this.#host.canCommit()) {
       this.#dueSince = undefined;
       return;
     }

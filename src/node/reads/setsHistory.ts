@@ -21,7 +21,7 @@ export class SetsHistory {
     this.#chain = chain;
   }
 
-  /** Sets from block 0 on, ascending. The last ones decide about the child of the irreversible block. */
+  /** Sets from block 0 on, ascending. The last ones vote on the child of the irreversible block. */
   get sets(): readonly SetsFrom[] {
     return this.#current().sets;
   }

@@ -1,4 +1,4 @@
-/** Checksums of the rows in chain.db. They find bit rot and torn pages; hashes and signatures find lies. */
+/** Checksums of the rows in chain.db. They find bit rot and torn pages; hashes and signatures find forgeries. */
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
 

@@ -35,7 +35,7 @@ function verdict(after: ProducerSets, header: Partial<Header>, transactions: rea
 }
 
 describe("a change of the engine", () => {
-  it("Each set decides by the quorum of its own engine, and only producers of the old one lead", () => {
+  it("Each set commits by the quorum of its own engine, and only producers of the old one lead", () => {
     expect([old, next].map((set) => quorumSize("raft", set))).toEqual([2, 4]);
     expect([A, D].map((key) => mayLead(joint, key))).toEqual([true, false]);
     expect(mayLead(jointSets(old, makeConfiguration([A, D]), 1), D)).toBe(true);

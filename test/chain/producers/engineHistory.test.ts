@@ -4,7 +4,7 @@ import { engineAt, engineHistory } from "../../../chain/producers/engineHistory.
 import { jointSets, singleSet } from "../../../chain/producers/producerSets.ts";
 import { KEYS } from "../../fixtures/naiveChain.ts";
 
-it("The old engine decides all blocks of a change, and a change of the producers alone keeps the engine", () => {
+it("The old engine commits all blocks of a change, and a change of the producers alone keeps the engine", () => {
   const [first, grown] = [makeConfiguration(KEYS.slice(0, 3)), makeConfiguration(KEYS.slice(0, 4))];
   const [bft, raft] = (["bft", "raft"] as const).map((engine) => makeConfiguration(KEYS, {}, engine));
   const history = engineHistory("raft", [

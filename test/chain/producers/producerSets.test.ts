@@ -52,7 +52,7 @@ const namesOf = ({ current, next }: ProducerSets): string[] =>
   [current, next?.configuration].flatMap((set) => (set === undefined ? [] : [set.producers.join()]));
 
 describe("producer sets along a chain (docs/design/protocol.md, section 4)", () => {
-  it("Both sets decide between the proposing block and the first that declares it irreversible [S10]", () => {
+  it("Both sets vote between the proposing block and the first that declares it irreversible [S10]", () => {
     const { ledger } = makeLedger(genesis);
     const old = genesis.configuration;
     const before = produce(ledger).node;

@@ -21,7 +21,7 @@ const OPERATIONS = [
   "end",
   "abort",
   "undo",
-  "decide",
+  "commitBlocks",
   "take",
   "write",
   "flushed",
@@ -109,10 +109,10 @@ class Comparison {
         this.height--;
         return;
       }
-      case "decide": {
-        const decided = this.above.splice(0, n % (this.above.length + 1));
-        this.bottom = decided.at(-1)?.values ?? this.bottom;
-        this.unflushed.push(...decided);
+      case "commitBlocks": {
+        const committed = this.above.splice(0, n % (this.above.length + 1));
+        this.bottom = committed.at(-1)?.values ?? this.bottom;
+        this.unflushed.push(...committed);
         return;
       }
       case "take": {

@@ -1,4 +1,4 @@
-/** `cairn audit` over real sockets, with nodes that agree, a node that lies, and nodes with two histories. */
+/** `cairn audit` over real sockets, with nodes that agree, a Byzantine node, and nodes with two histories. */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { appendFileSync, cpSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { STATE_PROOF_BYTES } from "../../../src/client/request/answerLimits.ts";
 import type { Proofs } from "../../../src/node/reads/proofs.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
+import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const RUN = fileURLToPath(new URL("../../../src/cli/run.ts", import.meta.url));
@@ -54,12 +54,17 @@ afterAll(() => {
   for (const chain of chains) chain.close();
 });
 
-async function listen(chain: ServedChain, lie?: Lie, proofs?: () => Proofs | undefined, token = ""): Promise<string> {
+async function listen(
+  chain: ServedChain,
+  forgery?: Forgery,
+  proofs?: () => Proofs | undefined,
+  token = "",
+): Promise<string> {
   const server = createServer((request, response) => {
     if (token !== "" && request.headers.authorization !== `Bearer ${token}`) return response.writeHead(401).end("{}");
     void chain
       .fetch(
-        lie,
+        forgery,
         proofs?.(),
       )(`http://node${request.url ?? ""}`)
       .then(async (answered) => {
@@ -133,15 +138,15 @@ it("An audit sends its token to nodes that need one", async () => {
   expect((await look("told", "--token", "t0ken")).status).toBe(0);
 });
 
-it("An audit names every lie about a head, and follows the honest node", async () => {
+it("An audit names every forged head, and follows the honest node", async () => {
   const [honest, , other] = chains as [ServedChain, ServedChain, ServedChain];
   const below = (await honest.answer("/v1/blocks/4/proof")).body as { readonly certificate: string };
   const changed =
-    (change: object): Lie =>
+    (change: object): Forgery =>
     (path, served) =>
       path.startsWith("/v1/proofs/head") ? { ...served, body: { ...(served.body as object), ...change } } : served;
   const path = ["00".repeat(32)];
-  const lies: Readonly<Record<string, Lie>> = {
+  const forgeries: Readonly<Record<string, Forgery>> = {
     "a forged proof": changed({ consistencyPath: path }),
     "a truncated tree": changed({ historyPath: [] }),
     "a valid certificate of another height": changed({ certificate: below.certificate }),
@@ -151,12 +156,12 @@ it("An audit names every lie about a head, and follows the honest node", async (
     "a proof from another block": () => honest.answer("/v1/proofs/head?from=5"),
     "no proof at all": () => ({ status: 200, body: [] }),
   };
-  for (const [name, lie] of Object.entries(lies)) urls[name] = await listen(honest, lie);
+  for (const [name, forgery] of Object.entries(forgeries)) urls[name] = await listen(honest, forgery);
   shown = honest.proofsUpTo(8);
-  const { status, text } = await once("lies", ...Object.keys(lies), "grows", "honest");
+  const { status, text } = await once("forgeries", ...Object.keys(forgeries), "grows", "honest");
   expect(status).toBe(1);
-  for (const name of Object.keys(lies)) expect(text, name).toContain(`${urls[name]} lying`);
-  // A node that is behind does not lie, and its head is not the newest.
+  for (const name of Object.keys(forgeries)) expect(text, name).toContain(`${urls[name]} lying`);
+  // A node that is behind is not Byzantine, and its head is not the newest.
   expect(text).toContain(`${urls["grows"]} behind at 8`);
   expect(text).toContain(`${urls["honest"]} current at 20`);
 });

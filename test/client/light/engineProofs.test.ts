@@ -1,6 +1,6 @@
 /**
- * Proofs of a chain whose producers change its engine: they start from the genesis, name the engine that decided a block,
- * and say whom one has to trust.
+ * Proofs of a chain whose producers change its engine: they start from the genesis, name the engine that committed a
+ * block, and say whom one has to trust.
  */
 import { cpSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -21,7 +21,7 @@ import type { BlockView } from "../../../src/node/api.ts";
 import { recordChecksum } from "../../../src/storage/chain/chainChecksum.ts";
 import { chainGenesis, type ChainShape, makeChain } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { listen, ServedChain } from "../../fixtures/lyingServer.ts";
+import { listen, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { withoutPauses } from "../virtual.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 

@@ -7,13 +7,13 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { checkEvidence, LightClient } from "../../../src/client/light/index.ts";
 import { ALL_KEYS, chainGenesis, type ChainShape, makeChain } from "../../fixtures/makeChain.ts";
 import { copiedHistory } from "../../fixtures/copiedHistory.ts";
-import { errorOf, type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
+import { errorOf, type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { withoutPauses } from "../virtual.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const root = scratchDirectory();
 const HONEST = "http://honest";
-const LIAR = "http://liar";
+const BYZANTINE = "http://byzantine";
 type Engine = "raft" | "bft";
 const chains = {} as Record<`${Engine} ${"true" | "false" | "named"}`, ServedChain>;
 
@@ -74,15 +74,15 @@ describe.each(["raft", "bft"] as const)("%s: a chain that began with one produce
   it.each([1, 2])(
     "A false block %i signed by the former producer proves neither itself nor its transactions",
     async (height) => {
-      const light = await followed({ [LIAR]: forged().fetch() });
+      const light = await followed({ [BYZANTINE]: forged().fetch() });
       expect((await errorOf(light.transaction(idAt(forged(), height, 2)))).message).toContain("block 3 has replaced");
       expect((await errorOf(light.block(height))).message).toContain("were replaced");
     },
   );
 
   it("Today's producers prove old blocks, even if a node shows old certificates", async () => {
-    for (const lie of [undefined, asOlderReleases(real())]) {
-      const light = await followed({ [HONEST]: real().fetch(lie) });
+    for (const forgery of [undefined, asOlderReleases(real())]) {
+      const light = await followed({ [HONEST]: real().fetch(forgery) });
       for (const height of [1, 2, 3, 4, 12]) {
         expect((await light.block(height)).id).toBe(real().viewAt(height)?.block.id);
         const { blockId, certifiedHeight } = await light.transaction(idAt(real(), height, 1));
@@ -92,11 +92,12 @@ describe.each(["raft", "bft"] as const)("%s: a chain that began with one produce
   });
 
   it.each(["nothing", "the true ones"])(
-    "A node with a history by the former producer is reported as lying, whichever changes it shows: %s",
+    "A node with a history by the former producer is reported as Byzantine, whichever changes it shows: %s",
     async (said) => {
       const shown = said === "nothing" ? forged() : real();
-      const lie: Lie = (path, served) => (path.startsWith("/v1/proofs/producers") ? shown.answer(path) : served);
-      const nodes = { [LIAR]: forged().fetch(lie), [HONEST]: real().fetch() };
+      const forgery: Forgery = (path, served) =>
+        path.startsWith("/v1/proofs/producers") ? shown.answer(path) : served;
+      const nodes = { [BYZANTINE]: forged().fetch(forgery), [HONEST]: real().fetch() };
       for (const light of [await followed(nodes), await followed(nodes, 4), await open(engine, nodes)]) {
         const { head, nodes: reports } = await light.sync();
         expect([head.id, ...reports.map(({ verdict }) => verdict)]).toEqual([
@@ -113,22 +114,22 @@ describe.each(["raft", "bft"] as const)("%s: a chain that began with one produce
   );
 
   it.each([2, 3, 6, 20])(
-    "A node that continues the true history with its own producers is reported as lying: a change at %i",
+    "A node that continues the true history with its own producers is reported as Byzantine: a change at %i",
     async (changed) => {
       const [first, own] = [ALL_KEYS[0]!, ALL_KEYS[5]!];
       const copying = { engine, first, own, copied: 12, newest: 40, changed };
       const copier = real().fetch(undefined, copiedHistory(real(), copying));
-      const nodes = { [LIAR]: copier, [HONEST]: real().fetch() };
+      const nodes = { [BYZANTINE]: copier, [HONEST]: real().fetch() };
       for (const light of [await followed(nodes), await followed(nodes, 4), await open(engine, nodes)]) {
         const { head, nodes: reports } = await light.sync();
         expect([head.height, ...reports.map(({ verdict }) => verdict)]).toEqual([12, "lying", "current"]);
       }
-      expect((await errorOf((await followed({ [LIAR]: copier })).sync())).code).toBe("NOT_PROVEN");
+      expect((await errorOf((await followed({ [BYZANTINE]: copier })).sync())).code).toBe("NOT_PROVEN");
     },
   );
 
   it("A light client that has followed the chain does not accept blocks of the former producer, even without another node", async () => {
-    const light = await followed({ [LIAR]: forged().fetch() });
+    const light = await followed({ [BYZANTINE]: forged().fetch() });
     const { code, details } = await errorOf(light.sync());
     expect([code, details.reports?.[0]?.verdict]).toEqual(["NOT_PROVEN", "lying"]);
     expect(light.head?.height).toBe(12);
@@ -136,19 +137,19 @@ describe.each(["raft", "bft"] as const)("%s: a chain that began with one produce
 
   it("A light client does not learn new producers from a single node that shows a transaction certified by them", async () => {
     const named = chains[`${engine} named`];
-    const light = await followed({ [LIAR]: named.fetch(), [HONEST]: real().fetch() }, 2);
+    const light = await followed({ [BYZANTINE]: named.fetch(), [HONEST]: real().fetch() }, 2);
     const { code, details } = await errorOf(light.transaction(idAt(named, 7, 1)));
     expect([code, await holds(details.evidence)]).toEqual(["FORKED", true]);
   });
 
   it("A light client looks for today's producers before it accepts a first answer", async () => {
-    const light = await open(engine, { [LIAR]: forged().fetch(), [HONEST]: real().fetch() });
+    const light = await open(engine, { [BYZANTINE]: forged().fetch(), [HONEST]: real().fetch() });
     expect((await errorOf(light.transaction(idAt(forged(), 1, 2)))).code).toBe("NOT_PROVEN");
   });
 });
 
 /** Answers like earlier releases, which send the first certificate at or above an old block, whoever signed it. */
-function asOlderReleases(chain: ServedChain): Lie {
+function asOlderReleases(chain: ServedChain): Forgery {
   return async (path, served) => {
     if (!path.startsWith("/v1/transactions/")) return served;
     const { height } = (served.body as { readonly proof: { readonly height: number } }).proof;

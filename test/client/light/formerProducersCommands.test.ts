@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { verifyTransaction } from "../../../src/explorer/verify.ts";
 import { chainGenesis, type ChainShape, makeChain } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { type Lie, listen, ServedChain } from "../../fixtures/lyingServer.ts";
+import { type Forgery, listen, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
@@ -20,7 +20,7 @@ const genesis = join(root, "genesis.json");
 const producers = join(root, "producers.json");
 const servers = [createServer(), createServer()] as const;
 const chains: ServedChain[] = [];
-let [honest, liar] = ["", ""];
+let [honest, byzantine] = ["", ""];
 
 beforeAll(async () => {
   const shape: ChainShape = {
@@ -37,7 +37,7 @@ beforeAll(async () => {
   for (const name of ["true", "false"]) chains.push(new ServedChain(join(root, name), chainGenesis("raft", 1)));
   writeFileSync(genesis, JSON.stringify(chainGenesis("raft", 1).value));
   honest = await listen(servers[0], chains[0]!.fetch());
-  liar = await listen(servers[1], chains[1]!.fetch());
+  byzantine = await listen(servers[1], chains[1]!.fetch());
   writeFileSync(producers, (await run("producers", "prove", "--url", honest)).out);
 });
 afterAll(() => {
@@ -123,11 +123,11 @@ it("check_proof.py refuses a proof signed by former producers, and says what to 
 it("The page of a node refuses a proof signed by former producers", async () => {
   const [today, forged] = chains as [ServedChain, ServedChain];
   // The node shows the true chain, and an old transaction that this chain never had.
-  const lie: Lie = (path, served) => (path.includes(idOf(forged)) ? forged.answer(path) : served);
+  const forgery: Forgery = (path, served) => (path.includes(idOf(forged)) ? forged.answer(path) : served);
   const server = createServer();
   const url = await listen(server, async (asked) => {
     const isGenesis = asked.endsWith("/v1/genesis");
-    return isGenesis ? Response.json(chainGenesis("raft", 1).value) : today.fetch(lie)(asked);
+    return isGenesis ? Response.json(chainGenesis("raft", 1).value) : today.fetch(forgery)(asked);
   });
   const [bad, good] = [
     await verifyTransaction(url, { id: idOf(forged) }, "", () => undefined),
@@ -146,7 +146,7 @@ it("cairn audit follows a change of the producers, names a node with a history b
   const audit = (...urls: readonly string[]) => run("audit", ...urls, "--genesis", genesis, "--dir", dir, "--once");
   const quiet = await audit(honest);
   expect([quiet.status, quiet.out]).toEqual([0, expect.stringContaining("current at 12")]);
-  const { status, out } = await audit(honest, liar);
+  const { status, out } = await audit(honest, byzantine);
   expect([status, out]).toEqual([1, expect.stringMatching(/lying.*block 3 has replaced/)]);
   const file = join(dir, "former-producers.json");
   expect(out).toContain(file);

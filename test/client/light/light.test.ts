@@ -1,4 +1,4 @@
-/** The light client with honest nodes, and with every lie that docs/proofs.md mentions. */
+/** The light client with honest nodes, and with every forgery that docs/proofs.md mentions. */
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { provenSets } from "../../../consensus/proofs/provenSets.ts";
@@ -14,13 +14,13 @@ import {
   provenReceipt,
 } from "../../../src/client/light/index.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
-import { errorOf, type Lie, refused, type Served, ServedChain } from "../../fixtures/lyingServer.ts";
+import { errorOf, type Forgery, refused, type Served, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { withoutPauses } from "../virtual.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const root = scratchDirectory();
 const HONEST = "http://honest";
-const LIAR = "http://liar";
+const BYZANTINE = "http://byzantine";
 const chains = {} as Record<"raft" | "bft" | "fork" | "changedRaft" | "changedBft", ServedChain>;
 /** Block 3 adds a producer. Block 9 removes it, and replaces another one. */
 const CHANGES = [
@@ -107,7 +107,7 @@ describe("a node behind the others", () => {
 
   it("A head behind that of another node is not the newest", async () => {
     const { raft } = chains;
-    const light = await open({ [LIAR]: raft.fetch(undefined, raft.proofsUpTo(12)), [HONEST]: raft.fetch() });
+    const light = await open({ [BYZANTINE]: raft.fetch(undefined, raft.proofsUpTo(12)), [HONEST]: raft.fetch() });
     const { head, nodes } = await light.sync();
     expect(head.height).toBe(20);
     expect(verdicts(nodes)).toEqual(["behind", "current"]);
@@ -117,7 +117,7 @@ describe("a node behind the others", () => {
     const { raft } = chains;
     let proofs: Proofs = raft.proofsUpTo(20);
     const wavering: Nodes[string] = (url) => raft.fetch(undefined, proofs)(url);
-    const light = await open({ [LIAR]: wavering, [HONEST]: raft.fetch() });
+    const light = await open({ [BYZANTINE]: wavering, [HONEST]: raft.fetch() });
     await light.sync();
     proofs = raft.proofsUpTo(12);
     const { nodes } = await light.sync();
@@ -128,7 +128,7 @@ describe("a node behind the others", () => {
     const { raft } = chains;
     const light = await open({ [HONEST]: raft.fetch() });
     await light.sync();
-    const alone = await open({ [LIAR]: raft.fetch(undefined, raft.proofsUpTo(12)) }, light.state);
+    const alone = await open({ [BYZANTINE]: raft.fetch(undefined, raft.proofsUpTo(12)) }, light.state);
     expect((await errorOf(alone.sync())).code).toBe("NOT_PROVEN");
     expect(alone.head?.height).toBe(20);
   });
@@ -145,8 +145,8 @@ const flippedText = (text: unknown): string => {
 };
 const shorter = (list: unknown): unknown => (list as unknown[]).slice(0, -1);
 
-/** Lies about proofs of a head, a block or a transaction of the chain with `transactionsPerBlock` 5. */
-const LIES: Readonly<Record<string, Lie>> = {
+/** Forged proofs of a head, a block or a transaction of the chain with `transactionsPerBlock` 5. */
+const FORGERIES: Readonly<Record<string, Forgery>> = {
   "a forged certificate": (_, served) =>
     changed(served, (proof) => ({ ...proof, certificate: flippedText(proof["certificate"]) })),
   "a truncated tree": (_, served) =>
@@ -157,12 +157,12 @@ const LIES: Readonly<Record<string, Lie>> = {
   "no JSON of a proof": () => ({ status: 200, body: [1, 2, 3] }),
 };
 
-describe.each(Object.entries(LIES))("a node that lies: %s", (_, lie) => {
+describe.each(Object.entries(FORGERIES))("a Byzantine node: %s", (_, forgery) => {
   it("A light client reports the node and continues with another one", async () => {
     const { raft } = chains;
     const known = await open({ [HONEST]: raft.fetch(undefined, raft.proofsUpTo(8)) });
     await known.sync();
-    const light = await open({ [LIAR]: raft.fetch(lie), [HONEST]: raft.fetch() }, known.state);
+    const light = await open({ [BYZANTINE]: raft.fetch(forgery), [HONEST]: raft.fetch() }, known.state);
     const { head, nodes } = await light.sync();
     expect(head.height).toBe(20);
     expect(nodes.map(({ verdict }) => verdict)).toEqual(["lying", "current"]);
@@ -172,27 +172,28 @@ describe.each(Object.entries(LIES))("a node that lies: %s", (_, lie) => {
 
   it("A light client accepts nothing from the node alone", async () => {
     const { raft } = chains;
-    const light = await open({ [LIAR]: raft.fetch(lie) });
+    const light = await open({ [BYZANTINE]: raft.fetch(forgery) });
     expect((await errorOf(light.sync())).code).toBe("NOT_PROVEN");
     expect((await errorOf(light.block(5))).code).toBe("NOT_PROVEN");
     expect(light.head).toBeUndefined();
   });
 });
 
-describe("lies about blocks and transactions", () => {
-  const alone = (lie: Lie): Promise<LightClient> => open({ [LIAR]: chains.raft.fetch(lie) });
+describe("forged blocks and transactions", () => {
+  const alone = (forgery: Forgery): Promise<LightClient> => open({ [BYZANTINE]: chains.raft.fetch(forgery) });
 
   it("A block with other transactions than its proven header is refused", async () => {
-    const lie: Lie = async (path, served) => (path === "/v1/blocks/5" ? chains.raft.answer("/v1/blocks/6") : served);
-    expect((await errorOf((await alone(lie)).block(5))).message).toContain("transactionRoot");
+    const forgery: Forgery = async (path, served) =>
+      path === "/v1/blocks/5" ? chains.raft.answer("/v1/blocks/6") : served;
+    expect((await errorOf((await alone(forgery)).block(5))).message).toContain("transactionRoot");
   });
 
   it("A block that lacks a transaction is refused", async () => {
-    const lie: Lie = (path, served) =>
+    const forgery: Forgery = (path, served) =>
       path === "/v1/blocks/5"
         ? changed(served, (block) => ({ ...block, transactions: shorter(block["transactions"]) }))
         : served;
-    expect((await errorOf((await alone(lie)).block(5))).message).toContain("transactionRoot");
+    expect((await errorOf((await alone(forgery)).block(5))).message).toContain("transactionRoot");
   });
 
   it("Valid proofs of another height and of another transaction are refused", async () => {
@@ -216,9 +217,9 @@ describe("lies about blocks and transactions", () => {
     expect((await errorOf(light.block(5))).message).toContain("historyPath");
   });
 
-  it("A node without a proof is not reported as lying, and proves nothing", async () => {
+  it("A node without a proof is not reported as Byzantine, and proves nothing", async () => {
     const error = await errorOf((await alone(() => refused(409, "NO_PROOF"))).block(5));
-    expect([error.code, error.details.nodes?.[LIAR]]).toEqual(["NOT_PROVEN", "no_proof"]);
+    expect([error.code, error.details.nodes?.[BYZANTINE]]).toEqual(["NOT_PROVEN", "no_proof"]);
   });
 });
 
@@ -240,7 +241,7 @@ describe("two histories", () => {
     const { raft, fork } = chains;
     const light = await open({
       [HONEST]: raft.fetch(undefined, raft.proofsUpTo(mine)),
-      [LIAR]: fork.fetch(undefined, fork.proofsUpTo(theirs)),
+      [BYZANTINE]: fork.fetch(undefined, fork.proofsUpTo(theirs)),
     });
     const evidence = await evidenceOf(light.sync());
     expect(await verdict(evidence)).toMatchObject({ ok: true, height: Math.min(mine, theirs) });
@@ -251,14 +252,14 @@ describe("two histories", () => {
     const { raft, fork } = chains;
     const light = await open({ [HONEST]: raft.fetch(undefined, raft.proofsUpTo(8)) });
     await light.sync();
-    const later = await open({ [LIAR]: fork.fetch() }, light.state);
+    const later = await open({ [BYZANTINE]: fork.fetch() }, light.state);
     const evidence = await evidenceOf(later.sync());
     expect(await verdict(evidence)).toMatchObject({ ok: true, height: 8 });
   });
 
   it("Invalid evidence is refused", async () => {
     const { raft, fork } = chains;
-    const light = await open({ [HONEST]: raft.fetch(), [LIAR]: fork.fetch() });
+    const light = await open({ [HONEST]: raft.fetch(), [BYZANTINE]: fork.fetch() });
     const evidence = await evidenceOf(light.sync());
     const wrong: Record<string, unknown> = {
       "the same block twice": { ...evidence, second: evidence.first },
@@ -276,10 +277,11 @@ describe("two histories", () => {
 
 describe.each(["raft", "bft"] as const)("a chain whose producers change, %s", (engine) => {
   const chain = (): ServedChain => chains[engine === "raft" ? "changedRaft" : "changedBft"];
-  const from = (lie?: Lie): Promise<LightClient> => open({ [LIAR]: chain().fetch(lie) }, undefined, engine);
+  const from = (forgery?: Forgery): Promise<LightClient> =>
+    open({ [BYZANTINE]: chain().fetch(forgery) }, undefined, engine);
   const both = async (): Promise<Proof> => (await chain().answer("/v1/proofs/producers")).body as Proof;
   const instead =
-    (body: unknown): Lie =>
+    (body: unknown): Forgery =>
     (path, served) =>
       path.startsWith("/v1/proofs/producers") ? { status: 200, body } : served;
 
@@ -287,7 +289,7 @@ describe.each(["raft", "bft"] as const)("a chain whose producers change, %s", (e
     const light = await from();
     const { head, nodes } = await light.sync();
     expect(head).toMatchObject({ height: 16, id: chain().viewAt(16)?.block.id });
-    expect(nodes).toEqual([{ url: LIAR, height: 16, verdict: "current" }]);
+    expect(nodes).toEqual([{ url: BYZANTINE, height: 16, verdict: "current" }]);
     expect(light.genesis.changes?.map(({ height, next }) => [height, next.producers.length])).toEqual([
       [3, 5],
       [9, 4],
@@ -301,7 +303,7 @@ describe.each(["raft", "bft"] as const)("a chain whose producers change, %s", (e
   });
 
   it("Several nodes can prove the changes at the same time", async () => {
-    const light = await open({ [LIAR]: chain().fetch(), [HONEST]: chain().fetch() }, undefined, engine);
+    const light = await open({ [BYZANTINE]: chain().fetch(), [HONEST]: chain().fetch() }, undefined, engine);
     const { nodes } = await light.sync();
     expect(nodes.map(({ verdict }) => verdict)).toEqual(["current", "current"]);
   });
@@ -313,7 +315,7 @@ describe.each(["raft", "bft"] as const)("a chain whose producers change, %s", (e
       const light = await from(instead({ ...whole, ...change }));
       const error = await errorOf(light.sync());
       expect([error.code, light.head]).toEqual(["NOT_PROVEN", undefined]);
-      return error.details.nodes?.[LIAR] ?? "";
+      return error.details.nodes?.[BYZANTINE] ?? "";
     };
     expect(await without({ changes: [second] })).toContain("a change is missing, or made up");
     expect(await without({ changes: [] })).toContain("no change has introduced");

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Proofs } from "../../../src/node/reads/proofs.ts";
 import { checkEvidence, type ForkEvidence, LightClient } from "../../../src/client/light/index.ts";
 import { chainGenesis, type ChainShape, makeChain, type SetChange } from "../../fixtures/makeChain.ts";
-import { errorOf, type Lie, refused, ServedChain } from "../../fixtures/lyingServer.ts";
+import { errorOf, type Forgery, refused, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { withoutPauses } from "../virtual.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -130,9 +130,9 @@ describe.each(["raft", "bft"] as const)("two certified ways of changing one prod
     expect((await verdict(evidence)).ok).toBe(true);
   });
 
-  it("A change that the earlier producers have not certified is a lie, and not a second history", async () => {
+  it("A change that the earlier producers have not certified is a forgery, and not a second history", async () => {
     const theirs = chain("atOnce");
-    const unsigned: Lie = (path, served) => {
+    const unsigned: Forgery = (path, served) => {
       if (!path.startsWith("/v1/proofs/producers")) return served;
       const body = served.body as { readonly changes: readonly { readonly certificate: string }[] };
       const changes = body.changes.map((each) => ({ ...each, certificate: flipped(each.certificate) }));
@@ -203,12 +203,12 @@ describe("single histories", () => {
     expect((await verdicts(light)).map(([verdict]) => verdict)).toEqual(["current", "current"]);
   });
 
-  it("A node that has deleted the known block is not reported as lying, and another one continues from it", async () => {
+  it("A node that has deleted the known block is not reported as Byzantine, and another one continues from it", async () => {
     const steady = showing(chain("ours"), 6);
     const light = await open({ [OURS]: steady.fetch }, "raft");
     await light.sync();
     steady.newest(12);
-    const gone: Lie = (path, served) => (path.startsWith("/v1/proofs/head") ? refused(410, "BLOCKS_GONE") : served);
+    const gone: Forgery = (path, served) => (path.startsWith("/v1/proofs/head") ? refused(410, "BLOCKS_GONE") : served);
     const nodes = { [THEIRS]: chain("ours").fetch(gone), [OURS]: steady.fetch };
     expect((await verdicts(await open(nodes, "raft", light.state))).map(([verdict]) => verdict)).toEqual([
       "gone",
@@ -229,7 +229,7 @@ describe("single histories", () => {
   it("A proof that starts from another block than requested is not evidence", async () => {
     const light = await open({ [OURS]: chain("ours").fetch() }, "raft");
     await light.sync();
-    const other: Lie = (path, served) =>
+    const other: Forgery = (path, served) =>
       path.startsWith("/v1/proofs/head") ? chain("ours").answer("/v1/proofs/head?from=5") : served;
     const later = await open(
       { [THEIRS]: chain("ours").fetch(other), [OURS]: chain("ours").fetch() },

@@ -9,7 +9,7 @@ import { makeBlockLog } from "../../../src/storage/chain/storedBlocks.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
-import { type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
+import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const CHANGES = 50;
@@ -109,8 +109,8 @@ it("Producers who left and returned prove the head and earlier blocks to a clien
   expect((await light.block(6)).id).toBe(chain.viewAt(6)?.block.id);
   expect((await light.sync()).nodes).toEqual([{ url: URL_OF_IT, height: 12, verdict: "current" }]);
 
-  // A node that leaves out the two sets in between does not make another one look like a liar.
-  const leavesOut: Lie = (path, served) => {
+  // A node that leaves out the two sets in between does not make another one look like a Byzantine node.
+  const leavesOut: Forgery = (path, served) => {
     const body = served.body as { readonly changes: readonly unknown[] };
     return path.startsWith("/v1/proofs/producers?above=0")
       ? { ...served, body: { ...body, changes: body.changes.slice(2) } }

@@ -1,6 +1,7 @@
 /**
- * A node without any key can still lie with true proofs: it answers one question with the answer to another. The light
- * client refuses such an answer or returns the right result, and gets that result whenever one honest node is there.
+ * A node without any key can still mislead with true proofs: it answers one question with the answer to another. The
+ * light client refuses such an answer or returns the right result, and gets that result whenever one honest node is
+ * there.
  */
 import { join } from "node:path";
 import fc from "fast-check";
@@ -70,13 +71,13 @@ afterAll(async () => {
   for (const each of [node, other, kv]) await each.stop();
 });
 
-/** Gives the answer that a liar passes on for a request. */
-type Lie = (asked: URL) => Promise<Answer>;
+/** Gives the answer that a Byzantine node passes on for a request. */
+type Forgery = (asked: URL) => Promise<Answer>;
 
-function open(of: SoleNode, lie: Lie, urls: readonly string[]): Promise<LightClient> {
+function open(of: SoleNode, forgery: Forgery, urls: readonly string[]): Promise<LightClient> {
   const fetch = async (url: string): Promise<Response> => {
     const asked = new URL(url);
-    const { status, text } = await (asked.host === "liar" ? lie(asked) : answerTo(of.url + pathOf(asked)));
+    const { status, text } = await (asked.host === "byzantine" ? forgery(asked) : answerTo(of.url + pathOf(asked)));
     return new Response(text, { status, headers: { "content-type": "application/json" } });
   };
   return LightClient.open(of.genesis, urls, { platform: { fetch, sleep: withoutPauses } });
@@ -85,7 +86,10 @@ function open(of: SoleNode, lie: Lie, urls: readonly string[]): Promise<LightCli
 const pathOf = ({ pathname, search }: URL): string => pathname + search;
 
 /** Changes parameters of the requests for the state. */
-function asking(of: () => SoleNode, changed: (asked: URLSearchParams) => Readonly<Record<string, string | null>>): Lie {
+function asking(
+  of: () => SoleNode,
+  changed: (asked: URLSearchParams) => Readonly<Record<string, string | null>>,
+): Forgery {
   return (asked) => {
     const url = new URL(asked);
     if (url.pathname === "/v1/proofs/state")
@@ -114,7 +118,7 @@ const bounds = fc
   .map(([range, side]) => toBase64Url(range[side as "start" | "end"]));
 const indexes = fc.nat(2);
 
-const lies: fc.Arbitrary<Lie> = fc.oneof(
+const forgeries: fc.Arbitrary<Forgery> = fc.oneof(
   fc.constant(
     asking(
       () => node,
@@ -140,19 +144,19 @@ const lies: fc.Arbitrary<Lie> = fc.oneof(
     ),
   ),
   // An earlier state.
-  fc.constant<Lie>((asked) =>
+  fc.constant<Forgery>((asked) =>
     answerTo(node.url + pathOf(asked), ENTRY_PATHS.includes(pathOf(asked)) ? "before" : "now"),
   ),
   // Another chain, for everything or for all but the head.
   fc.boolean().map(
-    (isAll): Lie =>
+    (isAll): Forgery =>
       (asked) =>
         answerTo((isAll || asked.pathname !== "/v1/proofs/head" ? other : node).url + pathOf(asked)),
   ),
   // Another transaction, or the proof or the body of another block.
   fc
     .tuple(indexes, fc.constantFrom(/(?<=transactions\/)\w+/, /(?<=from=)[1-9]\d*/, /(?<=blocks\/)\d+/))
-    .map(([index, part]): Lie => (asked) => {
+    .map(([index, part]): Forgery => (asked) => {
       const { id, height } = writes[index] as (typeof writes)[number];
       return answerTo(
         node.url + pathOf(asked).replace(part, (found) => (found.length === id.length ? id : `${height}`)),
@@ -199,11 +203,11 @@ const questions: fc.Arbitrary<Question> = fc.oneof(
 describe("A node that answers with the true answer to another question", () => {
   it("is refused or gives the right result, and never keeps an honest node from answering", async () => {
     let refusals = 0;
-    const property = fc.asyncProperty(questions, lies, async ([ask, right], lie) => {
-      const alone = await ask(await open(node, lie, ["http://liar"])).catch((error: unknown) => error);
+    const property = fc.asyncProperty(questions, forgeries, async ([ask, right], forgery) => {
+      const alone = await ask(await open(node, forgery, ["http://byzantine"])).catch((error: unknown) => error);
       if (alone instanceof LightError && alone.code === "NOT_PROVEN") refusals++;
       else expect(alone).toEqual(right());
-      expect(await ask(await open(node, lie, ["http://liar", "http://honest"]))).toEqual(right());
+      expect(await ask(await open(node, forgery, ["http://byzantine", "http://honest"]))).toEqual(right());
     });
     await fc.assert(property, { numRuns: 250 });
     expect(refusals).toBeGreaterThan(30);
@@ -215,9 +219,13 @@ describe("A node that answers with the true answer to another question", () => {
     ["a wider range", () => ({ end: null })],
     ["another key", () => ({ start: toBase64Url(utf8("bob")), end: toBase64Url(utf8("bob\0")) })],
   ])("cannot deny a key of the built-in application by %s", async (_, changed) => {
-    const lie = asking(() => kv, changed);
-    await expect((await open(kv, lie, ["http://liar"])).get("ann")).rejects.toMatchObject({ code: "NOT_PROVEN" });
-    expect(await (await open(kv, lie, ["http://liar", "http://honest"])).get("ann")).toMatchObject({ text: "5000" });
+    const forgery = asking(() => kv, changed);
+    await expect((await open(kv, forgery, ["http://byzantine"])).get("ann")).rejects.toMatchObject({
+      code: "NOT_PROVEN",
+    });
+    expect(await (await open(kv, forgery, ["http://byzantine", "http://honest"])).get("ann")).toMatchObject({
+      text: "5000",
+    });
   });
 });
 
@@ -230,16 +238,16 @@ describe("The newest block that a client knows", () => {
   ])("includes that of %s, so no node takes the client back to the state before", async (_, learn) => {
     await set("free");
     let recorded: string | undefined;
-    let isLying = false;
+    let isReplaying = false;
     const replaying = async (url: string, init: RequestInit): Promise<Response> => {
       if (!url.includes("/v1/proofs/state")) return fetch(url, init);
       recorded ??= await (await fetch(url, init)).text();
-      return isLying ? new Response(recorded) : fetch(url, init);
+      return isReplaying ? new Response(recorded) : fetch(url, init);
     };
     const light = await LightClient.open(kv.genesis, [kv.url], { platform: { fetch: replaying } });
     expect(await light.get("seat")).toMatchObject({ text: "free" });
     await learn(light, (await set("taken")).id);
-    isLying = true;
+    isReplaying = true;
     await expect(light.get("seat")).rejects.toThrow(/shows the state of block \d+, \d+ is known/);
   });
 

@@ -13,7 +13,7 @@ import { newSigner } from "../../../src/client/index.ts";
 import { checkSaved, LightClient } from "../../../src/client/light/index.ts";
 import { verifyEntries, verifyTransaction } from "../../../src/explorer/verify.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { listen } from "../../fixtures/lyingServer.ts";
+import { listen } from "../../fixtures/byzantineServer.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";

@@ -14,7 +14,7 @@ import { ENGINE_RULES } from "../../../chain/versions.ts";
 import { checkSaved, LightClient } from "../../../src/client/light/index.ts";
 import { chainGenesis, makeChain } from "../../fixtures/makeChain.ts";
 import { type Answer, answerOf } from "../../fixtures/commandLine.ts";
-import { listen, ServedChain } from "../../fixtures/lyingServer.ts";
+import { listen, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { FakeNode } from "../../http/fakeNode.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 

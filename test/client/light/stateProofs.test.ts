@@ -1,4 +1,4 @@
-/** Values that the light client accepts, and every lie about the state that docs/proofs.md mentions. */
+/** Values that the light client accepts, and every forgery of the state that docs/proofs.md mentions. */
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,7 +18,7 @@ import { provenRange } from "../../../src/node/reads/provenRange.ts";
 import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
+import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { rangeOf } from "../../fixtures/naiveChain.ts";
 import { naiveStateHash } from "../../fixtures/naiveTree.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -63,7 +63,7 @@ function open(nodes: Readonly<Record<string, (url: string) => Promise<Response>>
 }
 
 /** Lets a node change its proofs of the state. */
-function lying(change: (proof: StateProof) => unknown): Lie {
+function forging(change: (proof: StateProof) => unknown): Forgery {
   return (path, served) => {
     const isState = path.startsWith("/v1/proofs/state") && served.status === 200;
     return isState ? { ...served, body: change(served.body as StateProof) } : served;
@@ -108,21 +108,24 @@ describe("proofs of the state", () => {
     ],
     ["leaves out the tree", (proof: StateProof) => ({ ...proof, tree: "" }), "tree is not part of a tree"],
   ])("A node that %s is refused, and the next one is asked", async (_, change, why) => {
-    const alone = await open({ "http://liar": chains.new.fetch(lying(change)) });
+    const alone = await open({ "http://byzantine": chains.new.fetch(forging(change)) });
     const refused = await alone.get(key).catch((error: LightError) => error);
     expect(refused).toMatchObject({ code: "NOT_PROVEN", message: expect.stringContaining(why) });
-    const light = await open({ "http://liar": chains.new.fetch(lying(change)), "http://honest": chains.new.fetch() });
+    const light = await open({
+      "http://byzantine": chains.new.fetch(forging(change)),
+      "http://honest": chains.new.fetch(),
+    });
     expect(toHex((await light.get(key)).value ?? utf8("none"))).toBe(toHex(value));
   });
 
   it("A node that serves an old state is refused by a client that knows a newer block", async () => {
     const old = chains.old.fetch();
-    const stale: Lie = async (path, served) => {
+    const stale: Forgery = async (path, served) => {
       if (!path.startsWith("/v1/proofs/state")) return served;
       const answer = await old(`http://old${path}`);
       return { status: answer.status, body: await answer.json() };
     };
-    const light = await open({ "http://liar": chains.new.fetch(stale) });
+    const light = await open({ "http://byzantine": chains.new.fetch(stale) });
     await expect(light.get(key)).rejects.toMatchObject({
       code: "NOT_PROVEN",
       message: expect.stringContaining("shows the state of block 12, 16 is known"),

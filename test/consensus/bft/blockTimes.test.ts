@@ -118,7 +118,7 @@ it("The time of a chain that is ahead of the clocks goes on as fast as time pass
   expect(take(naiveChild(genesis, second, at(HOUR_MS / 2)))).toEqual([]);
 });
 
-it("A block above one that only a liar has dated ahead must wait", () => {
+it("A block above one that only a Byzantine producer has dated ahead must wait", () => {
   const ahead = naiveChild(genesis, root, { time: START_TIME + HOUR_MS });
   const { take, voting } = makeVoter(2);
   expect([take(ahead, naiveChild(genesis, ahead, { view: 2 })), voting.deadline]).toEqual([

@@ -80,13 +80,13 @@ describe("the entry that permits a block to open its view", () => {
   it("A report with a false view or height cannot replace the greatest certificate [B8]", () => {
     const forged = (id: string, place: Partial<BlockRef> = {}) => report(3, { view: 4, height: 1_000, id, ...place });
     const others = [report(0, two), report(1, two)];
-    for (const [name, lie, certificate] of [
+    for (const [name, forgery, certificate] of [
       ["block 0", forged(zero.id), new Uint8Array(0)],
       ["an old one", forged(one.id), prepared(one)],
       ["its height alone", forged(one.id, { view: one.view }), prepared(one)],
       ["its view alone", forged(one.id, { height: one.height }), prepared(one)],
     ] as const)
-      expect(open(timeoutEntry(5, [...others, lie], certificate)).ok, name).toBe(false);
+      expect(open(timeoutEntry(5, [...others, forgery], certificate)).ok, name).toBe(false);
     // A valid certificate of the greatest block does not make the forged report valid.
     expect(open(timeoutEntry(5, [...others, forged(one.id)], prepared(two))).ok).toBe(false);
   });

@@ -21,8 +21,8 @@ import { FakeSignatures } from "../../../tools/sim/world/fakeSignatures.ts";
 import { CHAIN_ID, KEYS, naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const keys = new FakeSignatures();
-const LIAR = keys.makeKey("liar");
-const genesis = testGenesis({}, [LIAR, ...KEYS.slice(1, 4)]);
+const BYZANTINE = keys.makeKey("byzantine");
+const genesis = testGenesis({}, [BYZANTINE, ...KEYS.slice(1, 4)]);
 const { configuration } = genesis;
 
 // Two branches of one view fork after block 1: 2a, 3a and 2b, 3b.
@@ -34,17 +34,17 @@ const threeB = naiveChild(genesis, twoB, { view: 1 });
 
 function vote({ view, height, id }: BlockRef, commit = false): SignedVote {
   const ref = { view, height, id };
-  return { commit, vote: ref, signature: keys.sign(LIAR, voteDigest(CHAIN_ID, commit, ref)) };
+  return { commit, vote: ref, signature: keys.sign(BYZANTINE, voteDigest(CHAIN_ID, commit, ref)) };
 }
 function report(view: number, { view: v, height, id }: BlockRef) {
   const content = { view, highQc: { view: v, height, id } };
-  return { ...content, signature: keys.sign(LIAR, viewChangeDigest(CHAIN_ID, content)) };
+  return { ...content, signature: keys.sign(BYZANTINE, viewChangeDigest(CHAIN_ID, content)) };
 }
-/** Header that the liar signed. */
+/** Header that the Byzantine producer signed. */
 function header(fields: { readonly height: number; readonly view: number; readonly time: number }): SignedHeader {
-  const headerBytes = headerMessage.encode({ ...twoA.block.header, ...fields, producer: LIAR });
+  const headerBytes = headerMessage.encode({ ...twoA.block.header, ...fields, producer: BYZANTINE });
   const digest = signingDigest("block", CHAIN_ID, hexBytes(sha256Hex(headerBytes)));
-  return { headerBytes, signature: keys.sign(LIAR, digest) };
+  return { headerBytes, signature: keys.sign(BYZANTINE, digest) };
 }
 const open = (bytes: Uint8Array) => decodeEvidence(bytes, CHAIN_ID, lookupOf(configuration));
 const headerOf = ({ block }: Pick<BlockNode, "block">): Uint8Array => block.headerBytes;
@@ -61,7 +61,7 @@ describe("evidence from two blocks", () => {
   const first = header({ height: 2, view: 1, time: 5 });
 
   it("Two blocks with the same producer, view and height are evidence", () => {
-    expect(proves(evidenceOfBlocks(first, header({ height: 2, view: 1, time: 6 })))).toBe(LIAR);
+    expect(proves(evidenceOfBlocks(first, header({ height: 2, view: 1, time: 6 })))).toBe(BYZANTINE);
   });
 
   it.each([
@@ -82,7 +82,7 @@ describe("evidence from two votes", () => {
     ["of commits at one place", vote(twoA, true), vote(twoB, true), []],
     ["on two branches of a view, with the headers between them", vote(twoB), vote(threeA), [threeA, twoA]],
   ])("Two votes are evidence: %s", (_, first, second, path) => {
-    expect(proves(evidenceOfVotes(LIAR, first, second, path.map(headerOf)))).toBe(LIAR);
+    expect(proves(evidenceOfVotes(BYZANTINE, first, second, path.map(headerOf)))).toBe(BYZANTINE);
   });
 
   it.each([
@@ -95,7 +95,7 @@ describe("evidence from two votes", () => {
     ["a path with a gap", vote(twoB), vote(threeA), [threeA, twoB]],
     ["of two views", vote({ ...twoB, view: 2 }), vote(twoA), []],
   ])("Two votes are not evidence: %s", (_, first, second, path) => {
-    expect(open(evidenceOfVotes(LIAR, first, second, path.map(headerOf))).ok).toBe(false);
+    expect(open(evidenceOfVotes(BYZANTINE, first, second, path.map(headerOf))).ok).toBe(false);
   });
 
   it("Two votes are not evidence against a producer that did not sign them", () => {
@@ -106,7 +106,7 @@ describe("evidence from two votes", () => {
 
 describe("evidence from a view change", () => {
   it("A view change that reports less than its signer has committed is evidence", () => {
-    expect(proves(evidenceOfReport(LIAR, vote(twoA, true), report(2, one)))).toBe(LIAR);
+    expect(proves(evidenceOfReport(BYZANTINE, vote(twoA, true), report(2, one)))).toBe(BYZANTINE);
   });
 
   it.each([
@@ -115,15 +115,15 @@ describe("evidence from a view change", () => {
     ["less than was prepared only", vote(twoA), report(2, one)],
     ["less, for the view of the commit itself", vote(twoA, true), report(1, one)],
   ])("A view change that reports %s is not evidence", (_, commit, asked) =>
-    expect(open(evidenceOfReport(LIAR, commit, asked)).ok).toBe(false),
+    expect(open(evidenceOfReport(BYZANTINE, commit, asked)).ok).toBe(false),
   );
 });
 
 describe("the encoding of evidence", () => {
   it("A piece of evidence contains exactly one kind", () => {
     expect(open(new Uint8Array(0)).ok).toBe(false);
-    const both = evidenceMessage.decode(evidenceOfVotes(LIAR, vote(twoA), vote(twoB), []));
-    const more = evidenceMessage.decode(evidenceOfReport(LIAR, vote(twoA, true), report(2, one)));
+    const both = evidenceMessage.decode(evidenceOfVotes(BYZANTINE, vote(twoA), vote(twoB), []));
+    const more = evidenceMessage.decode(evidenceOfReport(BYZANTINE, vote(twoA, true), report(2, one)));
     if (!both.ok || !more.ok) throw new Error("not even evidence");
     expect(open(evidenceMessage.encode({ ...both.value, ...more.value, twoVotes: both.value.twoVotes! })).ok).toBe(
       false,
@@ -139,7 +139,7 @@ describe("the detector of misbehaviour", () => {
     const ledger = { get: (id: string) => nodes.get(id) } as Ledger;
     const reportEvidence = (bytes: Uint8Array): void => {
       const evidence = open(bytes);
-      found.push(proves(bytes) === LIAR && evidence.ok ? evidence.value.kind : "wrong");
+      found.push(proves(bytes) === BYZANTINE && evidence.ok ? evidence.value.kind : "wrong");
     };
     return { found, misbehaviour: new MisbehaviourDetector({ self: KEYS[1] as string, ledger, reportEvidence }) };
   }
@@ -149,18 +149,18 @@ describe("the detector of misbehaviour", () => {
     ["the higher one first", [threeA, twoB]],
   ])("The detector reports votes on two branches once, %s", (_, blocks) => {
     const { found, misbehaviour } = detector();
-    misbehaviour.vote(LIAR, vote(one));
-    for (const block of blocks) misbehaviour.vote(LIAR, vote(block));
-    misbehaviour.vote(LIAR, vote(threeB));
+    misbehaviour.vote(BYZANTINE, vote(one));
+    for (const block of blocks) misbehaviour.vote(BYZANTINE, vote(block));
+    misbehaviour.vote(BYZANTINE, vote(threeB));
     expect(found).toEqual(["twoVotes"]);
   });
 
   it("The detector reports a view change below a commit, whichever came first", () => {
     for (const order of [0, 1]) {
       const { found, misbehaviour } = detector();
-      if (order === 0) misbehaviour.vote(LIAR, vote(twoA, true));
-      misbehaviour.viewChange(LIAR, report(3, one));
-      if (order === 1) misbehaviour.vote(LIAR, vote(twoA, true));
+      if (order === 0) misbehaviour.vote(BYZANTINE, vote(twoA, true));
+      misbehaviour.viewChange(BYZANTINE, report(3, one));
+      if (order === 1) misbehaviour.vote(BYZANTINE, vote(twoA, true));
       expect(found).toEqual(["lessReported"]);
     }
   });
@@ -168,19 +168,19 @@ describe("the detector of misbehaviour", () => {
   it("The detector accepts votes on one branch in any order, and true view changes", () => {
     const { found, misbehaviour } = detector();
     for (const commit of [false, true])
-      for (const block of [twoA, one, threeA, twoA]) misbehaviour.vote(LIAR, vote(block, commit));
-    misbehaviour.viewChange(LIAR, report(2, threeA));
+      for (const block of [twoA, one, threeA, twoA]) misbehaviour.vote(BYZANTINE, vote(block, commit));
+    misbehaviour.viewChange(BYZANTINE, report(2, threeA));
     expect(found).toEqual([]);
   });
 
   it("The detector ignores votes whose view or height differs from those of their block", () => {
     const { found, misbehaviour } = detector();
     for (const commit of [false, true]) {
-      misbehaviour.vote(LIAR, vote({ view: 1, height: threeA.height, id: twoA.id }, commit));
-      misbehaviour.vote(LIAR, vote({ view: 1, height: threeA.height + 5, id: threeA.id }, commit));
-      misbehaviour.vote(LIAR, vote({ view: 7, height: twoA.height, id: twoB.id }, commit));
+      misbehaviour.vote(BYZANTINE, vote({ view: 1, height: threeA.height, id: twoA.id }, commit));
+      misbehaviour.vote(BYZANTINE, vote({ view: 1, height: threeA.height + 5, id: threeA.id }, commit));
+      misbehaviour.vote(BYZANTINE, vote({ view: 7, height: twoA.height, id: twoB.id }, commit));
     }
-    misbehaviour.vote(LIAR, vote(twoA));
+    misbehaviour.vote(BYZANTINE, vote(twoA));
     expect(found).toEqual([]);
   });
 

@@ -37,7 +37,7 @@ describe("quorums, of which any two share an honest producer", () => {
     [7, 5, 2],
     [10, 7, 3],
     [100, 67, 33],
-  ])("A set of %i producers has quorums of %i, with up to %i liars", (n, quorum, faults) => {
+  ])("A set of %i producers has quorums of %i, with up to %i Byzantine producers", (n, quorum, faults) => {
     const set = makeConfiguration(Array.from({ length: n }, (_, i) => `${i}`.padStart(64, "0")));
     expect([quorumOf(set), faultsOf(set)]).toEqual([quorum, faults]);
     expect(2 * quorum - n).toBeGreaterThan(faults);

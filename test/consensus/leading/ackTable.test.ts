@@ -58,16 +58,16 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
           if (news) best.set(signer, node);
         }
         const holders = (height: number): number => [...best.values()].filter((node) => node.height >= height).length;
-        const decided = nodes.filter((node) => holders(node.height) >= MAJORITY).at(-1);
-        expect(table.committed(nodes.at(-1) as BlockNode, 0)?.id).toBe(decided?.id);
-        if (decided === undefined) return;
+        const committed = nodes.filter((node) => holders(node.height) >= MAJORITY).at(-1);
+        expect(table.committed(nodes.at(-1) as BlockNode, 0)?.id).toBe(committed?.id);
+        if (committed === undefined) return;
 
-        const bytes = table.certificate(decided, SIGNATURES) as Uint8Array;
+        const bytes = table.certificate(committed, SIGNATURES) as Uint8Array;
         const certificate = decodeCertificate(bytes, CHAIN_ID, lookupOf(genesis.configuration));
         if (!certificate.ok) throw new Error(certificate.error.detail);
-        expect([certificate.value.id, certificate.value.claims.length]).toEqual([decided.id, MAJORITY]);
+        expect([certificate.value.id, certificate.value.claims.length]).toEqual([committed.id, MAJORITY]);
         for (const { key, signature } of certificate.value.claims) {
-          const of = key === SELF ? decided : (best.get(key) as BlockNode);
+          const of = key === SELF ? committed : (best.get(key) as BlockNode);
           expect(signature).toEqual(fakeSignature(key + of.id));
         }
       }),
@@ -87,14 +87,14 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
 
   it("A certificate takes the next ack in place of one with a wrong signature [S14]", () => {
     const table = new AckTable();
-    const [decided, above] = [nodes[2] as BlockNode, nodes[5] as BlockNode];
-    table.record(KEYS[1] as string, { node: decided, signature: fakeSignature("garbled") });
-    for (const key of [KEYS[2], KEYS[3]]) table.record(key as string, ack(key as string, decided));
-    expect(table.committed(decided, 0)?.id).toBe(decided.id);
-    expect(table.certificate(decided, SIGNATURES)).toBeUndefined();
+    const [committed, above] = [nodes[2] as BlockNode, nodes[5] as BlockNode];
+    table.record(KEYS[1] as string, { node: committed, signature: fakeSignature("garbled") });
+    for (const key of [KEYS[2], KEYS[3]]) table.record(key as string, ack(key as string, committed));
+    expect(table.committed(committed, 0)?.id).toBe(committed.id);
+    expect(table.certificate(committed, SIGNATURES)).toBeUndefined();
     table.record(KEYS[4] as string, ack(KEYS[4] as string, above));
     const certificate = decodeCertificate(
-      table.certificate(decided, SIGNATURES) as Uint8Array,
+      table.certificate(committed, SIGNATURES) as Uint8Array,
       CHAIN_ID,
       lookupOf(genesis.configuration),
     );
@@ -103,14 +103,14 @@ describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
 
   it("A repeated ack replaces one with a wrong signature, and no other [S14]", () => {
     const table = new AckTable();
-    const [decided] = nodes as [BlockNode];
+    const [committed] = nodes as [BlockNode];
     const [first, second, third] = KEYS.slice(1) as [string, string, string];
-    table.record(first, { node: decided, signature: fakeSignature("garbled") });
-    expect(table.record(first, ack(first, decided))).toBe(false);
-    for (const key of [second, third]) table.record(key, ack(key, decided));
-    expect(table.certificate(decided, SIGNATURES)).toBeUndefined();
-    expect(table.record(second, ack(second, decided))).toBe(false);
-    expect(table.record(first, ack(first, decided))).toBe(true);
-    expect(table.certificate(decided, SIGNATURES)).toBeDefined();
+    table.record(first, { node: committed, signature: fakeSignature("garbled") });
+    expect(table.record(first, ack(first, committed))).toBe(false);
+    for (const key of [second, third]) table.record(key, ack(key, committed));
+    expect(table.certificate(committed, SIGNATURES)).toBeUndefined();
+    expect(table.record(second, ack(second, committed))).toBe(false);
+    expect(table.record(first, ack(first, committed))).toBe(true);
+    expect(table.certificate(committed, SIGNATURES)).toBeDefined();
   });
 });

@@ -12,7 +12,7 @@ const SETS = singleSet(makeConfiguration([SELF, B, C]));
 
 class Leader {
   now = 1_000;
-  decided: number | undefined = 7;
+  committed: number | undefined = 7;
   readonly rounds = new HeartbeatRounds((key) => key === SELF);
   readonly begun: number[] = [];
   readonly answers: { reads: readonly number[]; height: number | undefined }[] = [];
@@ -22,7 +22,7 @@ class Leader {
       readAnswered: (reads, height) => void this.answers.push({ reads, height }),
     },
     {
-      committedHeight: () => this.decided,
+      committedHeight: () => this.committed,
       beginRound: () => {
         const round = this.rounds.begin();
         this.begun.push(round);
@@ -54,7 +54,7 @@ describe("linearizable reads [R2]", () => {
     leader.reads.add(1);
     leader.reads.add(2);
     leader.reads.add(3);
-    leader.decided = 9;
+    leader.committed = 9;
     leader.reply(B, 1);
     expect(leader.answers).toEqual([{ reads: [1], height: 7 }]);
     expect(leader.begun).toEqual([1]);
@@ -67,13 +67,13 @@ describe("linearizable reads [R2]", () => {
 
   it("Reads wait until a block of the leader's view is committed", () => {
     const leader = new Leader();
-    leader.decided = undefined;
+    leader.committed = undefined;
     leader.reads.add(1);
     leader.rounds.begin();
     leader.reply(B, 1);
     leader.reply(C, 1);
     expect([leader.begun, leader.answers, leader.reads.deadline]).toEqual([[], [], Number.POSITIVE_INFINITY]);
-    leader.decided = 8;
+    leader.committed = 8;
     leader.reads.proceed();
     leader.reply(B, 2);
     expect(leader.answers).toEqual([{ reads: [1], height: 8 }]);

@@ -12,7 +12,7 @@ const [SELF, B, C] = KEYS as [string, string, string];
 const FROM = 2 ** 48;
 
 /** Ledger with uncommitted blocks of these views at heights 1, 2 and so on. */
-function undecided(...views: readonly number[]): Ledger {
+function uncommitted(...views: readonly number[]): Ledger {
   const { ledger } = makeLedger(testGenesis());
   for (const view of views) {
     const time = START_TIME + 10 + ledger.head.height;
@@ -27,24 +27,24 @@ function undecided(...views: readonly number[]): Ledger {
 function givenUp(ledger: Ledger, refused: Record<string, number>, mayAck: readonly string[] = []): number | undefined {
   const refusals = new Refusals();
   for (const [key, height] of Object.entries(refused)) expect(refusals.answered(key, FROM + height)).toBe(true);
-  return refusals.undecidable({ ledger, self: SELF }, 2, (key) => mayAck.includes(key))?.height;
+  return refusals.uncommittable({ ledger, self: SELF }, 2, (key) => mayAck.includes(key))?.height;
 }
 
 describe("a leader whose blocks are refused", () => {
   it("The leader abandons the lowest block that no majority can accept any more", () => {
-    expect(givenUp(undecided(2, 2, 2), { [B]: 2, [C]: 3 }, [B, C])).toBe(3);
-    expect(givenUp(undecided(2, 2, 2), { [B]: 2, [C]: 1 }, [B, C])).toBe(2);
+    expect(givenUp(uncommitted(2, 2, 2), { [B]: 2, [C]: 3 }, [B, C])).toBe(3);
+    expect(givenUp(uncommitted(2, 2, 2), { [B]: 2, [C]: 1 }, [B, C])).toBe(2);
   });
 
   it("The leader keeps a block while the other producers may be a majority", () => {
-    expect(givenUp(undecided(2, 2), { [B]: 1 }, [C])).toBeUndefined();
-    expect(givenUp(undecided(2, 2), {}, [])).toBeUndefined();
+    expect(givenUp(uncommitted(2, 2), { [B]: 1 }, [C])).toBeUndefined();
+    expect(givenUp(uncommitted(2, 2), {}, [])).toBeUndefined();
   });
 
   it("Silent producers count against a block of the leader's own view, but not against an earlier one", () => {
-    expect(givenUp(undecided(2, 2), { [B]: 1 })).toBe(1);
-    expect(givenUp(undecided(1, 2), { [B]: 1 })).toBe(2);
-    expect(givenUp(undecided(1, 2), { [B]: 1, [C]: 1 })).toBe(1);
+    expect(givenUp(uncommitted(2, 2), { [B]: 1 })).toBe(1);
+    expect(givenUp(uncommitted(1, 2), { [B]: 1 })).toBe(2);
+    expect(givenUp(uncommitted(1, 2), { [B]: 1, [C]: 1 })).toBe(1);
   });
 });
 

@@ -47,8 +47,8 @@ const KINDS = [
   "allow",
   "applyOther",
   "undo",
-  "decide",
-  "decide",
+  "commit",
+  "commit",
 ] as const;
 const operation = fc.record({ kind: fc.constantFrom(...KINDS), n: fc.nat(15), m: fc.nat(15) });
 
@@ -147,9 +147,9 @@ class Comparison {
         pool.blockUndone(node, this.time);
         return this.apply({ kind: "giveUp", n, m });
       }
-      case "decide": {
+      case "commit": {
         const node = this.applied.shift();
-        if (node !== undefined) this.#decide(node);
+        if (node !== undefined) this.#commit(node);
       }
     }
   }
@@ -199,7 +199,7 @@ class Comparison {
     held.forEach((each, index) => this.model.has(each) && expect(each.place).toEqual({ height: node.height, index }));
   }
 
-  #decide(node: BlockNode): void {
+  #commit(node: BlockNode): void {
     const done = this.#inBlock(node).map(([each]) => each);
     const { time } = node.block.header;
     const expired = [...this.model]

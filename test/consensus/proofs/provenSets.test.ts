@@ -10,7 +10,7 @@ import { encodeQuorumCertificate } from "../../../consensus/bft/certificates.ts"
 import { type ChangeProof, checkProducersProof, makeProducersProof } from "../../../consensus/proofs/producersProof.ts";
 import { checkBlockProof, makeBlockProof, type TrustedGenesis, trustedWith } from "../../../consensus/proofs/proofs.ts";
 import { provenSets, replacedAt, setsProving } from "../../../consensus/proofs/provenSets.ts";
-import { conditionOf, decidedText } from "../../../src/client/light/condition.ts";
+import { conditionOf, committedText } from "../../../src/client/light/condition.ts";
 import { concatBytes, hexBytes, toHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { CHAIN_ID, fakeSignature, KEYS, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
@@ -24,7 +24,7 @@ describe("proven producer sets by height", () => {
   const change = { height: 5, next: SECOND };
   const joint = jointSets(FIRST, SECOND, 5);
 
-  it("The old set decides up to the block that begins the change, then both, and then the new set", () => {
+  it("The old set commits up to the block that begins the change, then both, and then the new set", () => {
     const named = provenSets(FIRST, [change]);
     const heights = (hash: string): number[] =>
       [1, 4, 5, 6, 7, 100].filter((height) => named(hash, height) !== undefined);
@@ -33,7 +33,7 @@ describe("proven producer sets by height", () => {
     expect(heights(SECOND.hash)).toEqual([7, 100]);
   });
 
-  it("The two sets of a change decide only up to the next change", () => {
+  it("The two sets of a change commit only up to the next change", () => {
     const named = provenSets(FIRST, [change, { height: 9, next: THIRD }]);
     expect([9, 10].map((height) => named(joint.hash, height) !== undefined)).toEqual([true, false]);
     expect([9, 10].map((height) => named(SECOND.hash, height) !== undefined)).toEqual([true, false]);
@@ -118,7 +118,7 @@ describe("a chain of Raft that goes on with BFT", () => {
     return checked.ok ? checked.value : checked.error;
   }
 
-  it("A proof names the engine that decided the block, and the one that decided the certified block", () => {
+  it("A proof names the engine that committed the block, and the one that committed the certified block", () => {
     expect(check(begins, begins, acksOf(begins, FIRST.producers), genesis)).toMatchObject({
       engine: "raft",
       certifiedEngine: "raft",
@@ -134,7 +134,7 @@ describe("a chain of Raft that goes on with BFT", () => {
 
   it("Producers who go on with the old engine above its last block prove nothing", () => {
     const proposed = { nextConfiguration: BFT.hash };
-    const lies: readonly (readonly [Made, Uint8Array])[] = [
+    const forgeries: readonly (readonly [Made, Uint8Array])[] = [
       ...[FIRST, joint, BFT].map(({ hash }): [Made, Uint8Array] => {
         const block = child(above, { configuration: hash, time: 5 });
         return [block, acksOf(block, FIRST.producers)];
@@ -144,7 +144,7 @@ describe("a chain of Raft that goes on with BFT", () => {
       // A carrier is never irreversible, whoever has signed it [E1].
       [child(above, { configuration: joint.hash, ...proposed }), new Uint8Array(0)],
     ];
-    for (const [block, certificate] of lies) {
+    for (const [block, certificate] of forgeries) {
       const signed = certificate.length > 0 ? certificate : acksOf(block, joint.members);
       expect(check(block, block, signed)).toMatchObject({ field: "certificate" });
     }
@@ -156,23 +156,23 @@ describe("a chain of Raft that goes on with BFT", () => {
     expect(known().changes?.[0]?.next.engine).toBe("bft");
     for (const engine of ["raft", "vsr", "paxos", "", 2, undefined]) {
       const { engine: _, ...rest } = change as ChangeProof;
-      const lie = { ...proof, changes: [{ ...rest, ...(engine !== undefined && { engine }) }] };
-      expect(checkProducersProof(lie, genesis), `${engine}`).toMatchObject({ ok: false });
+      const forgery = { ...proof, changes: [{ ...rest, ...(engine !== undefined && { engine }) }] };
+      expect(checkProducersProof(forgery, genesis), `${engine}`).toMatchObject({ ok: false });
     }
   });
 
   it("A block that proposes no producers proves no change", () => {
     const plain = child(ZERO, { configuration: FIRST.hash });
     const certificate = acksOf(plain, FIRST.producers);
-    const lie = makeProducersProof(CHAIN_ID, 0, [{ ...material, headerBytes: plain.bytes, certificate }]);
-    const changes = [{ ...lie.changes[0], producers: [], engine: undefined }].map(({ engine: _, ...rest }) => rest);
-    expect(checkProducersProof({ ...lie, changes }, genesis)).toMatchObject({
+    const forgery = makeProducersProof(CHAIN_ID, 0, [{ ...material, headerBytes: plain.bytes, certificate }]);
+    const changes = [{ ...forgery.changes[0], producers: [], engine: undefined }].map(({ engine: _, ...rest }) => rest);
+    expect(checkProducersProof({ ...forgery, changes }, genesis)).toMatchObject({
       ok: false,
       error: { field: "changes[0].producers" },
     });
   });
 
-  it("What producers signed while they were trusted not to lie counts no more when they may lie", () => {
+  it("What producers signed while they were trusted counts no more when they may be Byzantine", () => {
     const changedTo = (from: EngineName, to: EngineName): number | undefined => {
       const next = makeConfiguration(FIRST.producers, { rules: 4 }, to);
       const upgraded = makeConfiguration(FIRST.producers, { rules: 4 });
@@ -185,11 +185,11 @@ describe("a chain of Raft that goes on with BFT", () => {
 
   it("The words for a proof say whom one has to trust", () => {
     const later = { engine: "raft", certifiedEngine: "bft", certifiedHeight: 3 } as const;
-    expect(decidedText(later, known())).toBe(
+    expect(committedText(later, known())).toBe(
       "by raft, and confirmed by bft in block 3. The proof is " +
         "reliable if fewer than a third of the producers are Byzantine, and none was Byzantine before the change to bft in block 1",
     );
-    expect(decidedText({ ...later, certifiedEngine: "raft" }, genesis)).toBe(
+    expect(committedText({ ...later, certifiedEngine: "raft" }, genesis)).toBe(
       "by raft. The proof is reliable if no producer is Byzantine (crashes do no harm)",
     );
     expect(conditionOf("bft", { ...genesis, engine: "bft" })).toBe("fewer than a third of the producers are Byzantine");

@@ -31,7 +31,7 @@ function found(first: ShownChain, second: ShownChain): string {
   return verdicts[0] as string;
 }
 
-it("A producer set that has signed its own end decides nothing above it", () => {
+it("A producer set that has signed its own end commits nothing above it", () => {
   expect(found(chain(1_000_000), chain(129, end(10)))).toBe("first");
   expect(found(chain(500, end(10)), chain(90, end(10), end(40, THIRD)))).toBe("first");
 });

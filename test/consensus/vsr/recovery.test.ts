@@ -20,8 +20,8 @@ const ref = (view: number, height: number) => ({ view, height, id: "00".repeat(3
 const LEDGER = {
   get: () => ({ sets: SETS, setsAfter: SETS }),
   head: { ...ref(2, 7), sets: SETS, setsAfter: SETS },
-  isDeciding: () => true,
-} as unknown as Pick<Ledger, "get" | "head" | "isDeciding">;
+  isVoter: () => true,
+} as unknown as Pick<Ledger, "get" | "head" | "isVoter">;
 const NEVER = new Incarnations([]);
 
 describe("requests for another view (StartViewChange)", () => {
@@ -65,7 +65,7 @@ describe("messages of a view change (DoViewChange) [V1] [V2]", () => {
     expect(messages.best(A, SETS)).toMatchObject(ref(2, 9));
   });
 
-  it("Majorities of all deciding sets are needed", () => {
+  it("Majorities of all voting sets are needed", () => {
     const five = singleSet(makeConfiguration([A, B, C, D, E]));
     const joint = jointSets(configuration, makeConfiguration([D, E]), 1);
     for (const [sets, best] of [
@@ -180,13 +180,13 @@ describe("recovery of a replica [V2]", () => {
   });
 
   it("The answer of a producer counts no more when blocks show that it was removed [P3]", () => {
-    const deciding = new Set([A, B, C, D]);
-    const exchange = new RecoveryExchange({ ...LEDGER, isDeciding: (key) => deciding.has(key) }, A, 5);
+    const voters = new Set([A, B, C, D]);
+    const exchange = new RecoveryExchange({ ...LEDGER, isVoter: (key) => voters.has(key) }, A, 5);
     const view = viewOf(B);
     exchange.answered(C, answer(view, undefined, 0));
     exchange.answered(B, answer(view, 9, 0));
     exchange.answered(D, answer(view, 1));
-    deciding.delete(D);
+    voters.delete(D);
     exchange.answered(C, answer(view));
     expect(exchange.answered(B, answer(view, 9))).toEqual({ view, head: ref(view, 9) });
   });

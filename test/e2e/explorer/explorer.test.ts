@@ -1,5 +1,5 @@
 /**
- * The explorer page in Chromium, with a live network under Raft and BFT, and with a server that lies. The page says
+ * The explorer page in Chromium, with a live network under Raft and BFT, and with a Byzantine server. The page says
  * which check failed, and shows all that comes from a server as text.
  */
 import { spawnSync } from "node:child_process";
@@ -21,7 +21,7 @@ import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.t
 import { NetworkProcesses } from "../../../tools/network/processes.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { type Lie, ServedChain } from "../../fixtures/lyingServer.ts";
+import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { FakeNode } from "../../http/fakeNode.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -166,15 +166,15 @@ describe.skipIf(CHROMIUM === undefined)(
       300_000,
     );
 
-    describe("over a server that lies", () => {
+    describe("over a Byzantine server", () => {
       let chain: ServedChain;
       let id: string;
-      let lie: Lie | undefined;
+      let forgery: Forgery | undefined;
       let server: Server;
 
       beforeAll(async () => {
-        await makeChain(join(root, "lied"), SMALL_CHAIN);
-        chain = new ServedChain(join(root, "lied"), chainGenesis());
+        await makeChain(join(root, "forged"), SMALL_CHAIN);
+        chain = new ServedChain(join(root, "forged"), chainGenesis());
         id = toHex(chain.viewAt(7)?.block.transactionIds.slice(32, 64) as Uint8Array);
         server = createServer(
           (request, response) =>
@@ -189,7 +189,7 @@ describe.skipIf(CHROMIUM === undefined)(
         chain.close();
       });
 
-      /** Serves the page as a node does, and the answers of the liar. */
+      /** Serves the page as a node does, and the answers of the Byzantine node. */
       async function serve(path: string): Promise<[number, string, string | Buffer]> {
         const [file, type] = PAGE_FILES[path] ?? [];
         if (file !== undefined && type !== undefined) return [200, type, builtFile(file)?.bytes ?? ""];
@@ -198,9 +198,9 @@ describe.skipIf(CHROMIUM === undefined)(
         if (path === `/v1/transactions/${id}`) return [200, "application/json", JSON.stringify(told())];
         if (path === "/v1/genesis") {
           const honest = { status: 200, body: chainGenesis().value };
-          return [200, "application/json", JSON.stringify((await lie?.(path, honest))?.body ?? honest.body)];
+          return [200, "application/json", JSON.stringify((await forgery?.(path, honest))?.body ?? honest.body)];
         }
-        const answered = await chain.fetch(lie)(`http://node${path}`);
+        const answered = await chain.fetch(forgery)(`http://node${path}`);
         return [answered.status, "application/json", await answered.text()];
       }
 
@@ -214,7 +214,7 @@ describe.skipIf(CHROMIUM === undefined)(
 
       /** Changes one member of the proof. */
       const member =
-        (name: string, change: (value: unknown) => unknown): Lie =>
+        (name: string, change: (value: unknown) => unknown): Forgery =>
         (path, served) => {
           if (!path.startsWith("/v1/transactions/")) return served;
           const body = served.body as { readonly proof: Record<string, unknown> };
@@ -227,10 +227,10 @@ describe.skipIf(CHROMIUM === undefined)(
         return text.slice(0, at) + (text[at] === "A" ? "B" : "A") + text.slice(at + 1);
       };
       const withoutOne = (value: unknown): unknown => (value as unknown[]).slice(1);
-      const another: Lie = (path, served) =>
+      const another: Forgery = (path, served) =>
         path === "/v1/genesis" ? { ...served, body: { ...(served.body as object), name: "another" } } : served;
 
-      it.each<[string, Lie | undefined, Record<string, string>, RegExp]>([
+      it.each<[string, Forgery | undefined, Record<string, string>, RegExp]>([
         ["nothing", undefined, ALL_HOLD, /^verified in/],
         ["the genesis", another, { genesis: "fails", certificates: "waits" }, /not proven/],
         ["a signature", member("certificate", flipped), { certificates: "fails", inclusion: "waits" }, /not proven/],
@@ -239,7 +239,7 @@ describe.skipIf(CHROMIUM === undefined)(
         ["the way to the certified block", member("historyPath", withoutOne), { inclusion: "fails" }, /not proven/],
         ["the receipt", member("receipt", flipped), { inclusion: "waits", receipt: "fails" }, /not proven/],
       ])("about %s: the page says so", async (_, how, steps, words) => {
-        lie = how;
+        forgery = how;
         const { port } = server.address() as AddressInfo;
         const { page } = await open(`http://127.0.0.1:${port}/#/tx/${id}`);
         expect(await verify(page)).toMatchObject(steps);
@@ -254,7 +254,7 @@ describe.skipIf(CHROMIUM === undefined)(
         ) as [string, string, string];
 
         beforeAll(async () => {
-          lie = undefined;
+          forgery = undefined;
           mkdirSync(dir);
           writeFileSync(genesis, JSON.stringify(chainGenesis().value));
           writeFileSync(pageFile, builtFile("proof.html")?.bytes ?? "");

@@ -17,7 +17,7 @@ it.skipIf(CHROMIUM === undefined)(
     const payload = encodeKvPayload([{ kind: "put", key: utf8("a"), value: utf8("b") }]);
     const transaction = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: NOW });
     const { id } = node.add(transaction);
-    node.decide();
+    node.finalize();
     const server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT, token: undefined });
     const strays: string[] = [];
     const proxy = createServer((asked, reply) => {
@@ -38,7 +38,7 @@ it.skipIf(CHROMIUM === undefined)(
       await page.goto(start);
       await page.locator('#blocks a[href="#/block/1"]').waitFor();
       node.add();
-      node.decide();
+      node.finalize();
       await page.locator('#blocks a[href="#/block/2"]').waitFor();
       for (const view of ["keys", "transactions", "producers", "network", "forks", `block/${id}`]) {
         await page.goto(`${start}#/${view}`);

@@ -33,7 +33,7 @@ describe.skipIf(CHROMIUM === undefined)(
       const nonce = new Uint8Array(16).fill(++made);
       const bytes = encodeTransaction({ payload: encodeKvPayload([operation]), nonce, expiresAt: NOW });
       node.add(bytes);
-      node.decide();
+      node.finalize();
       return toHex(transactionId(bytes));
     }
     const put = (key: string, value: string): string => add({ kind: "put", key: utf8(key), value: utf8(value) });
@@ -104,18 +104,18 @@ describe.skipIf(CHROMIUM === undefined)(
       await page.context().close();
     });
 
-    it("sees by itself when a transaction is decided", async () => {
+    it("sees by itself when a transaction is committed", async () => {
       const id = put("a", "b");
-      let isDecided = false;
+      let isCommitted = false;
       await open("");
       // The page has loaded its first view.
       await page.locator("#charts figure").first().waitFor();
       await page.route(`**/v1/transactions/${id}`, (route) =>
-        isDecided ? route.continue() : route.fulfill({ json: { id, status: "pending" } }),
+        isCommitted ? route.continue() : route.fulfill({ json: { id, status: "pending" } }),
       );
       await page.goto(`${server.url}/#/tx/${id}`);
       await page.locator("h2", { hasText: "is waiting for a block" }).waitFor();
-      isDecided = true;
+      isCommitted = true;
       await page.locator("h2", { hasText: "a was set to b" }).waitFor();
       await page.context().close();
     });

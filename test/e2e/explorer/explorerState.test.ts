@@ -18,7 +18,7 @@ import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
-import { ServedChain } from "../../fixtures/lyingServer.ts";
+import { ServedChain } from "../../fixtures/byzantineServer.ts";
 import { appOf, FakeNode } from "../../http/fakeNode.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 

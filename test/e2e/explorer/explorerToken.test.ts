@@ -22,7 +22,7 @@ it.skipIf(CHROMIUM === undefined)(
       await page.locator("#status .good", { hasText: "synced" }).waitFor();
       await page.locator('#blocks a[href="#/block/0"]').waitFor();
       node.add();
-      node.decide();
+      node.finalize();
       await page.locator('#blocks a[href="#/block/1"]').waitFor();
     } finally {
       await browser.close();

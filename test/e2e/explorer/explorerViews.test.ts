@@ -38,7 +38,7 @@ describe.skipIf(CHROMIUM === undefined)(
         { key: SILENT_ONE, name: MARKUP, address: "", state: "faulty", because: "silent", since: NOW },
       ];
       for (let i = 0; i < 3; i++) node.add();
-      node.decide();
+      node.finalize();
       server = await serve(node);
     });
     afterAll(async () => {
@@ -163,7 +163,7 @@ describe.skipIf(CHROMIUM === undefined)(
         const payload = encodeKvPayload([{ kind: "put", key: utf8(key), value: utf8("paid") }]);
         served.add(encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: NOW }));
       }
-      served.decide();
+      served.finalize();
       const page = await open("#/find/invoice%20117", await serve(served));
       await page.locator("#shown .does").first().waitFor();
       const [first, second] = await page.locator("#shown .does").allInnerTexts();
@@ -189,7 +189,7 @@ describe.skipIf(CHROMIUM === undefined)(
       const payload = utf8(JSON.stringify({ open: { id: "ticket-7", title: "It leaks" } }));
       const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: NOW });
       tickets.add(bytes);
-      tickets.decide();
+      tickets.finalize();
       tickets.receipt = utf8(JSON.stringify({ ok: true, events: [{ opened: { id: "ticket-7" } }] }));
       const key = fromBinaryString(collectionPrefix("byId") + encodeKey("ticket-7"));
       tickets.state.set("ticket-7", { key, value: utf8('{"title":"It leaks"}') });
@@ -229,7 +229,7 @@ describe.skipIf(CHROMIUM === undefined)(
       const signed = { author, signature: new Uint8Array(64) };
       const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: NOW, ...signed });
       served.add(bytes);
-      served.decide();
+      served.finalize();
       served.put(utf8("Order/1"), utf8("apples"), 1);
       const page = await open("", await serve(served));
       for (const [what, title, text] of [

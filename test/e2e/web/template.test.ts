@@ -109,7 +109,7 @@ test.skipIf(CHROMIUM === undefined)(
     const refusals = ["INVALID_ARGUMENT", "INVALID_ARGUMENT"];
     expect(used).toEqual({ keys: 1, isExtractable: false, ann, refusals, isKept: false, long: 2 + 1 });
 
-    // A node that lies changes the list, and cannot prove the change.
+    // A Byzantine node changes the list, and cannot prove the change.
     await second.route("**/v1/query/current*", async (route) => {
       const response = await route.fetch();
       await route.fulfill({ response, body: (await response.text()).replace("Welcome", "Forged") });

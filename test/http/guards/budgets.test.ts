@@ -67,7 +67,7 @@ function makeNode(name = "kv"): FakeNode {
   const node = new FakeNode(testGenesis({ application: { name, initialState: {} } }));
   node.add(PUT);
   node.add(PUT);
-  node.decide();
+  node.finalize();
   node.put(utf8("greeting"), utf8("hello"));
   const proof = { entries: [] } as never;
   node.blockProof = node.headProof = node.producersProof = node.stateProof = async () => ({ proof });
@@ -323,7 +323,7 @@ describe("Answers", () => {
     const begun = vi.spyOn(node, "firstHeight");
     proven.resolve();
     node.add();
-    node.decide();
+    node.finalize();
     await until(() => begun.mock.calls.length >= STREAMS_MAX);
     await turns();
     expect((await new Client(app, true, head("GET", "/v1/stream")).answered()).status).toBe(200);

@@ -1,6 +1,6 @@
 /**
- * BFT producers, one a liar, over the product's own rules of voting and of changing the producers (docs/design/protocol.md, sections
- * 4 and 7; more: `npm run model bft`).
+ * BFT producers, one Byzantine, over the product's own rules of voting and of changing the producers
+ * (docs/design/protocol.md, sections 4 and 7; more: `npm run model bft`).
  */
 import { describe, expect, it } from "vitest";
 import { MODEL_MUTATIONS } from "./mutations.ts";
@@ -9,16 +9,22 @@ import { searchRuns } from "./search.ts";
 import { FAST, FAST_RUNS, LARGE, MAX_WORLDS, MUTATION_RUNS } from "./searches.ts";
 import { Model } from "./world.ts";
 
-describe("no two conflicting blocks are decided", () => {
-  it.each(FAST)("in any world of $views views and $blocks blocks, producer sets $sets, liar: $liar", (bounds) => {
-    const { isWhole, counterexample } = searchAll(new Model(bounds), MAX_WORLDS);
-    expect(counterexample).toBeUndefined();
-    expect(isWhole).toBe(true);
-  });
+describe("no two conflicting blocks are committed", () => {
+  it.each(FAST)(
+    "in any world of $views views and $blocks blocks, producer sets $sets, Byzantine: $byzantine",
+    (bounds) => {
+      const { isWhole, counterexample } = searchAll(new Model(bounds), MAX_WORLDS);
+      expect(counterexample).toBeUndefined();
+      expect(isWhole).toBe(true);
+    },
+  );
 
-  it.each(FAST_RUNS)("in drawn runs of $views views and $blocks blocks, producer sets $sets, liar: $liar", (bounds) => {
-    expect(searchRuns(new Model(bounds), 1_000, 1).counterexample).toBeUndefined();
-  });
+  it.each(FAST_RUNS)(
+    "in drawn runs of $views views and $blocks blocks, producer sets $sets, Byzantine: $byzantine",
+    (bounds) => {
+      expect(searchRuns(new Model(bounds), 1_000, 1).counterexample).toBeUndefined();
+    },
+  );
 });
 
 describe("a broken rule is found", () => {

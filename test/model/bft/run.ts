@@ -1,12 +1,12 @@
 /**
- * `npm run model bft`: the voting rules of BFT, every order of everything with four producers, one a liar, within the bounds
- * of `searches.ts`; then drawn runs through larger worlds, in some of which the producers change; then each mutation, which
- * must be found.
+ * `npm run model bft`: the voting rules of BFT, every order of everything with four producers, one Byzantine, within
+ * the bounds of `searches.ts`; then drawn runs through larger worlds, in some of which the producers change; then each
+ * mutation, which must be found.
  *
  *     npm run model bft                  all of it, minutes
  *     npm run model bft -- --runs 50000  so many drawn runs of each larger world
  *
- * Exit 1 when two decided blocks conflict, or a mutation is not found.
+ * Exit 1 when two committed blocks conflict, or a mutation is not found.
  */
 import { MODEL_MUTATIONS } from "./mutations.ts";
 import { report, searchAll } from "../worlds.ts";

@@ -6,7 +6,7 @@ export function searchRuns(model: Model, runs: number, seed: number): Outcome {
   return drawRuns(model, runs, seed, weightOf);
 }
 
-/** Votes are drawn more often than anything else: with many view changes nothing is ever decided. */
+/** Votes are drawn more often than anything else: with many view changes nothing is ever committed. */
 function weightOf(name: string): number {
   if (name.includes("asks for")) return 1;
   return name.startsWith("block") ? 2 : 6;

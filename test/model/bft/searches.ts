@@ -2,17 +2,17 @@
 import type { Bounds } from "./world.ts";
 
 const FIXED = [[0, 1, 2, 3]];
-export const LARGE: Bounds = { views: 3, blocks: 4, liar: 1, sets: FIXED };
+export const LARGE: Bounds = { views: 3, blocks: 4, byzantine: 1, sets: FIXED };
 /** Bounds of a world in which producer 4 replaces producer 0. */
 export const CHANGE: Bounds = { ...LARGE, claims: true, sets: [...FIXED, [1, 2, 3, 4]] };
 /** Producer 4 began the chain alone and has handed it over. It is a former set, and producer 0 tells others what it signs. */
 export const FORMER: Bounds = {
   views: 4,
   blocks: 4,
-  liar: 0,
+  byzantine: 0,
   claims: true,
   sets: [[4], [0, 1, 2, 3]],
-  begin: [...decided("0.1ap", 4), ...decided("0.1ap.1ac!1", 1, 2, 4)],
+  begin: [...committed("0.1ap", 4), ...committed("0.1ap.1ac!1", 1, 2, 4)],
 };
 /** Mutations are looked for in so many drawn runs at most; the slowest is found after some hundred. */
 export const MUTATION_RUNS = 20_000;
@@ -20,24 +20,24 @@ export const MAX_WORLDS = 12_000_000;
 
 /** Seconds. */
 export const FAST: readonly Bounds[] = [
-  { views: 1, blocks: 2, liar: 1, sets: FIXED },
-  { views: 2, blocks: 1, liar: 1, sets: FIXED },
-  { views: 2, blocks: 1, liar: 2, sets: FIXED },
+  { views: 1, blocks: 2, byzantine: 1, sets: FIXED },
+  { views: 2, blocks: 1, byzantine: 1, sets: FIXED },
+  { views: 2, blocks: 1, byzantine: 2, sets: FIXED },
   { views: 2, blocks: 3, claims: true, sets: [[0], [1]] },
 ];
 export const FAST_RUNS: readonly Bounds[] = [
   LARGE,
-  { views: 5, blocks: 7, liar: 1, claims: true, sets: FIXED },
-  { ...CHANGE, blocks: 5, begin: decided("0.1ap", 0, 2) },
+  { views: 5, blocks: 7, byzantine: 1, claims: true, sets: FIXED },
+  { ...CHANGE, blocks: 5, begin: committed("0.1ap", 0, 2) },
   FORMER,
 ];
 
 /** Minutes. */
 export const WHOLE: readonly Bounds[] = [
   ...FAST,
-  { views: 1, blocks: 3, liar: 1, sets: FIXED },
-  { views: 2, blocks: 2, liar: 1, sets: FIXED },
-  { views: 2, blocks: 2, liar: 2, sets: FIXED },
+  { views: 1, blocks: 3, byzantine: 1, sets: FIXED },
+  { views: 2, blocks: 2, byzantine: 1, sets: FIXED },
+  { views: 2, blocks: 2, byzantine: 2, sets: FIXED },
   { views: 3, blocks: 3, claims: true, sets: [[0], [1]] },
 ];
 export const RUNS: readonly Bounds[] = [
@@ -47,8 +47,8 @@ export const RUNS: readonly Bounds[] = [
   { ...FORMER, views: 6, blocks: 6 },
 ];
 
-/** The steps by which these honest producers decide a block. */
-function decided(block: string, ...producers: readonly number[]): string[] {
+/** The steps by which these honest producers commit a block. */
+function committed(block: string, ...producers: readonly number[]): string[] {
   const votes = ["prepares", "commits"].flatMap((vote) => producers.map((i) => `${i} ${vote} ${block}`));
   return [`block ${block}`, ...votes];
 }

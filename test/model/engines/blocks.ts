@@ -2,7 +2,7 @@
 
 export type Kind = "raft" | "bft";
 
-/** What signs, decides and elects for a time: an engine and its producers. */
+/** What signs, commits and elects for a time: an engine and its producers. */
 export interface Era {
   readonly engine: Kind;
   readonly producers: readonly number[];

@@ -9,7 +9,7 @@ describe("no two conflicting blocks are irreversible across both engines", () =>
   it.each(Object.entries(CHANGES))("%s, in drawn runs", (_, bounds) => {
     const { counterexample, switched } = searchRuns(new Model(bounds), FAST_RUNS, 1);
     expect(counterexample).toBeUndefined();
-    // The new engine comes so far as to decide something.
+    // The new engine comes so far as to commit something.
     expect(switched).toBeGreaterThan(0);
   });
 });

@@ -11,7 +11,11 @@ export interface ModelMutation {
   readonly path?: readonly string[];
 }
 
-const CARRIERS = { tag: "E1", name: "a carrier is irreversible when it is decided", changed: { carriersDecide: true } };
+const CARRIERS = {
+  tag: "E1",
+  name: "a carrier is irreversible when it is committed",
+  changed: { carriersCommit: true },
+};
 const UNPROVEN = { tag: "E2", name: "the new engine starts from any D", changed: { anchor: "none" as const } };
 const FRESH = { tag: "E3", name: "the new engine's record starts where D stands", changed: { keepsView: false } };
 
@@ -79,7 +83,8 @@ export const MODEL_MUTATIONS: readonly ModelMutation[] = [
     name: "acks of several views together show D irreversible",
     change: "fiveRaft",
     changed: { anchorMixesViews: true },
-    // As in figure 8 of the Raft paper: D has acks of view 1 and, by a carrier, of view 3; what view 4 decides is without it.
+    // As in figure 8 of the Raft paper: D has acks of view 1 and, by a carrier, of view 3; what view 4 commits is
+    // without it.
     path: [
       "block C.1r0D",
       "0 acks C.1r0D",

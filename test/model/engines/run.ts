@@ -31,7 +31,7 @@ for (const { tag, name, change, changed, path } of MODEL_MUTATIONS) {
 for (const { tag, name, change, changed } of COVERED)
   report(`[${tag}] covered, ${change}: ${name}`, () => searchRuns(new Model(CHANGES[change], changed), runs, 1), false);
 
-function describe({ eras, liar, views, blocks }: (typeof CHANGES)["raftBft"]): string {
+function describe({ eras, byzantine, views, blocks }: (typeof CHANGES)["raftBft"]): string {
   const sets = eras.map(({ engine, producers }) => `${engine} ${producers.join("")}`).join(" -> ");
-  return `${sets}${liar === undefined ? "" : ` (${liar} lies)`}, ${views} views, ${blocks} blocks`;
+  return `${sets}${byzantine === undefined ? "" : ` (${byzantine} is Byzantine)`}, ${views} views, ${blocks} blocks`;
 }

@@ -3,7 +3,7 @@ import { drawRuns, type Outcome } from "../worlds.ts";
 import type { Model } from "./world.ts";
 
 export interface RunsOutcome extends Outcome {
-  /** Runs in which the new engine decided something. */
+  /** Runs in which the new engine committed something. */
   readonly switched: number;
 }
 
@@ -23,10 +23,10 @@ export function searchRuns(model: Model, runs: number, seed: number): RunsOutcom
   const outcome = drawRuns(model, runs, seed, weightOf, (world) => {
     if (model.hasSwitched(world)) switched++;
   });
-  return { ...outcome, switched, ...(switched > 0 && { note: `, the new engine decided in ${switched} runs` }) };
+  return { ...outcome, switched, ...(switched > 0 && { note: `, the new engine committed in ${switched} runs` }) };
 }
 
-/** Who leaves views all the time decides nothing; the change comes early, or there is no room for what follows it. */
+/** Who leaves views all the time commits nothing; the change comes early, or there is no room for what follows it. */
 const WEIGHTS: readonly (readonly [RegExp, number])[] = [
   [/asks for|stands for/, 1],
   [/^block .*(C|D|\+)$/, 12],

@@ -1,7 +1,7 @@
 /** Which changes are searched, and how far. */
 import type { Bounds } from "./world.ts";
 
-/** Sets that share some producers; who lies is in no set that has to bear crashes only. */
+/** Sets that share some producers; a Byzantine producer is in no set that has to bear crashes only. */
 export const CHANGES: Readonly<Record<"raftBft" | "bftRaft" | "bftBft" | "raftRaft" | "fiveRaft", Bounds>> = {
   raftBft: {
     eras: [
@@ -9,7 +9,7 @@ export const CHANGES: Readonly<Record<"raftBft" | "bftRaft" | "bftBft" | "raftRa
       { engine: "bft", producers: [0, 1, 2, 3] },
     ],
     processes: 4,
-    liar: 3,
+    byzantine: 3,
     views: 4,
     blocks: 4,
   },
@@ -19,7 +19,7 @@ export const CHANGES: Readonly<Record<"raftBft" | "bftRaft" | "bftBft" | "raftRa
       { engine: "raft", producers: [0, 1, 2] },
     ],
     processes: 4,
-    liar: 3,
+    byzantine: 3,
     views: 4,
     blocks: 4,
   },
@@ -29,7 +29,7 @@ export const CHANGES: Readonly<Record<"raftBft" | "bftRaft" | "bftBft" | "raftRa
       { engine: "bft", producers: [0, 1, 2, 3] },
     ],
     processes: 4,
-    liar: 3,
+    byzantine: 3,
     views: 4,
     blocks: 4,
   },
@@ -39,7 +39,7 @@ export const CHANGES: Readonly<Record<"raftBft" | "bftRaft" | "bftBft" | "raftRa
       { engine: "raft", producers: [1, 2, 3] },
     ],
     processes: 4,
-    liar: undefined,
+    byzantine: undefined,
     views: 4,
     blocks: 4,
   },
@@ -49,7 +49,7 @@ export const CHANGES: Readonly<Record<"raftBft" | "bftRaft" | "bftBft" | "raftRa
       { engine: "raft", producers: [1, 2, 3] },
     ],
     processes: 5,
-    liar: undefined,
+    byzantine: undefined,
     views: 5,
     blocks: 5,
   },

@@ -20,7 +20,7 @@
  * messages, and a chain may come back to an engine whose old votes are still about.
  *
  * Messages are never lost and never have to arrive: whatever was said may be used at any time. Who crashes is one that does
- * nothing more; records are durable. A liar, where there is one, signs everything.
+ * nothing more; records are durable. A Byzantine producer, where there is one, signs everything.
  */
 import * as bft from "../../../consensus/bft/rules.ts";
 import type { Opening, Promises } from "../../../consensus/bft/rules.ts";
@@ -31,7 +31,7 @@ export interface Bounds {
   readonly eras: readonly [Era, Era];
   readonly processes: number;
   /** True for a BFT set. No Raft set may have it. */
-  readonly liar: number | undefined;
+  readonly byzantine: number | undefined;
   /** Views from 1 to this one. */
   readonly views: number;
   /** Blocks above the first one. */
@@ -40,10 +40,10 @@ export interface Bounds {
 
 /** What the change rests on; a mutation replaces some. */
 export interface Rules {
-  /** From C to D both sets have to agree in elections and decisions [S10]. */
+  /** From C to D both sets have to agree in elections and commits [S10]. */
   readonly isJoint: boolean;
   /** What the old engine makes on top of D is never irreversible [E1]. */
-  readonly carriersDecide: boolean;
+  readonly carriersCommit: boolean;
   /** Under BFT a carrier takes the place of the greatest report only if that carries the same D [E1]. */
   readonly replacesOwnOnly: boolean;
   /** The first block of the new engine shows that D is irreversible [E2]: by signatures that satisfy these. */
@@ -58,7 +58,7 @@ export interface Rules {
 
 export const RULES: Rules = {
   isJoint: true,
-  carriersDecide: false,
+  carriersCommit: false,
   replacesOwnOnly: true,
   anchor: "both",
   anchorMixesViews: false,
@@ -99,17 +99,17 @@ export class Model {
   readonly #rules: Rules;
   readonly #honest: readonly number[];
   /** Bits of those that sign everything. */
-  readonly #lying: number;
+  readonly #byzantineBit: number;
 
   constructor(bounds: Bounds, changed: Partial<Rules> = {}) {
     this.#bounds = bounds;
     this.#rules = { ...RULES, ...changed };
-    this.#honest = Array.from({ length: bounds.processes }, (_, i) => i).filter((i) => i !== bounds.liar);
-    this.#lying = bounds.liar === undefined ? 0 : 1 << bounds.liar;
+    this.#honest = Array.from({ length: bounds.processes }, (_, i) => i).filter((i) => i !== bounds.byzantine);
+    this.#byzantineBit = bounds.byzantine === undefined ? 0 : 1 << bounds.byzantine;
   }
 
   get first(): World {
-    // C is decided, by all, in view 1; who leads it by votes is process 0.
+    // C is committed, by all, in view 1; who leads it by votes is process 0.
     const change: ModelBlock = { id: "C", height: 1, view: 1, parent: GENESIS, era: 0, kind: "change" };
     const isBft = this.#engineOf(change) === "bft";
     const signers = { [change.id]: this.#honest.reduce((bits, i) => bits | (1 << i), 0) };
@@ -121,7 +121,7 @@ export class Model {
       acks: isBft ? {} : signers,
       prepares: isBft ? signers : {},
       commits: isBft ? signers : {},
-      votes: isBft ? {} : { "1:0": (signers[change.id] as number) | this.#lying },
+      votes: isBft ? {} : { "1:0": (signers[change.id] as number) | this.#byzantineBit },
       candidacies: isBft ? {} : { "1:0": change },
       reports: all.map(() => ({})),
       processes: all,
@@ -149,16 +149,16 @@ export class Model {
     yield* this.#bftBlocks(world);
   }
 
-  /** Two blocks that are irreversible and on different branches, whichever engine decided them. */
+  /** Two blocks that are irreversible and on different branches, whichever engine committed them. */
   conflict(world: World): readonly [ModelBlock, ModelBlock] | undefined {
-    const decided = world.blocks.flatMap((block) => (this.#isDecidedAt(world, block) ? [this.#topOf(block)] : []));
-    for (const a of decided) for (const b of decided) if (!precedes(a, b) && !precedes(b, a)) return [a, b];
+    const committed = world.blocks.flatMap((block) => (this.#isCommittedAt(world, block) ? [this.#topOf(block)] : []));
+    for (const a of committed) for (const b of committed) if (!precedes(a, b) && !precedes(b, a)) return [a, b];
     return undefined;
   }
 
-  /** Has the new engine decided something? A run without that tells little. */
+  /** Has the new engine committed something? A run without that tells little. */
   hasSwitched(world: World): boolean {
-    return world.blocks.some((block) => block.era === 1 && this.#isDecidedAt(world, block));
+    return world.blocks.some((block) => block.era === 1 && this.#isCommittedAt(world, block));
   }
 
   nameOf({ blocks, acks, prepares, commits, votes, candidacies, reports, processes }: World): string {
@@ -203,25 +203,25 @@ export class Model {
     return this.#judges(block.parent ?? GENESIS, block.era, block.kind);
   }
 
-  // What is decided
+  // What is committed
 
-  /** Is this block decided, or D where it is a carrier, by signatures at it? */
-  #isDecidedAt(world: World, block: ModelBlock): boolean {
+  /** Is this block committed, or D where it is a carrier, by signatures at it? */
+  #isCommittedAt(world: World, block: ModelBlock): boolean {
     return isQuorum(this.#signersAt(world, block, false), this.#judgesOf(block));
   }
 
   /** Acks of one view at or above a block of that view [S3], or its commits. */
   #signersAt(world: World, block: ModelBlock, mixesViews: boolean): number {
-    if (this.#engineOf(block) === "bft") return (world.commits[block.id] ?? 0) | this.#lying;
+    if (this.#engineOf(block) === "bft") return (world.commits[block.id] ?? 0) | this.#byzantineBit;
     const above = world.blocks.filter(
       (each) => each.era === block.era && precedes(block, each) && (mixesViews || each.view === block.view),
     );
-    return above.reduce((signers, { id }) => signers | (world.acks[id] ?? 0), this.#lying);
+    return above.reduce((signers, { id }) => signers | (world.acks[id] ?? 0), this.#byzantineBit);
   }
 
   /** What is irreversible with this block [E1]. */
   #topOf(block: ModelBlock): ModelBlock {
-    if (block.kind !== "carrier" || this.#rules.carriersDecide) return block;
+    if (block.kind !== "carrier" || this.#rules.carriersCommit) return block;
     return nearest(block, "switch") as ModelBlock;
   }
 
@@ -309,7 +309,7 @@ export class Model {
         if ((block.era === 1) !== (entered !== undefined)) continue;
         // The view opens once: with a carrier, or with the new engine's first block.
         if (block.era === 1 && made.some(({ era }) => era === 0)) continue;
-        if (!isQuorum((world.votes[key] ?? 0) | this.#lying, judges)) continue;
+        if (!isQuorum((world.votes[key] ?? 0) | this.#byzantineBit, judges)) continue;
         yield withBlock(world, block);
       }
     }
@@ -362,8 +362,8 @@ export class Model {
     if (this.#engineOf(block) !== "bft") return;
     const { producers } = this.#bounds.eras[block.era];
     const leader = producers[view % producers.length] as number;
-    const isLiar = leader === this.#bounds.liar;
-    if (!isLiar && !this.#mayLead(world, leader, block, parent)) return;
+    const isByzantine = leader === this.#bounds.byzantine;
+    if (!isByzantine && !this.#mayLead(world, leader, block, parent)) return;
     // To the new engine D is certified by what shows it irreversible.
     const isCertified = block.era > parent.era || this.#isCertified(world, parent);
     const openings = this.#openings(world, view, parent, isCertified, judges);
@@ -374,8 +374,8 @@ export class Model {
       (this.#rules.replacesOwnOnly ? precedes(parent, report) : report.height > parent.height);
     const follows: bft.Precedes = (report, base) => isBefore(report, base) || isReplaced(report as ModelBlock);
     if (!openings.some((each) => bft.openingFault(view, above, each, follows) === undefined)) return;
-    if (!isLiar) return yield withBlock(world, block);
-    // The liar makes two of a kind.
+    if (!isByzantine) return yield withBlock(world, block);
+    // The Byzantine producer makes two of a kind.
     for (const variant of ["", "'"]) {
       const twin = { ...block, id: `${block.id}${variant}` };
       if (!world.blocks.some(({ id }) => id === twin.id)) return yield withBlock(world, twin);
@@ -409,18 +409,18 @@ export class Model {
     const found = new Set<ModelBlock>();
     const told = this.#honest.filter((i) => world.reports[i]?.[view] !== undefined);
     for (const chosen of subsets(told)) {
-      const signers = chosen.reduce((bits, i) => bits | (1 << i), this.#lying);
+      const signers = chosen.reduce((bits, i) => bits | (1 << i), this.#byzantineBit);
       if (!isQuorum(signers, judges)) continue;
       const reports = chosen.map((i) => world.reports[i]?.[view] as ModelBlock);
       const greatest = bft.greatestReport(reports) as ModelBlock | undefined;
-      // The liar reports the least there is, or as much as passes.
+      // The Byzantine producer reports the least there is, or as much as passes.
       if (greatest !== undefined) found.add(greatest);
     }
     return found;
   }
 
   #isCertified(world: World, block: ModelBlock): boolean {
-    return isQuorum((world.prepares[block.id] ?? 0) | this.#lying, this.#judgesOf(block));
+    return isQuorum((world.prepares[block.id] ?? 0) | this.#byzantineBit, this.#judgesOf(block));
   }
 
   // Blocks

@@ -24,7 +24,7 @@ let sent: Sent[];
 let now: number;
 let transport: RoutedTransport;
 let producers: readonly PeerKey[];
-/** A producer that decides no more. */
+/** A producer that votes no more. */
 let former: PeerKey | undefined;
 /** Neighbours that exceed their rate limit. */
 let paced: readonly PeerKey[];
@@ -41,7 +41,7 @@ beforeEach(() => {
     self: SELF,
     now: () => now,
     isDestination: (key) => producers.includes(key),
-    isDeciding: (key) => producers.includes(key) && key !== former,
+    isVoter: (key) => producers.includes(key) && key !== former,
     signSeqno: () => new Uint8Array(64),
     lost: () => undefined,
     linkChanged: () => undefined,

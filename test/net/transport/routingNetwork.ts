@@ -67,7 +67,7 @@ export class RoutingNetwork {
           self,
           now: () => this.now + offset,
           isDestination: (key) => this.#producers.has(key),
-          isDeciding: (key) => this.#producers.has(key),
+          isVoter: (key) => this.#producers.has(key),
           signSeqno: (seqno) => signatureOf(self, seqno),
           lost: (producer) => void this.lost.push(producer),
         },

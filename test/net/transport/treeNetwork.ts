@@ -146,7 +146,7 @@ export class TreeNetwork {
       admits: () => true,
       needsDetours: () => false,
       isDestination: () => false,
-      isDeciding: () => false,
+      isVoter: () => false,
       signSeqno: () => new Uint8Array(64),
       lost: () => undefined,
     });

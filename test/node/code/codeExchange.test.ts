@@ -35,12 +35,12 @@ test("a node asks one neighbour after the other, and takes only the bytes that h
     me: undefined,
     old: FILE.bytes,
     empty: undefined,
-    liar: packedToy(1, 9).bytes,
+    byzantine: packedToy(1, 9).bytes,
     honest: FILE.bytes,
   });
   nodes["me"]?.tick();
   expect(got).toEqual({ me: [toHex(FILE.bytes)] });
-  expect(sent.filter((each) => each.startsWith("me"))).toEqual(["me>empty", "me>liar", "me>honest"]);
+  expect(sent.filter((each) => each.startsWith("me"))).toEqual(["me>empty", "me>byzantine", "me>honest"]);
 });
 
 test("a silent neighbour holds a node up for a bounded time", () => {

@@ -58,14 +58,14 @@ function look(changes: Partial<HealthFacts> = {}) {
     lackingMs: 0,
     now: NOW,
     quietMs: 0,
-    undecidedMs: 0,
+    uncommittedMs: 0,
     readyWithinBlocks: 10,
     ...changes,
   });
   return { ...health, codes: health.problems.map(({ code }) => code) };
 }
 
-test("A producer that sees all others and decides with them has no problem", () => {
+test("A producer that sees all others and commits with them has no problem", () => {
   const { problems, notReadyBecause, stalledBecause, notVotingBecause, quorum } = look();
   expect([problems, notReadyBecause, stalledBecause, notVotingBecause]).toEqual([[], undefined, undefined, undefined]);
   expect(quorum).toEqual({ producers: 3, needed: 2, up: 3, voting: 3, spare: 1 });
@@ -152,9 +152,9 @@ test("A chain whose producers are reachable and do not vote stands still, and it
   expect([codes[0], notReadyBecause]).toEqual(["QUORUM_NOT_VOTING", undefined]);
 });
 
-test("A producer that lied counts for no majority, although it is up", () => {
-  const liar: ProducerState = { ...active(C), state: "faulty", because: "twoVotes" };
-  const { codes, quorum } = look({ replica: replicaOf({ producers: [active(B), liar] }) });
+test("A Byzantine producer counts for no majority, although it is up", () => {
+  const byzantine: ProducerState = { ...active(C), state: "faulty", because: "twoVotes" };
+  const { codes, quorum } = look({ replica: replicaOf({ producers: [active(B), byzantine] }) });
   expect([codes, quorum.up, quorum.voting]).toEqual([["NO_SPARE_PRODUCER", "PRODUCER_LIED"], 3, 2]);
 });
 
@@ -202,8 +202,8 @@ describe("One sentence sums the health up", () => {
     expect(look({ now: NOW + 3 * 3_600_000 }).summary.text).toContain("committed 3 h ago");
   });
 
-  test("with who is missing, what is needed, and what to do, when nothing is decided", () => {
-    const { summary } = look({ ...bft, replica: replicaOf({ producers }), undecidedMs: 46_000 });
+  test("with who is missing, what is needed, and what to do, when nothing is committed", () => {
+    const { summary } = look({ ...bft, replica: replicaOf({ producers }), uncommittedMs: 46_000 });
     expect(summary).toEqual({
       state: "stalled",
       text: "Nothing has been committed for 46 s: 2 of 4 producers are unreachable, 3 are needed",
@@ -212,7 +212,7 @@ describe("One sentence sums the health up", () => {
     });
   });
 
-  test("without a time, when nothing waits to be decided", () => {
+  test("without a time, when nothing waits to be committed", () => {
     const { summary } = look({ ...bft, replica: replicaOf({ producers }) });
     expect(summary.text).toMatch(/^Nothing can be committed: 2 of 4/);
   });
@@ -228,8 +228,8 @@ describe("One sentence sums the health up", () => {
 });
 
 test("Transactions that wait for 10 s are a problem, even if nobody can say why", () => {
-  expect(look({ undecidedMs: 9_000 }).codes).toEqual([]);
-  expect(look({ undecidedMs: 10_000 }).codes).toEqual(["UNDECIDED"]);
+  expect(look({ uncommittedMs: 9_000 }).codes).toEqual([]);
+  expect(look({ uncommittedMs: 10_000 }).codes).toEqual(["UNDECIDED"]);
 });
 
 test("A change that waits names its newcomers, and a follower without a vote record says that it can be none", () => {
@@ -268,7 +268,7 @@ describe("Having no news is not being up to date", () => {
     expect([codes, sync.state, notReadyBecause]).toEqual([["NO_NEWS"], "searching", expect.any(String)]);
   });
 
-  test("One sound neighbour is enough, also of a release without reports, and a single liar raises no alarm", () => {
+  test("One sound neighbour is enough, also of a release without reports, and a single Byzantine node raises no alarm", () => {
     const said = (height: number, ...problems: string[]) =>
       ({ report: { height, problems } }) as unknown as KnownReport;
     const reports = new Map([
@@ -276,11 +276,11 @@ describe("Having no news is not being up to date", () => {
       [B, said(7)],
       [E, said(2, "STALLED")],
     ]);
-    const news = (liars: number, ...keys: string[]) =>
+    const news = (byzantineCount: number, ...keys: string[]) =>
       newsOf(
         reports,
         [A, B, C],
-        liars,
+        byzantineCount,
         keys.map((key) => ({ key, isNew: false })),
       );
     expect([news(0, E), news(1, E, D), news(1, E, A)]).toEqual([

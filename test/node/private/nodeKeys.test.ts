@@ -4,7 +4,7 @@ import { SILENT } from "../../../src/index.ts";
 import { NodeKeys } from "../../../src/node/nodeKeys.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
-test("A producer gives up its old key only when more producers refuse it than may lie, and its rotation is approved [K2]", () => {
+test("A producer gives up its old key only when more producers refuse it than may be Byzantine, and its rotation is approved [K2]", () => {
   const [dir, key, next] = [scratchDirectory(), generateNodeKey(), generateNodeKey()];
   writeNodeKey(`${dir}/next.key`, next);
   const current = [key.publicKey, "a", "b", "c"];

@@ -42,7 +42,7 @@ const approvedBy = (signed: SignedProposal, ...keys: NodeKey[]) =>
 
 class Line {
   time = 0;
-  canDecide = true;
+  canCommit = true;
   logged = 0;
   /** The chain's answer to a submission. */
   refusal: string | undefined;
@@ -69,7 +69,7 @@ class Line {
       irreversibleHeight: () => this.chains[index].height,
       chain: () => this.chains[index],
       acceptedAbove: () => [],
-      canDecide: () => this.canDecide,
+      canCommit: () => this.canCommit,
       verify: verifySignature,
       keep: (board: Board) => void (this.disks[index] = JSON.stringify(board)),
       submit: async (payload: Uint8Array) => {
@@ -233,10 +233,10 @@ describe("Open proposals", () => {
     line.nodes[2].publish(approvedBy(open(), A, B, C));
     await line.pass(2);
     line.crash();
-    line.canDecide = false;
+    line.canCommit = false;
     await line.pass(60);
     expect(line.submitted.map(({ by }) => by)).toEqual([2]);
-    line.canDecide = true;
+    line.canCommit = true;
     await line.pass(1 + TURN_MS / 1_000);
     line.chains.fill({ ...chainAfter(2), newest: makeConfiguration(REMOVAL.producers.map(({ key }) => key)).hash });
     await line.pass(60);

@@ -19,7 +19,7 @@ import { openBftCluster } from "../../../tools/sim/scenarios/cluster.ts";
 const NOW = 100_000;
 
 function blockOf(id: string, { time = NOW, view = 1, parent = "", bytes = 0 } = {}): Block {
-  const header = { time, view, parent, height: 1, producer: "liar" };
+  const header = { time, view, parent, height: 1, producer: "byzantine" };
   return { id, header, headerBytes: [], signature: [], body: { length: bytes } } as unknown as Block;
 }
 

@@ -7,8 +7,8 @@ import type { EngineName } from "../../../chain/genesis.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../fixtures/viewChanges.ts";
 
-/** The leader's view, when all transactions that were submitted are decided. */
-function decided(cluster: Cluster, count: number, boundMs: number): number {
+/** The leader's view, when all transactions that were submitted are committed. */
+function committed(cluster: Cluster, count: number, boundMs: number): number {
   const { workload } = cluster.simulation;
   cluster.until("all are irreversible", () => workload.counts.irreversible === count, boundMs);
   expect(workload.counts.expired).toBe(0);
@@ -25,15 +25,15 @@ describe.each<[EngineName, number]>([
     const { view } = cluster.status(cluster.leader).engine;
     const viewChanges = countViewChanges(cluster);
     cluster.submit(cluster.leader, 1_000);
-    const last = decided(cluster, 1_000, 10_000);
+    const last = committed(cluster, 1_000, 10_000);
     expect(engine === "bft" ? viewChanges() : last - view).toBe(0);
   });
 
-  it("A transaction that takes longer than a timeout is decided after a few views", () => {
+  it("A transaction that takes longer than a timeout is committed after a few views", () => {
     const cluster = Cluster.open(producers, { engine, heavy: () => 1_500_000 });
     const { view } = cluster.status(cluster.leader).engine;
     cluster.submit(cluster.leader);
-    expect(decided(cluster, 1, 30_000)).toBeLessThanOrEqual(view + producers);
+    expect(committed(cluster, 1, 30_000)).toBeLessThanOrEqual(view + producers);
   });
 
   it("A restarted leader reports and stores its progress while it slowly catches up with a busy cluster", () => {
@@ -83,7 +83,7 @@ describe.each<EngineName>(["raft", "vsr", "bft"])("%s with a single producer", (
     const cluster = Cluster.open(1, { engine, heavy: () => 20_000_000 });
     const { view } = cluster.status(0).engine;
     cluster.submit(0, 2);
-    expect(decided(cluster, 2, 50_000)).toBe(view);
+    expect(committed(cluster, 2, 50_000)).toBe(view);
   });
 
   it("It goes on after its disk was full for 10 s", () => {
@@ -91,6 +91,6 @@ describe.each<EngineName>(["raft", "vsr", "bft"])("%s with a single producer", (
     const { view } = cluster.status(0).engine;
     cluster.node(0).fillDisk(10_000);
     cluster.submit(0);
-    expect(decided(cluster, 1, 15_000)).toBe(view);
+    expect(committed(cluster, 1, 15_000)).toBe(view);
   });
 });

@@ -40,7 +40,7 @@ describe("nodes that are killed at a write", () => {
     expect(last).toBeGreaterThan(40);
   });
 
-  it("All nodes can be killed at a write of one of them without losing a decided block", () => {
+  it("All nodes can be killed at a write of one of them without losing a committed block", () => {
     for (let write = 1; write <= 40; write += 5) expect(killedAt(write, true)).toBe(true);
   });
 });
@@ -50,14 +50,14 @@ describe("an unreadable block", () => {
     const cluster = Cluster.open(3, { seed: 2 });
     const [victim, other] = cluster.others(cluster.leader) as [number, number];
     cluster.commit(cluster.leader, 2);
-    // While one of the others is away, the ack of the victim decides the block. Then the victim does not get the
+    // While one of the others is away, the ack of the victim commits the block. Then the victim does not get the
     // certificate.
     cluster.crash(other);
     cluster.advance(100);
     cluster.submit(cluster.leader);
     const old = cluster.leader;
     const height = cluster.height(old);
-    cluster.until("its ack has decided the block", () => cluster.height(old) > height, 1_000);
+    cluster.until("its ack has committed the block", () => cluster.height(old) > height, 1_000);
     const { id } = cluster.head(victim);
     expect([cluster.height(victim), cluster.node(victim).disk.has(id)]).toEqual([height, true]);
     cluster.crash(victim);
@@ -96,7 +96,7 @@ describe("full disks", () => {
   const records = (cluster: Cluster): (Uint8Array | undefined)[] =>
     cluster.up.map((index) => cluster.node(index).disk.record);
 
-  it("While all disks are full, nothing is voted, acknowledged or decided; it goes on when there is room", () => {
+  it("While all disks are full, nothing is voted, acknowledged or committed; it goes on when there is room", () => {
     const cluster = Cluster.open(3);
     cluster.commit(cluster.leader, 3);
     cluster.advance(500);
@@ -232,7 +232,7 @@ describe("the state database", () => {
 
 describe("a Raft producer restored from an old backup (docs/design/protocol.md, section 4)", () => {
   /**
-   * One of three producers is cut off, and the other two elect a leader and decide blocks. The voter dies and is
+   * One of three producers is cut off, and the other two elect a leader and commit blocks. The voter dies and is
    * restored from an older backup. Only urgent messages reach it, so that it knows its votes from its record and from
    * the others.
    */
@@ -249,7 +249,7 @@ describe("a Raft producer restored from an old backup (docs/design/protocol.md, 
     return { cluster, voter, leader };
   }
 
-  it("It learns from the leader that it voted for that its record is old, and elects no node that lacks decided blocks", () => {
+  it("It learns from the leader that it voted for that its record is old, and elects no node that lacks committed blocks", () => {
     const { cluster, voter, leader } = restored();
     cluster.start(voter);
     const isOutdated = (): boolean => {
@@ -285,17 +285,17 @@ describe("a Raft producer restored from an old backup (docs/design/protocol.md, 
 /** Time of each write on each node, in ms. */
 const WRITE_MS = 2 * CONSENSUS_DEFAULTS.electionTimeoutMs;
 /**
- * Longest time of a decision, in ms. Prepares, commits and decided blocks are written one after the other, and acks and
- * commits may wait for an earlier write.
+ * Longest time of a commit, in ms. Prepare votes, commit votes and committed blocks are written one after the other,
+ * and acks and commits may wait for an earlier write.
  */
-const DECISION_MS = 4 * WRITE_MS;
+const COMMIT_MS = 4 * WRITE_MS;
 
 function open(engine: EngineName): Cluster {
   // The shortest time that is drawn is half of the typical one.
   const faults = { ...NO_FAULTS, disk: { typicalMs: 2 * WRITE_MS, capMs: WRITE_MS } };
   const cluster = Cluster.closed(engine === "bft" ? 4 : 3, { engine, faults });
   cluster.startAll();
-  cluster.elect(undefined, 2 * DECISION_MS);
+  cluster.elect(undefined, 2 * COMMIT_MS);
   return cluster;
 }
 
@@ -303,7 +303,7 @@ function commit(cluster: Cluster, at: number, boundMs: number): void {
   const { workload } = cluster.simulation;
   const before = workload.counts.irreversible;
   cluster.submit(at);
-  cluster.until("a transaction is decided", () => workload.counts.irreversible > before, boundMs);
+  cluster.until("a transaction is committed", () => workload.counts.irreversible > before, boundMs);
 }
 
 const viewOf = (cluster: Cluster, at: number): number => cluster.status(at).engine.view;
@@ -315,7 +315,7 @@ describe.each(["raft", "vsr", "bft"] as const)("slow disks under %s", (engine) =
     const view = viewOf(cluster, leader);
     const viewChanges = countViewChanges(cluster);
     // Under BFT a transaction may wait for the handoff at the end of a turn.
-    const boundMs = engine === "bft" ? DECISION_MS + 3 * WRITE_MS : DECISION_MS;
+    const boundMs = engine === "bft" ? COMMIT_MS + 3 * WRITE_MS : COMMIT_MS;
     for (let i = 0; i < 10; i++) commit(cluster, i % 3, boundMs);
     for (const at of cluster.up) expect(cluster.status(at).diskMs).toBeGreaterThanOrEqual(WRITE_MS);
     cluster.advance(20_000);
@@ -328,10 +328,10 @@ describe.each(["raft", "vsr", "bft"] as const)("slow disks under %s", (engine) =
     const cluster = open(engine);
     const { leader } = cluster;
     const view = viewOf(cluster, leader);
-    commit(cluster, leader, DECISION_MS);
+    commit(cluster, leader, COMMIT_MS);
     cluster.crash(leader);
     const [other] = cluster.others(leader) as [number];
-    commit(cluster, other, 3 * DECISION_MS);
+    commit(cluster, other, 3 * COMMIT_MS);
     expect(viewOf(cluster, other)).toBeLessThanOrEqual(view + 2);
   });
 });
@@ -340,7 +340,7 @@ describe.each(["raft", "vsr"] as const)("a linearizable read under %s with slow 
   it("It does not wait for a disk", () => {
     const cluster = open(engine);
     const { leader } = cluster;
-    commit(cluster, leader, DECISION_MS);
+    commit(cluster, leader, COMMIT_MS);
     cluster.submit(leader);
     cluster.advance(20);
     const { seen } = cluster.reads;

@@ -329,28 +329,31 @@ describe("creation", () => {
 });
 
 describe("evidence against producers", () => {
-  const [liar, other] = ["cd".repeat(32), "ef".repeat(32)];
+  const [byzantine, other] = ["cd".repeat(32), "ef".repeat(32)];
   const piece = (producer: string, kind: string, text: string) => ({ producer, kind, bytes: Buffer.from(text) });
 
   test("one piece of each producer and kind is kept, the newest, and is there after closing", async () => {
-    await persist({ blocks: [], evidence: [piece(other, "twoVotes", "a"), piece(liar, "twoBlocks", "b")] });
-    await persist({ blocks: [block(1)], evidence: [piece(liar, "twoVotes", "c"), piece(liar, "twoBlocks", "d")] });
+    await persist({ blocks: [], evidence: [piece(other, "twoVotes", "a"), piece(byzantine, "twoBlocks", "b")] });
+    await persist({
+      blocks: [block(1)],
+      evidence: [piece(byzantine, "twoVotes", "c"), piece(byzantine, "twoBlocks", "d")],
+    });
     await reopen();
     expect(store.reader.evidence()).toEqual([
-      piece(liar, "twoBlocks", "d"),
-      piece(liar, "twoVotes", "c"),
+      piece(byzantine, "twoBlocks", "d"),
+      piece(byzantine, "twoVotes", "c"),
       piece(other, "twoVotes", "a"),
     ]);
   });
 
   test("a damaged piece is reported and left out", async () => {
-    await persist({ blocks: [], evidence: [piece(liar, "twoBlocks", "a"), piece(liar, "twoVotes", "b")] });
+    await persist({ blocks: [], evidence: [piece(byzantine, "twoBlocks", "a"), piece(byzantine, "twoVotes", "b")] });
     await store.close();
     sql("UPDATE evidence SET bytes = CAST('x' AS BLOB) WHERE kind = 'twoVotes'");
     ({ store, told } = await openChain(dir, CHAIN_ID));
     const damaged: string[] = [];
-    expect(store.reader.evidence(({ message }) => damaged.push(message))).toEqual([piece(liar, "twoBlocks", "a")]);
-    expect(damaged).toEqual([expect.stringContaining(`evidence (twoVotes) against producer ${liar}`)]);
+    expect(store.reader.evidence(({ message }) => damaged.push(message))).toEqual([piece(byzantine, "twoBlocks", "a")]);
+    expect(damaged).toEqual([expect.stringContaining(`evidence (twoVotes) against producer ${byzantine}`)]);
     expect(() => store.reader.evidence()).toThrow(/checksum/);
   });
 
@@ -361,7 +364,7 @@ describe("evidence against producers", () => {
     expect(reader.evidence()).toEqual([]);
     reader.close();
     ({ store, told } = await openChain(dir, CHAIN_ID));
-    await persist({ blocks: [], evidence: [piece(liar, "twoBlocks", "a")] });
-    expect(store.reader.evidence()).toEqual([piece(liar, "twoBlocks", "a")]);
+    await persist({ blocks: [], evidence: [piece(byzantine, "twoBlocks", "a")] });
+    expect(store.reader.evidence()).toEqual([piece(byzantine, "twoBlocks", "a")]);
   });
 });

@@ -217,7 +217,7 @@ async function failOver(cluster: Cluster): Promise<Figures> {
   try {
     for (const connection of connections) await connection.write();
     const began = performance.now();
-    // Writes begin only when the process is gone, so that the old leader decides none of them.
+    // Writes begin only when the process is gone, so that the old leader commits none of them.
     await leader.kill();
     const succeeded = await new Promise<number>((resolve, reject) => {
       const write = (): void => {

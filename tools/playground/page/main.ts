@@ -173,7 +173,7 @@ function introduce(runs: readonly Description[]): void {
   );
 }
 
-/** Marks the protocol that decides at the moment. Producers may have changed it. */
+/** Marks the protocol that commits at the moment. Producers may have changed it. */
 function markEngine(): void {
   const shown: EngineChoice = scenes.length > 1 ? "all" : (scenes[0]?.story.state.view.engine ?? "raft");
   for (const [engine, button] of engineButtons) setAttribute(button, "aria-pressed", `${engine === shown}`);

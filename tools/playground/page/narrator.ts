@@ -12,7 +12,7 @@ export interface Sentence {
   readonly topic?: string;
 }
 
-/** Number of message delays after which a decided block counts as missed by a node that does not have it. */
+/** Number of message delays after which a committed block counts as missed by a node that does not have it. */
 const MISSED_DELAYS = 8;
 
 export class Narrator {
@@ -21,8 +21,8 @@ export class Narrator {
   #state: NetworkState;
   /** Last view of another protocol, until the present one has a leader; else -1. */
   #closedView = -1;
-  /** Time at which each height was decided, ms. */
-  readonly #decidedMs = new Map<number, number>();
+  /** Time at which each height was committed, ms. */
+  readonly #committedMs = new Map<number, number>();
 
   constructor(run: Pick<PlaygroundRun, "view" | "description">) {
     this.#run = run;
@@ -48,7 +48,7 @@ export class Narrator {
     this.#closedView = -1;
     const { nowMs } = this.#state.view;
     this.#actionsTold = this.#actionsUpTo(nowMs).length;
-    for (const [height, atMs] of this.#decidedMs) if (atMs > nowMs) this.#decidedMs.delete(height);
+    for (const [height, atMs] of this.#committedMs) if (atMs > nowMs) this.#committedMs.delete(height);
   }
 
   /** Returns sentences about everything since the last call. */
@@ -56,7 +56,7 @@ export class Narrator {
     const [before, after] = [this.#state, new NetworkState(this.#run.view())];
     this.#state = after;
     const { nowMs, violation, engines } = after.view;
-    if (engines[0] !== before.view.engines[0]) this.#closedView = after.decided?.view ?? -1;
+    if (engines[0] !== before.view.engines[0]) this.#closedView = after.committed?.view ?? -1;
     else if (before.view.nodes.some(({ role, view }) => role === "leader" && view > this.#closedView))
       this.#closedView = -1;
     const actions = this.#actionsUpTo(nowMs).slice(this.#actionsTold);
@@ -69,7 +69,7 @@ export class Narrator {
       ...tellLost(before, after),
       ...tellAccused(before, after),
       ...tellFormer(after),
-      ...this.#tellDecided(before, after),
+      ...this.#tellCommitted(before, after),
       ...this.#tellMissed(before, after),
       ...(violation !== undefined && before.view.violation === undefined ? [key(violationText(violation))] : []),
     ];
@@ -79,19 +79,19 @@ export class Narrator {
     return this.#run.description.actions.filter(({ atUs }) => atUs / 1000 <= ms).map(({ action }) => action);
   }
 
-  #tellDecided(before: NetworkState, after: NetworkState): Sentence[] {
-    const from = before.decided?.height ?? 0;
-    const blocks = after.pathTo(after.decided?.id).filter(({ height }) => height > from);
+  #tellCommitted(before: NetworkState, after: NetworkState): Sentence[] {
+    const from = before.committed?.height ?? 0;
+    const blocks = after.pathTo(after.committed?.id).filter(({ height }) => height > from);
     if (blocks.length === 0) return [];
-    const isFirst = this.#decidedMs.size === 0;
-    for (const { height } of blocks) this.#decidedMs.set(height, after.view.nowMs);
+    const isFirst = this.#committedMs.size === 0;
+    for (const { height } of blocks) this.#committedMs.set(height, after.view.nowMs);
     const [subject, verb, them] = blocks.length > 1 ? ["Blocks", "are", "them"] : ["Block", "is", "it"];
     const told = `${subject} ${blocksText(blocks, after)} ${verb}`;
     const { needed, view } = after;
     if (view.sets.length > 1)
       return [key(`${told} irreversible, because quorums of the old and the new set have ${them}.`)];
     const where = `on ${needed} of ${view.sets[0]?.length} disks and therefore irreversible`;
-    if (!isFirst) return [key(`${told} ${where}.`, "decided")];
+    if (!isFirst) return [key(`${told} ${where}.`, "committed")];
     const voter = view.engine === "bft" ? "correct voter" : "voter";
     return [
       key(
@@ -100,7 +100,7 @@ export class Narrator {
     ];
   }
 
-  /** Tells which nodes get blocks long after these were decided. */
+  /** Tells which nodes get blocks long after these were committed. */
   #tellMissed(before: NetworkState, after: NetworkState): Sentence[] {
     const lateMs = MISSED_DELAYS * this.#run.description.latencyMs;
     return after.view.nodes.flatMap(({ name, index, isUp, head }) => {
@@ -108,7 +108,7 @@ export class Narrator {
       const missed = after
         .pathTo(head.id)
         .map(({ height }) => height)
-        .filter((height) => height > from && after.view.nowMs - (this.#decidedMs.get(height) ?? Infinity) > lateMs);
+        .filter((height) => height > from && after.view.nowMs - (this.#committedMs.get(height) ?? Infinity) > lateMs);
       if (!isUp || missed.length === 0) return [];
       return [key(`${name} fetches the blocks that it missed, up to block ${Math.max(...missed)}.`, `missed ${index}`)];
     });
@@ -294,19 +294,24 @@ function tellAccused(before: NetworkState, after: NetworkState): Sentence[] {
   const accusers = after.view.nodes.filter(({ accuses }) => accuses.length > 0);
   const count = before.view.nodes.filter(({ accuses }) => accuses.length > 0).length;
   if (accusers.length <= count) return [];
-  const liars = after.namesOf([...new Set(accusers.flatMap(({ accuses }) => accuses))]);
-  const names = listText(accusers.filter(({ isLiar }) => !isLiar).map(({ name }) => name));
+  const byzantineNodes = after.namesOf([...new Set(accusers.flatMap(({ accuses }) => accuses))]);
+  const names = listText(accusers.filter(({ isByzantine }) => !isByzantine).map(({ name }) => name));
   return names === ""
     ? []
-    : [key(`${names} can prove that ${liars} is Byzantine, because it has signed contradictory messages.`, "accused")];
+    : [
+        key(
+          `${names} can prove that ${byzantineNodes} is Byzantine, because it has signed contradictory messages.`,
+          "accused",
+        ),
+      ];
 }
 
 /** Tells that somebody tries to replace an old block with the keys of former producers. */
 function tellFormer(after: NetworkState): Sentence[] {
   const isTold = after.view.events.some(({ text }) => text.includes("former producers have signed a block"));
-  const liars = after.view.nodes.filter(({ isLiar }) => isLiar).map(({ index }) => index);
-  if (!isTold || liars.length === 0) return [];
-  const [name, present] = [after.namesOf(liars), after.namesOf(after.view.sets[0] ?? [])];
+  const byzantineNodes = after.view.nodes.filter(({ isByzantine }) => isByzantine).map(({ index }) => index);
+  if (!isTold || byzantineNodes.length === 0) return [];
+  const [name, present] = [after.namesOf(byzantineNodes), after.namesOf(after.view.sets[0] ?? [])];
   const text = `${name} signs another first block with its old key. The block is rejected, because the chain records that ${present} have taken over.`;
   return [key(text, "former")];
 }

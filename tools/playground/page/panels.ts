@@ -1,10 +1,10 @@
 /** The panels around the drawing: one node, a custom cluster, the rules, the legend, and buttons that save the run. */
 import { ENGINE_NAMES, type EngineName } from "../../../chain/genesis.ts";
-import { LIE_NAMES } from "../../sim/byzantine/producer.ts";
+import { BEHAVIOUR_NAMES } from "../../sim/byzantine/producer.ts";
 import type { OracleName, Violation } from "../../sim/violation.ts";
 import { type Action, type Description, LIMITS, NEW_NETWORK } from "../run/description.ts";
 import { scenarioOf, svgOf } from "../run/export.ts";
-import { LIES, type PlaygroundRun } from "../run/playgroundRun.ts";
+import { BEHAVIOURS, type PlaygroundRun } from "../run/playgroundRun.ts";
 import { RULES } from "../run/rules.ts";
 import type { NetworkState, NodeView } from "../run/view.ts";
 import { element, setAttribute, setText, svg } from "./dom.ts";
@@ -45,11 +45,12 @@ export class NodeCard {
       made.setAttribute("aria-pressed", `${isUp}`);
       return [made];
     });
-    const lies = having.some(({ view }) => view.engine === "bft") && node.isUp && node.isProducer ? LIES : {};
-    this.#fill(this.#actions, [...actionsOf(node, first), lies], (item) =>
+    const behaviours =
+      having.some(({ view }) => view.engine === "bft") && node.isUp && node.isProducer ? BEHAVIOURS : {};
+    this.#fill(this.#actions, [...actionsOf(node, first), behaviours], (item) =>
       Array.isArray(item)
         ? [this.#button(...(item as unknown as ActionButton))]
-        : this.#lies(index, item as typeof LIES),
+        : this.#behaviours(index, item as typeof BEHAVIOURS),
     );
   }
 
@@ -67,8 +68,8 @@ export class NodeCard {
   }
 
   /** Returns a list of Byzantine behaviours, for BFT producers. */
-  #lies(node: number, lies: typeof LIES): readonly Element[] {
-    const ways = Object.entries(lies);
+  #behaviours(node: number, behaviours: typeof BEHAVIOURS): readonly Element[] {
+    const ways = Object.entries(behaviours);
     if (ways.length === 0) return [];
     const made = element(
       "select",
@@ -77,7 +78,7 @@ export class NodeCard {
     );
     made.append(...ways.map(([how, text]) => element("option", { value: how }, `It ${text}`)));
     made.addEventListener("change", () => {
-      const how = LIE_NAMES.find((name) => name === made.value);
+      const how = BEHAVIOUR_NAMES.find((name) => name === made.value);
       if (how !== undefined) this.#act({ kind: "lie", node, how });
       made.value = "";
     });
@@ -194,19 +195,19 @@ export class EvidencePanel {
 
   draw(state: NetworkState): void {
     const { contradiction, nodes, blocks } = state.view;
-    const liar = nodes.find(({ index }) => state.caught.includes(index));
-    this.root.hidden = contradiction === undefined || liar === undefined;
-    if (contradiction === undefined || liar === undefined) return;
+    const byzantine = nodes.find(({ index }) => state.caught.includes(index));
+    this.root.hidden = contradiction === undefined || byzantine === undefined;
+    if (contradiction === undefined || byzantine === undefined) return;
     const names = contradiction.ids.map((id) => {
       const block = blocks.find((each) => each.id === id);
       return block === undefined ? id.slice(0, 4) : state.nameOf(block);
     });
-    const shown = [liar.name, ...names, ...contradiction.ids].join();
+    const shown = [byzantine.name, ...names, ...contradiction.ids].join();
     if (shown === this.#shown) return;
     this.#shown = shown;
     const head = ["", ...names.map((name) => `Block ${name}`)].map((text) => element("th", { scope: "col" }, text));
     this.root.replaceChildren(
-      element("h3", {}, `${liar.name} has signed both headers`),
+      element("h3", {}, `${byzantine.name} has signed both headers`),
       element(
         "table",
         {},

@@ -136,12 +136,14 @@ export class Ring {
       "node",
       node.role,
       isSelected ? "selected" : "",
-      node.isLiar ? "liar" : "",
+      node.isByzantine ? "byzantine" : "",
       isCaught ? "caught" : "",
       node.isSlow ? "slow" : "",
     ];
     setAttribute(mark.root, "class", classes.filter(Boolean).join(" "));
-    const faults = [isCaught ? "caught" : node.isLiar ? "Byzantine" : "", node.isSlow ? "slow" : ""].filter(Boolean);
+    const faults = [isCaught ? "caught" : node.isByzantine ? "Byzantine" : "", node.isSlow ? "slow" : ""].filter(
+      Boolean,
+    );
     // A long label would not fit beside the edge, so a fault replaces the most common role.
     const usual = roleText(node);
     const role = (usual === "producer" && faults.length > 0 ? faults : [usual, ...faults]).join(", ");

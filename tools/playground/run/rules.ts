@@ -54,7 +54,7 @@ export const RULES = {
     run: "bft4;seed=24;length=7000;off=twoBranches;0.1:lie.1.twoBlocks;4.1:submit.3",
   },
   jointSets: {
-    code: ["the old set alone decides during a change of the producers"],
+    code: ["the old set alone commits during a change of the producers"],
     engines: ["raft", "vsr", "bft"],
     title: "Old and new producers vote together",
     text: "While the producers change, a block needs the votes of both sets. Otherwise each set could commit a different block.",

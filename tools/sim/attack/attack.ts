@@ -64,16 +64,16 @@ const TIMELY: FaultProfile = {
 
 /** Time in which the nodes link, hear each other's clocks and open a view, ms. */
 const START_MS = 3_000;
-/** Time over which the rate is measured without liars, ms. Every producer leads in it. */
+/** Time over which the rate is measured without Byzantine nodes, ms. Every producer leads in it. */
 const CALM_RATE_MS = 4_500;
-/** Time over which the rate is measured with liars, ms. It has several turns of every producer. */
+/** Time over which the rate is measured with Byzantine nodes, ms. It has several turns of every producer. */
 const RATE_MS = 15_000;
 /**
  * Load from which the rate is not judged, as a share of that time. Valid transactions compete for the capacity of honest
  * leaders, whoever sends them.
  */
 const BULK_SHARE = 0.1;
-/** Time for which the clients go on after the liars have fallen silent, ms. */
+/** Time for which the clients go on after the Byzantine nodes have fallen silent, ms. */
 const AFTER_MS = 3_000;
 
 /** Runs an attack. The result follows from its description alone. */
@@ -121,16 +121,16 @@ function* phases(
   simulation.listeners.push(watch);
   // The producer that leads at first has the best chance to keep the lead.
   const producer = program.role === "follower" ? [] : [simulation.node(simulation.leader() ?? 0)];
-  const liars = [...producer, ...simulation.nodes.slice(PRODUCERS + 1)];
-  const honest = simulation.nodes.filter((node) => !liars.includes(node));
+  const byzantineNodes = [...producer, ...simulation.nodes.slice(PRODUCERS + 1)];
+  const honest = simulation.nodes.filter((node) => !byzantineNodes.includes(node));
   const clients = new Clients(simulation, honest, watch.inclusion, dice);
   watch.forbidsViewChanges = true;
   const calmRate = yield* clients.writeAllTheTime(CALM_RATE_MS);
   yield* clients.finish();
 
-  simulation.note(`nodes ${liars.map(({ index }) => index).join(",")} begin to attack`);
+  simulation.note(`nodes ${byzantineNodes.map(({ index }) => index).join(",")} begin to attack`);
   watch.forbidsViewChanges = producer.length === 0;
-  const attackers = liars.map((node) => new Attacker(simulation, node));
+  const attackers = byzantineNodes.map((node) => new Attacker(simulation, node));
   for (const attacker of attackers) interpret(attacker, program.steps);
   const restMs = Math.max(0, durationMs - RATE_MS);
   const beforeMs = dice.pick([0, dice.between(0, restMs)]);

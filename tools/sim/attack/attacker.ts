@@ -3,7 +3,7 @@ import type { Block } from "../../../chain/block/block.ts";
 import type { Header } from "../../../chain/block/header.ts";
 import { type Base, type Content, forge } from "../byzantine/forgery.ts";
 import type { ByzantineProducer } from "../byzantine/producer.ts";
-import type { LieToolkit } from "../byzantine/toolkit.ts";
+import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
 import type { Simulation } from "../simulation.ts";
 import { START_TIME_MS } from "../world/clocks.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
@@ -50,8 +50,8 @@ export interface Move {
 export class Attacker {
   readonly simulation: Simulation;
   readonly node: SimulatedNode;
-  readonly toolkit: LieToolkit;
-  readonly liar: ByzantineProducer;
+  readonly toolkit: ByzantineToolkit;
+  readonly byzantine: ByzantineProducer;
   /** The last view that the attacker has led. */
   turn: Turn | undefined;
   readonly #left = { ...BUDGET };
@@ -60,8 +60,8 @@ export class Attacker {
   constructor(simulation: Simulation, node: SimulatedNode) {
     this.simulation = simulation;
     this.node = node;
-    this.liar = simulation.corrupt(node);
-    this.toolkit = simulation.lieToolkitOf(node);
+    this.byzantine = simulation.corrupt(node);
+    this.toolkit = simulation.toolkitOf(node);
     node.executesAtOnce = true;
   }
 
@@ -127,7 +127,7 @@ export class Attacker {
   /** Ends the attack. The machine of the attacker falls silent. */
   leave(): void {
     this.#isOver = true;
-    this.liar.end();
+    this.byzantine.end();
     this.simulation.crash(this.node.index, true);
   }
 }

@@ -3,16 +3,16 @@ import { concatBytes } from "../../../base/bytes.ts";
 import type { Header } from "../../../chain/block/header.ts";
 import { decodeSyncMessage, type Payload } from "../../../consensus/messages.ts";
 import type { Lane } from "../../../net/types.ts";
-import { attract } from "../byzantine/liar.ts";
+import { attract } from "../byzantine/hostile.ts";
 import { payloadIn } from "../byzantine/messages.ts";
-import type { LieName } from "../byzantine/producer.ts";
-import type { LieToolkit, Parts } from "../byzantine/toolkit.ts";
+import type { BehaviourName } from "../byzantine/producer.ts";
+import type { ByzantineToolkit, Parts } from "../byzantine/toolkit.ts";
 import type { Attacker, Move } from "./attacker.ts";
 
 /** Delays, ms. They lie just below the times at which a leader or a voter acts. 0 stands for never. */
 const DELAYS_MS = [0, 0, 100, 300, 450, 900, 1_400, 2_900];
 
-type Selector = (toolkit: LieToolkit, lane: Lane, parts: Parts) => boolean;
+type Selector = (toolkit: ByzantineToolkit, lane: Lane, parts: Parts) => boolean;
 
 function ownBlocks(is: (header: Header) => boolean): Selector {
   return ({ key }, lane, parts) => {
@@ -32,7 +32,7 @@ function payloads(is: (payload: Payload) => boolean): Selector {
 /** Makes a move that delays some frames by its amount in ms, or drops them if that is 0. */
 function holding(needs: Move["needs"], isHeld: Selector): Move {
   const make = (attacker: Attacker, delayMs: number, audience: readonly number[]): void =>
-    attacker.liar.add({
+    attacker.byzantine.add({
       instead(lane, parts, to) {
         if (!audience.includes(to) || !isHeld(attacker.toolkit, lane, parts)) return [parts];
         if (delayMs > 0) attacker.later(delayMs, () => attacker.node.say(to, lane, parts));
@@ -42,9 +42,9 @@ function holding(needs: Move["needs"], isHeld: Selector): Move {
   return { needs, lasts: true, amounts: DELAYS_MS, make };
 }
 
-/** Makes a move that tells one of the lies of ordinary runs. */
-function telling(needs: Move["needs"], lie: LieName): Move {
-  return { needs, lasts: true, amounts: [0], make: ({ liar }) => liar.begin(lie, Infinity) };
+/** Makes a move that begins one of the Byzantine behaviours of ordinary runs. */
+function telling(needs: Move["needs"], behaviour: BehaviourName): Move {
+  return { needs, lasts: true, amounts: [0], make: ({ byzantine }) => byzantine.begin(behaviour, Infinity) };
 }
 
 export const HABITS = {
@@ -81,8 +81,8 @@ export const HABITS = {
     needs: "nothing",
     lasts: true,
     amounts: [0],
-    make: ({ liar, node }) =>
-      liar.add({ instead: (lane, parts) => (lane === "chain" ? [parts] : attract(node.key, parts)) }),
+    make: ({ byzantine, node }) =>
+      byzantine.add({ instead: (lane, parts) => (lane === "chain" ? [parts] : attract(node.key, parts)) }),
   },
   /** Sets its clock wrong by this many ms. */
   wrongClock: {

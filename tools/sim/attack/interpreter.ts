@@ -3,7 +3,7 @@ import { concatBytes } from "../../../base/bytes.ts";
 import { decodeSyncMessage } from "../../../consensus/messages.ts";
 import { produced } from "../byzantine/blocks.ts";
 import { payloadIn } from "../byzantine/messages.ts";
-import type { Lie, LieToolkit } from "../byzantine/toolkit.ts";
+import type { Behaviour, ByzantineToolkit } from "../byzantine/toolkit.ts";
 import type { Attacker, Turn } from "./attacker.ts";
 import { MOVES } from "./moves.ts";
 import { Openings } from "./openings.ts";
@@ -13,7 +13,7 @@ import type { Step } from "./program.ts";
 const PASS_MS = 100;
 
 export function interpret(attacker: Attacker, program: readonly Step[]): void {
-  const { node, toolkit, liar } = attacker;
+  const { node, toolkit, byzantine } = attacker;
   const possible = program.filter(({ move }) => node.isProducer || MOVES[move].needs === "nothing");
   const steps = possible.filter(({ move }) => MOVES[move].lasts !== true);
   const make = ({ move, amount, audience }: Step): void =>
@@ -40,9 +40,9 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
     attacker.turn = turn;
     begin();
   };
-  if (makesBlocks) liar.add(silentLeader(toolkit));
+  if (makesBlocks) byzantine.add(silentLeader(toolkit));
   for (const step of possible) if (MOVES[step.move].lasts === true) make(step);
-  liar.add({
+  byzantine.add({
     stepped(input, effects) {
       take(openings?.heard(input, attacker.turn?.view ?? 0));
       for (const { view, parent, block } of produced(toolkit, effects))
@@ -59,7 +59,7 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
  * Hides everything by which the replica would contradict the blocks of the moves: its own blocks, its votes in the views
  * that it leads, its giving up of these views, and the evidence that it finds against itself.
  */
-function silentLeader(toolkit: LieToolkit): Lie {
+function silentLeader(toolkit: ByzantineToolkit): Behaviour {
   return {
     instead(lane, parts) {
       if (lane === "chain") {

@@ -12,11 +12,14 @@ function viewOf({ node }: Attacker): number {
   return node.replica.status().engine.view;
 }
 
-function summarizing(amounts: readonly number[], lie: (attacker: Attacker, amount: number) => Partial<Summary>): Move {
+function summarizing(
+  amounts: readonly number[],
+  forgery: (attacker: Attacker, amount: number) => Partial<Summary>,
+): Move {
   const make = (attacker: Attacker, amount: number, audience: readonly number[]): void => {
     const truth = { view: viewOf(attacker), irreversibleHeight: attacker.toolkit.ledger.irreversible.height };
     attacker.tell(
-      attacker.toolkit.signed({ kind: "summary", content: { ...truth, ...lie(attacker, amount) } }),
+      attacker.toolkit.signed({ kind: "summary", content: { ...truth, ...forgery(attacker, amount) } }),
       audience,
     );
   };

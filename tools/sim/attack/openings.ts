@@ -7,7 +7,7 @@ import { encodeQuorumCertificate, entryMessage, handoffEntry } from "../../../co
 import { type ViewChange, viewChangeDigest } from "../../../consensus/bft/messages.ts";
 import type { Input } from "../../../consensus/replica/types.ts";
 import { payloadIn } from "../byzantine/messages.ts";
-import type { LieToolkit } from "../byzantine/toolkit.ts";
+import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
 import type { Turn } from "./attacker.ts";
 
 interface Report extends ViewChange {
@@ -16,7 +16,7 @@ interface Report extends ViewChange {
 }
 
 export class Openings {
-  readonly #toolkit: LieToolkit;
+  readonly #toolkit: ByzantineToolkit;
   /** Number of other producers that make a quorum with the attacker. */
   readonly #needed: number;
   /** Prepares in views before the attacker's, by block id and signer. */
@@ -24,7 +24,7 @@ export class Openings {
   /** Requests for views of the attacker, by view and signer. */
   readonly #reports = new Map<number, Map<number, Report>>();
 
-  constructor(toolkit: LieToolkit) {
+  constructor(toolkit: ByzantineToolkit) {
     this.#toolkit = toolkit;
     this.#needed = Math.floor((2 * toolkit.producers.length) / 3);
   }

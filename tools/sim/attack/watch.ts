@@ -59,12 +59,12 @@ export class GuaranteeWatch implements Listener {
     }
   }
 
-  decided(block: Block, node: number): void {
+  committed(block: Block, node: number): void {
     if (!this.isTimely) return;
     const clocks = this.#simulation.honest.filter(({ isProducer }) => isProducer).map(({ clockMs }) => clockMs);
     this.timeOffMs = Math.max(this.timeOffMs, assertTimeAtCommit(block, clocks, node));
     const { view, closing, producer } = block.header;
-    if (this.#simulation.liars.every(({ key }) => key !== producer)) this.loadMs += this.#loadOf(block);
+    if (this.#simulation.byzantineNodes.every(({ key }) => key !== producer)) this.loadMs += this.#loadOf(block);
     if (view !== this.#turn.view) this.#turn = { view, empty: 0 };
     else if (block.transactions.count === 0 && !closing && ++this.#turn.empty > EMPTY_BLOCKS_MAX) {
       const rule = `a turn adds at most ${EMPTY_BLOCKS_MAX} empty blocks to the chain`;
@@ -82,8 +82,8 @@ export class GuaranteeWatch implements Listener {
     return us / 1000 + body.length / profile.bytesPerMs;
   }
 
-  /** The second process of a liar is another object with the same index. */
+  /** The second process of a Byzantine node is another object with the same index. */
   #isHonest({ index }: SimulatedNode): boolean {
-    return this.#simulation.liars.every((liar) => liar.index !== index);
+    return this.#simulation.byzantineNodes.every((byzantine) => byzantine.index !== index);
   }
 }

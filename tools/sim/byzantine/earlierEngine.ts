@@ -1,17 +1,17 @@
 /**
- * A producer that has been one under Raft or VSR, and lies since the chain is under BFT. Nodes that do not know of the change
- * yet still judge by the earlier engine, under which its signature alone makes a valid block.
+ * A producer that has been one under Raft or VSR, and is Byzantine since the chain is under BFT. Nodes that do not know
+ * of the change yet still judge by the earlier engine, under which its signature alone makes a valid block.
  */
 import { hexBytes } from "../../../base/bytes.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { append, leafHash } from "../../../chain/history/merkle.ts";
 import { primaryOf } from "../../../consensus/leading/headerRules.ts";
-import type { LieMaker, LieToolkit } from "./toolkit.ts";
+import type { BehaviourMaker, ByzantineToolkit } from "./toolkit.ts";
 
-export const earlierEngine: LieMaker = (toolkit) => {
+export const earlierEngine: BehaviourMaker = (toolkit) => {
   /** The block on which each node was last sent a false branch. */
   const told = new Map<number, BlockNode>();
-  const lie = (): void => {
+  const misbehave = (): void => {
     for (const { index, ledger } of toolkit.uninformed()) {
       const { committed } = ledger;
       const { current, next } = committed.setsAfter;
@@ -21,11 +21,11 @@ export const earlierEngine: LieMaker = (toolkit) => {
       forge(toolkit, index, committed);
     }
   };
-  return { tick: lie, stepped: (input) => input.kind === "peerUp" && lie() };
+  return { tick: misbehave, stepped: (input) => input.kind === "peerUp" && misbehave() };
 };
 
 /** Sends two blocks, of which the second says that the first is irreversible. */
-function forge(toolkit: LieToolkit, to: number, parent: BlockNode): void {
+function forge(toolkit: ByzantineToolkit, to: number, parent: BlockNode): void {
   let view = parent.view + 1;
   // Under VSR only the primary of a view may sign.
   while (primaryOf(parent.setsAfter, view) !== toolkit.key) view++;

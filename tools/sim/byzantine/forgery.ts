@@ -1,4 +1,4 @@
-/** Blocks that a liar makes without its replica, and evidence against keys that it has made up. */
+/** Blocks that a Byzantine producer makes without its replica, and evidence against keys that it has made up. */
 import { hexBytes, toHex } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { assembleBlock, type Block, encodeBody, hashOf } from "../../../chain/block/block.ts";
@@ -10,7 +10,7 @@ import { type Configuration, makeConfiguration } from "../../../chain/producers/
 import { evidenceOfBlocks, evidenceOfReport, evidenceOfVotes } from "../../../consensus/bft/evidence.ts";
 import { viewChangeDigest, voteDigest } from "../../../consensus/bft/messages.ts";
 import { encodeEvidencePayload } from "../../../consensus/messages.ts";
-import type { LieMaker, LieToolkit, Signer } from "./toolkit.ts";
+import type { BehaviourMaker, ByzantineToolkit, Signer } from "./toolkit.ts";
 
 /** A block on which another one can be built. */
 export interface Base {
@@ -29,7 +29,12 @@ export interface Content {
  * Makes a block in the view of its parent, one millisecond after it. With transactions or a next producer set it fails
  * when it is executed, and not before.
  */
-export function forge(toolkit: LieToolkit, parent: Base, fields: Partial<Header> = {}, content: Content = {}): Base {
+export function forge(
+  toolkit: ByzantineToolkit,
+  parent: Base,
+  fields: Partial<Header> = {},
+  content: Content = {},
+): Base {
   const { transactions = [], nextConfiguration, entry } = content;
   const list = encodeList(transactions);
   const { entryHash: _, proofHash: __, nextConfiguration: ___, ...above } = parent.block.header;
@@ -55,7 +60,7 @@ export function forge(toolkit: LieToolkit, parent: Base, fields: Partial<Header>
 }
 
 /** Makes a bait for a block: a child that fits nowhere, and makes its receiver ask for the block. */
-export function baitFor(toolkit: LieToolkit, wanted: Base): Block {
+export function baitFor(toolkit: ByzantineToolkit, wanted: Base): Block {
   return forge(toolkit, wanted, { historyRoot: "0".repeat(64) }).block;
 }
 
@@ -64,7 +69,7 @@ export function baitFor(toolkit: LieToolkit, wanted: Base): Block {
  * @returns the block, and payloads with evidence of each kind against each key
  */
 export function inventProducers(
-  toolkit: LieToolkit,
+  toolkit: ByzantineToolkit,
   parent: Base,
   count: number,
   fields: Partial<Header> = {},
@@ -101,7 +106,7 @@ function signHeader(chainId: string, signer: Signer, header: Header): Pick<Block
 }
 
 /** Proposes made-up producers beside its newest block, once in each view that it leads, and then accuses them. */
-export const inventedProducers: LieMaker = (toolkit) => {
+export const inventedProducers: BehaviourMaker = (toolkit) => {
   let lastView = 0;
   return {
     tick() {

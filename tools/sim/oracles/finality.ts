@@ -12,7 +12,7 @@ const NEVER_BACK = "a block that a node calls irreversible stays irreversible";
 
 export class FinalityOracle {
   /** Ids of all blocks that any node has called irreversible, by height. */
-  readonly #decided: string[];
+  readonly #committed: string[];
   /** Node that first called each height irreversible. */
   readonly #first: number[] = [-1];
   /** Highest block that each node has called irreversible. */
@@ -21,16 +21,16 @@ export class FinalityOracle {
 
   /** @param extended called once for each block that becomes irreversible, in order */
   constructor(genesisId: string, nodes: number, extended: (height: number, id: string, node: number) => void) {
-    this.#decided = [genesisId];
+    this.#committed = [genesisId];
     this.#told = Array.from({ length: nodes }, () => 0);
     this.#extended = extended;
   }
 
   get height(): number {
-    return this.#decided.length - 1;
+    return this.#committed.length - 1;
   }
   idAt(height: number): string | undefined {
-    return this.#decided[height];
+    return this.#committed[height];
   }
   heightOf(node: number): number {
     return this.#told[node] as number;
@@ -63,18 +63,18 @@ export class FinalityOracle {
   #compare(node: number, height: number, id: string | undefined): void {
     if (id === undefined)
       throw new RuleBroken("finality", NEVER_BACK, `no block at irreversible height ${height}`, [node]);
-    if (height < this.#decided.length) {
-      if (this.#decided[height] !== id) this.#conflict(node, height, id);
+    if (height < this.#committed.length) {
+      if (this.#committed[height] !== id) this.#conflict(node, height, id);
       return;
     }
-    this.#decided.push(id);
+    this.#committed.push(id);
     this.#first.push(node);
     this.#extended(height, id, node);
   }
 
   #conflict(node: number, height: number, id: string | undefined): never {
     const first = this.#first[height] as number;
-    const detail = `height ${height}: ${id} at node ${node}, ${this.#decided[height]} at node ${first}`;
+    const detail = `height ${height}: ${id} at node ${node}, ${this.#committed[height]} at node ${first}`;
     throw new RuleBroken("finality", PREFIX, detail, [node, first]);
   }
 }

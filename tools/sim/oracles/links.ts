@@ -98,7 +98,7 @@ interface Router {
   readonly key: string;
   readonly isProducer: boolean;
   readonly isUp: boolean;
-  /** Set when the node may lie about its routes. */
+  /** Set when the node may misreport its routes. */
   readonly hostile?: unknown;
   readonly replica: { routes(): readonly RouteView[] };
 }

@@ -25,8 +25,8 @@ export interface TrialPlan {
 export interface Trials extends TrialPlan {
   /** Times until another producer leads, ms, ascending. A trial that was given up has the bound. */
   readonly downMs: readonly number[];
-  /** Times until a transaction is decided again, ms, ascending; only under BFT. */
-  readonly undecidedMs: readonly number[];
+  /** Times until a transaction is committed again, ms, ascending; only under BFT. */
+  readonly uncommittedMs: readonly number[];
   /** Number of trials by how many views the crash cost; only under BFT. */
   readonly views: Readonly<Record<number, number>>;
 }
@@ -49,19 +49,19 @@ const ASSUMED: FaultProfile = {
 
 export function runTrials(plan: TrialPlan): Trials {
   const downMs: number[] = [];
-  const undecidedMs: number[] = [];
+  const uncommittedMs: number[] = [];
   const views: Record<number, number> = {};
   for (let seed = 1; downMs.length < plan.count; seed++) {
     const network = startNetwork(plan, seed);
     for (let i = 0; i < TRIALS_OF_A_NETWORK[plan.engine] && downMs.length < plan.count; i++) {
       const trial = plan.engine === "bft" ? crashBftLeader(network, plan.hint) : crashLeader(network, plan.hint);
       downMs.push(trial.downMs);
-      if (trial.undecidedMs !== undefined) undecidedMs.push(trial.undecidedMs);
+      if (trial.uncommittedMs !== undefined) uncommittedMs.push(trial.uncommittedMs);
       if (trial.views !== undefined) views[trial.views] = (views[trial.views] ?? 0) + 1;
     }
   }
   const ascending = (a: number, b: number): number => a - b;
-  return { ...plan, downMs: downMs.sort(ascending), undecidedMs: undecidedMs.sort(ascending), views };
+  return { ...plan, downMs: downMs.sort(ascending), uncommittedMs: uncommittedMs.sort(ascending), views };
 }
 
 function startNetwork({ engine, timeoutMs: [lowMs, highMs] }: TrialPlan, seed: number): Simulation {
@@ -83,7 +83,7 @@ function startNetwork({ engine, timeoutMs: [lowMs, highMs] }: TrialPlan, seed: n
 
 interface Trial {
   readonly downMs: number;
-  readonly undecidedMs?: number;
+  readonly uncommittedMs?: number;
   readonly views?: number;
 }
 
@@ -130,10 +130,10 @@ function crashBftLeader(network: Simulation, hint: boolean): Trial {
   const began = network.nowMs;
   const { height } = network.oracles.finality;
   const downMs = waitFor(network, began, () => network.leader() !== undefined);
-  const undecidedMs = waitFor(network, began, () => network.oracles.finality.height > height);
+  const uncommittedMs = waitFor(network, began, () => network.oracles.finality.height > height);
   const views = Math.max(...others.map(({ replica }) => replica.status().engine.view)) - view;
   network.start(old);
-  return { downMs, undecidedMs, views };
+  return { downMs, uncommittedMs, views };
 }
 
 // Results as figures.
@@ -230,19 +230,19 @@ const FIGURES: Readonly<Record<string, Figure>> = {
       { title: "With the broken link as a hint", has: ({ hint }) => hint },
     ],
     labelOf: ({ timeoutMs: [timeout] }) => `view timeout ${timeout} ms`,
-    summaryOf: ({ timeoutMs: [viewTimeoutMs], hint, downMs, undecidedMs, views }) => ({
+    summaryOf: ({ timeoutMs: [viewTimeoutMs], hint, downMs, uncommittedMs, views }) => ({
       viewTimeoutMs,
       hint,
       ...figuresOf(downMs),
-      undecidedMs: figuresOf(undecidedMs),
+      undecidedMs: figuresOf(uncommittedMs),
       views,
     }),
     tableOf: (all) => [
-      "| view timeout ms | hint | until another leads: median, mean, p99, worst ms | until something is decided | views a crash costs: trials |",
+      "| view timeout ms | hint | until another leads: median, mean, p99, worst ms | until something is committed | views a crash costs: trials |",
       "|--:|---|---|---|---|",
-      ...all.map(({ timeoutMs: [timeout], hint, downMs, undecidedMs, views }) => {
+      ...all.map(({ timeoutMs: [timeout], hint, downMs, uncommittedMs, views }) => {
         const costs = Object.entries(views).map(([many, times]) => `${many}: ${times}`);
-        const cells = [timeout, hint ? "with" : "without", cellOf(downMs), cellOf(undecidedMs), costs.join(", ")];
+        const cells = [timeout, hint ? "with" : "without", cellOf(downMs), cellOf(uncommittedMs), costs.join(", ")];
         return `| ${cells.join(" | ")} |`;
       }),
     ],

@@ -38,7 +38,7 @@ interface ModeSize {
 export type Steps = (cluster: Cluster) => void;
 
 /**
- * Records what a new cluster does from when it has decided its first transaction.
+ * Records what a new cluster does from when it has committed its first transaction.
  * @param prepare runs before the recording begins
  */
 function recordMode(
@@ -64,7 +64,7 @@ export const normal: Steps = (cluster) => {
   cluster.advance(20);
 };
 
-/** A producer that does not lead crashes. The others decide a transaction, and the producer restarts. */
+/** A producer that does not lead crashes. The others commit a transaction, and the producer restarts. */
 const faultyFollower: Steps = (cluster) => {
   const [other, victim] = cluster.others(cluster.leader) as [number, number];
   cluster.crash(victim);
@@ -80,7 +80,7 @@ const faultyLeader: Steps = (cluster) => {
   cluster.advance(20);
 };
 
-/** Stops the follower, which is the last node, and decides four blocks without it. */
+/** Stops the follower, which is the last node, and commits four blocks without it. */
 const leaveFollowerBehind: Steps = (cluster) => {
   cluster.crash(follower(cluster));
   for (let i = 0; i < 4; i++) cluster.commit(cluster.leader);

@@ -13,10 +13,10 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Versions } from "../../../chain/versions.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
-import { ByzantineProducer, type LieName } from "../byzantine/producer.ts";
-import type { LieToolkit } from "../byzantine/toolkit.ts";
+import { ByzantineProducer, type BehaviourName } from "../byzantine/producer.ts";
+import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
 import { assertStates } from "../oracles/convergence.ts";
-import type { HostileNode } from "../byzantine/liar.ts";
+import type { HostileNode } from "../byzantine/hostile.ts";
 import { DEFAULT_WORKLOAD, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
 import { CONVERGENCE_MS } from "../run.ts";
 import type { Damage } from "../schedule.ts";
@@ -31,7 +31,7 @@ import { ScriptedPeer } from "./scriptedPeer.ts";
 const ELECTION_MS = 3_000;
 /** Longest time until a transaction is irreversible when a quorum is up, ms. */
 const COMMIT_MS = 5_000;
-/** Longest time until a change of the producer set has ended and the new set has decided a block, ms. */
+/** Longest time until a change of the producer set has ended and the new set has committed a block, ms. */
 const CHANGE_MS = 10_000;
 /** Time until peers hear of a crash when their links break, ms. */
 const NOTICED_MS = 20;
@@ -225,13 +225,13 @@ export class Cluster {
     this.simulation.propose(at, producers, engine);
   }
   /**
-   * Returns the producers that decide about the next block on a node's head. During a change these are the old ones.
+   * Returns the producers that vote on the next block on a node's head. During a change these are the old ones.
    */
   producers(index: number): number[] {
     return this.head(index).setsAfter.current.producers.map((key) => this.simulation.indexOf(key));
   }
   /**
-   * Proposes a producer set, and waits until it alone decides.
+   * Proposes a producer set, and waits until it alone commits.
    * @returns the time that it took, ms
    */
   change(at: number, producers: readonly number[], boundMs = CHANGE_MS): number {
@@ -239,7 +239,7 @@ export class Cluster {
     return this.changed(producers, boundMs);
   }
   /**
-   * Waits until all running nodes know, from an irreversible block, that these producers alone decide.
+   * Waits until all running nodes know, from an irreversible block, that these producers alone commit.
    * @param but nodes that need not know it
    * @returns the time that it took, ms
    */
@@ -304,7 +304,7 @@ export class Cluster {
   // End of a run
 
   /**
-   * Submits transactions, as the workload profile says, while something happens. All of them must be decided in the
+   * Submits transactions, as the workload profile says, while something happens. All of them must be committed in the
    * end.
    */
   underLoad(happens: () => void): void {
@@ -345,16 +345,16 @@ export function openBftCluster(producers: number, options: ClusterOptions = {}):
   return Cluster.open(producers, { engine: "bft", ...options });
 }
 
-/** Makes a lying producer lie in this way from now on. */
-export function letLie(cluster: Cluster, liar: number, how: LieName): void {
-  const { hostile } = cluster.node(liar);
-  if (!(hostile instanceof ByzantineProducer)) throw new Error(`node ${liar} is not a liar`);
+/** Makes a Byzantine producer misbehave in this way from now on. */
+export function misbehave(cluster: Cluster, byzantine: number, how: BehaviourName): void {
+  const { hostile } = cluster.node(byzantine);
+  if (!(hostile instanceof ByzantineProducer)) throw new Error(`node ${byzantine} is not Byzantine`);
   hostile.begin(how, Number.POSITIVE_INFINITY);
 }
 
 /** Returns the tools to make blocks and votes in the name of a node, which a scripted peer may have replaced. */
-export function lieToolkitOf(cluster: Cluster, index: number): LieToolkit {
-  return cluster.simulation.lieToolkitOf(cluster.node(index));
+export function toolkitOf(cluster: Cluster, index: number): ByzantineToolkit {
+  return cluster.simulation.toolkitOf(cluster.node(index));
 }
 
 /** A network without faults, whose messages are slow enough to be followed. */

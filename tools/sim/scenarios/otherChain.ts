@@ -14,7 +14,7 @@ const LOOK_EVERY_MS = 10;
 export class OtherChain {
   readonly #cluster: Cluster;
   readonly #home: Cluster;
-  readonly #liar: ScriptedPeer;
+  readonly #byzantine: ScriptedPeer;
   readonly #victim: number;
   readonly #said: (readonly [Lane, Uint8Array])[] = [];
   #heard = 0;
@@ -22,18 +22,18 @@ export class OtherChain {
 
   /**
    * @param home cluster that makes the other chain
-   * @param liar index of the node that shows the other chain. It runs in `home`, in place of the node of `cluster` with
-   * this index
+   * @param byzantine index of the node that shows the other chain. It runs in `home`, in place of the node of `cluster`
+   * with this index
    */
-  constructor(cluster: Cluster, home: Cluster, liar: number, victim: number) {
+  constructor(cluster: Cluster, home: Cluster, byzantine: number, victim: number) {
     this.#cluster = cluster;
     this.#home = home;
-    this.#liar = cluster.scriptPeer(liar);
+    this.#byzantine = cluster.scriptPeer(byzantine);
     this.#victim = victim;
     const victimKey = cluster.node(victim).key;
     home.simulation.listeners.push({
       stepped: (node, _, effects) => {
-        if (node.index !== liar) return;
+        if (node.index !== byzantine) return;
         for (const effect of effects)
           if (effect.kind === "send" && effect.to === victimKey)
             this.#said.push([effect.lane, concatBytes(...effect.parts)]);
@@ -41,7 +41,7 @@ export class OtherChain {
     });
   }
 
-  /** Runs both clusters. The liar has a link with the victim whenever that is up. */
+  /** Runs both clusters. The Byzantine node has a link with the victim whenever that is up. */
   advance(ms: number, until: () => boolean = () => false): void {
     for (let passed = 0; passed < ms && !until(); passed += LOOK_EVERY_MS) {
       this.#link();
@@ -51,23 +51,23 @@ export class OtherChain {
   }
 
   #link(): void {
-    if (this.#liar.isConnected(this.#victim) || !this.#cluster.node(this.#victim).isUp) return;
+    if (this.#byzantine.isConnected(this.#victim) || !this.#cluster.node(this.#victim).isUp) return;
     const peer = this.#cluster.node(this.#victim).key;
-    const node = this.#home.node(this.#liar.index);
+    const node = this.#home.node(this.#byzantine.index);
     if (this.#isLinked) node.step({ kind: "peerDown", peer, broken: false });
     this.#isLinked = true;
     node.step({ kind: "peerUp", peer });
-    this.#liar.connect(this.#victim);
+    this.#byzantine.connect(this.#victim);
   }
 
   #relay(): void {
     const from = this.#cluster.node(this.#victim).key;
-    for (; this.#heard < this.#liar.heard.length; this.#heard++) {
-      const heard = this.#liar.heard[this.#heard];
+    for (; this.#heard < this.#byzantine.heard.length; this.#heard++) {
+      const heard = this.#byzantine.heard[this.#heard];
       if (heard?.from !== this.#victim) continue;
-      this.#home.node(this.#liar.index).step({ kind: "received", from, lane: heard.lane, frame: heard.frame });
+      this.#home.node(this.#byzantine.index).step({ kind: "received", from, lane: heard.lane, frame: heard.frame });
     }
     this.#home.advance(LOOK_EVERY_MS);
-    for (const [lane, frame] of this.#said.splice(0)) this.#liar.say(this.#victim, lane, frame);
+    for (const [lane, frame] of this.#said.splice(0)) this.#byzantine.say(this.#victim, lane, frame);
   }
 }

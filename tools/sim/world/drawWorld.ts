@@ -46,7 +46,7 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
   const everyMs = scarce || options.snapshots === true ? snapshotDice.integer(...SNAPSHOTS_EVERY_MS) : undefined;
   const joinBlocks = snapshotDice.integer(...JOIN_BLOCKS);
   const pruningDice = new Dice(seed ^ 0x9e1d);
-  // Liars may delay a transaction for long, so it needs a long lifetime.
+  // Byzantine nodes may delay a transaction for long, so it needs a long lifetime.
   const expiresSoon = prunes !== false && byzantine === 0;
   const expiryMs = expiresSoon ? pruningDice.integer(2_000, 8_000) : GENESIS_DEFAULTS.expiryAheadMs;
   const nodeCount = producers + followers;

@@ -124,15 +124,15 @@ it.each([
   ["of its view and not below it", { view, height: 20 }, undefined, false],
   ["of a later view, however low", { view: view + 1, height: 4 }, undefined, false],
   ["of an earlier view, however high", { view: view - 1, height: 99 }, undefined, true],
-  ["above it, and a later one is decided", { view, height: 30 }, { view, height: 31 }, true],
-  ["above it and above what is decided", { view, height: 32 }, { view, height: 31 }, false],
+  ["above it, and a later one is committed", { view, height: 30 }, { view, height: 31 }, true],
+  ["above it and above what is committed", { view, height: 32 }, { view, height: 31 }, false],
 ])(
   "A node with a block %s installs a snapshot only if that block cannot become irreversible",
-  (_, greatest, decided, begins) => {
+  (_, greatest, committed, begins) => {
     const node = begin({ own: { ...OWN } });
     giveBlocks(node);
     node.own.greatest = greatest;
-    node.chains.anchor = decided ?? node.chains.anchor;
+    node.chains.anchor = committed ?? node.chains.anchor;
     givePart(node);
     expect(node.effects).toEqual(["join", "keepBlocks", "keepPart", ...(begins ? ["install"] : [])]);
     expect(node.joining.isActive).toBe(begins);

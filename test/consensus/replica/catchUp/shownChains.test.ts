@@ -65,9 +65,9 @@ class Bench {
 }
 
 it("A node chooses no chain before all neighbours had two seconds, and then the highest one", () => {
-  const bench = new Bench("liar", "honest");
-  expect(bench.asked).toEqual(["liar", "honest"]);
-  bench.chains.received("liar", chainOf(900));
+  const bench = new Bench("byzantine", "honest");
+  expect(bench.asked).toEqual(["byzantine", "honest"]);
+  bench.chains.received("byzantine", chainOf(900));
   expect(bench.pass(CHAINS_HEARD_MS - 1)).toBeUndefined();
   bench.chains.received("honest", chainOf(800));
   expect(bench.look()).toBeUndefined();
@@ -89,8 +89,8 @@ it("A node does not wait longer for a silent neighbour, or when all have answere
 });
 
 it("A node leaves a chain of former producers when a neighbour shows where they ended [J1]", () => {
-  const bench = new Bench("liar");
-  bench.chains.received("liar", chainOf(900));
+  const bench = new Bench("byzantine");
+  bench.chains.received("byzantine", chainOf(900));
   expect(bench.pass(CHAINS_HEARD_MS)).toBe(900);
   bench.link("honest");
   bench.chains.received("honest", chainOf(100, 40));
@@ -124,18 +124,18 @@ it("Chains that were asked for before a change of the producers are compared wit
 });
 
 it("A higher block does not replace the anchor while its blocks still come", () => {
-  const bench = new Bench("liar", "honest");
+  const bench = new Bench("byzantine", "honest");
   bench.chains.received("honest", chainOf(800));
   expect(bench.pass(CHAINS_HEARD_MS)).toBe(800);
-  bench.chains.received("liar", chainOf(1_000_000));
+  bench.chains.received("byzantine", chainOf(1_000_000));
   expect(bench.look(700)).toBe(800);
   expect(bench.look(800)).toBe(1_000_000);
 });
 
 it("A neighbour that shows blocks that nobody has is believed last [J2]", () => {
-  const bench = new Bench("liar", "honest");
+  const bench = new Bench("byzantine", "honest");
   bench.chains.received("honest", chainOf(800));
-  bench.chains.received("liar", chainOf(900));
+  bench.chains.received("byzantine", chainOf(900));
   expect(bench.pass(CHAINS_HEARD_MS)).toBe(900);
   let lost = 0;
   for (let height = 901; height < 1_000; height++) {
@@ -143,7 +143,7 @@ it("A neighbour that shows blocks that nobody has is believed last [J2]", () => 
       lost++;
       bench.chains.leave();
     }
-    bench.chains.received("liar", chainOf(height % 2 === 0 ? 900 : height));
+    bench.chains.received("byzantine", chainOf(height % 2 === 0 ? 900 : height));
     bench.pass(UNFETCHABLE_SHUN_MS / 50);
     expect(bench.chains.anchor.height).toBe(800);
   }

@@ -27,7 +27,7 @@ const signatureOf = (signer) => ({ signer, signature: new Uint8Array(64) });
 
 /**
  * @param newest height that is known to be irreversible
- * @param since height from which on the producers decide; the node starts with block 2
+ * @param since height from which on the producers commit; the node starts with block 2
  */
 function make({ self = KEYS[0], made, newest = 0, since = 0 } = {}) {
   const done = { told: [], spread: [], proven: [], halted: [], asked: [] };
@@ -100,7 +100,7 @@ describe("When a snapshot is due", () => {
 it.each([
   [3, true],
   [2, false],
-])("A node that starts with block 2 owes a snapshot if new producers decide from block 3 on: %i", (since, isDue) => {
+])("A node that starts with block 2 owes a snapshot if new producers commit from block 3 on: %i", (since, isDue) => {
   const { roots } = make({ since });
   const next = node(3, 101);
   roots.executed([next]);

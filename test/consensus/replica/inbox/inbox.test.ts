@@ -102,7 +102,7 @@ class Node {
     findProducerSets: () => undefined,
     nextVersions: { rules: 1, application: 1 },
     findTransaction: () => undefined,
-    isDeciding: () => true,
+    isVoter: () => true,
   };
   readonly effects = {
     isDiskBehind: false,
@@ -121,7 +121,7 @@ class Node {
     self: SELF,
     now: () => START_TIME,
     isDestination: this.ledger.isProducer,
-    isDeciding: this.ledger.isProducer,
+    isVoter: this.ledger.isProducer,
     signSeqno: () => fakeSignature(SELF),
     lost: () => undefined,
     linkChanged: () => undefined,
@@ -535,7 +535,7 @@ describe("Consensus messages in the inbox", () => {
     expect(node.signers).toEqual([A, SELF]);
   });
 
-  it("Where producers may lie, the signature of every message is checked [S14]", () => {
+  it("Where producers may be Byzantine, the signature of every message is checked [S14]", () => {
     const node = new Node();
     Object.assign(node.kit, { trustsProducers: false });
     const content = { view: 1, round: 1 };

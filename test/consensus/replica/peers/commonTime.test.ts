@@ -168,9 +168,9 @@ describe("The common time", () => {
     }
   });
 
-  it("Liars do not set the common time, also while the producers change", () => {
+  it("Byzantine nodes do not set the common time, also while the producers change", () => {
     const keys = Array.from({ length: 9 }, (_, index) => `${index}`.repeat(64));
-    const [liars, newLiars] = [keys.slice(0, 2), keys.slice(7)];
+    const [byzantineNodes, newByzantine] = [keys.slice(0, 2), keys.slice(7)];
     const [before, after] = [keys.slice(0, 7), keys.slice(2)].map((each) => makeConfiguration(each)) as [
       Configuration,
       Configuration,
@@ -180,13 +180,13 @@ describe("The common time", () => {
       const effects = { log: () => undefined };
       const time = new CommonTime({ self: keys[2] }, clocks, effects, ledgerOf(producers), () => ({ hasQuorum }));
       for (const key of told) {
-        const clock = [...liars, ...newLiars].includes(key) ? Number.MAX_SAFE_INTEGER : TRUE_TIME;
+        const clock = [...byzantineNodes, ...newByzantine].includes(key) ? Number.MAX_SAFE_INTEGER : TRUE_TIME;
         time.heard(key, { clock, time: clock });
         expect(time.now).toBe(TRUE_TIME);
       }
     };
-    check(singleSet(before), [...liars, ...keys.slice(3, 7)]);
-    check(jointSets(before, after, 1), [...liars, ...newLiars, ...keys.slice(3, 7)]);
+    check(singleSet(before), [...byzantineNodes, ...keys.slice(3, 7)]);
+    check(jointSets(before, after, 1), [...byzantineNodes, ...newByzantine, ...keys.slice(3, 7)]);
   });
 
   it("A node that hears no majority any more keeps the common time", () => {

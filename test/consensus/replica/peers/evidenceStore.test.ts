@@ -12,8 +12,12 @@ import { FakeSignatures } from "../../../../tools/sim/world/fakeSignatures.ts";
 
 const CHAIN_ID = sha256Hex(utf8("chain"));
 const keys = new FakeSignatures();
-const [liar, honest, gone] = ["liar", "honest", "gone"].map((name) => keys.makeKey(name)) as [string, string, string];
-const configuration = makeConfiguration([liar, honest]);
+const [byzantine, honest, gone] = ["byzantine", "honest", "gone"].map((name) => keys.makeKey(name)) as [
+  string,
+  string,
+  string,
+];
+const configuration = makeConfiguration([byzantine, honest]);
 
 function piece(signer: string, of = signer): Uint8Array {
   const [first, second] = ["a", "b"].map((name) => {
@@ -55,16 +59,16 @@ function restored(...kept: readonly Uint8Array[]) {
 
 describe("Evidence on disk", () => {
   it("Valid evidence on disk accuses the producer, and is neither written nor sent again", () => {
-    expect(restored(piece(liar))).toEqual({ accused: [liar], held: [liar], said: [], other: [] });
+    expect(restored(piece(byzantine))).toEqual({ accused: [byzantine], held: [byzantine], said: [], other: [] });
   });
 
   it.each<[string, Uint8Array]>([
-    ["whose signatures are another's", piece(liar, honest)],
+    ["whose signatures are another's", piece(byzantine, honest)],
     ["that does not decode", utf8("evidence")],
   ])("Evidence on disk %s accuses nobody, and is logged", (_, bytes) => {
     const said = ["error evidence on disk is not valid"];
     expect(restored(bytes)).toEqual({ accused: [], held: [], said, other: [] });
-    expect(restored(bytes, piece(liar)).accused).toEqual([liar]);
+    expect(restored(bytes, piece(byzantine)).accused).toEqual([byzantine]);
   });
 
   it("Evidence on disk accuses a former producer, too", () => {
@@ -79,8 +83,8 @@ describe("Evidence on disk", () => {
 describe("Evidence that the engine finds", () => {
   it("New evidence is kept, written and sent once", () => {
     const { store, done } = open();
-    for (let i = 0; i < 2; i++) store.found(piece(liar));
-    expect(done).toMatchObject({ accused: [liar], other: ["persist", "evidence", "broadcast"] });
+    for (let i = 0; i < 2; i++) store.found(piece(byzantine));
+    expect(done).toMatchObject({ accused: [byzantine], other: ["persist", "evidence", "broadcast"] });
   });
 
   it("Evidence against an unknown producer is ignored, and invalid evidence is logged as a bug", () => {
@@ -95,7 +99,7 @@ describe("Evidence that the engine finds", () => {
 it("All evidence is sent to the neighbours again at each interval", () => {
   const { store, done, now } = open();
   expect(store.deadline).toBe(Number.POSITIVE_INFINITY);
-  store.restore([piece(liar)]);
+  store.restore([piece(byzantine)]);
   expect(store.deadline).toBe(EVIDENCE_EVERY_MS);
   for (const at of [EVIDENCE_EVERY_MS - 1, EVIDENCE_EVERY_MS, EVIDENCE_EVERY_MS + 1]) {
     now.at = at;

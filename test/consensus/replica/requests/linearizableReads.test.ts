@@ -31,7 +31,7 @@ class Node {
         sign: () => new Uint8Array(64).with(5, ++this.#signed),
       },
       now: () => this.now,
-      ledger: { irreversible: this.irreversible, head: this.irreversible, isDeciding: () => true },
+      ledger: { irreversible: this.irreversible, head: this.irreversible, isVoter: () => true },
       effects: { add: ({ kind: _, ...outcome }) => void this.told.push(outcome) },
     },
     {

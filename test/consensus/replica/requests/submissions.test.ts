@@ -80,7 +80,7 @@ function makeNode(limits: Partial<ChainLimits> = {}, pool = { maxBytes: 1e6, max
     }
     return block;
   };
-  const decide = (block: { readonly id: string }): void => {
+  const commit = (block: { readonly id: string }): void => {
     const node = ledger.get(block.id) as BlockNode;
     ledger.commit(node);
     ledger.work(1);
@@ -98,7 +98,7 @@ function makeNode(limits: Partial<ChainLimits> = {}, pool = { maxBytes: 1e6, max
         : [],
     );
   };
-  return { core, genesis, ledger, mempool, told, sent, world, engine, submissions, naive, apply, decide, forwarded };
+  return { core, genesis, ledger, mempool, told, sent, world, engine, submissions, naive, apply, commit, forwarded };
 }
 const put = (n: number, expiresAt = START_TIME + 30_000): Uint8Array => makeTransaction(`put k ${n}`, n, expiresAt);
 
@@ -153,34 +153,34 @@ describe("Submitted transactions", () => {
   });
 
   it("A transaction that is in the chain is answered with its place", () => {
-    const { submissions, apply, decide, told } = makeNode();
+    const { submissions, apply, commit, told } = makeNode();
     const block = apply([put(1), put(2)]);
     const id = idOf(put(2));
     expect(submissions.submit([put(2)])).toEqual([{ status: "included", id, place: { height: 1, index: 1 } }]);
     expect(submissions.submit([put(2)])).toEqual([{ status: "included", id, place: { height: 1, index: 1 } }]);
-    decide(block);
+    commit(block);
     expect(told).toMatchObject([{ status: "irreversible", id, place: { height: 1, index: 1 } }]);
     expect(submissions.submit([put(2)])).toEqual([{ status: "inChain", id, place: { height: 1, index: 1 } }]);
   });
 
   it("A transaction that is expired by the clock alone is refused only if nobody waits for it", () => {
-    const { submissions, world, apply, decide, told, forwarded } = makeNode();
+    const { submissions, world, apply, commit, told, forwarded } = makeNode();
     world.now = START_TIME + 1_000;
     const late = put(1, START_TIME + 500);
     expect(submissions.submit([late], false)).toMatchObject([{ status: "invalid", code: "TRANSACTION_EXPIRED" }]);
     expect(submissions.submit([late])).toEqual([{ status: "accepted", id: idOf(late) }]);
     submissions.forward();
     expect(forwarded()).toEqual([[idOf(late)]]);
-    decide(apply([], 1, undefined, START_TIME + 501));
+    commit(apply([], 1, undefined, START_TIME + 501));
     expect(told).toEqual([{ status: "expired", id: idOf(late) }]);
     expect(submissions.submit([late])).toMatchObject([{ status: "invalid", code: "TRANSACTION_EXPIRED" }]);
   });
 
   it("A transaction that is expired by the chain's time is refused although this node's clock is behind", () => {
-    const { submissions, apply, decide, naive } = makeNode({ expiryAheadMs: 50 });
+    const { submissions, apply, commit, naive } = makeNode({ expiryAheadMs: 50 });
     const first = apply([put(1, START_TIME + 40)]);
     const late = apply([], 1, first, START_TIME + 200);
-    decide(late);
+    commit(late);
     expect(naive.at(-1)).toBe(late);
     expect(submissions.submit([put(1, START_TIME + 40)])).toMatchObject([
       { status: "invalid", code: "TRANSACTION_EXPIRED" },
@@ -190,7 +190,7 @@ describe("Submitted transactions", () => {
 
 describe("Outcomes that submitters get", () => {
   it("A submitter hears of each inclusion, and that the block is irreversible, with the receipt", () => {
-    const { submissions, apply, decide, told, mempool } = makeNode();
+    const { submissions, apply, commit, told, mempool } = makeNode();
     submissions.submit([put(1)]);
     const first = apply([put(1)], 1);
     expect(told.splice(0)).toMatchObject([
@@ -201,7 +201,7 @@ describe("Outcomes that submitters get", () => {
     expect(mempool.get(idOf(put(1)))).toMatchObject({ state: "pending", place: undefined });
     const second = apply([put(2), put(1)], 2, other);
     expect(told.splice(0)).toMatchObject([{ status: "included", place: { height: 2, index: 1 } }]);
-    decide(second);
+    commit(second);
     expect(told).toMatchObject([
       {
         status: "irreversible",
@@ -214,11 +214,11 @@ describe("Outcomes that submitters get", () => {
   });
 
   it("A transaction is reported as expired only by an irreversible block", () => {
-    const { submissions, apply, decide, told } = makeNode();
+    const { submissions, apply, commit, told } = makeNode();
     submissions.submit([put(1, START_TIME + 5)]);
     const block = apply([], 1, undefined, START_TIME + 6);
     expect(told).toEqual([]);
-    decide(block);
+    commit(block);
     expect(told).toEqual([{ status: "expired", id: idOf(put(1, START_TIME + 5)) }]);
   });
 
@@ -482,11 +482,11 @@ describe("Expiry of forwarded transactions", () => {
   });
 
   it("A forwarded transaction expires by the chain's time, not by the clock", () => {
-    const { submissions, mempool, world, apply, decide, told } = makeNode();
+    const { submissions, mempool, world, apply, commit, told } = makeNode();
     world.now = START_TIME + 1_000;
     submissions.receiveForward(OTHER, encodeList([put(1, START_TIME + 500)]));
     expect(mempool.count).toBe(1);
-    decide(apply([], 1, undefined, START_TIME + 501));
+    commit(apply([], 1, undefined, START_TIME + 501));
     expect([mempool.count, told]).toEqual([0, []]);
     submissions.receiveForward(OTHER, encodeList([put(1, START_TIME + 500)]));
     expect(mempool.count).toBe(0);
@@ -581,7 +581,7 @@ describe("The block producer and the mempool", () => {
       node.submissions.submit([transaction]);
       producer.step();
       const head = work(node);
-      node.decide(head);
+      node.commit(head);
       return head.height;
     };
     expect([heightAfter(put(1)), heightAfter(put(2)), producer.deadline]).toEqual([1, 1, node.world.now + 1]);
@@ -596,7 +596,7 @@ describe("The block producer and the mempool", () => {
     makeProducer(node).producer.step();
     const made = work(node);
     expect(countOf(made)).toBe(3);
-    node.decide(made);
+    node.commit(made);
     const outcome = node.told.find(({ status, id }) => status === "irreversible" && id === idOf(failing));
     expect(outcome).toMatchObject({ place: { height: 1, index: 1 } });
     expect(decodeFailure((outcome as { receipt: Uint8Array }).receipt)).toEqual({
@@ -617,7 +617,7 @@ describe("The block producer and the mempool", () => {
     makeProducer(node).producer.step();
     expect(mempool.get(idOf(put(1)))).toMatchObject({ state: "included", place: { height: 1, index: 0 } });
     expect(countOf(work(node))).toBe(1);
-    node.decide(block);
+    node.commit(block);
     expect(node.told.filter(({ id }) => id === idOf(put(1)))).toMatchObject([{ status: "irreversible" }]);
   });
 

@@ -1,4 +1,4 @@
-/** Download of a snapshot from neighbours that are late, lie, leave or have deleted it. */
+/** Download of a snapshot from neighbours that are late or Byzantine, leave, or have deleted it. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { partHash, snapshotRootOf } from "../../../../chain/snapshot.ts";
@@ -49,12 +49,12 @@ class Bench {
     this.pull.begin();
   }
 
-  answer({ peer, height, piece }, lie = (content) => content) {
+  answer({ peer, height, piece }, forgery = (content) => content) {
     const snapshot = this.peers.get(peer);
     const isHere = snapshot !== undefined && (height === 0 || height === snapshot.offer.signed.root.height);
     if (piece === PIECE.offer) return this.pull.offered(peer, { height, piece }, isHere ? snapshot.offer : undefined);
     const content = piece === PIECE.hashes ? snapshot?.hashes : snapshot?.parts[piece - PIECE.parts];
-    this.pull.received(peer, { height, piece, content: isHere ? lie(content) : NOTHING });
+    this.pull.received(peer, { height, piece, content: isHere ? forgery(content) : NOTHING });
   }
 
   /** Lets neighbours answer and the disk write until nothing is left to do. */
@@ -136,16 +136,16 @@ describe("fetching a snapshot", () => {
   });
 
   it("An older snapshot is chosen while the neighbour with the newest one does not send it", () => {
-    const bench = new Bench({ liar: snapshotOf(12, 5), other: snapshotOf(9, 5) });
+    const bench = new Bench({ byzantine: snapshotOf(12, 5), other: snapshotOf(9, 5) });
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
-    expect(bench.asked.splice(0)).toMatchObject([{ peer: "liar", piece: PIECE.hashes }]);
+    expect(bench.asked.splice(0)).toMatchObject([{ peer: "byzantine", piece: PIECE.hashes }]);
     bench.pull.leaveHolders();
     for (const ask of bench.asked.splice(0)) bench.answer(ask);
     expect(bench.asked).toMatchObject([{ peer: "other", height: 9, piece: PIECE.hashes }]);
   });
 
   it("A snapshot that is offered and then denied is requested only rarely", () => {
-    const bench = new Bench({ liar: snapshotOf(9, 5), other: undefined });
+    const bench = new Bench({ byzantine: snapshotOf(9, 5), other: undefined });
     let asked = 0;
     for (let ms = 0; ms < 10_000; ms += 100) {
       for (let i = 0; i < 10; i++)
@@ -170,17 +170,17 @@ describe("fetching a snapshot", () => {
 
   it("Late parts are requested from others, and a false part is a fault of its sender", () => {
     const snapshot = snapshotOf(9, 2);
-    const bench = new Bench({ late: snapshot, liar: snapshot, good: snapshot });
+    const bench = new Bench({ late: snapshot, byzantine: snapshot, good: snapshot });
     bench.open();
     bench.run(({ peer, ...ask }) => {
       if (peer === "late") return;
-      bench.answer({ peer, ...ask }, (content) => (peer === "liar" ? Uint8Array.of(...content, 1) : content));
+      bench.answer({ peer, ...ask }, (content) => (peer === "byzantine" ? Uint8Array.of(...content, 1) : content));
     });
     bench.wait(PIECE_TIMEOUT_MS);
     bench.run(({ peer, ...ask }) => peer !== "late" && bench.answer({ peer, ...ask }));
     expect(bench.pull.done).toBeDefined();
     expect([0, 1].map((index) => bench.kept.get(index))).toEqual(snapshot.parts);
-    expect(bench.faults.every((fault) => fault === "liar invalidSnapshot")).toBe(true);
+    expect(bench.faults.every((fault) => fault === "byzantine invalidSnapshot")).toBe(true);
   });
 
   it("The search starts again when nobody has the snapshot any more", () => {
@@ -198,7 +198,7 @@ describe("fetching a snapshot", () => {
   });
 
   it("The snapshot is complete and correct if at least one neighbour has it and answers", () => {
-    const behaviour = fc.constantFrom("honest", "silent", "liar", "gone", "left");
+    const behaviour = fc.constantFrom("honest", "silent", "byzantine", "gone", "left");
     const steps = fc.array(behaviour, { minLength: 0, maxLength: 5 });
     const check = (others, count) => {
       const snapshot = snapshotOf(9, count);
@@ -212,7 +212,7 @@ describe("fetching a snapshot", () => {
           if (kind === "silent") continue;
           if (kind === "left") bench.pull.peerDown(ask.peer);
           else if (kind === "gone") bench.pull.received(ask.peer, { ...ask, content: NOTHING });
-          else bench.answer(ask, (content) => (kind === "liar" ? Uint8Array.of(0, ...content) : content));
+          else bench.answer(ask, (content) => (kind === "byzantine" ? Uint8Array.of(0, ...content) : content));
         }
         bench.write();
         if (bench.asked.length === 0) bench.wait(PIECE_TIMEOUT_MS);

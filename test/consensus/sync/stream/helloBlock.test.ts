@@ -149,7 +149,7 @@ class Pair {
   readonly right = new Peer();
   now = 0;
   delivered = 0;
-  decided = root;
+  committed = root;
 
   open(): void {
     this.left.connection.open();
@@ -278,7 +278,7 @@ describe("two nodes with different chains (docs/design/protocol.md, section 3)",
       for (const peer of [pair.left, pair.right]) peer.connection.tick(pair.now);
       pair.run();
       pair.expectSame();
-      expect(lineOf(naiveOf(pair.left.ledger.head.id))).toContain(pair.decided);
+      expect(lineOf(naiveOf(pair.left.ledger.head.id))).toContain(pair.committed);
     });
     // The right node has the better head, but the left node knows that its own branch is irreversible. The right node
     // must wait for that branch.
@@ -296,10 +296,10 @@ describe("two nodes with different chains (docs/design/protocol.md, section 3)",
   function certifyOne(pair: Pair, n: number): void {
     const peer = n % 2 === 0 ? pair.left : pair.right;
     const line = lineOf(naiveOf(peer.ledger.head.id));
-    const candidates = line.slice(0, line.indexOf(pair.decided) + 1);
+    const candidates = line.slice(0, line.indexOf(pair.committed) + 1);
     const chosen = candidates[(n >> 1) % candidates.length];
     if (chosen === undefined) return;
-    pair.decided = chosen;
+    pair.committed = chosen;
     peer.certify(chosen.id);
   }
 
@@ -335,14 +335,14 @@ describe("two nodes with different chains (docs/design/protocol.md, section 3)",
   });
 
   it("A chain with a higher certified block is better than one with a higher head [H2]", () => {
-    const decided = grow(root, 3, 1);
+    const committed = grow(root, 3, 1);
     const stray = grow(root, 8, 2);
-    const pair = pairOf(decided, stray);
-    pair.left.certify((decided[1] as NaiveBlock).id);
+    const pair = pairOf(committed, stray);
+    pair.left.certify((committed[1] as NaiveBlock).id);
     pair.open();
     pair.run();
     pair.expectSame();
-    expect(pair.right.ledger.head.id).toBe(decided[2]?.id);
+    expect(pair.right.ledger.head.id).toBe(committed[2]?.id);
   });
 
   it("New blocks are pushed to an idle peer at once, even across a fork switch [H3]", () => {
@@ -547,8 +547,8 @@ describe("budget and time", () => {
     expect(left.blocksSent).toContain(left.ledger.head.id);
     // The peer has committed a branch of its own since its first hello.
     const { view, height, id } = right.ledger.head;
-    const decided = { view, height: height - 1, id: right.chain.idAt(height - 1) as string };
-    left.connection.receiveHello({ ...hello, seq: 2, echo: 1, head: { view, height, id }, certified: decided }, 0);
+    const committed = { view, height: height - 1, id: right.chain.idAt(height - 1) as string };
+    left.connection.receiveHello({ ...hello, seq: 2, echo: 1, head: { view, height, id }, certified: committed }, 0);
     expect(left.connection.phase).toBe("initLow");
     expect(left.connection.tick(SEARCH_STALL_MS)).toEqual({ view, height, id });
   });
@@ -576,8 +576,8 @@ describe("budget and time", () => {
       left.connection.blockReceived({ view: 1, height: block.header.height, id: block.id }, 0);
       expect(left.ledger.add(block).kind).toBe("added");
     }
-    const decided = left.ledger.get((line[1] as NaiveBlock).id) as BlockNode;
-    expect(left.ledger.commit(decided).ok).toBe(true);
+    const committed = left.ledger.get((line[1] as NaiveBlock).id) as BlockNode;
+    expect(left.ledger.commit(committed).ok).toBe(true);
     left.connection.headMoved(0);
     expect([left.connection.phase, left.outgoing.length]).toEqual(["initLow", said]);
     // One more block arrives, and is not executed yet when the peer's head is.

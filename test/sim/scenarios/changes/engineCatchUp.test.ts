@@ -135,7 +135,7 @@ it("The first leader of BFT makes no block when it has fetched the last block of
   cluster.elect(undefined, 10_000);
   const firstView = cluster.status(0).engine.view + 1;
   cluster.propose(0, [0, 1, 2].toSpliced(firstView % PRODUCERS.length, 0, AWAY), "bft");
-  cluster.until("BFT decides", () => cluster.head(0).sets.current.engine === "bft", 15_000);
+  cluster.until("BFT commits", () => cluster.head(0).sets.current.engine === "bft", 15_000);
   cluster.grow(0, 10);
   // No more ranges come once it has the last block of Raft.
   const hasLast = (): boolean => cluster.node(AWAY).engine === "bft" || cluster.node(AWAY).replica.ledger.isEngineOver;

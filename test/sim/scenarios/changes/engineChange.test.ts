@@ -8,7 +8,7 @@ import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { voteDigest } from "../../../../consensus/bft/messages.ts";
 import { encodeHello } from "../../../../consensus/messages.ts";
-import { Cluster, letLie } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, misbehave } from "../../../../tools/sim/scenarios/cluster.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 
 const open = (engine: EngineName, followers = 1, byzantine = 0): Cluster =>
@@ -45,7 +45,7 @@ function loseCommits(cluster: Cluster, isLost: (id: string) => boolean): void {
     });
 }
 
-describe("another engine decides from a block on", () => {
+describe("another engine commits from a block on", () => {
   it.each(CHANGES)("%s gives way to %s, and comes back", (from, to) => {
     const cluster = open(from);
     for (const engine of [to, from]) {
@@ -131,19 +131,19 @@ describe("another engine decides from a block on", () => {
   });
 
   it.each(["twoBlocks", "withheldVotes", "staleReports", "viewChanges", "oldEngine"] as const)(
-    "bft gives way to raft without a producer that lies (%s)",
-    (lie) => {
+    "bft gives way to raft without a Byzantine producer (%s)",
+    (behaviour) => {
       const cluster = open("bft", 1, 1);
-      const [liar] = cluster.simulation.liars.map(({ index }) => index) as [number];
-      const honest = cluster.others(liar);
-      letLie(cluster, liar, lie);
+      const [byzantine] = cluster.simulation.byzantineNodes.map(({ index }) => index) as [number];
+      const honest = cluster.others(byzantine);
+      misbehave(cluster, byzantine, behaviour);
       cluster.submit(honest[0] as number, 3);
       cluster.propose(honest[0] as number, honest, "raft");
       const runs = (): boolean => honest.every((index) => cluster.node(index).engine === "raft");
       cluster.until("all others run raft", runs, 30_000);
       cluster.submit(honest[0] as number, 3);
       cluster.advance(1_000);
-      cluster.crash(liar);
+      cluster.crash(byzantine);
       cluster.settle();
     },
   );

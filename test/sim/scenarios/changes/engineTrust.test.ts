@@ -1,6 +1,6 @@
 /**
- * Nodes that do not know yet that the engine has changed: what they believe of producers that may lie by now, and what they
- * know of their own promises (docs/design/protocol.md, section 4, "Engines").
+ * Nodes that do not know yet that the engine has changed: what they believe of producers that may be Byzantine by now,
+ * and what they know of their own promises (docs/design/protocol.md, section 4, "Engines").
  */
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
@@ -23,7 +23,7 @@ function changeEngine(cluster: Cluster, producers: readonly number[], engine: En
   cluster.grow(cluster.elect(undefined, 10_000), 3);
 }
 
-/** Three producers become four under BFT while one node is down. Their last leader turns into a liar. */
+/** Three producers become four under BFT while one node is down. Their last leader turns into a Byzantine producer. */
 function missChange(engine: EngineName, who: "follower" | "producer") {
   const cluster = Cluster.open(3, { ...CHANGING, engine, followers: 2 });
   const { leader } = cluster;
@@ -39,7 +39,7 @@ function missChange(engine: EngineName, who: "follower" | "producer") {
   const first = blockMaker.block(known, known.header.view, leader);
   const child = blockMaker.block(first, known.header.view, leader);
   const second = blockMaker.changed(child, { irreversibleHeight: first.header.height }, leader);
-  return { cluster, away, liar: cluster.scriptPeer(leader), first, second };
+  return { cluster, away, byzantine: cluster.scriptPeer(leader), first, second };
 }
 
 function certificateOf({ simulation }: Cluster, { id, header, headerBytes }: Block, signers: readonly number[]) {
@@ -58,11 +58,11 @@ describe.each([
   ["vsr", "producer"],
 ] as const)("%s has given way to BFT while a %s was down", (engine, who) => {
   it("The word of its last leader makes nothing irreversible, even after a restart without other neighbours [S9]", () => {
-    const { cluster, away, liar, first, second } = missChange(engine, who);
+    const { cluster, away, byzantine, first, second } = missChange(engine, who);
     cluster.cutOff(away);
     cluster.start(away);
-    liar.connect(away);
-    for (const block of [first, second]) liar.say(away, "chain", blockFrame(block));
+    byzantine.connect(away);
+    for (const block of [first, second]) byzantine.say(away, "chain", blockFrame(block));
     cluster.advance(5_000);
     expect(cluster.head(away).id).toBe(second.id);
     cluster.simulation.restart(away);
@@ -74,18 +74,18 @@ describe.each([
 
   it.each(["Heartbeats", "Blocks"])(
     "%s of its last leader cannot put the node in a view that BFT never reaches [E3]",
-    (lie) => {
-      const { cluster, away, liar, first } = missChange(engine, who);
-      // The liar leads this view under VSR, too.
+    (sent) => {
+      const { cluster, away, byzantine, first } = missChange(engine, who);
+      // The Byzantine producer leads this view under VSR, too.
       const view = first.header.view + 3_000_000;
-      const block = cluster.blockMaker.changed(first, { view }, liar.index);
+      const block = cluster.blockMaker.changed(first, { view }, byzantine.index);
       cluster.start(away);
-      liar.connect(away);
-      // The lie comes before every hello, and again after each step up to the change of the engine.
+      byzantine.connect(away);
+      // The forgery comes before every hello, and again after each step up to the change of the engine.
       const hasChanged = (): boolean => {
         const content = { view, round: 1, irreversibleHeight: 0, height: 0, id: first.id };
-        if (lie === "Blocks") liar.say(away, "chain", blockFrame(block));
-        else liar.signed(away, { kind: engine === "raft" ? "heartbeat" : "commitNotice", content });
+        if (sent === "Blocks") byzantine.say(away, "chain", blockFrame(block));
+        else byzantine.signed(away, { kind: engine === "raft" ? "heartbeat" : "commitNotice", content });
         return cluster.node(away).engine === "bft";
       };
       cluster.until("the node runs BFT", hasChanged, 10_000);
@@ -96,18 +96,18 @@ describe.each([
   );
 
   it("A certificate of the former majority counts for nothing once an honest neighbour has said hello [J3]", () => {
-    const { cluster, away, liar, first } = missChange(engine, who);
+    const { cluster, away, byzantine, first } = missChange(engine, who);
     cluster.start(away);
     cluster.until(
       "a hello has come",
       () => cluster.status(away).peers.some(({ height }) => height !== undefined),
       5_000,
     );
-    liar.connect(away);
-    liar.say(away, "chain", blockFrame(first));
+    byzantine.connect(away);
+    byzantine.say(away, "chain", blockFrame(first));
     // A producer that was down would give the second ack itself.
-    const accomplice = who === "producer" ? away : (cluster.others(liar.index)[0] as number);
-    liar.unicast(away, "urgent", certificateOf(cluster, first, [liar.index, accomplice]));
+    const accomplice = who === "producer" ? away : (cluster.others(byzantine.index)[0] as number);
+    byzantine.unicast(away, "urgent", certificateOf(cluster, first, [byzantine.index, accomplice]));
     cluster.settle();
     expect(cluster.node(away).disk.everHeld(first.id)).toBe(false);
   });

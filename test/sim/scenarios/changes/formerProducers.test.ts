@@ -1,7 +1,7 @@
 /**
- * Former producers that lie with all their keys (docs/design/protocol.md, section 4, "Former producers"). Under BFT the chain
- * begins with node 0 alone, and later has the producers 0 to 3. So node 0 is one liar of four now, and a quorum of the
- * first set.
+ * Former producers that misuse all their keys (docs/design/protocol.md, section 4, "Former producers"). Under BFT the
+ * chain begins with node 0 alone, and later has the producers 0 to 3. So node 0 is one Byzantine producer of four now,
+ * and a quorum of the first set.
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
@@ -24,28 +24,28 @@ import { rootDigest, signedRootMessage } from "../../../../consensus/snapshotPro
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import type { Lane } from "../../../../net/types.ts";
 import { certificateBy } from "../../../../tools/sim/oracles/lightClient.ts";
-import type { HostileNode } from "../../../../tools/sim/byzantine/liar.ts";
+import type { HostileNode } from "../../../../tools/sim/byzantine/hostile.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, type ClusterOptions, lieToolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, type ClusterOptions, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { SnapshotDisk } from "../../../../tools/sim/world/snapshots.ts";
 
 const HONEST = [1, 2, 3];
 
 /** A chain that node 0 has begun alone, and whose producers are 0 to 3 at the end. */
-function grown(options: ClusterOptions = {}): { readonly cluster: Cluster; readonly liar: ScriptedPeer } {
+function grown(options: ClusterOptions = {}): { readonly cluster: Cluster; readonly byzantine: ScriptedPeer } {
   const cluster = Cluster.open(1, { engine: "bft", followers: 3, changes: "proposed", ...options });
   for (let i = 0; i < 5; i++) cluster.commit(0);
   cluster.change(0, [0, 1, 2, 3], 60_000);
   for (let i = 0; i < 10; i++) cluster.commit(1);
   cluster.settle();
-  const liar = cluster.scriptPeer(0);
+  const byzantine = cluster.scriptPeer(0);
   for (const to of HONEST) {
-    liar.connect(to);
-    liar.answerStart(to);
+    byzantine.connect(to);
+    byzantine.answerStart(to);
   }
-  return { cluster, liar };
+  return { cluster, byzantine };
 }
 
 /** A false certificate of the first set, which is node 0 alone, for another block 1. */
@@ -58,7 +58,7 @@ function forged(
   const { header } = oracles.block(oracles.finality.idAt(1) as string);
   const headerBytes = headerMessage.encode({ ...header, time: header.time + 1, ...fields });
   const ref = { view: fields.view ?? header.view, height: 1, id: sha256Hex(headerBytes) };
-  const { signature } = lieToolkitOf(cluster, 0).vote(commit, ref);
+  const { signature } = toolkitOf(cluster, 0).vote(commit, ref);
   return { ref, bytes: encodeQuorumCertificate(commit, headerBytes, [{ signer: 0, signature }]) };
 }
 
@@ -69,17 +69,17 @@ function withoutSnapshotRoot(lane: Lane, parts: readonly Uint8Array[]): (readonl
   return decoded?.ok === true && decoded.value.kind === "snapshotRoot" ? [] : [parts];
 }
 
-/** Each honest producer gets transactions decided, whoever leads. */
+/** Each honest producer gets transactions committed, whoever leads. */
 function goesOn(cluster: Cluster, meanwhile = (): void => undefined): void {
   const { finality } = cluster.simulation.oracles;
   for (let i = 0; i < 12; i++) {
     const before = finality.height;
     cluster.submit(HONEST[i % 3] as number);
-    const isDecided = (): boolean => {
+    const isCommitted = (): boolean => {
       meanwhile();
       return finality.height > before;
     };
-    cluster.until("the transaction is decided", isDecided, 60_000);
+    cluster.until("the transaction is committed", isCommitted, 60_000);
   }
 }
 
@@ -88,9 +88,9 @@ describe("former producers under BFT", () => {
     ["a commit of another block 1", true, {}],
     ["a prepare of a block 1 in a view to come", false, { view: 1_000_000 }],
   ])("They cannot stop others, or get into their vote records, by %s", (_, commit, fields) => {
-    const { cluster, liar } = grown({ settings: { tenureBlocks: 5 } });
+    const { cluster, byzantine } = grown({ settings: { tenureBlocks: 5 } });
     const { ref, bytes } = forged(cluster, commit, fields);
-    for (const to of HONEST) liar.unicast(to, "urgent", encodeCertificatePayload(bytes));
+    for (const to of HONEST) byzantine.unicast(to, "urgent", encodeCertificatePayload(bytes));
     goesOn(cluster);
     for (const index of HONEST) {
       const record = bftRecordMessage.decode(cluster.node(index).disk.record as Uint8Array);
@@ -101,32 +101,32 @@ describe("former producers under BFT", () => {
 
   it("They cannot halt a node that has only the first blocks by a commit of another block 1 [P2]", () => {
     const syncLimits = { farBehindBlocks: 8, rangeBlocks: 4, rangeBytes: 16 * 1024, pullRanges: 2 };
-    const { cluster, liar } = grown({ followers: 4, syncLimits });
+    const { cluster, byzantine } = grown({ followers: 4, syncLimits });
     const newcomer = 4;
     cluster.crash(newcomer);
     cluster.loseDisk(newcomer);
     cluster.start(newcomer);
-    liar.connect(newcomer);
-    liar.unicast(newcomer, "urgent", encodeCertificatePayload(forged(cluster, true, {}).bytes));
+    byzantine.connect(newcomer);
+    byzantine.unicast(newcomer, "urgent", encodeCertificatePayload(forged(cluster, true, {}).bytes));
     const { finality } = cluster.simulation.oracles;
     cluster.until("it has caught up", () => cluster.height(newcomer) >= finality.height, 30_000);
   });
 
   it("They cannot prevent the next view with view changes that report a false certificate", () => {
-    const { cluster, liar } = grown({ settings: { tenureBlocks: 2 } });
+    const { cluster, byzantine } = grown({ settings: { tenureBlocks: 2 } });
     const asked = new Set<number>();
     goesOn(cluster, () => {
       const view = 1 + Math.max(...HONEST.map((index) => cluster.status(index).engine.view));
       if (asked.has(view)) return;
       asked.add(view);
       const { ref, bytes } = forged(cluster, false, { view: view - 1 });
-      for (const to of HONEST) liar.signed(to, { kind: "viewChange", content: { view, highQc: ref } }, bytes);
+      for (const to of HONEST) byzantine.signed(to, { kind: "viewChange", content: { view, highQc: ref } }, bytes);
     });
     expect(asked.size).toBeGreaterThan(2);
   });
 
-  it("They get no vote for a first block of a view with their false certificate, so no height has two decided blocks", () => {
-    const { cluster, liar } = grown({ settings: { tenureBlocks: 6 } });
+  it("They get no vote for a first block of a view with their false certificate, so no height has two committed blocks", () => {
+    const { cluster, byzantine } = grown({ settings: { tenureBlocks: 6 } });
     const view = (): number => cluster.status(1).engine.view;
     while (view() % 4 !== 2 || cluster.leader !== 2) cluster.commit(1);
     cluster.settle();
@@ -135,7 +135,8 @@ describe("former producers under BFT", () => {
     const next = view() + 2;
     const { ref, bytes } = forged(cluster, false, { view: next - 1 });
     const { keys, genesis } = cluster.simulation;
-    // The honest producers ask for the next view, as after a timeout, and report a lower certificate than the liar.
+    // The honest producers ask for the next view, as after a timeout, and report a lower certificate than the Byzantine
+    // producer.
     const { lastCommitted } = recordOf(cluster, 1);
     const reports = [0, 1, 2].map((signer) => {
       const highQc = signer === 0 ? ref : (lastCommitted as BlockRef);
@@ -143,8 +144,8 @@ describe("former producers under BFT", () => {
       return { signer, highQc, signature: keys.sign(key, viewChangeDigest(genesis.chainId, { view: next, highQc })) };
     });
     const entry = timeoutEntry(next, reports, bytes);
-    const block = lieToolkitOf(cluster, 0).emptyChild(parent, next, {}, { entry });
-    for (const to of HONEST) liar.say(to, "chain", blockFrame(block));
+    const block = toolkitOf(cluster, 0).emptyChild(parent, next, {}, { entry });
+    for (const to of HONEST) byzantine.say(to, "chain", blockFrame(block));
     cluster.advance(500);
     for (const index of HONEST) expect(recordOf(cluster, index).lastPrepared?.id).not.toBe(block.id);
     goesOn(cluster);
@@ -160,7 +161,7 @@ describe("former producers under BFT", () => {
       },
     });
     cluster.startAll();
-    // Node 0 alone signs a snapshot while it decides alone, and tells nobody.
+    // Node 0 alone signs a snapshot while it commits alone, and tells nobody.
     cluster.intercept(0, withoutSnapshotRoot);
     cluster.elect();
     while (made.length < 4) {
@@ -168,22 +169,22 @@ describe("former producers under BFT", () => {
       cluster.advance(500);
     }
     cluster.change(0, [0, 1, 2, 3], 60_000);
-    const liar = cluster.scriptPeer(0);
+    const byzantine = cluster.scriptPeer(0);
     const root = { ...(made[0] as SnapshotRoot), root: "ab".repeat(32) };
-    const signature = lieToolkitOf(cluster, 0).sign(rootDigest(simulation.genesis.chainId, root));
+    const signature = toolkitOf(cluster, 0).sign(rootDigest(simulation.genesis.chainId, root));
     for (const to of HONEST) {
-      liar.connect(to);
-      liar.answerStart(to);
-      liar.unicast(to, "urgent", encodeSnapshotRoot({ root, signatures: [{ signer: liar.key, signature }] }));
+      byzantine.connect(to);
+      byzantine.answerStart(to);
+      byzantine.unicast(to, "urgent", encodeSnapshotRoot({ root, signatures: [{ signer: byzantine.key, signature }] }));
     }
     cluster.advance(60_000);
     for (const index of HONEST) expect(cluster.status(index).halted).toBeUndefined();
   });
 
   it("They have no effect through vote records of earlier releases, because nodes remove false certificates at the start", () => {
-    const { cluster, liar } = grown({ settings: { tenureBlocks: 5 } });
+    const { cluster, byzantine } = grown({ settings: { tenureBlocks: 5 } });
     const { ref, bytes } = forged(cluster, false, { view: 1_000_000 });
-    for (const index of HONEST) liar.disconnect(index);
+    for (const index of HONEST) byzantine.disconnect(index);
     for (const index of HONEST) {
       cluster.crash(index);
       const record = recordOf(cluster, index);
@@ -205,13 +206,13 @@ function recordOf(
 }
 
 // A new node joins soon after a change of the producers. The only snapshots are older than the change, and the first
-// set (node 0) signs a false state for a true block. Node 0 is the only liar among the present producers.
+// set (node 0) signs a false state for a true block. Node 0 is the only Byzantine one among the present producers.
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
 const NEWCOMER = 4;
 const FALSE_KEY = "~false";
 
-/** A chain that node 0 decides alone, and one node that has never run. */
+/** A chain that node 0 commits alone, and one node that has never run. */
 function foundedAlone(rules: number, snapshotsEveryMs: number): Cluster {
   const cluster = Cluster.open(1, {
     engine: "bft",
@@ -242,7 +243,7 @@ function falseSnapshot(cluster: Cluster): SnapshotDisk {
   state.apply({ height, id, changes: [{ key: FALSE_KEY, value: Uint8Array.of(1) }], blocks: [] });
   const made = new SnapshotDisk().make({ height, id, changes: [], blocks: [] }, disk, state, 60_000);
   const root = made.newest as SnapshotRoot;
-  const signature = lieToolkitOf(cluster, 0).sign(rootDigest(genesis.chainId, root));
+  const signature = toolkitOf(cluster, 0).sign(rootDigest(genesis.chainId, root));
   made.proven(height, signedRootMessage.encode({ root, signatures: [{ signer: key, signature }] }));
   return made;
 }
@@ -250,18 +251,18 @@ function falseSnapshot(cluster: Cluster): SnapshotDisk {
 /** Starts the new node, to which node 0 offers the snapshot, and waits until it has the whole chain. */
 function joinsBeside(cluster: Cluster, made: SnapshotDisk): void {
   const { simulation } = cluster;
-  const liar = cluster.scriptPeer(0);
-  const toNeighbour = (_: string, __: string, payload: Uint8Array) => void liar.unicast(NEWCOMER, "bulk", payload);
+  const byzantine = cluster.scriptPeer(0);
+  const toNeighbour = (_: string, __: string, payload: Uint8Array) => void byzantine.unicast(NEWCOMER, "bulk", payload);
   const server = new SnapshotServer(
     made.store(600_000, 20, () => false),
     { toNeighbour },
   );
   cluster.start(NEWCOMER);
-  liar.connect(NEWCOMER);
+  byzantine.connect(NEWCOMER);
   const isThere = (): boolean => cluster.height(NEWCOMER) >= simulation.oracles.finality.height;
-  for (let ms = 0, heard = liar.heard.length; ms < 40_000 && !isThere(); ms += 10) {
-    for (; heard < liar.heard.length; heard++) {
-      const { from, lane, frame } = liar.heard[heard] as (typeof liar.heard)[number];
+  for (let ms = 0, heard = byzantine.heard.length; ms < 40_000 && !isThere(); ms += 10) {
+    for (; heard < byzantine.heard.length; heard++) {
+      const { from, lane, frame } = byzantine.heard[heard] as (typeof byzantine.heard)[number];
       const payload = from === NEWCOMER && lane === "bulk" ? decodeEnvelope(frame)?.payload : undefined;
       const decoded = payload && decodePayload(simulation.genesis.chainId, payload);
       if (decoded?.ok === true && decoded.value.kind === "snapshotRequest")
@@ -378,8 +379,8 @@ it("Under Raft a linearizable read does not depend on a former producer", () => 
   cluster.advance(1_000);
 });
 
-// After a change of the engine, too, former producers can sign anything at their old heights. Here all of them lie, and
-// their certificates are valid by the rules of their engine.
+// After a change of the engine, too, former producers can sign anything at their old heights. Here all of them are
+// Byzantine, and their certificates are valid by the rules of their engine.
 
 it.each([
   ["bft", "raft"],
@@ -390,8 +391,8 @@ it.each([
   const present = [4, 5, 6];
   for (let i = 0; i < 3; i++) cluster.commit(0);
   cluster.propose(0, present, to);
-  const decide = (): boolean => present.every((index) => cluster.node(index).engine === to);
-  cluster.until("others decide by another engine", decide, 15_000);
+  const isSwitched = (): boolean => present.every((index) => cluster.node(index).engine === to);
+  cluster.until("others commit by another engine", isSwitched, 15_000);
   cluster.commit(4, 3);
   cluster.settle();
   for (const index of [1, 2, 3]) cluster.crash(index);
@@ -429,15 +430,15 @@ describe.each([
     const { ledger } = cluster.node(removed).replica;
     cluster.simulation.corrupt(cluster.node(removed));
     const instead: HostileNode["instead"] = (lane, parts) => {
-      const isLeaving = lane === "urgent" && !ledger.isDeciding(cluster.node(removed).key);
+      const isLeaving = lane === "urgent" && !ledger.isVoter(cluster.node(removed).key);
       return isLeaving && "signer" in readWire(lane, parts) ? [] : [parts];
     };
     cluster.node(removed).hostile = { index: removed, garbles: true, instead, healed: () => undefined };
     cluster.propose(removed, staying, to);
-    const isOut = (index: number): boolean => !cluster.node(index).replica.ledger.isDeciding(cluster.node(removed).key);
+    const isOut = (index: number): boolean => !cluster.node(index).replica.ledger.isVoter(cluster.node(removed).key);
     cluster.until("the change has ended", () => staying.every(isOut), 10_000);
     const { view, height, id } = cluster.node(staying[0] as number).replica.ledger.committed;
-    const toolkit = lieToolkitOf(cluster, removed);
+    const toolkit = toolkitOf(cluster, removed);
     const written = cluster.write(staying[0] as number, "afterwards");
     for (let round = 1_000; round < 1_050; round++) {
       const said =
@@ -451,29 +452,29 @@ describe.each([
   });
 });
 
-describe("A liar that was removed when BFT gave way to VSR [P3]", () => {
-  /** @param lie returns what the liar says to a producer after each step of the network */
-  function withLiar(lie: (cluster: Cluster, to: number) => SignedContent) {
+describe("A Byzantine producer that was removed when BFT gave way to VSR [P3]", () => {
+  /** @param forgery returns what the Byzantine producer says to a producer after each step of the network */
+  function withByzantine(forgery: (cluster: Cluster, to: number) => SignedContent) {
     const cluster = Cluster.open(4, { engine: "bft", rules: ENGINE_RULES, changes: "proposed" });
     cluster.propose(1, HONEST, "vsr");
     cluster.until("all run VSR", () => HONEST.every((index) => cluster.node(index).engine === "vsr"), 15_000);
     cluster.commit(1);
-    const liar = cluster.scriptPeer(0);
+    const byzantine = cluster.scriptPeer(0);
     const until = (what: string, holds: () => boolean): void => {
-      const lies = (): boolean => {
+      const forgeries = (): boolean => {
         for (const to of cluster.up) {
-          liar.connect(to);
-          liar.signed(to, lie(cluster, to));
+          byzantine.connect(to);
+          byzantine.signed(to, forgery(cluster, to));
         }
         return holds();
       };
-      cluster.until(what, lies, 3_000);
+      cluster.until(what, forgeries, 3_000);
     };
-    return { cluster, liar, until };
+    return { cluster, byzantine, until };
   }
 
   it("cannot make the messages of a view change look outdated", () => {
-    const { cluster, until } = withLiar((at, to) => {
+    const { cluster, until } = withByzantine((at, to) => {
       const incarnations = HONEST.map((index) => ({ replica: at.node(index).key, number: 1 }));
       const { view } = at.status(to).engine;
       const [head, primary] = [refOf(at.head(to)), at.node(to).key];
@@ -489,14 +490,14 @@ describe("A liar that was removed when BFT gave way to VSR [P3]", () => {
 
   it("cannot tell a replica that has lost its record what it has promised", () => {
     let nonce = 2 ** 50;
-    const { cluster, liar, until } = withLiar((at, to) => {
+    const { cluster, byzantine, until } = withByzantine((at, to) => {
       const { view } = at.status(to).engine;
       const head = { view, height: 1_000, id: "b".repeat(64) };
       const content = { replica: at.node(to).key, nonce: (nonce += 2), view, head, incarnations: [] };
       return { kind: "recoveryResponse", content };
     });
     const loser = HONEST.find((index) => index !== cluster.leader) as number;
-    liar.disconnect(loser);
+    byzantine.disconnect(loser);
     cluster.crash(loser);
     cluster.damageDisk(loser, "record");
     cluster.start(loser);

@@ -2,18 +2,18 @@
  * Nothing grows for as long as a fault lasts, and the chain goes on when it ends (docs/design/protocol.md, section 4).
  */
 import { describe, expect, it, vi } from "vitest";
-import { decidedWith } from "../../../../chain/forkDatabase.ts";
+import { committedWith } from "../../../../chain/forkDatabase.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { CARRIER_RULES, ENGINE_RULES } from "../../../../chain/versions.ts";
 import { BELOW_MAX } from "../../../../consensus/bft/certificates.ts";
 import { BftLead } from "../../../../consensus/bft/lead.ts";
 import { Lead } from "../../../../consensus/leading/lead.ts";
-import { IDLE_HELLO_MS, UNDECIDED_VIEWS_MAX } from "../../../../consensus/sync/constants.ts";
+import { IDLE_HELLO_MS, UNCOMMITTED_VIEWS_MAX } from "../../../../consensus/sync/constants.ts";
 import { Connection } from "../../../../consensus/sync/stream/helloBlock.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
-/** Time in which more views pass than may have undecided blocks, ms. */
+/** Time in which more views pass than may have uncommitted blocks, ms. */
 const LONG_MS = 180_000;
 /** Short timeouts, with which many views pass soon. */
 const HASTY = { viewTimeoutMs: 100, electionTimeoutMs: 50, heartbeatMs: 20 };
@@ -22,7 +22,7 @@ const blocksHeld = (cluster: Cluster): number =>
   Math.max(...cluster.up.map((index) => cluster.node(index).replica.ledger.sizes.blocks));
 
 const carriersAt = (cluster: Cluster, index: number): number =>
-  cluster.head(index).height - decidedWith(cluster.head(index)).height;
+  cluster.head(index).height - committedWith(cluster.head(index)).height;
 
 function expectToGoOn(cluster: Cluster, engine: EngineName): void {
   const id = cluster.write(0, "afterwards");
@@ -84,7 +84,7 @@ describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (
     for (const index of cluster.others(cluster.leader).slice(1)) cluster.simulation.network.clog(index);
     cluster.write(cluster.leader, "meanwhile");
     cluster.advance(LONG_MS);
-    expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNDECIDED_VIEWS_MAX + 2);
+    expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNCOMMITTED_VIEWS_MAX + 2);
     cluster.heal();
     expectToGoOn(cluster, engine);
   });
@@ -92,14 +92,14 @@ describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (
   it.each(ENGINE_NAMES)("a change to other producers under %s waits with few blocks, and ends afterwards", (to) => {
     const cluster = withDeafNewcomers(engine, to);
     cluster.advance(LONG_MS);
-    expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNDECIDED_VIEWS_MAX + 3);
+    expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNCOMMITTED_VIEWS_MAX + 3);
     expect(carriersAt(cluster, 0)).toBeLessThanOrEqual(1);
     cluster.heal();
     expectToGoOn(cluster, to);
   });
 });
 
-it("Producers that catch up with many undecided views say so, and the leader waits for no idle hello", () => {
+it("Producers that catch up with many uncommitted views say so, and the leader waits for no idle hello", () => {
   const cluster = withDeafNewcomers("raft", "bft");
   cluster.advance(LONG_MS / 2);
   cluster.heal();
@@ -163,5 +163,5 @@ it("BFT producers that stood still for an hour replace dead leaders as fast as b
   for (const index of cluster.up) cluster.node(index).pause(3_600_000);
   cluster.advance(3_600_000);
   const later = cluster.write(others[0] as number, "afterwards");
-  cluster.until("a write is decided", () => (cluster.placeOf(id) ?? cluster.placeOf(later)) !== undefined, 8_000);
+  cluster.until("a write is committed", () => (cluster.placeOf(id) ?? cluster.placeOf(later)) !== undefined, 8_000);
 });

@@ -70,8 +70,8 @@ it("A node that sees the proposal while it is far behind confirms only when it h
 
 it("A BFT producer that claims a better chain keeps no node from being synced, and is replaced by a newcomer", () => {
   const cluster = open("bft", 4, 1);
-  const liar = cluster.node(3);
-  cluster.simulation.corrupt(liar);
+  const byzantine = cluster.node(3);
+  cluster.simulation.corrupt(byzantine);
   const instead = (lane: Lane, parts: Parts): Parts[] => {
     if (lane !== "chain") return [parts];
     const message = decodeSyncMessage(concatBytes(...parts));
@@ -79,28 +79,28 @@ it("A BFT producer that claims a better chain keeps no node from being synced, a
     const head = { view: 1_000, height: 100, id: "a".repeat(64) };
     return [[encodeHello({ ...message.value.hello, head, locator: [] })]];
   };
-  liar.hostile = { index: liar.index, garbles: true, instead, healed: () => undefined };
+  byzantine.hostile = { index: byzantine.index, garbles: true, instead, healed: () => undefined };
   cluster.advance(15_000);
-  for (const index of cluster.others(liar.index)) {
+  for (const index of cluster.others(byzantine.index)) {
     expect(cluster.status(index).peers.map(({ height }) => height)).toContain(100);
     expect(cluster.status(index).sync.state).toBe("synced");
   }
   cluster.propose(0, [0, 1, 2, 4]);
-  cluster.changed([0, 1, 2, 4], 20_000, [liar.index]);
+  cluster.changed([0, 1, 2, 4], 20_000, [byzantine.index]);
 });
 
-it("A node that a liar has put in a view which BFT never reaches joins the producers, and votes [E3]", () => {
+it("A node that a Byzantine node has put in a view which BFT never reaches joins the producers, and votes [E3]", () => {
   const cluster = open("raft", 3, 2);
   cluster.crash(4);
   cluster.propose(0, [0, 1, 2, 3], "bft");
   cluster.until("all run BFT", () => cluster.up.every((index) => cluster.node(index).engine === "bft"), 15_000);
   cluster.commit(0);
-  const liar = cluster.scriptPeer(2);
+  const byzantine = cluster.scriptPeer(2);
   cluster.cutOff(4);
   cluster.start(4);
-  liar.connect(4);
+  byzantine.connect(4);
   cluster.advance(5_000);
-  liar.signed(4, { kind: "heartbeat", content: { view: 1_000_000, round: 1, irreversibleHeight: 0 } });
+  byzantine.signed(4, { kind: "heartbeat", content: { view: 1_000_000, round: 1, irreversibleHeight: 0 } });
   cluster.heal();
   cluster.settle();
   cluster.change(0, [0, 1, 3, 4]);
@@ -108,7 +108,7 @@ it("A node that a liar has put in a view which BFT never reaches joins the produ
   cluster.commit(4);
 });
 
-it("A newcomer has one confirmation under way while the producers decide nothing", () => {
+it("A newcomer has one confirmation under way while the producers commit nothing", () => {
   const cluster = open("raft", 2, 1);
   cluster.propose(0, [0, 1, 2]);
   cluster.until("it confirms", () => cluster.node(2).replica.mempool.count > 0, 5_000);

@@ -165,7 +165,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
 
 describe("a fork at the block that proposes a set", () => {
   it.each(["raft", "vsr"] as const)(
-    "Under %s, the set that a cut-off leader proposed gives way to the one that the others decided",
+    "Under %s, the set that a cut-off leader proposed gives way to the one that the others committed",
     (engine) => {
       const cluster = open(engine, 3, 2);
       const old = cluster.leader;
@@ -189,7 +189,7 @@ describe("a fork at the block that proposes a set", () => {
   it("A change that waits because the new set cannot be reached completes when it can be reached again", () => {
     for (const engine of ENGINE_NAMES) {
       const cluster = open(engine, 4, 3);
-      // The new set cannot be reached. The old set decides the proposal and nothing more.
+      // The new set cannot be reached. The old set commits the proposal and nothing more.
       cluster.part([0, 1, 2, 3], [4, 5, 6]);
       cluster.propose(0, [0, 4, 5, 6]);
       cluster.advance(5_000);
@@ -221,7 +221,7 @@ function payloadOf(lane: Lane, parts: readonly Uint8Array[]): Payload | undefine
 
 /**
  * Four producers, one of which was away while the set changed twice. Another one has died since, so that the others
- * decide nothing without the one that comes back.
+ * commit nothing without the one that comes back.
  */
 function changedTwice(engine: EngineName) {
   const seen = { requests: 0, pulls: 0 };
@@ -252,12 +252,15 @@ function changedTwice(engine: EngineName) {
 }
 
 /** From then on the first producer that sends a proof falsifies it in all its answers. */
-function withLiar(cluster: Cluster, changed: (steps: readonly ProofStep[]) => readonly ProofStep[] | undefined): void {
-  let liar: number | undefined;
+function withByzantine(
+  cluster: Cluster,
+  changed: (steps: readonly ProofStep[]) => readonly ProofStep[] | undefined,
+): void {
+  let byzantine: number | undefined;
   for (const index of [1, 2]) {
     cluster.intercept(index, (lane, parts) => {
       const payload = payloadOf(lane, parts);
-      if (payload?.kind !== "proofResponse" || (liar ??= index) !== index) return [parts];
+      if (payload?.kind !== "proofResponse" || (byzantine ??= index) !== index) return [parts];
       cluster.simulation.oracles.distrust(cluster.node(index).key);
       const steps = changed(payload.steps);
       const { envelope } = decodeEnvelope(concatBytes(...parts))!;
@@ -273,7 +276,7 @@ function falselySigned({ certificate, producers }: ProofStep): ProofStep {
 }
 
 describe.each(ENGINE_NAMES)("a producer that was away during two changes of the set, under %s", (engine) => {
-  it("It asks each neighbour once at most, catches up in one pull, and decides with the others", () => {
+  it("It asks each neighbour once at most, catches up in one pull, and commits with the others", () => {
     const { cluster, seen } = changedTwice(engine);
     cluster.start(AWAY);
     cluster.submit(1);
@@ -282,13 +285,13 @@ describe.each(ENGINE_NAMES)("a producer that was away during two changes of the 
     expect(seen.requests).toBeLessThanOrEqual(2);
   });
 
-  it.each<[string, number, Parameters<typeof withLiar>[1]]>([
+  it.each<[string, number, Parameters<typeof withByzantine>[1]]>([
     ["sends a false signature", 1, (steps) => [...steps.slice(0, -1), falselySigned(steps.at(-1)!)]],
     ["leaves a change out", 0, (steps) => steps.slice(1)],
     ["does not answer", 0, () => undefined],
   ])("It gets a proof from another neighbour without delay when the first one %s", (_, blamed, changed) => {
     const { cluster, seen } = changedTwice(engine);
-    withLiar(cluster, changed);
+    withByzantine(cluster, changed);
     cluster.start(AWAY);
     cluster.until("it has caught up", () => cluster.height(AWAY) >= cluster.height(1), CHAINS_HEARD_MS + 500);
     expect(seen.pulls).toBe(1);

@@ -1,4 +1,4 @@
-/** BFT: votes, view changes, turns, early votes, and producers that lie. All oracles check these runs, too. */
+/** BFT: votes, view changes, turns, early votes, and Byzantine producers. All oracles check these runs, too. */
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { lookupOf } from "../../../../chain/producers/producerSets.ts";
@@ -11,7 +11,7 @@ import { assertConflictNoticed } from "../../../../tools/sim/oracles/convergence
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, letLie, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, misbehave, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
@@ -26,7 +26,7 @@ const EVEN = {
 };
 
 describe("finality", () => {
-  it("Every producer decides a block after three message delays when nothing fails", () => {
+  it("Every producer commits a block after three message delays when nothing fails", () => {
     const cluster = openBftCluster(4, { faults: EVEN });
     cluster.advance(2_000);
     const { leader } = cluster;
@@ -48,7 +48,7 @@ describe("finality", () => {
 });
 
 describe("votes", () => {
-  it("A producer that gets the commits before the prepares decides the block", () => {
+  it("A producer that gets the commit votes before the prepare votes commits the block", () => {
     const cluster = openBftCluster(4, { faults: EVEN });
     const deaf = 3;
     for (const index of cluster.others(deaf)) {
@@ -57,11 +57,11 @@ describe("votes", () => {
       );
     }
     cluster.commit(0, 2);
-    const decided = cluster.height(0);
-    cluster.until("it has decided, too", () => cluster.height(deaf) >= decided, 1_000);
+    const committed = cluster.height(0);
+    cluster.until("it has committed, too", () => cluster.height(deaf) >= committed, 1_000);
   });
 
-  it("A producer that gets the certificate before its block decides the block", () => {
+  it("A producer that gets the certificate before its block commits the block", () => {
     const cluster = openBftCluster(4);
     cluster.simulation.network.clog(3);
     cluster.commit(0, 2);
@@ -89,13 +89,13 @@ function without(
 }
 
 describe("view changes", () => {
-  it("A crash of the leader costs one view, and the next leader decides the transactions of the others", () => {
+  it("A crash of the leader costs one view, and the next leader commits the transactions of the others", () => {
     const cluster = openBftCluster(4);
     const old = cluster.leader;
     const before = view(cluster, old);
     cluster.crash(old);
     const [id] = cluster.submit(cluster.others(old)[0] as number) as [string];
-    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 8_000);
+    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 8_000);
     cluster.settle();
     for (const index of cluster.up) expect(view(cluster, index)).toBe(before + 1);
   });
@@ -115,7 +115,7 @@ describe("view changes", () => {
       const [id] = cluster.submit(at) as [string];
       // The bound of 5 s is longer than the 2 s after which a transaction is forwarded again, and shorter than a view
       // timeout.
-      expect(cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 5_000)).toBeLessThan(500);
+      expect(cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 5_000)).toBeLessThan(500);
       cluster.settle();
       for (const index of cluster.up) expect(view(cluster, index)).toBe(before + views);
       if (views === 2) break;
@@ -151,27 +151,27 @@ describe("view changes", () => {
     cluster.crash((before + 1) % 7);
     const [id] = cluster.submit((before + 3) % 7) as [string];
     cluster.until("a view change is under way", () => view(cluster, (before + 3) % 7) > before, 5_000);
-    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 20_000);
+    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 20_000);
     expect(view(cluster, (before + 3) % 7)).toBe(before + 2);
     cluster.startAll();
     cluster.settle();
   });
 
-  it("A new view begins above all decided blocks, although a liar reports too low a block", () => {
-    // Node 2 lies, so that all three others are needed.
+  it("A new view begins above all committed blocks, although a Byzantine producer reports too low a block", () => {
+    // Node 2 is Byzantine, so that all three others are needed.
     const cluster = openBftCluster(4, { byzantine: 1 });
-    const [liar] = cluster.simulation.liars.map(({ index }) => index) as [number];
-    letLie(cluster, liar, "staleReports");
+    const [byzantine] = cluster.simulation.byzantineNodes.map(({ index }) => index) as [number];
+    misbehave(cluster, byzantine, "staleReports");
     const old = cluster.leader;
-    expect(old).not.toBe(liar);
+    expect(old).not.toBe(byzantine);
     for (let i = 0; i < 4; i++) cluster.commit(old);
-    const decided = cluster.height(old);
+    const committed = cluster.height(old);
     cluster.crash(old);
-    const [witness] = cluster.others(old, liar) as [number];
+    const [witness] = cluster.others(old, byzantine) as [number];
     const [id] = cluster.submit(witness) as [string];
-    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 20_000);
-    expect(cluster.placeOf(id)?.height).toBeGreaterThan(decided);
-    expect(cluster.status(witness).producers.find(({ key }) => key === cluster.node(liar).key)).toMatchObject({
+    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 20_000);
+    expect(cluster.placeOf(id)?.height).toBeGreaterThan(committed);
+    expect(cluster.status(witness).producers.find(({ key }) => key === cluster.node(byzantine).key)).toMatchObject({
       state: "faulty",
       because: "a view change that reports less than was committed",
     });
@@ -179,7 +179,7 @@ describe("view changes", () => {
 
   it("An idle network does not grow while one producer asks for other views all the time", () => {
     const cluster = openBftCluster(4, { byzantine: 1 });
-    letLie(cluster, cluster.simulation.liars[0]?.index as number, "viewChanges");
+    misbehave(cluster, cluster.simulation.byzantineNodes[0]?.index as number, "viewChanges");
     cluster.advance(1_000);
     const [first] = cluster.simulation.honest.map(({ index }) => index) as [number];
     const [before, height] = [view(cluster, first), cluster.head(first).height];
@@ -192,16 +192,18 @@ describe("view changes", () => {
 describe("a producer that makes two blocks", () => {
   it("All nodes detect a producer that makes two blocks, remember it after a restart, and tell new nodes", () => {
     const cluster = openBftCluster(4, { seed: 4, byzantine: 1, followers: 1 });
-    const liar = cluster.leader;
-    const [one, follower] = [cluster.others(liar)[0] as number, 4];
+    const byzantine = cluster.leader;
+    const [one, follower] = [cluster.others(byzantine)[0] as number, 4];
     cluster.crash(follower);
-    letLie(cluster, liar, "bothBlocks");
+    misbehave(cluster, byzantine, "bothBlocks");
     cluster.commit(one, 3);
     const accused = (index: number): boolean =>
       cluster
         .status(index)
-        .producers.some(({ key, because }) => key === cluster.node(liar).key && (because ?? "silent") !== "silent");
-    const honest = cluster.others(liar, follower);
+        .producers.some(
+          ({ key, because }) => key === cluster.node(byzantine).key && (because ?? "silent") !== "silent",
+        );
+    const honest = cluster.others(byzantine, follower);
     cluster.until("all know", () => honest.every(accused), 2_000);
     cluster.crash(one);
     cluster.start(one);
@@ -212,13 +214,13 @@ describe("a producer that makes two blocks", () => {
 
   it("A producer with evidence against it gets no more turns, and the others lose no time for that", () => {
     const cluster = openBftCluster(4, { seed: 4, byzantine: 1, workload: BUSY });
-    const liar = cluster.leader;
-    const [one] = cluster.others(liar) as [number];
-    letLie(cluster, liar, "bothBlocks");
+    const byzantine = cluster.leader;
+    const [one] = cluster.others(byzantine) as [number];
+    misbehave(cluster, byzantine, "bothBlocks");
     cluster.commit(one, 3);
     cluster.advance(500);
-    cluster.node(liar).hostile = {
-      index: liar,
+    cluster.node(byzantine).hostile = {
+      index: byzantine,
       garbles: true,
       instead: (_, parts) => [parts],
       healed: () => undefined,
@@ -226,23 +228,26 @@ describe("a producer that makes two blocks", () => {
     const from = cluster.height(one);
     cluster.underLoad(() => cluster.advance(8_000));
     const headers = cluster.simulation.oracles
-      .decidedBlocks(cluster.height(one))
+      .committedBlocks(cluster.height(one))
       .slice(from + 1)
       .map(({ header }) => header);
     expect(headers.at(-1).view).toBeGreaterThan(9);
     // An opening block that is certified before the closing block's commit is kept.
-    expect(headers.filter(({ producer }) => producer === cluster.node(liar).key).length).toBeLessThanOrEqual(2);
+    expect(headers.filter(({ producer }) => producer === cluster.node(byzantine).key).length).toBeLessThanOrEqual(2);
     expect(Math.max(...headers.slice(1).map(({ time }, i) => time - headers[i].time))).toBeLessThan(100);
   });
 });
 
-describe("more liars than BFT tolerates", () => {
-  /** Two of four producers lie. Each of the others sees its own chain, which the liars help to decide. */
-  it("Two liars of four make the others decide two chains. A node halts with both certificates as soon as they meet", () => {
+describe("more Byzantine producers than BFT tolerates", () => {
+  /**
+   * Two of four producers are Byzantine. Each of the others sees its own chain, which the Byzantine producers help to
+   * commit.
+   */
+  it("Two Byzantine producers of four make the others commit two chains. A node halts with both certificates as soon as they meet", () => {
     const cluster = Cluster.closed(4, { engine: "bft", seed: 4, byzantine: 2 });
-    const liars = cluster.simulation.liars.map(({ index }) => index);
-    const honest = cluster.others(...liars) as [number, number];
-    const [leader] = liars as [number];
+    const byzantineNodes = cluster.simulation.byzantineNodes.map(({ index }) => index);
+    const honest = cluster.others(...byzantineNodes) as [number, number];
+    const [leader] = byzantineNodes as [number];
     expect(leader).toBe(1);
     const halts: Extract<Effect, { kind: "halt" }>[] = [];
     cluster.simulation.listeners.push({
@@ -252,25 +257,20 @@ describe("more liars than BFT tolerates", () => {
     });
     cluster.part([honest[0]], [honest[1]]);
     for (const index of honest) cluster.start(index);
-    const scriptedPeers = liars.map((index) => cluster.scriptPeer(index));
+    const scriptedPeers = byzantineNodes.map((index) => cluster.scriptPeer(index));
     for (const [i, index] of honest.entries()) {
       const entry = handoffEntry(new Uint8Array(0));
       const zero = cluster.head(index);
-      const block = lieToolkitOf(cluster, leader).emptyChild(
-        zero,
-        1,
-        { time: zero.block.header.time + 1 + i },
-        { entry },
-      );
+      const block = toolkitOf(cluster, leader).emptyChild(zero, 1, { time: zero.block.header.time + 1 + i }, { entry });
       const ref = { view: 1, height: 1, id: block.id };
       for (const [at, scripted] of scriptedPeers.entries()) {
         scripted.connect(index);
         scripted.answerStart(index);
         if (at === 0) scripted.say(index, "chain", blockFrame(block));
-        const toolkit = lieToolkitOf(cluster, scripted.index);
+        const toolkit = toolkitOf(cluster, scripted.index);
         scripted.unicast(index, "urgent", toolkit.votes([toolkit.vote(false, ref), toolkit.vote(true, ref)]));
       }
-      cluster.until("the liars and this one have decided it", () => cluster.height(index) === 1, 1_000);
+      cluster.until("the Byzantine producers and this one have committed it", () => cluster.height(index) === 1, 1_000);
     }
     const [a, b] = honest.map((index) => cluster.head(index).id);
     expect(a).not.toBe(b);
@@ -295,7 +295,7 @@ describe("more liars than BFT tolerates", () => {
   });
 
   it(
-    "Whatever two of four producers do, no node crashes, and the others notice contradicting decisions",
+    "Whatever two of four producers do, no node crashes, and the others notice conflicting commits",
     { timeout: 60_000 },
     () => {
       for (const seed of [1, 4, 9]) {
@@ -314,17 +314,17 @@ it("A follower that was away takes a block at once that its neighbours have only
   // Nobody hears a commit, so the next block stays prepared.
   for (const index of cluster.up)
     cluster.intercept(index, (lane, parts) => (lane === "urgent" ? without("commits", cluster, parts) : [parts]));
-  const decided = cluster.height(0);
+  const committed = cluster.height(0);
   cluster.submit(0);
   cluster.advance(100);
   expect(cluster.up.map((index) => [cluster.height(index), cluster.head(index).height])).toEqual(
-    Array(4).fill([decided, decided + 1]),
+    Array(4).fill([committed, committed + 1]),
   );
   cluster.start(4);
-  cluster.until("the follower has it", () => cluster.head(4).height > decided, 1_000);
+  cluster.until("the follower has it", () => cluster.head(4).height > committed, 1_000);
 });
 
-it("A follower beside producers that know of a decision from votes hears of it at once", () => {
+it("A follower beside producers that know of a commit from votes hears of it at once", () => {
   const cluster = Cluster.open(4, { engine: "bft", followers: 1, wired: (a, b) => Math.abs(a - b) === 1 });
   cluster.settle();
   for (let i = 0; i < 10; i++) {
@@ -347,14 +347,14 @@ it("A producer that missed all commits and the certificate of the last block get
   cluster.commit(cluster.leader);
   expect(cluster.height(late)).toBeLessThan(cluster.height(cluster.leader));
   for (const other of cluster.others(late)) cluster.node(other).hostile = undefined;
-  // Their votes are not repeated, since they have decided the block.
-  cluster.until("it decides the block", () => cluster.height(late) === cluster.height(cluster.leader), 3_000);
+  // Their votes are not repeated, since they have committed the block.
+  cluster.until("it commits the block", () => cluster.height(late) === cluster.height(cluster.leader), 3_000);
 });
 
 // Turns: a leader closes its view itself, and one that does not is replaced.
 
 const leadersView = (cluster: Cluster): number => cluster.status(cluster.leader).engine.view;
-/** Under this load some block is nearly always undecided. */
+/** Under this load some block is nearly always uncommitted. */
 const BUSY = { ...NO_WORKLOAD, transactionsPerSecond: 400 };
 
 /** Settings of a producer whose turn has no end. */
@@ -402,7 +402,7 @@ describe("a turn", () => {
     cluster.until("the next view is open", () => view(cluster, leader) === 2, 100);
   });
 
-  it("A view does not end while there is nothing to decide", () => {
+  it("A view does not end while there is nothing to commit", () => {
     const cluster = openBftCluster(4, { settings: { tenureMs: 500 } });
     cluster.advance(60_000);
     expect(leadersView(cluster)).toBe(1);
@@ -433,12 +433,12 @@ describe("a turn", () => {
     expect([leadersView(cluster), viewChanges()]).toEqual([1, 0]);
   });
 
-  it("The next leader opens its view although a liar's vote for the closing block reaches only the others", () => {
-    const [leader, next, liar] = [1, 2, 3];
+  it("The next leader opens its view although a Byzantine producer's vote for the closing block reaches only the others", () => {
+    const [leader, next, byzantine] = [1, 2, 3];
     const cluster = openBftCluster(4, { settings: { tenureBlocks: 1 } });
     const viewChanges = countViewChanges(cluster);
     cluster.simulation.network.clog(next);
-    cluster.intercept(liar, (_, parts, to) => (to === next ? [] : [parts]));
+    cluster.intercept(byzantine, (_, parts, to) => (to === next ? [] : [parts]));
     cluster.commit(leader);
     cluster.advance(50);
     cluster.simulation.network.unclog(next);
@@ -468,7 +468,7 @@ describe("a turn", () => {
 
 const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
 
-it("When the next three leaders of ten crash together, the others decide within a view timeout", () => {
+it("When the next three leaders of ten crash together, the others commit within a view timeout", () => {
   const cluster = openBftCluster(10);
   const { view } = cluster.status(cluster.leader).engine;
   for (const turn of [0, 1, 2]) cluster.crash((view + turn) % 10);
@@ -545,7 +545,7 @@ describe("votes that arrive before their block", () => {
     expect(cluster.head(leader).height).toBe(cluster.height(leader) + 1);
     const { counted } = cluster.status(late).earlyVotes;
     cluster.simulation.network.unclog(late);
-    cluster.until("the block is decided", () => cluster.height(leader) === cluster.head(leader).height, 100);
+    cluster.until("the block is committed", () => cluster.height(leader) === cluster.head(leader).height, 100);
     expect(early(cluster, late)).toBe(0);
     expect(cluster.status(late).earlyVotes).toMatchObject({ counted: counted + 2, dropped: 0, expired: 0 });
     cluster.until(

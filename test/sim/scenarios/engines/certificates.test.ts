@@ -4,7 +4,7 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeBlockParts } from "../../../../chain/block/block.ts";
 import { decodeSyncMessage } from "../../../../consensus/messages.ts";
 import { Dice } from "../../../../tools/sim/world/dice.ts";
-import { falselySigned, MissigningProducer } from "../../../../tools/sim/byzantine/liar.ts";
+import { falselySigned, MissigningProducer } from "../../../../tools/sim/byzantine/hostile.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Longer than a leader waits until it makes the next certificate, writes it down and sends a heartbeat. */

@@ -37,7 +37,7 @@ function submitAmong(
   return { disputed, others: [...before, ...cluster.submit(at, count)] };
 }
 
-function areDecided(cluster: Cluster, ids: readonly string[]): boolean {
+function areCommitted(cluster: Cluster, ids: readonly string[]): boolean {
   return ids.every((id) => cluster.placeOf(id) !== undefined);
 }
 
@@ -48,7 +48,7 @@ describe.each(ENGINES)("%s: one producer of four with another result", (engine) 
     const cluster = clusterOf("aaaa".slice(0, odd) + "b" + "aaaa".slice(odd + 1), { engine });
     expect(cluster.leader).toBe(leader);
     const { disputed, others } = submitAmong(cluster, cluster.others(odd)[0] as number, 5);
-    cluster.until("all is decided", () => areDecided(cluster, [disputed, ...others]), SOON_MS);
+    cluster.until("all is committed", () => areCommitted(cluster, [disputed, ...others]), SOON_MS);
     cluster.until("the odd one halts", () => cluster.status(odd).halted !== undefined, SOON_MS);
     expect(cluster.status(odd).halted).toMatchObject({
       code: "EXECUTION_DIFFERS",
@@ -77,7 +77,7 @@ describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
     ["four, two against two in turns", "abab", []],
     ["three of four that are up, two against one", "aabc", [1]],
     ["five in three parties", "aabbc", []],
-  ] as const)("The disputed transaction expires, and all others are decided: %s", (_, results, down) => {
+  ] as const)("The disputed transaction expires, and all others are committed: %s", (_, results, down) => {
     const cluster = clusterOf(results, { engine });
     const isEnough = engine !== "bft" || results.length - down.length > (2 * results.length) / 3;
     if (!isEnough) return;
@@ -87,9 +87,9 @@ describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
     // Under BFT a single producer that refuses a block does not replace the leader. The others wait until they see no
     // progress.
     const isSlow = engine === "bft" && down.length > 0;
-    cluster.until("the others are decided", () => areDecided(cluster, others), isSlow ? SLOW_MS : SOON_MS);
+    cluster.until("the others are committed", () => areCommitted(cluster, others), isSlow ? SLOW_MS : SOON_MS);
     const later = cluster.submit(at, 3);
-    cluster.until("what comes later is decided", () => areDecided(cluster, later), SOON_MS);
+    cluster.until("what comes later is committed", () => areCommitted(cluster, later), SOON_MS);
     cluster.advance(SOON_MS);
     const view = Math.max(...cluster.up.map((each) => cluster.status(each).engine.view));
     cluster.until("its submitter is told", () => cluster.simulation.workload.unresolved.length === 0, 65_000);
@@ -105,7 +105,7 @@ describe.each(ENGINES)("%s: no quorum for any result", (engine) => {
   it("One disputed transaction among two thousand in a block delays the others only by seconds", () => {
     const cluster = clusterOf("abcd", { engine });
     const { disputed, others } = submitAmong(cluster, cluster.leader, 1_000);
-    cluster.until("the others are decided", () => areDecided(cluster, others), SOON_MS);
+    cluster.until("the others are committed", () => areCommitted(cluster, others), SOON_MS);
     expect(cluster.placeOf(disputed)).toBeUndefined();
   });
 });
@@ -145,7 +145,7 @@ describe.each(["raft", "vsr"] as const)("%s: a leader that has given up its bloc
 // Disputes during a change of the producers. Both sets judge the block that ends the change. A later block, which only
 // the new set judges, makes that block irreversible, too [S3].
 
-it("A leader never gives up a block that the new producers have decided, although a majority of the old ones refuses it", () => {
+it("A leader never gives up a block that the new producers have committed, although a majority of the old ones refuses it", () => {
   const options = { engine: "raft", followers: 2, changes: "proposed" } as const;
   const { leader } = Cluster.open(3, options);
   const odd = [0, 1, 2].filter((each) => each !== leader);
@@ -161,16 +161,16 @@ it("A leader never gives up a block that the new producers have decided, althoug
   // The two old producers are cut off when the leader has made the block that ends the change.
   for (let i = 0; i < 50_000 && cluster.head(leader).setsAfter.next !== undefined; i++) cluster.advance(0.1);
   cluster.part(odd, good);
-  const decidedAt = (): number | undefined =>
+  const committedAt = (): number | undefined =>
     good.find(
       (each) => cluster.head(each).sets.members.length === 5 && cluster.height(each) === cluster.head(each).height,
     );
-  cluster.until("the new set decides", () => decidedAt() !== undefined && cluster.placeOf(id) !== undefined, 20_000);
-  // The leader dies before the others hear of the decision, and the two old producers are back.
-  const first = decidedAt() as number;
+  cluster.until("the new set commits", () => committedAt() !== undefined && cluster.placeOf(id) !== undefined, 20_000);
+  // The leader dies before the others hear of the commit, and the two old producers are back.
+  const first = committedAt() as number;
   cluster.crash(first);
   cluster.heal();
-  // The producers cannot decide without the dead leader, and must not begin another history.
+  // The producers cannot commit without the dead leader, and must not begin another history.
   cluster.advance(10_000);
   expect(cluster.up.map((each) => cluster.status(each).halted)).toEqual(cluster.up.map(() => undefined));
 });

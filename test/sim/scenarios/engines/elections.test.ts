@@ -14,7 +14,7 @@ describe("quorum", () => {
     [5, 2],
     [6, 2],
     [7, 3],
-  ])("%d producers decide with %d of them down, and not with one more", (producers, tolerated) => {
+  ])("%d producers commit with %d of them down, and not with one more", (producers, tolerated) => {
     const cluster = Cluster.open(producers);
     for (const victim of cluster.others(cluster.leader).slice(0, tolerated)) cluster.crash(victim);
     cluster.commit(cluster.elect());
@@ -115,7 +115,7 @@ describe("crashes", () => {
 });
 
 describe("start of all producers at once", () => {
-  /** Longest time of a decision, in ms: a link takes 1 ms one way, and a disk 0.5 to 5 ms. */
+  /** Longest time of a commit, in ms: a link takes 1 ms one way, and a disk 0.5 to 5 ms. */
   const AT_ONCE_MS = 100;
   const link = (cluster: Cluster): void => {
     const isLinked = (index: number): boolean => cluster.status(index).peers.length === cluster.up.length - 1;
@@ -151,14 +151,14 @@ describe("start of all producers at once", () => {
     ["raft", 3],
     ["vsr", 3],
     ["bft", 4],
-  ] as const)("%s decides at once, also after the leader of an idle network has restarted", (engine, producers) => {
+  ] as const)("%s commits at once, also after the leader of an idle network has restarted", (engine, producers) => {
     for (let seed = 1; seed <= 5; seed++) {
       const cluster = Cluster.closed(producers, { engine, seed });
       cluster.startAll();
       for (const crashed of [cluster.others(), [1], cluster.others()]) {
         link(cluster);
         const [id] = cluster.submit(0) as [string];
-        cluster.until("a transaction is decided", () => cluster.placeOf(id) !== undefined, AT_ONCE_MS);
+        cluster.until("a transaction is committed", () => cluster.placeOf(id) !== undefined, AT_ONCE_MS);
         cluster.advance(2_000);
         for (const index of crashed) cluster.crash(index, true);
         for (const index of crashed) cluster.start(index);
@@ -188,7 +188,7 @@ describe("start of all producers at once", () => {
 });
 
 describe("partitions", () => {
-  it("The undecided blocks of a leader that was cut off are replaced by those of the new leader", () => {
+  it("The uncommitted blocks of a leader that was cut off are replaced by those of the new leader", () => {
     const cluster = Cluster.open(3, { settings: { electionTimeoutMs: 400 } });
     const old = cluster.leader;
     cluster.cutOff(old);
@@ -201,7 +201,7 @@ describe("partitions", () => {
     cluster.settle();
     const { chain } = cluster.node(old).replica;
     cluster.until("its block is dropped", () => chain.highestAncestorOf(abandoned) === undefined, 1_000);
-    // The transaction of the lost block is still decided, because the node that accepted it keeps it.
+    // The transaction of the lost block is still committed, because the node that accepted it keeps it.
     expect(cluster.placeOf(lost as string)).toBeDefined();
   });
 
@@ -301,7 +301,7 @@ describe("leaders", () => {
     cluster.settle();
   });
 
-  it("A leader that hears of a higher view while it fills a block gives the block up. Its transactions are decided later, once", () => {
+  it("A leader that hears of a higher view while it fills a block gives the block up. Its transactions are committed later, once", () => {
     const cluster = Cluster.open(4);
     const { leader } = cluster;
     const usurper = cluster.scriptPeer(cluster.others(leader)[0] as number);
@@ -335,7 +335,7 @@ describe("leaders", () => {
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc") as () => void;
 
-it("A former leader with an undecided block does not keep the following blocks in memory", async () => {
+it("A former leader with an uncommitted block does not keep the following blocks in memory", async () => {
   const cluster = Cluster.open(3);
   const old = cluster.leader;
   const [asked, other] = cluster.others(old) as [number, number];

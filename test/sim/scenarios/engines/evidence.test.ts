@@ -14,7 +14,7 @@ import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cl
 import { assertAttackerPays, type ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 
 /** A dead producer whose key an attacker has. */
-const LIAR = 3;
+const BYZANTINE = 3;
 /** A follower that is linked to node 0 only. */
 const TELLER = 4;
 const HONEST = [0, 1, 2];
@@ -23,7 +23,7 @@ const MOST = (DUPLICATES_BEYOND_REASON + 1) * Math.ceil((2 * SCORE_BOUND) / FAUL
 
 function scene(): { readonly cluster: Cluster; readonly teller: ScriptedPeer } {
   const cluster = openBftCluster(4, { followers: 1 });
-  cluster.scriptPeer(LIAR);
+  cluster.scriptPeer(BYZANTINE);
   const teller = cluster.scriptPeer(TELLER);
   cluster.advance(500);
   teller.connect(0);
@@ -34,7 +34,7 @@ function scene(): { readonly cluster: Cluster; readonly teller: ScriptedPeer } {
 function signedBy(
   cluster: Cluster,
   name: string,
-  signer = LIAR,
+  signer = BYZANTINE,
   chainId = cluster.simulation.genesis.chainId,
 ): SignedVote {
   const { keys } = cluster.simulation;
@@ -42,9 +42,9 @@ function signedBy(
   return { commit: true, vote, signature: keys.sign(cluster.node(signer).key, voteDigest(chainId, true, vote)) };
 }
 
-/** Evidence of two votes by the liar at the same place. */
+/** Evidence of two votes by the Byzantine producer at the same place. */
 function piece(cluster: Cluster, first = "a", second = "b"): Uint8Array {
-  const { key } = cluster.node(LIAR);
+  const { key } = cluster.node(BYZANTINE);
   return evidenceOfVotes(key, signedBy(cluster, first), signedBy(cluster, second), []);
 }
 
@@ -59,7 +59,7 @@ describe("true evidence", () => {
   it("All nodes accept it from any peer, pass it on and keep it, and report the producer as faulty after a restart", () => {
     const { cluster, teller } = scene();
     tell(teller, piece(cluster));
-    const { key } = cluster.node(LIAR);
+    const { key } = cluster.node(BYZANTINE);
     cluster.until("all name it", () => HONEST.every((index) => namedAt(cluster, index)[0] === key), 1_000);
     cluster.advance(100);
     for (const index of HONEST) cluster.crash(index);
@@ -116,8 +116,8 @@ describe("false evidence", () => {
       "of another chain",
       (cluster) => {
         const other = sha256Hex(utf8("another chain"));
-        const votes = ["a", "b"].map((name) => signedBy(cluster, name, LIAR, other)) as [SignedVote, SignedVote];
-        return evidenceOfVotes(cluster.node(LIAR).key, ...votes, []);
+        const votes = ["a", "b"].map((name) => signedBy(cluster, name, BYZANTINE, other)) as [SignedVote, SignedVote];
+        return evidenceOfVotes(cluster.node(BYZANTINE).key, ...votes, []);
       },
     ],
     ["that shows one vote twice", (cluster) => piece(cluster, "a", "a")],

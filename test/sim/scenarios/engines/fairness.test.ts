@@ -1,6 +1,6 @@
 /**
- * Fairness under BFT: a lying leader cannot keep a transaction out for long or delay the others, and no correct leader
- * is suspected.
+ * Fairness under BFT: a Byzantine leader cannot keep a transaction out for long or delay the others, and no correct
+ * leader is suspected.
  */
 import { describe, expect, it } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
@@ -17,17 +17,17 @@ import {
   encodeTransactionForward,
 } from "../../../../consensus/messages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
-import { attract } from "../../../../tools/sim/byzantine/liar.ts";
-import type { LieName } from "../../../../tools/sim/byzantine/producer.ts";
+import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
+import type { BehaviourName } from "../../../../tools/sim/byzantine/producer.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { type Cluster, letLie, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { type Cluster, misbehave, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
-/** With seed 4 the liar leads the first view. */
-const LIED_TO = { seed: 4, byzantine: 1 };
+/** With seed 4 the Byzantine producer leads the first view. */
+const WITH_BYZANTINE = { seed: 4, byzantine: 1 };
 /** Longest time from a transaction's submission to its commit, whatever one leader does, in ms. */
-const DECIDED_MS = 2 * CONSENSUS_DEFAULTS.viewTimeoutMs;
+const COMMITTED_MS = 2 * CONSENSUS_DEFAULTS.viewTimeoutMs;
 
 const view = (cluster: Cluster, index: number): number => cluster.status(index).engine.view;
 
@@ -45,15 +45,15 @@ function transaction(
   return { id, bytes };
 }
 
-describe("a lying leader", () => {
-  it.each<[string, LieName]>([
+describe("a Byzantine leader", () => {
+  it.each<[string, BehaviourName]>([
     ["some transactions", "favours"],
     ["all but its own", "censorship"],
-  ])("A leader leaves out %s: the next leader decides them", (_, how) => {
-    const cluster = openBftCluster(4, LIED_TO);
-    const liar = cluster.leader;
-    letLie(cluster, liar, how);
-    const [one] = cluster.others(liar) as [number];
+  ])("A leader leaves out %s: the next leader commits them", (_, how) => {
+    const cluster = openBftCluster(4, WITH_BYZANTINE);
+    const byzantine = cluster.leader;
+    misbehave(cluster, byzantine, how);
+    const [one] = cluster.others(byzantine) as [number];
     const since = new Map<string, number>();
     let longestMs = 0;
     const look = (): void => {
@@ -66,89 +66,89 @@ describe("a lying leader", () => {
     const first = cluster.height(one);
     for (let i = 0; i < 30; i++) {
       for (const id of cluster.submit(one)) since.set(id, cluster.simulation.nowMs);
-      cluster.submit(liar);
+      cluster.submit(byzantine);
       cluster.advance(50);
       look();
-      // The lying leader makes progress all the time.
-      if (cluster.leader === liar) expect(cluster.height(one)).toBeGreaterThanOrEqual(first + i);
+      // The Byzantine leader makes progress all the time.
+      if (cluster.leader === byzantine) expect(cluster.height(one)).toBeGreaterThanOrEqual(first + i);
     }
-    cluster.until("all are decided", () => (look(), since.size === 0), DECIDED_MS);
-    expect(longestMs).toBeGreaterThan(DECIDED_MS / 4);
-    expect(longestMs).toBeLessThan(DECIDED_MS);
-    expect(cluster.leader).not.toBe(liar);
+    cluster.until("all are committed", () => (look(), since.size === 0), COMMITTED_MS);
+    expect(longestMs).toBeGreaterThan(COMMITTED_MS / 4);
+    expect(longestMs).toBeLessThan(COMMITTED_MS);
+    expect(cluster.leader).not.toBe(byzantine);
   });
 
-  it("A transaction is decided when 64 failing ones are in front of it", () => {
-    const cluster = openBftCluster(4, LIED_TO);
-    const liar = cluster.leader;
-    letLie(cluster, liar, "censorship");
-    const honest = cluster.others(liar);
+  it("A transaction is committed when 64 failing ones are in front of it", () => {
+    const cluster = openBftCluster(4, WITH_BYZANTINE);
+    const byzantine = cluster.leader;
+    misbehave(cluster, byzantine, "censorship");
+    const honest = cluster.others(byzantine);
     const failing = Array.from(
       { length: 64 },
       (_, i) => transaction(cluster, new Uint8Array(20).fill(255), i + 1).bytes,
     );
-    const toolkit = lieToolkitOf(cluster, liar);
+    const toolkit = toolkitOf(cluster, byzantine);
     for (const to of honest) toolkit.tell(to, "bulk", encodeTransactionForward(encodeList(failing)));
     cluster.advance(100);
     const [id] = cluster.submit(honest[0] as number) as [string];
-    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, DECIDED_MS);
-    expect(cluster.leader).not.toBe(liar);
+    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, COMMITTED_MS);
+    expect(cluster.leader).not.toBe(byzantine);
   });
 
-  it("The next leader skips blocks that a lying leader has put on top of the certified chain", () => {
+  it("The next leader skips blocks that a Byzantine leader has put on top of the certified chain", () => {
     const windowBlocks = 8;
-    const cluster = openBftCluster(4, { ...LIED_TO, settings: { windowBlocks } });
-    const liar = cluster.leader;
-    const honest = cluster.others(liar) as [number, number, number];
+    const cluster = openBftCluster(4, { ...WITH_BYZANTINE, settings: { windowBlocks } });
+    const byzantine = cluster.leader;
+    const honest = cluster.others(byzantine) as [number, number, number];
     cluster.commit(honest[0]);
     const { block } = cluster.head(honest[0]);
     // The tower has as many blocks as a node accepts without asking for them. Blocks above it would be too far ahead.
-    const tower = cluster.blockMaker.chain(block, block.header.view, liar, 3 * windowBlocks);
-    const scripted = cluster.scriptPeer(liar);
+    const tower = cluster.blockMaker.chain(block, block.header.view, byzantine, 3 * windowBlocks);
+    const scripted = cluster.scriptPeer(byzantine);
     for (const index of honest) scripted.connect(index);
     cluster.submit(honest[0]);
     const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
     cluster.until("somebody asks for another view", () => honest.some(asks), 5_000);
     for (const each of tower) for (const index of honest) scripted.say(index, "chain", blockFrame(each));
     expect(Math.max(...honest.map((index) => cluster.head(index).height))).toBe(tower.at(-1)?.header.height);
-    cluster.until("what waits is decided", () => cluster.simulation.workload.counts.irreversible === 2, 2_000);
+    cluster.until("what waits is committed", () => cluster.simulation.workload.counts.irreversible === 2, 2_000);
     expect(cluster.height(honest[0])).toBeLessThan(tower[2]?.header.height as number);
   });
 
-  it("The next view opens above a lying leader's many blocks, which are prepared and not decided", () => {
+  it("The next view opens above a Byzantine leader's many blocks, which are prepared and not committed", () => {
     const windowBlocks = 8;
-    const cluster = openBftCluster(4, { ...LIED_TO, settings: { windowBlocks } });
-    const liar = cluster.leader;
-    const honest = cluster.others(liar) as [number, number, number];
+    const cluster = openBftCluster(4, { ...WITH_BYZANTINE, settings: { windowBlocks } });
+    const byzantine = cluster.leader;
+    const honest = cluster.others(byzantine) as [number, number, number];
     cluster.commit(honest[0]);
     const { block } = cluster.head(honest[0]);
-    const tower = cluster.blockMaker.chain(block, block.header.view, liar, 3 * windowBlocks);
+    const tower = cluster.blockMaker.chain(block, block.header.view, byzantine, 3 * windowBlocks);
     const top = tower.at(-1) as Block;
     const { genesis, keys } = cluster.simulation;
     const digest = voteDigest(genesis.chainId, false, { ...top.header, id: top.id });
     const { producers } = genesis.configuration;
     const signatures = producers.slice(0, 3).map((key, signer) => ({ signer, signature: keys.sign(key, digest) }));
-    const scripted = cluster.scriptPeer(liar);
+    const scripted = cluster.scriptPeer(byzantine);
     for (const index of honest) scripted.connect(index);
     cluster.submit(honest[0]);
-    // From this moment on the producers commit nothing of the liar's view.
+    // From this moment on the producers commit nothing of the Byzantine producer's view.
     const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
     cluster.until("all ask for another view", () => honest.every(asks), 5_000);
     for (const each of tower) for (const index of honest) scripted.say(index, "chain", blockFrame(each));
     const certificate = encodeCertificatePayload(encodeQuorumCertificate(false, top.headerBytes, signatures));
     for (const index of honest) scripted.unicast(index, "urgent", certificate);
-    cluster.until("what waits is decided", () => cluster.simulation.workload.counts.irreversible === 2, 10_000);
+    cluster.until("what waits is committed", () => cluster.simulation.workload.counts.irreversible === 2, 10_000);
     expect(cluster.height(honest[0])).toBeGreaterThan(top.header.height);
   });
 
-  it("A lying leader that ends a change of the producers with an uncertified block does not decide who leads next", () => {
-    const cluster = openBftCluster(4, { ...LIED_TO, followers: 1 });
-    const liar = cluster.leader;
-    /** These blocks close the liar's view. After the first of them it is silent. */
+  it("A Byzantine leader that ends a change of the producers with an uncertified block does not decide who leads next", () => {
+    const cluster = openBftCluster(4, { ...WITH_BYZANTINE, followers: 1 });
+    const byzantine = cluster.leader;
+    /** These blocks close the Byzantine producer's view. After the first of them it is silent. */
     const late: { to: number; parts: readonly Uint8Array[] }[] = [];
     let isSilent = false;
-    cluster.node(liar).hostile = {
-      index: liar,
+    cluster.node(byzantine).hostile = {
+      index: byzantine,
       garbles: true,
       instead: (lane, parts, to) => {
         const sent = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
@@ -162,8 +162,8 @@ describe("a lying leader", () => {
     cluster.propose(0, [4, 3, 2, 0]);
     const asks = (index: number): boolean => cluster.status(index).engine.status === "candidate";
     cluster.until("the others ask for another view", () => [0, 2, 3].every(asks), 5_000);
-    for (const { to, parts } of late) cluster.node(liar).say(to, "chain", parts);
-    cluster.changed([4, 3, 2, 0], 10_000, [liar]);
+    for (const { to, parts } of late) cluster.node(byzantine).say(to, "chain", parts);
+    cluster.changed([4, 3, 2, 0], 10_000, [byzantine]);
   });
 });
 
@@ -183,7 +183,7 @@ describe("a correct leader", () => {
       scripted.connect(index);
       scripted.unicast(index, "bulk", encodeTransactionForward(encodeList([bytes])));
     }
-    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, 1_200);
+    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, 1_200);
     cluster.advance(2_000);
     expect(viewChanges()).toBe(0);
   });
@@ -197,9 +197,9 @@ describe("a correct leader", () => {
     const { leader } = cluster;
     const viewChanges = countViewChanges(cluster);
     const ids = cluster.submit(cluster.others(leader)[0] as number, 1_200);
-    const isDecided = (): boolean => cluster.placeOf(ids.at(-1) as string) !== undefined;
-    const tookMs = cluster.until("all are decided", isDecided, 10_000);
-    expect(tookMs).toBeGreaterThan(DECIDED_MS);
+    const isCommitted = (): boolean => cluster.placeOf(ids.at(-1) as string) !== undefined;
+    const tookMs = cluster.until("all are committed", isCommitted, 10_000);
+    expect(tookMs).toBeGreaterThan(COMMITTED_MS);
     expect(viewChanges()).toBe(0);
   });
 });
@@ -227,10 +227,12 @@ describe("a Byzantine follower", () => {
   });
 
   it("It cannot keep out the transactions of a follower whose routes lead through it", () => {
-    const [liar, honest, origin] = [4, 5, 6];
-    const wired = (a: number, b: number): boolean => Math.max(a, b) < origin || Math.min(a, b) >= liar;
+    const [byzantine, honest, origin] = [4, 5, 6];
+    const wired = (a: number, b: number): boolean => Math.max(a, b) < origin || Math.min(a, b) >= byzantine;
     const cluster = openBftCluster(4, { followers: 3, wired });
-    cluster.intercept(liar, (lane, parts) => (lane === "chain" ? [parts] : attract(cluster.node(liar).key, parts)));
+    cluster.intercept(byzantine, (lane, parts) =>
+      lane === "chain" ? [parts] : attract(cluster.node(byzantine).key, parts),
+    );
     cluster.crash(honest);
     cluster.advance(6_000);
     cluster.start(honest);
@@ -242,9 +244,9 @@ describe("a Byzantine follower", () => {
           .replica.routes()
           .map(({ via }) => via),
       ),
-    ).toEqual(new Set([cluster.node(liar).key]));
+    ).toEqual(new Set([cluster.node(byzantine).key]));
     const id = cluster.write(origin, "around");
-    cluster.until("it is decided", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+    cluster.until("it is committed", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
   });
 });
 
@@ -260,7 +262,7 @@ it("A producer that alone waits for another view gives its transactions to the l
   expect(cluster.others(alone).map((index) => view(cluster, index))).toEqual([1, 1, 1]);
   for (let i = 0; i < 3; i++) {
     const [id] = cluster.submit(alone) as [string];
-    cluster.until("it is decided at once", () => cluster.placeOf(id) !== undefined, 500);
+    cluster.until("it is committed at once", () => cluster.placeOf(id) !== undefined, 500);
   }
 });
 
@@ -277,6 +279,6 @@ it("A former producer whose lost record was confirmed gives its transactions to 
   expect(view(cluster, former)).toBeGreaterThan(view(cluster, leader));
   for (let i = 0; i < 3; i++) {
     const [id] = cluster.submit(former) as [string];
-    cluster.until("it is decided at once", () => cluster.placeOf(id) !== undefined, 500);
+    cluster.until("it is committed at once", () => cluster.placeOf(id) !== undefined, 500);
   }
 });

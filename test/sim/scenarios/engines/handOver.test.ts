@@ -11,13 +11,13 @@ import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const { electionTimeoutMs } = CONSENSUS_DEFAULTS;
 /**
- * Longest pause without a decision, in ms: far less than the wait before a graft (250 ms) or an election. With 200
+ * Longest pause without a commit, in ms: far less than the wait before a graft (250 ms) or an election. With 200
  * transactions a second a block is due every few ms.
  */
 const LITTLE_MS = 100;
 /**
- * Longest time of a planned hand-over, in ms: five messages and three writes from TimeoutNow to a decided block. A link
- * takes 1 ms one way, and a disk 0.5 to 5 ms.
+ * Longest time of a planned hand-over, in ms: five messages and three writes from TimeoutNow to a committed block. A
+ * link takes 1 ms one way, and a disk 0.5 to 5 ms.
  */
 const FEW_ROUND_TRIPS_MS = 30;
 
@@ -33,16 +33,16 @@ describe("leadership transfer", () => {
       const height = simulation.oracles.finality.height;
       const held = cluster.submit(old, 50);
       const before = simulation.nowMs;
-      let decidedAt: number | undefined;
+      let committedAt: number | undefined;
       simulation.listeners.push({
         stepped: (_, __, effects) => {
           const isNext = effects.some((effect) => effect.kind === "irreversible" && effect.block.view > view);
-          if (isNext) decidedAt ??= simulation.nowMs;
+          if (isNext) committedAt ??= simulation.nowMs;
         },
       });
       cluster.stop(old, HAND_OVER_TIMEOUTS * electionTimeoutMs);
-      cluster.until("the next view decides", () => decidedAt !== undefined, electionTimeoutMs);
-      expect((decidedAt as number) - before).toBeLessThan(FEW_ROUND_TRIPS_MS);
+      cluster.until("the next view commits", () => committedAt !== undefined, electionTimeoutMs);
+      expect((committedAt as number) - before).toBeLessThan(FEW_ROUND_TRIPS_MS);
       expect(simulation.oracles.finality.height).toBeGreaterThan(height);
       expect(cluster.leader).not.toBe(old);
       for (const id of held) expect(cluster.placeOf(id)).toBeDefined();
@@ -111,7 +111,7 @@ describe("leadership transfer", () => {
     cluster.settle();
   });
 
-  it("When nobody can take over, the leader gets its transactions decided and stops in time", () => {
+  it("When nobody can take over, the leader gets its transactions committed and stops in time", () => {
     const cluster = Cluster.open(3);
     const old = cluster.leader;
     for (const index of cluster.others(old)) cluster.node(index).pause(10_000);
@@ -123,7 +123,7 @@ describe("leadership transfer", () => {
     cluster.settle();
   });
 
-  it("A single producer gets its transactions decided and stops", () => {
+  it("A single producer gets its transactions committed and stops", () => {
     const cluster = Cluster.open(1);
     const held = cluster.submit(0, 50);
     expect(cluster.stop(0)).toBeLessThan(50);
@@ -131,7 +131,7 @@ describe("leadership transfer", () => {
   });
 
   it.each<EngineName>(["raft", "vsr", "bft"])(
-    "Under %s, the followers of a single producer that stops know that its last block is decided",
+    "Under %s, the followers of a single producer that stops know that its last block is committed",
     (engine) => {
       const cluster = Cluster.open(1, { engine, followers: 1 });
       // Under BFT a new follower listens to its neighbours for a while before it chooses a chain.
@@ -172,7 +172,7 @@ describe("leadership transfer", () => {
 });
 
 describe("a producer is stopped and started again under load", () => {
-  /** Without any one of three BFT producers nothing can be decided. */
+  /** Without any one of three BFT producers nothing can be committed. */
   const needsAll = (engine: EngineName, producers: number): boolean => engine === "bft" && producers === 3;
 
   it.each<[EngineName, number, "leader" | "follower", number]>([
@@ -186,7 +186,7 @@ describe("a producer is stopped and started again under load", () => {
     ["bft", 3, "leader", 5],
     ["bft", 3, "follower", 1],
   ])(
-    "Under %s with %d producers, a restart of the %s hardly interrupts decisions, and its new transactions are decided at once",
+    "Under %s with %d producers, a restart of the %s hardly interrupts commits, and its new transactions are committed at once",
     (engine, producers, who, seed) => {
       const cluster = Cluster.open(producers, {
         engine,
@@ -216,10 +216,10 @@ describe("a producer is stopped and started again under load", () => {
       const { network } = simulation;
       cluster.until("its links are up", () => cluster.others(one).every((each) => network.isLinked(one, each)), 2_000);
       const before = height;
-      cluster.until("more is decided", () => height > before, LITTLE_MS);
+      cluster.until("more is committed", () => height > before, LITTLE_MS);
       if (needsAll(engine, producers)) longestMs = 0;
       cluster.until(
-        "what it was given is decided",
+        "what it was given is committed",
         () => held.every((id) => cluster.placeOf(id) !== undefined),
         LITTLE_MS,
       );

@@ -1,7 +1,7 @@
 /**
- * Promises that only a liar remembers [S13]. Four BFT producers: one has lost its record after it asked for another
- * view or voted, which only the liar has heard. The operator has confirmed the loss, and the liar answers with a low
- * view.
+ * Promises that only a Byzantine producer remembers [S13]. Four BFT producers: one has lost its record after it asked
+ * for another view or voted, which only the Byzantine producer has heard. The operator has confirmed the loss, and the
+ * Byzantine producer answers with a low view.
  */
 import { expect, it } from "vitest";
 import { handoffEntry } from "../../../../consensus/bft/certificates.ts";
@@ -9,16 +9,16 @@ import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { type Cluster, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { type Cluster, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
-/** The liar shows its blocks long after it has made them, so these chains tolerate any time. */
+/** The Byzantine producer shows its blocks long after it has made them, so these chains tolerate any time. */
 function open(): Cluster {
   const cluster = openBftCluster(4);
   Object.assign(cluster.simulation.genesis.limits, { clockToleranceMs: 3_600_000 });
   return cluster;
 }
 
-const [LOSER, FIRST, LIAR, THIRD] = [0, 1, 2, 3] as const;
+const [LOSER, FIRST, BYZANTINE, THIRD] = [0, 1, 2, 3] as const;
 
 function recordOf(cluster: Cluster, index: number) {
   const record = bftRecordMessage.decode(cluster.node(index).disk.record as Uint8Array);
@@ -29,7 +29,7 @@ function recordOf(cluster: Cluster, index: number) {
 it.each([
   ["is not contradicted by a commit", true],
   ["does not lead to two chains (the oracles for promises and views are off)", false],
-])("A view change that only a liar remembers %s", (_, watches) => {
+])("A view change that only a Byzantine producer remembers %s", (_, watches) => {
   const cluster = open();
   if (!watches) {
     const { bftPromises, views } = cluster.simulation.oracles;
@@ -40,11 +40,11 @@ it.each([
   expect(cluster.leader).toBe(FIRST);
   cluster.commit(FIRST, 3);
   cluster.settle();
-  const liar = cluster.scriptPeer(LIAR);
-  const toolkit = lieToolkitOf(cluster, LIAR);
-  for (const to of [LOSER, FIRST, THIRD]) liar.connect(to);
+  const byzantine = cluster.scriptPeer(BYZANTINE);
+  const toolkit = toolkitOf(cluster, BYZANTINE);
+  for (const to of [LOSER, FIRST, THIRD]) byzantine.connect(to);
 
-  // The first leader closes its view. The liar leads the next one.
+  // The first leader closes its view. The Byzantine producer leads the next one.
   cluster.node(FIRST).step({ kind: "handOver" });
   const closed = () =>
     [LOSER, FIRST, THIRD].every(
@@ -55,20 +55,20 @@ it.each([
   const certificate = recordOf(cluster, FIRST).highQcBytes;
   expect(recordOf(cluster, FIRST).highQc.id).toBe(closing.id);
 
-  // The liar opens its view for one producer only, and asks that producer for the view after it.
+  // The Byzantine producer opens its view for one producer only, and asks that producer for the view after it.
   cluster.part([LOSER], [FIRST, THIRD]);
   cluster.advance(10_000);
   const entry = handoffEntry(certificate);
   const view = closing.view + 1;
   const opening = toolkit.emptyChild(closing, view, { time: closing.block.header.time + 1 }, { entry });
-  liar.say(LOSER, "chain", blockFrame(opening));
+  byzantine.say(LOSER, "chain", blockFrame(opening));
   cluster.advance(100);
   const report = { view: closing.view, height: closing.height, id: closing.id };
   const ask = { kind: "viewChange", content: { view: view + 1, highQc: report } } as const;
-  liar.signed(LOSER, ask, certificate);
+  byzantine.signed(LOSER, ask, certificate);
   cluster.advance(200);
   const payloads = (from: number) =>
-    liar.heard.flatMap(({ from: by, lane, frame }) => {
+    byzantine.heard.flatMap(({ from: by, lane, frame }) => {
       const payload = by === from && lane === "urgent" ? decodeEnvelope(frame)?.payload : undefined;
       return payload === undefined ? [] : [payload];
     });
@@ -81,7 +81,7 @@ it.each([
   expect(asked).toBeDefined();
 
   // The producer loses its disk. It fetches the chain again, and the operator confirms that its record is lost.
-  liar.disconnect(LOSER);
+  byzantine.disconnect(LOSER);
   cluster.crash(LOSER);
   cluster.loseDisk(LOSER);
   cluster.heal();
@@ -89,14 +89,14 @@ it.each([
   cluster.until("it has the chain again", () => cluster.height(LOSER) === closing.height, 20_000);
   cluster.crash(LOSER);
   cluster.damageDisk(LOSER, "confirmed");
-  (liar.heard as unknown[]).length = 0;
+  (byzantine.heard as unknown[]).length = 0;
   cluster.start(LOSER);
-  liar.connect(LOSER);
+  byzantine.connect(LOSER);
   cluster.advance(500);
-  liar.answerStart(LOSER);
+  byzantine.answerStart(LOSER);
   cluster.advance(500);
 
-  // The liar opens its view for all, between two questions of the recovering producer.
+  // The Byzantine producer opens its view for all, between two questions of the recovering producer.
   const questions = () =>
     payloads(LOSER).filter((payload) => {
       const decoded = decodePayload(chainId, payload);
@@ -107,8 +107,12 @@ it.each([
   cluster.advance(20);
   const ref = { view, height: opening.header.height, id: opening.id };
   const votes = (to: number, of: typeof ref, commit = true) =>
-    liar.unicast(to, "urgent", toolkit.votes([toolkit.vote(false, of), ...(commit ? [toolkit.vote(true, of)] : [])]));
-  for (const to of [FIRST, THIRD, LOSER]) liar.say(to, "chain", blockFrame(opening));
+    byzantine.unicast(
+      to,
+      "urgent",
+      toolkit.votes([toolkit.vote(false, of), ...(commit ? [toolkit.vote(true, of)] : [])]),
+    );
+  for (const to of [FIRST, THIRD, LOSER]) byzantine.say(to, "chain", blockFrame(opening));
   for (const to of [FIRST, THIRD, LOSER]) votes(to, ref);
   cluster.until("it is open", () => [LOSER, FIRST, THIRD].every((i) => cluster.height(i) === ref.height), 5_000);
   cluster.until("it takes part", () => cluster.status(LOSER).engine.status !== "recovering", 5_000);
@@ -117,28 +121,28 @@ it.each([
   cluster.cutOff(THIRD);
   cluster.advance(5_000);
   const parent = cluster.head(LOSER);
-  const decided = toolkit.emptyChild(parent, view, { time: parent.block.header.time + 1 });
-  const decidedRef = { view, height: parent.height + 1, id: decided.id };
-  for (const to of [FIRST, LOSER]) liar.say(to, "chain", blockFrame(decided));
-  votes(LOSER, decidedRef, false);
-  votes(FIRST, decidedRef);
-  for (let ms = 0; ms < 500 && cluster.height(FIRST) < decidedRef.height; ms += 10) cluster.advance(10);
-  if (cluster.height(FIRST) < decidedRef.height) return; // the one that lost its record gave no vote: nothing can go wrong
+  const committed = toolkit.emptyChild(parent, view, { time: parent.block.header.time + 1 });
+  const committedRef = { view, height: parent.height + 1, id: committed.id };
+  for (const to of [FIRST, LOSER]) byzantine.say(to, "chain", blockFrame(committed));
+  votes(LOSER, committedRef, false);
+  votes(FIRST, committedRef);
+  for (let ms = 0; ms < 500 && cluster.height(FIRST) < committedRef.height; ms += 10) cluster.advance(10);
+  if (cluster.height(FIRST) < committedRef.height) return; // the one that lost its record gave no vote: nothing can go wrong
   cluster.cutOff(FIRST);
 
   // The third producer hears the old view change, and opens the view after it.
   const openRef = recordOf(cluster, THIRD).highQc;
-  liar.signed(
+  byzantine.signed(
     THIRD,
     { kind: "viewChange", content: { view: view + 1, highQc: openRef } },
     recordOf(cluster, THIRD).highQcBytes,
   );
   // Evidence against the one that lost its disk is another consequence. The oracles go on without it.
   if (!watches) cluster.simulation.oracles.distrust(cluster.node(LOSER).key);
-  liar.pass(LOSER, THIRD, "urgent", asked);
+  byzantine.pass(LOSER, THIRD, "urgent", asked);
   cluster.until("the third one leads", () => cluster.head(THIRD).view === view + 1, 5_000);
   const second = cluster.head(THIRD);
-  liar.say(LOSER, "chain", blockFrame(second.block));
+  byzantine.say(LOSER, "chain", blockFrame(second.block));
   const secondRef = { view: second.view, height: second.height, id: second.id };
   for (const to of [THIRD, LOSER]) votes(to, secondRef);
   for (let i = 0; i < 50; i++) {
@@ -149,20 +153,22 @@ it.each([
     ] as const)
       for (const payload of payloads(from)) {
         const decoded = decodePayload(chainId, payload);
-        if (decoded.ok && decoded.value.kind === "votes") liar.pass(from, to, "urgent", payload);
+        if (decoded.ok && decoded.value.kind === "votes") byzantine.pass(from, to, "urgent", payload);
       }
   }
-  expect(cluster.height(THIRD)).toBeLessThan(decidedRef.height);
+  expect(cluster.height(THIRD)).toBeLessThan(committedRef.height);
 });
 
-/** Here the producer that loses its disk had sent prepares, in a view that only the liar has shown to it. */
-it("A prepare that only a liar remembers is not contradicted [B4]", () => {
+/**
+ * Here the producer that loses its disk had sent prepares, in a view that only the Byzantine producer has shown to it.
+ */
+it("A prepare that only a Byzantine producer remembers is not contradicted [B4]", () => {
   const cluster = open();
   cluster.commit(FIRST, 3);
   cluster.settle();
-  const liar = cluster.scriptPeer(LIAR);
-  const toolkit = lieToolkitOf(cluster, LIAR);
-  for (const to of [LOSER, FIRST, THIRD]) liar.connect(to);
+  const byzantine = cluster.scriptPeer(BYZANTINE);
+  const toolkit = toolkitOf(cluster, BYZANTINE);
+  for (const to of [LOSER, FIRST, THIRD]) byzantine.connect(to);
   cluster.node(FIRST).step({ kind: "handOver" });
   const closed = () =>
     [LOSER, FIRST, THIRD].every(
@@ -175,17 +181,17 @@ it("A prepare that only a liar remembers is not contradicted [B4]", () => {
   cluster.advance(10_000);
   const view = closing.view + 1;
   const opening = toolkit.emptyChild(closing, view, {}, { entry: handoffEntry(certificate) });
-  liar.say(LOSER, "chain", blockFrame(opening));
+  byzantine.say(LOSER, "chain", blockFrame(opening));
   cluster.advance(100);
   const opener = cluster.head(LOSER);
   expect(opener.id).toBe(opening.id);
   const one = toolkit.emptyChild(opener, view);
   const other = toolkit.emptyChild(opener, view, { time: one.header.time + 1 });
-  liar.say(LOSER, "chain", blockFrame(one));
+  byzantine.say(LOSER, "chain", blockFrame(one));
   cluster.advance(100);
   expect(recordOf(cluster, LOSER).lastPrepared?.id).toBe(one.id);
 
-  liar.disconnect(LOSER);
+  byzantine.disconnect(LOSER);
   cluster.crash(LOSER);
   cluster.loseDisk(LOSER);
   cluster.heal();
@@ -193,26 +199,26 @@ it("A prepare that only a liar remembers is not contradicted [B4]", () => {
   cluster.until("it has the chain again", () => cluster.height(LOSER) === closing.height, 20_000);
   cluster.crash(LOSER);
   cluster.damageDisk(LOSER, "confirmed");
-  (liar.heard as unknown[]).length = 0;
+  (byzantine.heard as unknown[]).length = 0;
   cluster.start(LOSER);
-  liar.connect(LOSER);
+  byzantine.connect(LOSER);
   cluster.advance(500);
-  liar.answerStart(LOSER);
-  // Between two questions of the producer that recovers, the liar opens its view for all.
-  const asks = () => liar.heard.filter(({ from, lane }) => from === LOSER && lane === "urgent").length;
+  byzantine.answerStart(LOSER);
+  // Between two questions of the producer that recovers, the Byzantine producer opens its view for all.
+  const asks = () => byzantine.heard.filter(({ from, lane }) => from === LOSER && lane === "urgent").length;
   const before = asks();
   cluster.until("it asks again", () => asks() > before, 5_000);
   cluster.advance(20);
   const vote = (to: number, { id, header: { height } }: typeof opening) =>
-    liar.unicast(
+    byzantine.unicast(
       to,
       "urgent",
       toolkit.votes([false, true].map((commit) => toolkit.vote(commit, { view, height, id }))),
     );
-  for (const to of [FIRST, THIRD, LOSER]) liar.say(to, "chain", blockFrame(opening));
+  for (const to of [FIRST, THIRD, LOSER]) byzantine.say(to, "chain", blockFrame(opening));
   for (const to of [FIRST, THIRD, LOSER]) vote(to, opening);
   cluster.advance(2_000);
-  for (const to of [FIRST, LOSER]) liar.say(to, "chain", blockFrame(other));
+  for (const to of [FIRST, LOSER]) byzantine.say(to, "chain", blockFrame(other));
   for (const to of [FIRST, LOSER]) vote(to, other);
   cluster.advance(2_000);
   expect(recordOf(cluster, LOSER).lastPrepared?.id).not.toBe(other.id);

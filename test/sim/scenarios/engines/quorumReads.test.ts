@@ -5,9 +5,9 @@ import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import { decodePayload, encodeReadIndexReply } from "../../../../consensus/messages.ts";
 import { READ_PATIENCE_MS, READ_QUESTION_EVERY_MS } from "../../../../consensus/replica/constants.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
-import type { HostileNode } from "../../../../tools/sim/byzantine/liar.ts";
+import type { HostileNode } from "../../../../tools/sim/byzantine/hostile.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
-import { Cluster, letLie, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, misbehave, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Begins a read, and waits for its end. @returns "readable", or why it was refused */
 function read(cluster: Cluster, index: number): string {
@@ -25,7 +25,9 @@ function read(cluster: Cluster, index: number): string {
   return verdict as string;
 }
 
-/** Lets these nodes hear nothing but questions and answers of reads, and routes. A liar keeps lying. */
+/**
+ * Lets these nodes hear nothing but questions and answers of reads, and routes. A Byzantine producer keeps misbehaving.
+ */
 function keepBehind(cluster: Cluster, ...behind: number[]): void {
   const passes = new Set(["readIndex", "readIndexReply", "routes", "routeRequest", "seqnoRequest"]);
   for (const index of cluster.up) {
@@ -84,19 +86,19 @@ describe("Linearizable reads under BFT", () => {
     expect(read(cluster, 0)).toBe("noQuorum");
   });
 
-  it("A liar and a producer that is behind cannot make a node read an old state", () => {
+  it("A Byzantine producer and a producer that is behind cannot make a node read an old state", () => {
     const cluster = settled(4, { followers: 1, byzantine: 1 });
-    const liar = cluster.simulation.liars[0]?.index as number;
-    const [late, writer] = cluster.others(liar, cluster.leader) as [number, number];
-    letLie(cluster, liar, "falseReads");
+    const byzantine = cluster.simulation.byzantineNodes[0]?.index as number;
+    const [late, writer] = cluster.others(byzantine, cluster.leader) as [number, number];
+    misbehave(cluster, byzantine, "falseReads");
     keepBehind(cluster, late, 4);
     cluster.commit(writer);
     for (let i = 0; i < 3; i++) for (const reader of [late, 4]) expect(read(cluster, reader)).toBe("behind");
   });
 
-  it("A liar cannot hold up reads", () => {
+  it("A Byzantine producer cannot hold up reads", () => {
     const cluster = settled(4, { followers: 1, byzantine: 1 });
-    letLie(cluster, cluster.simulation.liars[0]?.index as number, "falseReads");
+    misbehave(cluster, cluster.simulation.byzantineNodes[0]?.index as number, "falseReads");
     for (let i = 0; i < 20; i++) expect(read(cluster, 4)).toBe("readable");
   });
 
@@ -112,7 +114,7 @@ describe("Linearizable reads under BFT", () => {
         return tells && to !== knowing ? [] : [parts];
       });
     cluster.submit(cluster.leader);
-    cluster.until("one producer has decided", () => cluster.height(knowing) > height, 100);
+    cluster.until("one producer has committed", () => cluster.height(knowing) > height, 100);
     cluster.read(4);
     cluster.advance(100);
     expect([cluster.height(4), cluster.reads.seen]).toEqual([height, 0]);
@@ -191,18 +193,18 @@ describe("Linearizable reads across changes", () => {
   });
 
   /** Lets a node answer each question of a read at once with height 0. */
-  function answerWithZero(cluster: Cluster, liar: number): void {
-    const toolkit = lieToolkitOf(cluster, liar);
-    cluster.simulation.corrupt(cluster.node(liar));
-    cluster.node(liar).hostile = {
-      index: liar,
+  function answerWithZero(cluster: Cluster, byzantine: number): void {
+    const toolkit = toolkitOf(cluster, byzantine);
+    cluster.simulation.corrupt(cluster.node(byzantine));
+    cluster.node(byzantine).hostile = {
+      index: byzantine,
       garbles: true,
       instead: (_, parts) => [parts],
       healed: () => undefined,
     };
     cluster.simulation.listeners.push({
       stepped: (node, input) => {
-        if (node.index !== liar || input.kind !== "received" || input.lane !== "urgent") return;
+        if (node.index !== byzantine || input.kind !== "received" || input.lane !== "urgent") return;
         const opened = decodeEnvelope(input.frame);
         const decoded = opened && decodePayload(toolkit.chainId, opened.payload);
         if (opened === undefined || decoded?.ok !== true || decoded.value.kind !== "readIndex") return;

@@ -79,12 +79,12 @@ describe("linearizable reads", () => {
     cluster.until("it reads again", () => cluster.reads.seen === 3, 1_000);
   });
 
-  it("A new leader answers only when a block of its own view is decided", () => {
+  it("A new leader answers only when a block of its own view is committed", () => {
     const cluster = Cluster.open(3);
     const old = cluster.leader;
     const [near, far] = cluster.others(old) as [number, number];
     cluster.commit(old, 3);
-    // The successor has acknowledged a block, and does not hear that it is decided.
+    // The successor has acknowledged a block, and does not hear that it is committed.
     cluster.block(old, near);
     cluster.commit(old, 3);
     cluster.unblock(old, near);

@@ -10,7 +10,7 @@ import { type ConsensusMessage, decodePayload } from "../../../../consensus/mess
 import { raftRecordMessage } from "../../../../consensus/raft/record.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 
@@ -41,7 +41,7 @@ it("A BFT producer that starts before the others waits for a quorum, and reports
 describe("a BFT producer restored from an old backup", () => {
   const VOTER = 2;
 
-  /** A producer that voted for decided blocks, died, and comes back with an old copy of its directory. */
+  /** A producer that voted for committed blocks, died, and comes back with an old copy of its directory. */
   function restored(): Cluster {
     const cluster = openBftCluster(4, { backsUp: true });
     cluster.settle();
@@ -51,15 +51,17 @@ describe("a BFT producer restored from an old backup", () => {
     return cluster;
   }
 
-  /** Lets the leader of view 1 lie: it makes another first block of its view and sends it to this producer only. */
+  /**
+   * Lets the leader of view 1 equivocate: it makes another first block of its view and sends it to this producer only.
+   */
   function secondBlock(cluster: Cluster): void {
     const zero = cluster.simulation.genesisBlock;
-    const liar = cluster.scriptPeer(1);
+    const byzantine = cluster.scriptPeer(1);
     const node = cluster.node(0).replica.ledger.get(zero.id) ?? cluster.node(VOTER).replica.ledger.oldest;
     const entry = handoffEntry(new Uint8Array(0));
-    const block = lieToolkitOf(cluster, 1).emptyChild(node, 1, { time: zero.header.time + 99 }, { entry });
-    liar.connect(VOTER);
-    liar.say(VOTER, "chain", blockFrame(block));
+    const block = toolkitOf(cluster, 1).emptyChild(node, 1, { time: zero.header.time + 99 }, { entry });
+    byzantine.connect(VOTER);
+    byzantine.say(VOTER, "chain", blockFrame(block));
   }
 
   it("It learns from the producers that heard its votes that its record is old, and does not vote again in their places, even after a restart", () => {
@@ -86,7 +88,7 @@ describe("a BFT producer restored from an old backup", () => {
     expect(cluster.head(VOTER).height).toBeGreaterThan(1);
   });
 
-  it("The others decide without it, and it follows", () => {
+  it("The others commit without it, and it follows", () => {
     const cluster = restored();
     cluster.start(VOTER);
     cluster.commit(cluster.leader, 2);
@@ -116,7 +118,7 @@ describe("a BFT producer restored from an old backup", () => {
     cluster.until("it knows that its record is old", () => isOutdated(cluster, VOTER), 5_000);
   });
 
-  it("It ignores answers from an earlier start that a liar has kept", () => {
+  it("It ignores answers from an earlier start that a Byzantine producer has kept", () => {
     const cluster = openBftCluster(4, { backsUp: true });
     const kept: { readonly from: number; readonly payload: Uint8Array }[] = [];
     cluster.simulation.listeners.push({
@@ -135,18 +137,18 @@ describe("a BFT producer restored from an old backup", () => {
     cluster.commit(cluster.leader, 3);
     cluster.crash(VOTER);
     cluster.damageDisk(VOTER, "backup");
-    const liar = cluster.scriptPeer(1);
+    const byzantine = cluster.scriptPeer(1);
     cluster.cutOff(VOTER);
     cluster.start(VOTER);
-    liar.connect(VOTER);
-    for (const { from, payload } of early) liar.pass(from, VOTER, "urgent", payload);
+    byzantine.connect(VOTER);
+    for (const { from, payload } of early) byzantine.pass(from, VOTER, "urgent", payload);
     secondBlock(cluster);
     cluster.advance(3_000);
     expect(cluster.status(VOTER).engine.status).toBe("recovering");
     expect(isOutdated(cluster, VOTER)).toBe(false);
   });
 
-  it("It votes twice when all producers that heard its votes lie or have restarted (a known limit)", () => {
+  it("It votes twice when all producers that heard its votes are Byzantine or have restarted (a known limit)", () => {
     const cluster = restored();
     cluster.scriptPeer(1);
     for (const index of [0, 3]) {
@@ -212,7 +214,7 @@ describe.each([
     });
   });
 
-  it("The producer takes part in the next view, and in decisions that need it", () => {
+  it("The producer takes part in the next view, and in commits that need it", () => {
     const { cluster, loser } = lost(true);
     cluster.until("it takes part again", () => status(cluster, loser) !== "recovering", 10_000);
     const [spare] = cluster.others(loser, cluster.leader) as [number];
@@ -311,7 +313,7 @@ describe("an old backup of a producer whose loss was once confirmed", () => {
     return cluster;
   }
 
-  it("The producer notices that the backup is old, and elects no leader that lacks decided blocks", () => {
+  it("The producer notices that the backup is old, and elects no leader that lacks committed blocks", () => {
     const cluster = takesPartAgain();
     // Node 2 hears that the voter stands for election, and then follows a later view, of which it lacks the last
     // blocks.
@@ -400,10 +402,10 @@ describe.each(["raft", "vsr"] as const)("a restored %s producer that meets only 
   });
 });
 
-// Liars among seven BFT producers answer a producer with a new record that they have seen a view that is never reached.
-// The operators remove them, as docs/design/protocol.md advises (section 4, "Lost and old records").
-describe("a BFT producer with a new record, and liars that were removed", () => {
-  const [LIAR, LOSER] = [3, 2] as const;
+// Byzantine ones among seven BFT producers answer a producer with a new record that they have seen a view that is never
+// reached. The operators remove them, as docs/design/protocol.md advises (section 4, "Lost and old records").
+describe("a BFT producer with a new record, and Byzantine producers that were removed", () => {
+  const [BYZANTINE, LOSER] = [3, 2] as const;
   const NEVER_REACHED = 1_000_000_000;
 
   function open(followers: number): Cluster {
@@ -420,17 +422,17 @@ describe("a BFT producer with a new record, and liars that were removed", () => 
     cluster.start(LOSER);
   }
 
-  /** The liar answers all questions that the producer has asked it. */
-  function mislead(cluster: Cluster, liar: ScriptedPeer): void {
-    liar.connect(LOSER);
+  /** The Byzantine producer answers all questions that the producer has asked it. */
+  function mislead(cluster: Cluster, byzantine: ScriptedPeer): void {
+    byzantine.connect(LOSER);
     cluster.advance(300);
     const asker = cluster.node(LOSER).key;
-    for (const { from, lane, frame } of liar.heard) {
+    for (const { from, lane, frame } of byzantine.heard) {
       const message = from === LOSER && lane === "urgent" ? signedMessage(cluster, frame) : undefined;
       const question = message?.kind === "summary" ? message.content.question : undefined;
       if (question === undefined) continue;
       const answer = { asker, question, votes: [] };
-      liar.signed(LOSER, { kind: "summary", content: { view: NEVER_REACHED, irreversibleHeight: 0, answer } });
+      byzantine.signed(LOSER, { kind: "summary", content: { view: NEVER_REACHED, irreversibleHeight: 0, answer } });
     }
   }
 
@@ -443,33 +445,33 @@ describe("a BFT producer with a new record, and liars that were removed", () => 
     expect(cluster.status(LOSER).engine.status).not.toBe("recovering");
   }
 
-  it("A liar that was removed does not keep the producer out for ever", { timeout: 60_000 }, () => {
+  it("A Byzantine producer that was removed does not keep the producer out for ever", { timeout: 60_000 }, () => {
     const cluster = open(0);
-    const liar = cluster.scriptPeer(LIAR);
+    const byzantine = cluster.scriptPeer(BYZANTINE);
     loseRecord(cluster);
-    mislead(cluster, liar);
+    mislead(cluster, byzantine);
     cluster.advance(1_000);
     cluster.change(1, [0, 1, 2, 4, 5, 6], 60_000);
     expectTakesPart(cluster);
   });
 
   it(
-    "Three liars, each in the place of the one before, do not keep the producer out for ever",
+    "Three Byzantine producers, each in the place of the one before, do not keep the producer out for ever",
     { timeout: 60_000 },
     () => {
       const cluster = open(2);
-      const liars = [LIAR, 7, 8].map((index) => cluster.scriptPeer(index));
+      const byzantineNodes = [BYZANTINE, 7, 8].map((index) => cluster.scriptPeer(index));
       const silent = 6;
-      // The producer must wait for this answer while the liars take turns.
+      // The producer must wait for this answer while the Byzantine producers take turns.
       cluster.intercept(silent, (lane, parts, to) => {
         const isAnswer =
           to === LOSER && lane === "urgent" && signedMessage(cluster, concatBytes(...parts))?.kind === "summary";
         return isAnswer ? [] : [parts];
       });
       loseRecord(cluster);
-      for (const liar of liars) {
-        if (liar.index !== LIAR) cluster.change(1, [0, 1, 2, 4, 5, 6, liar.index], 60_000);
-        mislead(cluster, liar);
+      for (const byzantine of byzantineNodes) {
+        if (byzantine.index !== BYZANTINE) cluster.change(1, [0, 1, 2, 4, 5, 6, byzantine.index], 60_000);
+        mislead(cluster, byzantine);
       }
       expect(cluster.status(LOSER).engine.status).toBe("recovering");
       cluster.node(silent).hostile = undefined;

@@ -63,14 +63,14 @@ function incarnationOf(cluster: Cluster, index: number): number {
   return new Incarnations(record.value.incarnations).of(key);
 }
 
-/** The primary makes a block and decides it with this backup alone. The others hear nothing more of either. */
-function decideWith(cluster: Cluster, primary: number, backup: number): void {
+/** The primary makes a block and commits it with this backup alone. The others hear nothing more of either. */
+function commitWith(cluster: Cluster, primary: number, backup: number): void {
   cluster.part(cluster.others(primary, backup), [primary, backup]);
   const { height } = cluster.head(backup);
   cluster.submit(primary);
   cluster.until("the backup has acknowledged it", () => cluster.head(backup).height > height, 2_000);
   cluster.block(primary, backup);
-  cluster.until("it is decided", () => cluster.height(primary) > height, 2_000);
+  cluster.until("it is committed", () => cluster.height(primary) > height, 2_000);
 }
 
 describe("view changes", () => {
@@ -80,7 +80,7 @@ describe("view changes", () => {
     [4, 1],
     [5, 2],
     [7, 3],
-  ])("%d producers decide with %d of them down, the primary among them", (producers, tolerated) => {
+  ])("%d producers commit with %d of them down, the primary among them", (producers, tolerated) => {
     const cluster = open(producers);
     cluster.commit(cluster.leader);
     const primary = cluster.leader;
@@ -114,7 +114,7 @@ describe("view changes", () => {
     expect(viewOf(cluster, cluster.leader)).toBe(view);
   });
 
-  it("A primary that is cut off with undecided blocks stops leading, and follows when it is back", () => {
+  it("A primary that is cut off with uncommitted blocks stops leading, and follows when it is back", () => {
     const cluster = open(5);
     const old = cluster.leader;
     cluster.commit(old);
@@ -210,7 +210,7 @@ describe("a lost record [V2]", () => {
     },
   );
 
-  it("A confirmed loss costs no decided block while a majority has its records [V2]", () => {
+  it("A confirmed loss costs no committed block while a majority has its records [V2]", () => {
     const cluster = Cluster.open(3, { engine: "vsr" });
     const primary = cluster.leader;
     const [behind, loser] = [1, 2].map((turn) => (primary + turn) % 3) as [number, number];
@@ -262,7 +262,7 @@ describe("a lost record [V2]", () => {
     cluster.commit(primary);
     recovers(cluster, next);
     cluster.commit(primary);
-    decideWith(cluster, primary, other);
+    commitWith(cluster, primary, other);
     arrives(cluster, early, other, relay, next);
     meetAndSettle(cluster, next, other);
   });
@@ -304,7 +304,7 @@ describe("a lost record [V2]", () => {
     const next = producers.find((index) => index !== primary && index !== stays) as number;
     const backup = producers.find((index) => index !== primary && index !== next) as number;
     const view = views.find((each) => each > viewOf(cluster, primary) && producers[each % 3] === next) as number;
-    decideWith(cluster, primary, backup);
+    commitWith(cluster, primary, backup);
     const kept = early.get(forIt ? next : undefined)?.[view] as Uint8Array;
     arrives(cluster, kept, stays, relay, next);
     meetAndSettle(cluster, next, backup);

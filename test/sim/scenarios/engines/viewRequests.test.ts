@@ -23,7 +23,7 @@ it.each([0, 1, 2, 3])(
     const { view } = cluster.head(loser);
     cluster.advance(5_000);
     expect(cluster.head(loser).view).toBe(view);
-    // The next decision needs its vote, in the same view.
+    // The next commit needs its vote, in the same view.
     cluster.crash(cluster.others(loser, cluster.leader)[0] as number);
     cluster.commit(loser);
     expect(cluster.head(loser).view).toBe(view);
@@ -48,22 +48,22 @@ it("A producer comes back although a busy leader ignores its request", () => {
   expect(cluster.status(0).engine.status).not.toBe("recovering");
 });
 
-it("A liar that asks for later views all the time gets ever fewer of them, and the chain goes on", () => {
+it("A Byzantine producer that asks for later views all the time gets ever fewer of them, and the chain goes on", () => {
   const cluster = openBftCluster(4);
-  const liar = cluster.scriptPeer(3);
+  const byzantine = cluster.scriptPeer(3);
   const honest = [0, 1, 2];
-  for (const to of honest) liar.connect(to);
+  for (const to of honest) byzantine.connect(to);
   const viewsIn = (seconds: number, ahead: number): number => {
     const before = cluster.status(0).engine.view;
     for (let second = 0; second < seconds; second++) {
       const content = { view: cluster.status(0).engine.view + ahead, irreversibleHeight: 0, question: VIEW_REQUEST };
-      for (const to of honest) liar.signed(to, { kind: "summary", content });
+      for (const to of honest) byzantine.signed(to, { kind: "summary", content });
       cluster.advance(1_000);
     }
     return cluster.status(0).engine.view - before;
   };
   expect(viewsIn(3, 7)).toBe(0);
-  // Requests count after 0, 10, 30 and 70 s. The liar's own turn may add a view to each.
+  // Requests count after 0, 10, 30 and 70 s. The Byzantine producer's own turn may add a view to each.
   expect(viewsIn(38, 6)).toBeLessThanOrEqual(3 * 7);
   expect(viewsIn(28, 6)).toBe(0);
   cluster.commit(0);

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { CONSENSUS_DEFAULTS } from "../../../../consensus/constants.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import { decide, highestView, turnOf } from "../../../../tools/sim/scenarios/conformance.ts";
+import { commitOne, highestView, turnOf } from "../../../../tools/sim/scenarios/conformance.ts";
 import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
@@ -12,7 +12,7 @@ const { viewTimeoutMs } = CONSENSUS_DEFAULTS;
 function write(cluster: Cluster, count: number): number[] {
   return Array.from({ length: count }, (_, n) => {
     const id = cluster.write(n % 4, `key ${n}`);
-    return cluster.until("a write is decided", () => cluster.placeOf(id) !== undefined, 50_000);
+    return cluster.until("a write is committed", () => cluster.placeOf(id) !== undefined, 50_000);
   });
 }
 
@@ -23,7 +23,7 @@ function failover(cluster: Cluster): number {
   cluster.crash(leader, true);
   for (const index of cluster.up) cluster.submit(index);
   const tookMs = cluster.until("the view changes", () => highestView(cluster) > view, 10 * viewTimeoutMs);
-  decide(cluster, cluster.up[0] as number, 10 * viewTimeoutMs);
+  commitOne(cluster, cluster.up[0] as number, 10 * viewTimeoutMs);
   return tookMs;
 }
 

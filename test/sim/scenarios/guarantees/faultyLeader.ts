@@ -2,21 +2,21 @@
 import type { Block } from "../../../../chain/block/block.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { type ClusterOptions, lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { type ClusterOptions, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 export function withFaultyLeader(options: ClusterOptions = {}) {
   const cluster = openBftCluster(4, { rules: RULES_VERSION, ...options });
   cluster.commit(cluster.others(cluster.leader)[0] as number, 3);
   cluster.settle();
   cluster.advance(5_000);
-  const liar = cluster.leader;
-  const honest = cluster.others(liar) as [number, number, number, ...number[]];
-  const toolkit = lieToolkitOf(cluster, liar);
-  const peer = cluster.scriptPeer(liar);
+  const byzantine = cluster.leader;
+  const honest = cluster.others(byzantine) as [number, number, number, ...number[]];
+  const toolkit = toolkitOf(cluster, byzantine);
+  const peer = cluster.scriptPeer(byzantine);
   for (const each of honest) peer.connect(each);
   return {
     cluster,
-    liar,
+    byzantine,
     honest,
     toolkit,
     peer,

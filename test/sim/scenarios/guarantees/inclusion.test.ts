@@ -1,4 +1,4 @@
-/** Under BFT no leader keeps a valid transaction out of the chain, whether it lies or is dead. */
+/** Under BFT no leader keeps a valid transaction out of the chain, whether it is Byzantine or dead. */
 import { describe, expect, it } from "vitest";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
@@ -7,7 +7,7 @@ import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { type Base, forge } from "../../../../tools/sim/byzantine/forgery.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 const BEAT_MS = 500;
@@ -33,15 +33,18 @@ describe("inclusion under BFT", () => {
       show(forge(toolkit, coming, { time: time + 60_000, closing: true }).block);
       cluster.advance(BEAT_MS);
     }
-    const first = cluster.simulation.oracles.decidedBlocks(height + 1).at(-1);
-    expect(first?.header, "the liar's first empty block has committed").toMatchObject({ view, producer: toolkit.key });
+    const first = cluster.simulation.oracles.committedBlocks(height + 1).at(-1);
+    expect(first?.header, "the Byzantine node's first empty block has committed").toMatchObject({
+      view,
+      producer: toolkit.key,
+    });
     expect(cluster.placeOf(id)).toBeDefined();
     expect(cluster.node(witness).replica.ledger.irreversible.view).toBeGreaterThan(view);
   });
 
   it("A certificate that only the next leader is shown, after its view change, does not cost it its turn", () => {
-    const { cluster, liar, peer, toolkit, timeMs } = withFaultyLeader();
-    const [next, voter, absent] = [1, 2, 3].map((after) => (liar + after) % 4) as [number, number, number];
+    const { cluster, byzantine, peer, toolkit, timeMs } = withFaultyLeader();
+    const [next, voter, absent] = [1, 2, 3].map((after) => (byzantine + after) % 4) as [number, number, number];
     const top = cluster.head(next);
     const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(next).disk.record).value;
     peer.signed(absent, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
@@ -56,9 +59,9 @@ describe("inclusion under BFT", () => {
     const { block } = secret;
     for (const to of [next, voter, absent]) peer.say(to, "chain", blockFrame(block));
     const ref = { ...block.header, id: block.id };
-    const prepares = [liar, next, voter]
+    const prepares = [byzantine, next, voter]
       .sort((a, b) => a - b)
-      .map((signer) => ({ signer, signature: lieToolkitOf(cluster, signer).vote(false, ref).signature }));
+      .map((signer) => ({ signer, signature: toolkitOf(cluster, signer).vote(false, ref).signature }));
     // An invalid block makes the next leader ask for its view.
     peer.say(next, "chain", blockFrame(forge(toolkit, secret, { stateHash: "f".repeat(64) }).block));
     cluster.advance(30);
@@ -68,7 +71,7 @@ describe("inclusion under BFT", () => {
     held = undefined;
     for (const send of late) send();
     cluster.commit(next);
-    const opener = cluster.simulation.oracles.decidedBlocks(ref.height + 1)[ref.height];
+    const opener = cluster.simulation.oracles.committedBlocks(ref.height + 1)[ref.height];
     expect(opener?.header).toMatchObject({ view: top.view + 1, parent: block.id });
     expect(cluster.head(next).view).toBe(top.view + 1);
   });

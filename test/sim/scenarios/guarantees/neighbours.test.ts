@@ -5,8 +5,8 @@ import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { decodeSyncMessage, encodeHello, encodeReadIndex } from "../../../../consensus/messages.ts";
 import { REQUESTS_AT_ONCE } from "../../../../consensus/replica/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { attract } from "../../../../tools/sim/byzantine/liar.ts";
-import { lieToolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
+import { toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 describe("Byzantine followers", () => {
   it("They cannot get a producer throttled by making it relay their requests", () => {
@@ -24,11 +24,11 @@ describe("Byzantine followers", () => {
   });
 
   it("One cannot part producers that are each behind an honest follower, by attracting their routes", () => {
-    const liar = 8;
+    const byzantine = 8;
     const wired = (a: number, b: number): boolean => Math.min(a, b) >= 4 || Math.abs(a - b) === 4;
     const cluster = openBftCluster(4, { followers: 5, wired });
-    const { key } = cluster.node(liar);
-    cluster.intercept(liar, (lane, parts) => (lane === "chain" ? [parts] : attract(key, parts)));
+    const { key } = cluster.node(byzantine);
+    cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : attract(key, parts)));
     // The routes of the Byzantine follower come first.
     for (const index of [4, 5]) cluster.crash(index);
     cluster.advance(1_000);
@@ -71,10 +71,10 @@ describe("Byzantine followers", () => {
 
 it("A Byzantine producer cannot get an honest one blamed by having it relay its own messages in another name", () => {
   const cluster = openBftCluster(4);
-  const [liar, relay, next] = [3, 1, 2];
-  const peer = cluster.scriptPeer(liar);
+  const [byzantine, relay, next] = [3, 1, 2];
+  const peer = cluster.scriptPeer(byzantine);
   peer.connect(relay);
-  const summary = lieToolkitOf(cluster, relay).signed({ kind: "summary", content: { view: 1, irreversibleHeight: 0 } });
+  const summary = toolkitOf(cluster, relay).signed({ kind: "summary", content: { view: 1, irreversibleHeight: 0 } });
   const envelope = { source: peer.key, destinations: [cluster.node(next).key], ttl: 2, broadcast: false };
   peer.say(relay, "urgent", concatBytes(...encodeEnvelope(envelope, summary)));
   cluster.advance(200);

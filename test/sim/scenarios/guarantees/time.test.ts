@@ -11,7 +11,7 @@ describe("time under BFT", () => {
     ["off", 0],
     ["on", 60_000],
   ])("A block that is dated 20 minutes back revives no expired proposal, with idle blocks %s", (_, idleBlockMs) => {
-    const { cluster, liar, honest, timeMs, show } = withFaultyLeader({ settings: { idleBlockMs } });
+    const { cluster, byzantine, honest, timeMs, show } = withFaultyLeader({ settings: { idleBlockMs } });
     const { keys, genesis, oracles } = cluster.simulation;
     const [witness, , removed] = honest;
     const { block: parent, setsAfter } = cluster.head(witness);
@@ -31,7 +31,7 @@ describe("time under BFT", () => {
     const expiresAt = parent.header.time + 1_000;
     const transaction = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt });
     oracles.transactions.submitted(toHex(transactionId(transaction)));
-    const block = cluster.blockMaker.block(parent, parent.header.view, liar, [transaction]);
+    const block = cluster.blockMaker.block(parent, parent.header.view, byzantine, [transaction]);
     expect(block.nextConfiguration, "the block accepts the proposal").toBeDefined();
     show(block);
     cluster.advance(10_000);

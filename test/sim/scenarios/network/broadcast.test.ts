@@ -49,7 +49,7 @@ describe("broadcast of blocks", () => {
     expect([simulated.copiesANode, simulated.mostOnALink]).toEqual([1, 1]);
   });
 
-  it("A small mesh decides as fast as with flooding, because the leader's blocks arrive over one or two links", () => {
+  it("A small mesh commits as fast as with flooding, because the leader's blocks arrive over one or two links", () => {
     const [flooded, tree] = [run(4, 4, mesh(4), true), run(4, 4, mesh(4))];
     expect(flooded.stable.copiesANode).toBeGreaterThan(1.9);
     for (const phase of ["stable", "afterChange"] as const) {

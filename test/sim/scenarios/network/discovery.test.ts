@@ -79,7 +79,7 @@ describe("a node with one configured address", () => {
   });
 });
 
-describe("a neighbour that lies about addresses", () => {
+describe("a neighbour that misreports addresses", () => {
   /** Three connected nodes, and their neighbour 3, which is scripted by the test. */
   function open(): { cluster: Cluster; say: (keys: number, from: number, forged: boolean) => boolean } {
     const cluster = Cluster.open(1, { followers: 3, ...ONE_ADDRESS });
@@ -88,7 +88,7 @@ describe("a neighbour that lies about addresses", () => {
     const { keys, genesis } = cluster.simulation;
     const say = (count: number, from: number, forged: boolean): boolean => {
       const records = Array.from({ length: count }, (_, i) => {
-        const key = keys.makeKey(`liar ${from + i}`);
+        const key = keys.makeKey(`byzantine ${from + i}`);
         return makeAddressRecord(
           key,
           cluster.node(1).clockMs,

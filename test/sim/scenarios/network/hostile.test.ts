@@ -80,7 +80,7 @@ describe("a peer that reads slowly", () => {
 });
 
 describe("floods", () => {
-  it("A node with a full mempool refuses further transactions at once and gets the rest decided", () => {
+  it("A node with a full mempool refuses further transactions at once and gets the rest committed", () => {
     const cluster = Cluster.open(3, { settings: { mempoolTransactions: 500 } });
     const at = cluster.others(cluster.leader)[0] as number;
     const before = cluster.simulation.workload.counts;
@@ -91,7 +91,7 @@ describe("floods", () => {
     expect(cluster.simulation.workload.counts.irreversible - before.irreversible).toBe(500);
   });
 
-  it("Forwarded transactions cannot fill more than the leader's mempool, and are decided or expire", () => {
+  it("Forwarded transactions cannot fill more than the leader's mempool, and are committed or expire", () => {
     const { cluster, victim, attacker } = besieged({ settings: { mempoolTransactions: 500 } });
     attacker.connect(victim);
     for (let round = 0; round < 10; round++) {
@@ -254,7 +254,7 @@ describe("an attacker with the key of a producer", () => {
     cluster.settle();
   });
 
-  it("Votes and acks for unknown blocks decide nothing, and acks are kept for a limited time", () => {
+  it("Votes and acks for unknown blocks commit nothing, and acks are kept for a limited time", () => {
     const cluster = Cluster.closed(4);
     const attacker = cluster.scriptPeer(3);
     cluster.startAll();

@@ -1,7 +1,7 @@
 /** Producers that are not neighbours and reach each other through other nodes. */
 import { describe, expect, it } from "vitest";
 import { Dice } from "../../../../tools/sim/world/dice.ts";
-import { attract } from "../../../../tools/sim/byzantine/liar.ts";
+import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
 import { assertNoLoop } from "../../../../tools/sim/oracles/links.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -64,7 +64,7 @@ describe("producers that are not neighbours", () => {
   });
 
   it.each(TOPOLOGIES)(
-    "On a %s, transactions of all nodes are decided after links have broken and relays have restarted",
+    "On a %s, transactions of all nodes are committed after links have broken and relays have restarted",
     (topology) => {
       const wired = wiredAs(topology, 8, new Dice(3));
       const links = Array.from({ length: 64 }, (_, at) => [at >> 3, at & 7] as const).filter(
@@ -135,7 +135,7 @@ describe("producers that are not neighbours", () => {
     cluster.commit(4);
   });
 
-  it("In a random network of fifty nodes, each node reaches each producer, and a transaction is decided", () => {
+  it("In a random network of fifty nodes, each node reaches each producer, and a transaction is committed", () => {
     const wired = wiredAs("random", 50, new Dice(5));
     const cluster = Cluster.open(7, { followers: 43, wired });
     cluster.advance(1_000);
@@ -156,13 +156,13 @@ describe.each(["raft", "vsr", "bft"] as const)("a follower that attracts message
     ["linked with each other", mesh],
     ["in a ring", ring],
   ])("It does not stop producers that are %s", (_, edges) => {
-    const liar = 7;
-    const toLiar = Array.from({ length: 7 }, (__, at): Edge => [at, liar]);
-    const cluster = Cluster.closed(7, { engine, followers: 1, ...wiredBy(...edges, ...toLiar) });
-    const { key } = cluster.node(liar);
-    cluster.intercept(liar, (lane, parts) => (lane === "chain" ? [parts] : attract(key, parts)));
-    // The producers know the liar before they know each other.
-    cluster.start(liar);
+    const byzantine = 7;
+    const toByzantine = Array.from({ length: 7 }, (__, at): Edge => [at, byzantine]);
+    const cluster = Cluster.closed(7, { engine, followers: 1, ...wiredBy(...edges, ...toByzantine) });
+    const { key } = cluster.node(byzantine);
+    cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : attract(key, parts)));
+    // The producers know the Byzantine node before they know each other.
+    cluster.start(byzantine);
     cluster.startAll();
     cluster.elect();
     for (let index = 0; index < 7; index++) cluster.commit(index);

@@ -1,6 +1,6 @@
 /**
  * Nodes that are far behind fetch ranges of blocks from several peers (docs/design/protocol.md, section 3), which may stall,
- * crash or lie.
+ * crash or are Byzantine.
  */
 import { describe, expect, it } from "vitest";
 import { CHAINS_HEARD_MS, GAP_BLOCKS } from "../../../../consensus/replica/constants.ts";
@@ -80,7 +80,7 @@ describe("a follower that is far behind", () => {
       cluster.start(FOLLOWER);
       cluster.advance(CHAINS_HEARD_MS + 2_000);
       expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
-      // A second pull may fetch what was decided while it chose a chain.
+      // A second pull may fetch what was committed while it chose a chain.
       const { pulls } = watched;
       expect(pulls).toBeLessThanOrEqual(2);
       cluster.simulation.network.clog(FOLLOWER);
@@ -110,9 +110,9 @@ describe("a follower that is far behind", () => {
     caughtUp(cluster);
   });
 
-  it("It accepts nothing from a peer that lies, and does not need that peer", { timeout: 60_000 }, () => {
+  it("It accepts nothing from a Byzantine peer, and does not need that peer", { timeout: 60_000 }, () => {
     const { cluster } = farBehind(300, { followers: 2, faults: { ...NO_FAULTS, lies: true } });
-    cluster.until("the liar has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
+    cluster.until("the Byzantine node has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
     cluster.start(FOLLOWER);
     caughtUp(cluster);
     cluster.settle();

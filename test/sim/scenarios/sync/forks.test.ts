@@ -89,14 +89,14 @@ describe("the best branch", () => {
     expect(watched.headId).toBe(last(before).id);
   });
 
-  it("A block that would be better changes nothing after another one was decided", () => {
+  it("A block that would be better changes nothing after another one was committed", () => {
     const cluster = Cluster.open(3, { followers: 2 });
     const stranger = cluster.scriptPeer(4);
     cluster.commit(cluster.leader, 3);
-    const decided = cluster.height(3);
+    const committed = cluster.height(3);
     const { id } = cluster.head(3);
-    // The block has a true signature, a view that no producer has reached, and a parent below the last decided block.
-    const parent = cluster.simulation.oracles.block(cluster.simulation.oracles.finality.idAt(decided - 1) as string);
+    // The block has a true signature, a view that no producer has reached, and a parent below the last committed block.
+    const parent = cluster.simulation.oracles.block(cluster.simulation.oracles.finality.idAt(committed - 1) as string);
     const better = cluster.blockMaker.block(parent, 90, 0);
     stranger.connect(3);
     stranger.say(3, "chain", blockFrame(better));
@@ -134,7 +134,7 @@ describe("the best branch", () => {
 
   it("No node crashes or halts when a producer makes two blocks under Raft, and the next view ends the difference", () => {
     const cluster = Cluster.closed(5);
-    const liar = cluster.scriptPeer(4);
+    const byzantine = cluster.scriptPeer(4);
     cluster.startAll();
     cluster.elect();
     cluster.commit(0);
@@ -143,8 +143,8 @@ describe("the best branch", () => {
     const one = cluster.blockMaker.block(head, view + 1, 4);
     const other = cluster.blockMaker.changed(one, { time: one.header.time + 1 }, 4);
     for (const index of [0, 1, 2, 3]) {
-      liar.connect(index);
-      liar.say(index, "chain", blockFrame(index < 2 ? one : other));
+      byzantine.connect(index);
+      byzantine.say(index, "chain", blockFrame(index < 2 ? one : other));
     }
     cluster.advance(100);
     cluster.elect();

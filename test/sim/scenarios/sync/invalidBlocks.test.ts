@@ -6,7 +6,7 @@ import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, lieToolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 
 const LEADER = 1;
@@ -17,31 +17,31 @@ const WINDOW = 8;
  * Opens four producers, of which the leader is scripted.
  * @param honest the honest producers that are started
  */
-function clusterOf(honest: readonly number[]): { readonly cluster: Cluster; readonly liar: ScriptedPeer } {
+function clusterOf(honest: readonly number[]): { readonly cluster: Cluster; readonly byzantine: ScriptedPeer } {
   const settings = { windowBlocks: WINDOW };
   const cluster = Cluster.closed(4, { engine: "bft", seed: 4, byzantine: 1, settings });
   expect(cluster.simulation.honest.map(({ index }) => index)).toEqual(HONEST);
   for (const each of honest) cluster.start(each);
-  const liar = cluster.scriptPeer(LEADER);
-  for (const each of honest) liar.connect(each);
+  const byzantine = cluster.scriptPeer(LEADER);
+  for (const each of honest) byzantine.connect(each);
   cluster.advance(500);
-  return { cluster, liar };
+  return { cluster, byzantine };
 }
 
 /** Makes the first block of the leader's view, with a wrong hash of the state. */
 function invalidBlock(cluster: Cluster, seenBy: number): Block {
   const zero = cluster.head(seenBy);
   const fields = { time: zero.block.header.time + 1, stateHash: "f".repeat(64) };
-  return lieToolkitOf(cluster, LEADER).emptyChild(zero, 1, fields, { entry: handoffEntry(new Uint8Array(0)) });
+  return toolkitOf(cluster, LEADER).emptyChild(zero, 1, fields, { entry: handoffEntry(new Uint8Array(0)) });
 }
 
 it("The producers replace a leader at once when its block is invalid, without a transaction that waits", () => {
-  const { cluster, liar } = clusterOf(HONEST);
+  const { cluster, byzantine } = clusterOf(HONEST);
   const block = invalidBlock(cluster, 0);
-  for (const each of HONEST) liar.say(each, "chain", blockFrame(block));
+  for (const each of HONEST) byzantine.say(each, "chain", blockFrame(block));
   cluster.until("another view is open", () => HONEST.every((each) => cluster.head(each).view > 1), 2_000);
   cluster.until(
-    "it is decided",
+    "it is committed",
     () => HONEST.every((each) => cluster.node(each).replica.ledger.committed.view > 1),
     2_000,
   );
@@ -49,22 +49,22 @@ it("The producers replace a leader at once when its block is invalid, without a 
 
 it("A node that cannot replace the leader alone takes a bounded number of descendants of an invalid block", () => {
   const [honest] = HONEST as [number];
-  const { cluster, liar } = clusterOf([honest]);
+  const { cluster, byzantine } = clusterOf([honest]);
   const { ledger } = cluster.node(honest).replica;
   let block = invalidBlock(cluster, honest);
   for (let i = 0; i < 2 * UNCERTIFIED_BLOCKS_MAX; i++) {
-    liar.say(honest, "chain", blockFrame(block));
+    byzantine.say(honest, "chain", blockFrame(block));
     cluster.advance(20);
     const node = ledger.get(block.id);
     if (node === undefined) break;
-    block = lieToolkitOf(cluster, LEADER).emptyChild(node, 1);
+    block = toolkitOf(cluster, LEADER).emptyChild(node, 1);
   }
   expect(block.header.height).toBe(UNCERTIFIED_BLOCKS_MAX + 1);
   expect([...ledger.nodes()]).toHaveLength(UNCERTIFIED_BLOCKS_MAX + 1);
 });
 
-// A quorum has certified a block that is invalid for this node. Either more producers lie than the protocol tolerates,
-// or the node itself is broken, so it halts.
+// A quorum has certified a block that is invalid for this node. Either more producers are Byzantine than the protocol
+// tolerates, or the node itself is broken, so it halts.
 
 /**
  * Lets the other three producers certify a first block with a wrong hash of the state.
@@ -93,10 +93,10 @@ function certified(order: "block first" | "votes first"): {
   const zero = cluster.head(honest);
   const fields = { time: zero.block.header.time + 1, stateHash: "f".repeat(64) };
   const entry = handoffEntry(new Uint8Array(0));
-  const block = lieToolkitOf(cluster, LEADER).emptyChild(zero, 1, fields, { entry });
+  const block = toolkitOf(cluster, LEADER).emptyChild(zero, 1, fields, { entry });
   const vote = (): void => {
     for (const scripted of scriptedPeers) {
-      const toolkit = lieToolkitOf(cluster, scripted.index);
+      const toolkit = toolkitOf(cluster, scripted.index);
       const prepare = toolkit.vote(false, { view: 1, height: 1, id: block.id });
       scripted.unicast(honest, "urgent", toolkit.votes([prepare]));
     }

@@ -8,7 +8,7 @@ import { decodePayload, encodeSnapshotPiece } from "../../../../consensus/messag
 import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { Dice } from "../../../../tools/sim/world/dice.ts";
-import { falseBeginning, falsePiece } from "../../../../tools/sim/byzantine/liar.ts";
+import { falseBeginning, falsePiece } from "../../../../tools/sim/byzantine/hostile.ts";
 import { NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -38,15 +38,15 @@ function longChain(options = {}) {
   return { cluster, joined, caughtUp, grow };
 }
 
-/** Replaces each piece of a snapshot that node 4 sends by the result of `lieFor`, or drops it. */
-function lie(cluster, lieFor) {
+/** Replaces each piece of a snapshot that node 4 sends by the result of `forge`, or drops it. */
+function misbehave(cluster, forge) {
   const node = cluster.node(4);
   cluster.simulation.oracles.distrust(node.key);
   cluster.intercept(node.index, (lane, parts) => {
     const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;
     const decoded = opened && decodePayload("", opened.payload);
     if (decoded?.ok !== true || decoded.value.kind !== "snapshotPiece") return [parts];
-    const said = lieFor(decoded.value.piece);
+    const said = forge(decoded.value.piece);
     return said === undefined ? [] : [encodeEnvelope(opened.envelope, said)];
   });
 }
@@ -78,8 +78,8 @@ describe("a node that is far behind", () => {
     cluster.until("it joins", () => cluster.status(NEWCOMER).sync.joining !== undefined, 10_000);
     const id = cluster.write(NEWCOMER, "early");
     expect(joined()).toBe(0);
-    const isDecided = () => cluster.simulation.oracles.transactions.placeOf(id) !== undefined;
-    cluster.until("the transaction is in the chain", isDecided, 30_000);
+    const isCommitted = () => cluster.simulation.oracles.transactions.placeOf(id) !== undefined;
+    cluster.until("the transaction is in the chain", isCommitted, 30_000);
     expect(joined()).toBe(1);
   });
 
@@ -128,7 +128,7 @@ describe("a node that is far behind", () => {
   it("It accepts no false piece of a snapshot, and gets the pieces from other nodes", { timeout: 60_000 }, () => {
     const { cluster, joined, caughtUp } = longChain({ followers: 2 });
     const dice = new Dice(1);
-    lie(cluster, (piece) => falsePiece(piece, dice));
+    misbehave(cluster, (piece) => falsePiece(piece, dice));
     cluster.start(NEWCOMER);
     caughtUp(60_000);
     expect(joined()).toBe(1);
@@ -142,7 +142,7 @@ describe("a node that is far behind", () => {
       const { cluster, joined, caughtUp } = longChain({ followers: 2 });
       const dice = new Dice(1);
       const isOffer = ({ piece, content }) => piece === PIECE.offer && content.length > 0;
-      lie(cluster, (piece) =>
+      misbehave(cluster, (piece) =>
         encodeSnapshotPiece(isOffer(piece) ? { ...piece, content: falseBeginning(piece.content, dice) } : piece),
       );
       cluster.part([NEWCOMER], [0, 1, 2]);

@@ -25,7 +25,7 @@ function healthOfInner(cluster: Cluster, engine: EngineName, isTold = true) {
     lackingMs: 0,
     now: 0,
     quietMs: 0,
-    undecidedMs: 0,
+    uncommittedMs: 0,
     readyWithinBlocks: 10,
   });
 }

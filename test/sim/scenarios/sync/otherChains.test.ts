@@ -10,13 +10,13 @@ import type { Input } from "../../../../consensus/replica/types.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { Cluster, lieToolkitOf, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, toolkitOf, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 import { OtherChain } from "../../../../tools/sim/scenarios/otherChain.ts";
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
 const FORMER = 0;
 const NEWCOMER = 4;
-/** Another node of the liar. */
+/** Another node of the Byzantine operator. */
 const SECOND = 5;
 
 interface TwoChainsOptions extends ClusterOptions {
@@ -164,7 +164,7 @@ describe("a new node that is shown two chains", () => {
 
 // A BFT producer that lost its disk. Producers 0 to 3 were replaced by 2, 4, 5 and 6, and producer 2 starts from
 // nothing. An attacker with the keys of 0, 1 and 3 shows it the chain that these have continued. No present producer
-// lies.
+// is Byzantine.
 
 const RETURNS = 2;
 
@@ -184,7 +184,7 @@ it.each([
     const home = Cluster.closed(4, options);
     for (const index of [0, 1, 3]) home.start(index);
     home.submit(0);
-    home.until("three of four decide", () => home.height(0) > 0, 20_000);
+    home.until("three of four commit", () => home.height(0) > 0, 20_000);
     home.grow(0, blocks);
     home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
     cluster.crash(RETURNS);
@@ -217,24 +217,24 @@ it("A new node accepts no block of former producers while it fetches the chosen 
   cluster.grow(0, 60);
   cluster.settle();
   const fork = cluster.head(0);
-  const toolkit = lieToolkitOf(cluster, 0);
-  const lie = toolkit.emptyChild(fork, fork.view, { time: fork.block.header.time + 1 });
-  const { signature } = toolkit.vote(true, { view: fork.view, height: fork.height + 1, id: lie.id });
-  const certificate = encodeQuorumCertificate(true, lie.headerBytes, [{ signer: 0, signature }]);
+  const toolkit = toolkitOf(cluster, 0);
+  const forgery = toolkit.emptyChild(fork, fork.view, { time: fork.block.header.time + 1 });
+  const { signature } = toolkit.vote(true, { view: fork.view, height: fork.height + 1, id: forgery.id });
+  const certificate = encodeQuorumCertificate(true, forgery.headerBytes, [{ signer: 0, signature }]);
   cluster.change(0, [0, 1, 2, 3], 60_000);
   cluster.grow(1, 60);
   cluster.settle();
 
-  const liar = cluster.scriptPeer(0);
+  const byzantine = cluster.scriptPeer(0);
   cluster.start(NEWCOMER);
-  liar.connect(NEWCOMER);
+  byzantine.connect(NEWCOMER);
   cluster.until("it fetches blocks", () => cluster.height(NEWCOMER) > fork.height - 20, 20_000);
   const from = cluster.height(NEWCOMER);
   expect(from).toBeLessThan(fork.height);
   for (let height = from + 1; height <= fork.height; height++)
-    liar.say(NEWCOMER, "chain", blockFrame(oracles.block(oracles.finality.idAt(height) as string)));
-  liar.say(NEWCOMER, "chain", blockFrame(lie));
-  liar.unicast(NEWCOMER, "urgent", encodeCertificatePayload(certificate));
+    byzantine.say(NEWCOMER, "chain", blockFrame(oracles.block(oracles.finality.idAt(height) as string)));
+  byzantine.say(NEWCOMER, "chain", blockFrame(forgery));
+  byzantine.unicast(NEWCOMER, "urgent", encodeCertificatePayload(certificate));
   cluster.advance(5_000);
   cluster.until("it has caught up", () => cluster.height(NEWCOMER) >= oracles.finality.height, 30_000);
 });
@@ -280,8 +280,8 @@ it.each([
   },
 );
 
-// No node lies. A new node checks the signatures of a neighbour's proof while the blocks that others send take it past
-// a change of the producers.
+// No node is Byzantine. A new node checks the signatures of a neighbour's proof while the blocks that others send take
+// it past a change of the producers.
 
 const SMALL_LIMITS = { farBehindBlocks: 8, rangeBlocks: 4, rangeBytes: 16 * 1024, pullRanges: 2 };
 const LATE_NODE = 5;

@@ -144,7 +144,7 @@ function goesOnWith(cluster: Cluster, away: number): void {
   const { height } = finality;
   cluster.advance(60_000);
   cluster.submit(away);
-  cluster.until("a majority decides", () => finality.height > height, 30_000);
+  cluster.until("a majority commits", () => finality.height > height, 30_000);
   cluster.settle();
 }
 
@@ -162,7 +162,7 @@ describe.each(ENGINES)("a majority goes on under %s although no node has all blo
     expect(cluster.simulation.oracles.snapshots.joined).toBe(0);
   });
 
-  it("A producer that has undecided blocks of its own above the snapshot joins by the snapshot", () => {
+  it("A producer that has uncommitted blocks of its own above the snapshot joins by the snapshot", () => {
     const cluster = bareStage(engine);
     cluster.startAll();
     const away = cluster.elect();

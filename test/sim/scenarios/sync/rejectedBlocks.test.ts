@@ -11,8 +11,8 @@ describe.each(["raft", "vsr"] as const)("a rejected block under %s", (engine) =>
     cluster.advance(500);
     cluster.cutOff(other);
     const [id] = cluster.submit(first) as [string];
-    cluster.until("the first two have decided it", () => cluster.placeOf(id) !== undefined, 2_000);
-    // The voter has acknowledged the block, and does not know that it is decided.
+    cluster.until("the first two have committed it", () => cluster.placeOf(id) !== undefined, 2_000);
+    // The voter has acknowledged the block, and does not know that it is committed.
     cluster.cutOff(voter);
     cluster.node(voter).reject();
     expect(cluster.head(voter).height).toBe((cluster.placeOf(id) as { height: number }).height - 1);

@@ -10,7 +10,7 @@ import { isSpoiled } from "../../../../chain/validity.ts";
 import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus/messages.ts";
 import { RECORDED_EVERY_BLOCKS } from "../../../../consensus/replica/catchUp/signatureRepair.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { falselySigned } from "../../../../tools/sim/byzantine/liar.ts";
+import { falselySigned } from "../../../../tools/sim/byzantine/hostile.ts";
 import { Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LIMITS = { farBehindBlocks: 32, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -27,7 +27,7 @@ function chainOf(blocks: number, down: readonly number[] = [], options: ClusterO
   return cluster;
 }
 
-/** Lets a node serve spoiled copies in its ranges, as a liar does, or an honest node of release 0.3.0. */
+/** Lets a node serve spoiled copies in its ranges, as a Byzantine node does, or an honest node of release 0.3.0. */
 function servesSpoiled(cluster: Cluster, index: number, heights: Heights): void {
   cluster.intercept(index, (lane, parts) => {
     const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;

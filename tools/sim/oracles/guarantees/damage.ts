@@ -1,4 +1,7 @@
-/** The guarantee of no lasting damage under BFT: when the liars have gone, honest nodes work as before, without an operator. */
+/**
+ * The guarantee of no lasting damage under BFT: when the Byzantine nodes have gone, honest nodes work as before,
+ * without an operator.
+ */
 import type { Effect } from "../../../../consensus/replica/types.ts";
 import type { Coroutine, Simulation } from "../../simulation.ts";
 import { RuleBroken } from "../../violation.ts";
@@ -6,7 +9,7 @@ import type { SimulatedNode } from "../../world/simulatedNode.ts";
 import { assertStates } from "../convergence.ts";
 import { readBftRecord } from "../wire.ts";
 
-const RULE = "when the liars have gone, every honest node syncs and votes as before";
+const RULE = "when the Byzantine nodes have gone, every honest node syncs and votes as before";
 
 /** Longest time until all nodes are sound, ms. */
 const SOUND_MS = 30_000;
@@ -18,19 +21,19 @@ export function assertLinksKept(simulation: Simulation, node: SimulatedNode, eff
   for (const effect of effects) {
     if (effect.kind !== "disconnect") continue;
     const peer = simulation.node(simulation.indexOf(effect.peer));
-    if (simulation.liars.includes(peer)) continue;
+    if (simulation.byzantineNodes.includes(peer)) continue;
     const detail = `${effect.reason}: ${effect.detail}`;
     throw new RuleBroken("conduct", "no link between honest nodes is closed", detail, [node.index, peer.index]);
   }
 }
 
 /**
- * Checks the honest nodes after the liars have gone: as they are, after all have restarted, and with a follower that
- * begins again from nothing.
+ * Checks the honest nodes after the Byzantine nodes have gone: as they are, after all have restarted, and with a
+ * follower that begins again from nothing.
  */
 export function* judgeDamage(simulation: Simulation): Coroutine<void> {
   const { honest, oracles } = simulation;
-  yield* becomeSound(simulation, "without the liars");
+  yield* becomeSound(simulation, "without the Byzantine nodes");
   for (const { index } of honest) simulation.crash(index);
   for (const { index } of honest) simulation.start(index);
   yield* becomeSound(simulation, "after a restart of all nodes");

@@ -60,7 +60,9 @@ export function exceedsQuota({ blocks, bytes }: Held): boolean {
   return blocks > UNCERTIFIED_BLOCKS_MAX || bytes > UNCERTIFIED_BYTES_MAX;
 }
 
-/** Checks the key that new evidence names. A liar can make up any number of keys, and evidence against each. */
+/**
+ * Checks the key that new evidence names. A Byzantine node can make up any number of keys, and evidence against each.
+ */
 export function assertAccusedProduces(node: number, accused: string, producers: readonly string[]): void {
   if (producers.includes(accused)) return;
   const detail = `${accused.slice(0, 8)} has never been a producer`;
@@ -68,8 +70,8 @@ export function assertAccusedProduces(node: number, accused: string, producers: 
 }
 
 /**
- * Checks all blocks without a certificate that a node holds in a timely network with one liar. They are at most the quota
- * of the liar and that of an honest leader, because what earlier turns have left is dropped.
+ * Checks all blocks without a certificate that a node holds in a timely network with one Byzantine node. They are at
+ * most the quota of the Byzantine node and that of an honest leader, because what earlier turns have left is dropped.
  */
 export function assertAllTurnsBounded(node: number, where: string, { blocks, bytes }: Held): void {
   if (!exceedsQuota({ blocks: blocks / 2, bytes: bytes / 2 })) return;

@@ -1,16 +1,19 @@
-/** The guarantee of throughput under BFT: liars take a limited share of the rate, and followers cause no view change. */
+/**
+ * The guarantee of throughput under BFT: Byzantine nodes take a limited share of the rate, and followers cause no view
+ * change.
+ */
 import { RATE_SHARE_MIN } from "../../../../consensus/bft/guarantees.ts";
 import { RuleBroken } from "../../violation.ts";
 import { readWire } from "../wire.ts";
 
 /**
- * Compares the rates of the same clients without and with liars, in transactions per second.
+ * Compares the rates of the same clients without and with Byzantine nodes, in transactions per second.
  * @returns the share that is left
  */
-export function assertRate(without: number, withLiars: number, nodes: readonly number[]): number {
-  const share = withLiars / without;
+export function assertRate(without: number, withByzantine: number, nodes: readonly number[]): number {
+  const share = withByzantine / without;
   if (share >= RATE_SHARE_MIN) return share;
-  const detail = `${withLiars.toFixed(1)} transactions a second instead of ${without.toFixed(1)}`;
+  const detail = `${withByzantine.toFixed(1)} transactions a second instead of ${without.toFixed(1)}`;
   throw new RuleBroken("liveness", `honest clients keep at least ${RATE_SHARE_MIN} of their rate`, detail, nodes);
 }
 

@@ -1,4 +1,4 @@
-/** BFT with a producer that lies. The others go on, hold one chain, and name the liar by evidence, and nobody else. */
+/** BFT with a Byzantine producer. The others go on, hold one chain, and name it by evidence, and nobody else. */
 import { fileURLToPath } from "node:url";
 import { checkProducerEvidence, type ProducerEvidence } from "../../consensus/proofs/producerEvidence.ts";
 import { parseGenesis, toGenesis } from "../../src/directory/genesisFile.ts";
@@ -6,70 +6,76 @@ import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
 import type { ProducerView } from "../../src/api/node.ts";
 import { verifySignature } from "../../src/system/signatures.ts";
 import { type NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
-import { LIE_NAMES } from "../../tools/sim/byzantine/producer.ts";
+import { BEHAVIOUR_NAMES } from "../../tools/sim/byzantine/producer.ts";
 import { type SoakOptions, type SoakReport, underLoad } from "./underLoad.ts";
 
-const LYING_PRODUCER = fileURLToPath(new URL("./lyingProducer.ts", import.meta.url));
+const BYZANTINE_PRODUCER = fileURLToPath(new URL("./byzantineProducer.ts", import.meta.url));
 /** The producer that leads the first view, and every fourth one after it. */
-const LIAR_INDEX = 1;
-/** Blocks of a view. A view takes some seconds, so the liar leads again soon. */
+const BYZANTINE_INDEX = 1;
+/** Blocks of a view. A view takes some seconds, so the Byzantine producer leads again soon. */
 const TENURE_BLOCKS = 50;
-/** A lie is found out within this time, also on a busy machine. */
+/** A Byzantine behaviour is found out within this time, also on a busy machine. */
 const NAMED_WITHIN_MS = 60_000;
-/** Finds the lie that was told last, in lines such as `lies: twoBlocks`. */
-const LIE = /lies: (\w+)(?![\s\S]*lies: )/;
+/** Finds the Byzantine behaviour that began last, in lines such as `behaviour: twoBlocks`. */
+const BEHAVIOUR = /behaviours: (\w+)(?![\s\S]*behaviours: )/;
 
 const NETWORK = { engine: "bft", producers: 4, followers: 1 } as const;
 
-function liarOf({ nodes }: NetworkProcesses): NodeProcess {
-  return nodes[LIAR_INDEX] as NodeProcess;
+function byzantineOf({ nodes }: NetworkProcesses): NodeProcess {
+  return nodes[BYZANTINE_INDEX] as NodeProcess;
 }
 
-/** Starts the network with a liar that tells one lie after the other. Returns the honest nodes. */
-async function startWithLiar(
+/** Starts the network with a Byzantine producer that shows one behaviour after the other. Returns the honest nodes. */
+async function startWithByzantine(
   network: NetworkProcesses,
   secondsEach: number,
-  lies: readonly string[],
+  behaviours: readonly string[],
 ): Promise<readonly NodeProcess[]> {
-  const liar = liarOf(network);
-  const honest = network.nodes.filter((node) => node !== liar);
+  const byzantine = byzantineOf(network);
+  const honest = network.nodes.filter((node) => node !== byzantine);
   const tenure = ["--set", `consensus.tenureBlocks=${TENURE_BLOCKS}`];
-  const flags = ["--each", `${secondsEach}`, "--tenure", `${TENURE_BLOCKS}`, "--lies", lies.join()];
-  await Promise.all([...honest.map((node) => node.start(tenure)), liar.start(flags, LYING_PRODUCER)]);
+  const flags = ["--each", `${secondsEach}`, "--tenure", `${TENURE_BLOCKS}`, "--behaviours", behaviours.join()];
+  await Promise.all([...honest.map((node) => node.start(tenure)), byzantine.start(flags, BYZANTINE_PRODUCER)]);
   return honest;
 }
 
-/** The liar lies in every way it knows, each for some seconds. The others have to decide transactions all the time. */
-export function hearEveryLie({ seconds, port, note }: SoakOptions): Promise<SoakReport> {
+/**
+ * The Byzantine producer shows every behaviour it knows, each for some seconds. The others have to commit transactions
+ * all the time.
+ */
+export function surviveEveryBehaviour({ seconds, port, note }: SoakOptions): Promise<SoakReport> {
   const start = (network: NetworkProcesses): Promise<readonly NodeProcess[]> =>
-    startWithLiar(network, seconds, LIE_NAMES);
+    startWithByzantine(network, seconds, BEHAVIOUR_NAMES);
   return underLoad({ ...NETWORK, basePort: port, start }, async ({ network, nodes, load, figures, faults }) => {
-    const liar = liarOf(network);
+    const byzantine = byzantineOf(network);
     const patienceMs = (seconds + 30) * 1000;
-    for (const name of LIE_NAMES) {
-      const isTold = (): boolean => LIE.exec(liar.stderr)?.[1] === name;
-      await poll(`the lie ${name}`, patienceMs, async () => isTold() || undefined);
+    for (const name of BEHAVIOUR_NAMES) {
+      const isTold = (): boolean => BEHAVIOUR.exec(byzantine.stderr)?.[1] === name;
+      await poll(`the Byzantine behaviour ${name}`, patienceMs, async () => isTold() || undefined);
       const before = load.acknowledged.size;
       await poll(`the end of ${name}`, patienceMs, async () => !isTold() || undefined);
-      const decided = load.acknowledged.size - before;
-      figures[`irreversible during ${name}`] = decided;
-      note(`${name}: ${decided} transactions became irreversible`);
-      if (decided === 0) faults.push(`nothing was decided during ${name}`);
+      const committed = load.acknowledged.size - before;
+      figures[`irreversible during ${name}`] = committed;
+      note(`${name}: ${committed} transactions became irreversible`);
+      if (committed === 0) faults.push(`nothing was committed during ${name}`);
     }
-    await awaitNamed(nodes, liar.node.key);
-    faults.push(...(await accusationFaults(nodes, liar.node.key)));
-    // The three honest producers are a quorum without the liar.
-    await liar.end("SIGKILL");
+    await awaitNamed(nodes, byzantine.node.key);
+    faults.push(...(await accusationFaults(nodes, byzantine.node.key)));
+    // The three honest producers are a quorum without the Byzantine producer.
+    await byzantine.end("SIGKILL");
   });
 }
 
-/** The liar makes two blocks at each place. Evidence against it survives `kill -9` of one node, and of all. */
+/**
+ * The Byzantine producer makes two blocks at each place. Evidence against it survives `kill -9` of one node, and of
+ * all.
+ */
 export function keepEvidence({ port, note }: SoakOptions): Promise<SoakReport> {
   const start = (network: NetworkProcesses): Promise<readonly NodeProcess[]> =>
-    startWithLiar(network, 3_600, ["bothBlocks"]);
+    startWithByzantine(network, 3_600, ["bothBlocks"]);
   const began = performance.now();
   return underLoad({ ...NETWORK, basePort: port, start }, async ({ network, nodes, figures, faults }) => {
-    const { key } = liarOf(network).node;
+    const { key } = byzantineOf(network).node;
     const [alone, ...others] = nodes as [NodeProcess, ...NodeProcess[]];
     await awaitNamed(nodes, key);
     figures["named everywhere after ms"] = Math.round(performance.now() - began);
@@ -105,14 +111,14 @@ async function heldAt(node: NodeProcess): Promise<readonly ProducerEvidence[]> {
 
 /** Waits until each of these nodes holds evidence against a producer. */
 async function awaitNamed(nodes: readonly NodeProcess[], producer: string): Promise<void> {
-  await poll("all name the liar", NAMED_WITHIN_MS, async () => {
+  await poll("all name the Byzantine producer", NAMED_WITHIN_MS, async () => {
     const held = await Promise.all(nodes.map(heldAt));
     return held.every((pieces) => pieces.some((piece) => piece.producer === producer)) || undefined;
   });
 }
 
-/** Checks what these nodes say of producers when only `liar` has lied. */
-async function accusationFaults(nodes: readonly NodeProcess[], liar: string): Promise<string[]> {
+/** Checks what these nodes say of producers when only `byzantine` is Byzantine. */
+async function accusationFaults(nodes: readonly NodeProcess[], byzantine: string): Promise<string[]> {
   const faults: string[] = [];
   for (const node of nodes) {
     const { name } = node.node;
@@ -124,12 +130,12 @@ async function accusationFaults(nodes: readonly NodeProcess[], liar: string): Pr
       const checked = checkProducerEvidence(piece, toGenesis(genesis.value));
       if (!checked.ok || !checked.value.claims.every(verifySignature))
         faults.push(`${name} holds invalid evidence: ${checked.ok ? "a signature" : checked.error.field}`);
-      if (piece.producer !== liar) faults.push(`${name} names ${piece.producer}, which is honest: ${piece.kind}`);
+      if (piece.producer !== byzantine) faults.push(`${name} names ${piece.producer}, which is honest: ${piece.kind}`);
     }
     const { producers } = await ask<{ readonly producers: readonly ProducerView[] }>(node, "/v1/producers");
-    const shown = producers.find(({ key }) => key === liar);
+    const shown = producers.find(({ key }) => key === byzantine);
     if (shown?.state !== "faulty" || shown.because === "silent")
-      faults.push(`${name} shows the liar as ${shown?.state}`);
+      faults.push(`${name} shows the Byzantine producer as ${shown?.state}`);
   }
   return faults;
 }

@@ -1,8 +1,8 @@
 /**
- * Followers that misbehave, and a producer that signs wrongly. A lying follower answers requests for ranges of blocks
- * with another block, a flipped byte, a false signature, "not held", or nothing. It spoils parts of snapshots in the same
- * ways, and some certificates that it passes on name a block that nobody signed. Some also attract messages for the
- * producers and drop them. In everything else it is correct.
+ * Followers that misbehave, and a producer that signs wrongly. A Byzantine follower answers requests for ranges of
+ * blocks with another block, a flipped byte, a false signature, "not held", or nothing. It spoils parts of snapshots in
+ * the same ways, and some certificates that it passes on name a block that nobody signed. Some also attract messages
+ * for the producers and drop them. In everything else it is correct.
  */
 import { concatBytes } from "../../../base/bytes.ts";
 import { type Block, decodeBlock } from "../../../chain/block/block.ts";
@@ -27,7 +27,7 @@ import type { Dice } from "../world/dice.ts";
 
 type Parts = readonly Uint8Array[];
 
-/** Share of the certificates that are forged. Each forged one costs the liar its link. */
+/** Share of the certificates that are forged. Each forged one costs the Byzantine node its link. */
 const FORGED_CERTIFICATES = 0.05;
 
 /** A node that sends other frames than its replica wants to send. */
@@ -48,7 +48,7 @@ export interface HostileNode {
   healed(): void;
 }
 
-export class LyingFollower implements HostileNode {
+export class ByzantineFollower implements HostileNode {
   readonly index: number;
   readonly garbles = false;
   readonly #chainId: string;
@@ -72,25 +72,25 @@ export class LyingFollower implements HostileNode {
     if (opened === undefined || decoded?.ok !== true) return [parts];
     const payload = decoded.value;
     if (payload.kind === "rangeResponse") {
-      const lie = falseRange(payload.response, this.#dice);
-      return lie === undefined ? [] : [encodeEnvelope(opened.envelope, lie)];
+      const forgery = falseRange(payload.response, this.#dice);
+      return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
     if (payload.kind === "snapshotPiece") {
-      const lie = falsePiece(payload.piece, this.#dice);
-      return lie === undefined ? [] : [encodeEnvelope(opened.envelope, lie)];
+      const forgery = falsePiece(payload.piece, this.#dice);
+      return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
     if (payload.kind === "certificate" && this.#dice.chance(FORGED_CERTIFICATES))
       return [encodeEnvelope(opened.envelope, forgedCertificate(payload.bytes))];
     return [parts];
   }
 
-  /** Does nothing: a liar may go on after the heal, because no correct node depends on it. */
+  /** Does nothing: a Byzantine node may go on after the heal, because no correct node depends on it. */
   healed(): void {}
 }
 
 /**
  * Attracts messages and drops them: says that all producers are next to this node, and passes nothing on to them.
- * @param self key of the liar
+ * @param self key of the Byzantine node
  * @returns the frames to send in place of this one
  */
 export function attract(self: string, parts: Parts): readonly Parts[] {
@@ -111,7 +111,7 @@ export function falseRange({ blocks, proof }: RangeResponse, dice: Dice): Uint8A
   const list: Block[] = [];
   for (let i = 0; i < blocks.count; i++) {
     const block = decodeBlock(elementAt(blocks, i));
-    // An earlier lie has spoiled this block, so the answer is "not held".
+    // An earlier forgery has spoiled this block, so the answer is "not held".
     if (!block.ok) return encodeRangeResponsePayload([], { ...proof, path: [] });
     list.push(block.value);
   }

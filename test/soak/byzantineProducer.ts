@@ -1,7 +1,7 @@
 /**
- * `node lyingProducer.ts start DIR --each SECONDS --tenure BLOCKS [--lies NAME,...]` runs a producer with the product's
- * replica, disk and links, and lies between replica and links. It tells one lie after the other, over and over: those
- * that are named, or all that the simulator knows. Standard error says which.
+ * `node byzantineProducer.ts start DIR --each SECONDS --tenure BLOCKS [--behaviours NAME,...]` runs a producer with the
+ * product's replica, disk and links, and misbehaves between replica and links. It shows one behaviour after the other,
+ * over and over: those that are named, or all that the simulator knows. Standard error says which.
  */
 import { performance } from "node:perf_hooks";
 import { parseArgs } from "node:util";
@@ -13,8 +13,8 @@ import { createKvApplication } from "../../src/kv/kv.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { toGenesis } from "../../src/directory/genesisFile.ts";
 import { Replica } from "../../consensus/replica/replica.ts";
-import { ByzantineProducer, LIE_NAMES, type LieName } from "../../tools/sim/byzantine/producer.ts";
-import { LieToolkit } from "../../tools/sim/byzantine/toolkit.ts";
+import { ByzantineProducer, BEHAVIOUR_NAMES, type BehaviourName } from "../../tools/sim/byzantine/producer.ts";
+import { ByzantineToolkit } from "../../tools/sim/byzantine/toolkit.ts";
 import { Dice } from "../../tools/sim/world/dice.ts";
 import { readDirectory, serveNode } from "../../tools/network/serveNode.ts";
 
@@ -23,7 +23,7 @@ const { positionals, values } = parseArgs({
   options: {
     each: { type: "string", default: "8" },
     tenure: { type: "string", default: "100" },
-    lies: { type: "string" },
+    behaviours: { type: "string" },
   },
 });
 const flags = { "consensus.tenureBlocks": { flag: "--tenure", value: Number(values.tenure) } };
@@ -42,7 +42,7 @@ function indexOf(peer: string): number {
   return nodes.length - 1;
 }
 
-// The liar stands between the product's replica and its links.
+// The Byzantine node stands between the product's replica and its links.
 
 const send = Reflect.get(LinkLayer.prototype, "send") as LinkLayer["send"];
 const step = Reflect.get(Replica.prototype, "step") as Replica["step"];
@@ -51,20 +51,20 @@ const running: { links?: LinkLayer; replica?: Replica } = {};
 LinkLayer.prototype.send = function (this: LinkLayer, to: string, lane: Lane, parts: readonly Uint8Array[]): boolean {
   running.links = this;
   let sent = true;
-  for (const each of liar.instead(lane, parts, indexOf(to))) sent = send.call(this, to, lane, each) && sent;
+  for (const each of byzantine.instead(lane, parts, indexOf(to))) sent = send.call(this, to, lane, each) && sent;
   return sent;
 };
 
 Replica.prototype.step = function (this: Replica, input, now) {
   running.replica = this;
-  if (!liar.hears(input)) return [];
+  if (!byzantine.hears(input)) return [];
   const effects = step.call(this, input, now);
-  liar.stepped(input, effects);
+  byzantine.stepped(input, effects);
   return effects;
 };
 
-const liar = new ByzantineProducer(
-  new LieToolkit(
+const byzantine = new ByzantineProducer(
+  new ByzantineToolkit(
     {
       sign: (digest) => key.sign(digest),
       inventKey: () => {
@@ -104,11 +104,13 @@ const liar = new ByzantineProducer(
 await serveNode(directory);
 
 const eachMs = Number(values.each) * 1000;
-const lies = LIE_NAMES.filter((name) => values.lies === undefined || values.lies.split(",").includes(name));
-function lieOn(turn: number): void {
-  const name = lies[turn % lies.length] as LieName;
-  process.stderr.write(`lies: ${name}\n`);
-  liar.begin(name, eachMs);
-  setTimeout(() => lieOn(turn + 1), eachMs);
+const behaviours = BEHAVIOUR_NAMES.filter(
+  (name) => values.behaviours === undefined || values.behaviours.split(",").includes(name),
+);
+function beginTurn(turn: number): void {
+  const name = behaviours[turn % behaviours.length] as BehaviourName;
+  process.stderr.write(`behaviour: ${name}\n`);
+  byzantine.begin(name, eachMs);
+  setTimeout(() => beginTurn(turn + 1), eachMs);
 }
-lieOn(0);
+beginTurn(0);

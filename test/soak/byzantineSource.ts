@@ -1,6 +1,6 @@
 /**
- * `node lyingSource.ts start DIR` runs a node as `cairn start DIR` does. In every range of blocks that it serves, one
- * byte of one block is wrong.
+ * `node byzantineSource.ts start DIR` runs a node as `cairn start DIR` does. In every range of blocks that it serves,
+ * one byte of one block is wrong.
  */
 import { LinkLayer } from "../../net/link/layer.ts";
 import type { Lane } from "../../net/types.ts";

@@ -8,7 +8,7 @@ import { element, jsonLinks, type View } from "./dom.ts";
  * @returns the first answer, and the view without its title
  * @throws NodeError
  */
-export async function followUntilDecided<Request extends string>(
+export async function followUntilCommitted<Request extends string>(
   request: Request,
   show: (found: AnswerAt<Request>) => readonly Node[] | Promise<readonly Node[]>,
 ): Promise<{ readonly first: AnswerAt<Request>; readonly view: Omit<View, "title"> }> {
