@@ -1,41 +1,20 @@
-/** Errors of the client. Their codes never change their meaning. */
+/** Errors of the client. Their codes never change their meaning, which docs/reference/errors.md has. */
 
 export type ClientErrorCode =
-  /** No node answered. With an `id`: the transaction was not sent. */
   | "UNREACHABLE"
-  /** No answer came in time. (Once a transaction was sent, the code is OUTCOME_UNKNOWN.) */
   | "TIMEOUT"
-  /** The caller's signal aborted the call. If there is an `id`, the transaction can still enter the chain. */
   | "ABORTED"
-  /**
-   * The outcome of transaction `id` was not certain at the deadline. It may be in the chain, may still get there, or
-   * not.
-   */
   | "OUTCOME_UNKNOWN"
-  /**
-   * An operation of an application was refused, failed or expired, and changed nothing. `nodeCode` is the application's
-   * own code.
-   */
   | "NOT_DONE"
-  /** A node refused the request with `httpStatus` and its own code, `nodeCode`. */
   | "REFUSED"
-  /** An answer is too large, or is not what a Cairn node sends. */
   | "ANSWER_INVALID"
-  /** All nodes are below the required height. */
   | "BEHIND"
-  /** An argument is invalid: a transaction, a URL, a token, an id. */
   | "INVALID_ARGUMENT"
-  /** The platform lacks something, such as keys: browsers offer them on secure pages only. */
   | "UNSUPPORTED"
-  /** Blocks of a stream are not consecutive. */
   | "STREAM_NOT_CONSECUTIVE"
-  /** The parent of a stream's block is not the block before it: two nodes disagree on what is irreversible. */
   | "STREAM_FORKED"
-  /** The nodes run another chain, `chainId`, which does not continue the stream's chain at its last block. */
   | "STREAM_OTHER_CHAIN"
-  /** All nodes have deleted the next block of the stream. */
   | "STREAM_PRUNED"
-  /** The receipts that say what a transaction changed are not available. */
   | "RECEIPTS_MISSING";
 
 export interface ClientErrorDetails {

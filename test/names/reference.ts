@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as limits from "../../src/directory/limits.ts";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { ERRORS } from "../../src/api/errorCodes.ts";
+import { CODES } from "../../src/api/codes.ts";
 import { ALIAS } from "../../src/cli/flags.ts";
 import { makeProgram } from "../../src/cli/program.ts";
 import { environmentName, SETTINGS } from "../../src/directory/settings.ts";
@@ -91,34 +91,15 @@ export function metricsPage(): string[] {
 }
 
 export function errorsPage(): string[] {
-  const source = read("src/api/errorCodes.ts");
-  const ofHttp = Object.entries(ERRORS).map(([name, { status }]) => {
-    const meaning = new RegExp(`/\\*\\* (.*) \\*/\\n {2}${name}:`).exec(source)?.[1];
-    if (meaning === undefined) throw new Error(`the error code ${name} has no comment`);
-    return [code(name), `${status}`, meaning];
+  const sections = CODES.flatMap(({ title, where, codes }) => {
+    const rows = Object.entries(codes).map(([name, row]) => ({
+      code: code(name),
+      ...(typeof row === "string" ? { meaning: row } : row),
+    }));
+    const cells = rows.map((row) => Object.values(row).map(String));
+    return [[`## ${title}`, "", where], table(Object.keys(rows[0]), cells)];
   });
-  return page(
-    "Error codes",
-    "A code never changes its meaning. Messages may change.",
-    [
-      "## HTTP",
-      "",
-      'An error is `{"error": {"code", "message", "details"}}`. `/openapi.json` lists the codes of each route, with example messages.',
-    ],
-    table(["code", "status", "meaning"], ofHttp),
-    ["## The TypeScript client: `ClientError`"],
-    table(["code", "meaning"], codesIn("src/client/errors.ts")),
-    ["## The light client: `LightError`"],
-    table(["code", "meaning"], codesIn("src/client/light/errors.ts")),
-  );
-}
-
-/** The members of a union of error codes, each with its comment. */
-function codesIn(file: string): string[][] {
-  const source = read(file);
-  const rows = [...source.matchAll(/\/\*\*((?:[^*]|\*(?!\/))*)\*\/\s*\| "(\w+)"/g)];
-  if (rows.length !== source.match(/^ {2}\| "/gm)?.length) throw new Error(`a code in ${file} has no comment`);
-  return rows.map(([, comment = "", name]) => [code(name), sentenceOf(comment)]);
+  return page("Error codes", "A code never changes its meaning. Messages may change.", ...sections);
 }
 
 export function limitsPage(): string[] {

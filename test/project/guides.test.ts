@@ -4,7 +4,6 @@ import { globSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { PROBLEMS } from "../../src/node/health/health.ts";
 import { isRun, NOT_RUN } from "../e2e/guides/notRun.ts";
 import { blocksOf, commandsOf, hasLine, readGuide } from "../e2e/guides/page.ts";
 
@@ -52,9 +51,4 @@ test.each(NOT_RUN)("The commands of $guide.md that are not run exist, and so doe
   const commands = blocksOf(readGuide(entry.guide)).flatMap(commandsOf);
   expect(entry.commands.filter((start) => !commands.some(({ line }) => line.startsWith(start)))).toEqual([]);
   expect(globSync(entry.coveredBy, { cwd: REPOSITORY })).toHaveLength(1);
-});
-
-test("The guide to monitoring lists exactly the problem codes", () => {
-  const [, section = ""] = /^## Problem codes$(.*?)^## /ms.exec(readGuide("monitoring")) ?? [];
-  expect(section.match(/(?<=`)[A-Z_]+(?=`)/g)?.toSorted()).toEqual(Object.keys(PROBLEMS).toSorted());
 });

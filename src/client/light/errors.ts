@@ -1,18 +1,7 @@
-/** Errors of the light client. Their codes never change their meaning. */
+/** Errors of the light client. Their codes never change their meaning, which docs/reference/errors.md has. */
 import type { ForkEvidence } from "./evidence.ts";
 
-export type LightErrorCode =
-  /** The genesis file is invalid. */
-  | "GENESIS_INVALID"
-  /** The state of an earlier run is invalid, or its proofs are. */
-  | "STATE_INVALID"
-  /** No node gave a valid proof. `nodes` has the reasons. */
-  | "NOT_PROVEN"
-  /**
-   * Two different histories are certified, and `evidence` proves it. More producers are Byzantine than the engine
-   * tolerates.
-   */
-  | "FORKED";
+export type LightErrorCode = "GENESIS_INVALID" | "STATE_INVALID" | "NOT_PROVEN" | "FORKED";
 
 /**
  * Result of asking a node. `behind`: its newest block is below that of others. `wentBack`: it is below one that the

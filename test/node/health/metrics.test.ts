@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { LANES } from "../../../net/types.ts";
 import { type LaneInfo } from "../../../net/link/types.ts";
-import { type ProblemCode, PROBLEMS } from "../../../src/node/health/health.ts";
+import { type ProblemCode, PROBLEMS } from "../../../src/api/codes.ts";
 import { Metrics, type MetricSources } from "../../../src/node/health/metrics.ts";
 import { alertQueries, dashboardQueries } from "../../fixtures/monitoring.ts";
 
@@ -121,7 +121,7 @@ test("Each problem has a series, and the heap is no more than what the process u
 
 test("Every problem that somebody has to act on has an alarm", () => {
   const asked = alertQueries().flatMap(({ query }) => /code=~?"([^"]+)"/.exec(query)?.[1] ?? []);
-  const codes = (Object.keys(PROBLEMS) as ProblemCode[]).filter((code) => PROBLEMS[code] !== "notice");
+  const codes = (Object.keys(PROBLEMS) as ProblemCode[]).filter((code) => PROBLEMS[code].severity !== "notice");
   expect(codes.filter((code) => !asked.some((pattern) => new RegExp(`^(?:${pattern})$`).test(code)))).toEqual([]);
 });
 

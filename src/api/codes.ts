@@ -1,0 +1,213 @@
+/**
+ * The table of all codes that a user can meet, each with its meaning. docs/reference/errors.md is generated from it.
+ * The compiler compares the unions of the core with their sections, and `test/api/codes.test.ts` the other codes.
+ */
+import type { ProofError } from "../../consensus/proofs/proofReader.ts";
+import type { Abstention, Halt, Stall } from "../../consensus/reasons.ts";
+import { ERRORS } from "./errorCodes.ts";
+import type { Problem } from "./node.ts";
+
+type Meanings<Code extends string> = Readonly<Record<Code, string>>;
+
+const TRANSACTION = {
+  NOT_AN_OPERATION: "The payload is not a transaction of this application.",
+  INVALID_INPUT: "The input does not match the operation's schema in the version that executes it.",
+  NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
+  INVALID_KEY: "The application has used an invalid key for a collection.",
+  NOT_JSON: "A result or an event has a value that JSON cannot represent.",
+  RECEIPT_TOO_LARGE: "The result and the events together exceed 64 KiB.",
+  ASYNCHRONOUS: "The operation or query has returned a promise.",
+  NOT_DETERMINISTIC: "The application has used something that differs among nodes, such as the clock.",
+  TOO_MANY_STEPS: "The application has exceeded its limit of steps.",
+  TOO_DEEP: "Calls are nested too deeply, or a call has too many arguments.",
+  RESERVED_KEY: "The application has accessed the state key that the chain reserves for itself.",
+  RESERVED_RECEIPT: "The application's receipt begins like a receipt of the chain itself.",
+};
+
+const ACCOUNTS = {
+  NO_ACCOUNT: "The signing key belongs to no account, or the named account does not exist or was removed.",
+  KEY_REPLACED: "The signing key was replaced or removed.",
+  NO_RIGHT: "The account lacks the role that the operation needs.",
+  OTHER_ORGANISATION: "The operation or request concerns another organisation.",
+  OWN_ACCOUNT: "Another administrator has to ask for this change of an administrator's own account.",
+  NAME_TAKEN: "An account or organisation has or had this name.",
+  KEY_TAKEN: "The key belongs or belonged to an account, or an open request gives it out.",
+  KEY_IN_USE: "A key cannot remove itself.",
+  NO_KEY: "The key is not one of the account's keys.",
+  TOO_MANY_KEYS: "The account is at its limit of keys.",
+  TOO_MANY_ORGANISATIONS: "The chain is at its limit of organisations.",
+  TOO_FEW_ADMINS: "The change would leave the organisation with too few administrators.",
+  NO_REQUEST: "No open request has this id. It may be done or withdrawn.",
+  REQUEST_VOID: "The request has expired, or its proposer's key or role, or the application, has changed.",
+  ALREADY_APPROVED: "This account or its organisation has already approved the request.",
+  NO_APPROVAL: "The account has no approval of this request to withdraw.",
+  TOO_MANY_REQUESTS: "The proposer is at its limit of open requests.",
+  INPUT_TOO_LARGE: "The input is too large to wait for approvals.",
+};
+
+const STALLED = "[What to do](../guides/monitoring.md#the-chain-is-stalled).";
+const BEHIND = "[What to do](../guides/monitoring.md#a-node-is-behind).";
+const DISK = "[What to do](../guides/monitoring.md#the-disk-is-full-or-slow).";
+const REPLACE = "[Replace it](../guides/producers.md#replace-a-failed-producer).";
+const PORTS = "See [access control](../security.md#access-control).";
+
+const critical = (meaning: string) => ({ severity: "critical", meaning }) as const;
+const warning = (meaning: string) => ({ severity: "warning", meaning }) as const;
+const notice = (meaning: string) => ({ severity: "notice", meaning }) as const;
+
+/** A status lists problems of one severity in this order. */
+export const PROBLEMS = {
+  CODE_MISSING: critical("The node waits until its operator installs the application code that the chain names."),
+  HALTED: critical("The node has [halted](#halts)."),
+  DISK_FAULT: critical(`A database cannot be written. ${DISK}`),
+  LOCKED_OUT: critical("The node has no link, and its peers refuse it."),
+  QUORUM_UNREACHABLE: critical(`Too few producers are reachable. ${STALLED}`),
+  QUORUM_NOT_VOTING: critical(`Enough producers are reachable, but too few vote. ${STALLED}`),
+  NO_LEADER: critical("Enough producers are reachable, but none leads."),
+  UNDECIDED: critical("Transactions have waited for 10 s, although enough producers vote."),
+  NO_PEERS: critical(`No peer is connected. ${BEHIND}`),
+  LINK_REFUSED: warning("A link that the node wants is refused."),
+  SEARCHING: warning("No peer has reported its chain yet."),
+  STALLED: warning("The node is behind, and its sync has [stalled](#stalls)."),
+  BEHIND: warning(`The node lacks too many blocks to be ready. ${BEHIND}`),
+  NO_NEWS: warning("This follower cannot tell whether it is behind."),
+  NOT_VOTING: warning("This producer [does not vote](#abstentions)."),
+  NO_SPARE_PRODUCER: warning("One more failure of a producer stops the chain."),
+  CODE_NOT_INSTALLED: warning("The producers have approved application code that is not installed here."),
+  CODE_DIFFERS: warning("Nodes run different application code under one version number."),
+  CODE_VERSIONS_DIFFER: notice("Nodes have different versions of the application."),
+  PRODUCER_LIED: warning(`There is evidence that another producer is Byzantine. ${REPLACE}`),
+  PRODUCER_SILENT: warning(`Another producer has been silent for 10 s. Restart it. Otherwise: ${REPLACE}`),
+  PRODUCER_NOT_VOTING: warning("Another producer runs, but does not vote."),
+  PRODUCER_STOPPED: notice("Another producer was stopped."),
+  CHANGE_WAITS: notice("A [new producer](../guides/producers.md#add-a-producer) has not confirmed yet."),
+  NO_VOTE_RECORD: notice("This follower cannot become a producer with its key, because it lacks its vote record."),
+  STRANGER_REFUSED: notice("The link of an unknown node is refused."),
+  CERTIFICATE_EXPIRED: critical("The [TLS certificate](../guides/operate.md#tls) has expired."),
+  CERTIFICATE_EXPIRES: warning("The TLS certificate expires soon."),
+  CERTIFICATE_NOT_RENEWED: warning("The files of the TLS certificate cannot be reloaded."),
+  DISK_NEARLY_FULL: warning(`The disk is nearly full. ${DISK}`),
+  DISK_SLOW: warning(`A write has taken 0.1 s or more. ${DISK}`),
+  CLOCK_WRONG: warning("The clock is over a second off. Run NTP; the node needs no restart."),
+  PEER_PORT_OPEN: warning(`HTTP needs a token, but the peer port lets anybody read and write. ${PORTS}`),
+  PEER_PORT_TAKES_WRITES: notice(`Writing by HTTP needs a token, but the peer port lets anybody write. ${PORTS}`),
+  HTTP_OPEN: warning(`The chain is private, but the HTTP port lets anybody read. ${PORTS}`),
+  FOLLOWERS_DIFFER: warning("This producer's key has signed admissions that `followers.json` lacks."),
+} satisfies Readonly<Record<string, { readonly severity: Problem["severity"]; readonly meaning: string }>>;
+export type ProblemCode = keyof typeof PROBLEMS;
+
+const HALTS: Meanings<Halt["code"]> = {
+  VERSION_MISSING: "The node lacks a version of the rules or of the application. [Upgrade it](../guides/upgrade.md).",
+  CODE_MISSING: "The application code that the chain names is not installed, or cannot be loaded.",
+  OPERATOR_REJECTED:
+    "The producers have certified a block that the operator has [rejected](../guides/operate.md#reject-a-block).",
+  EXECUTION_DIFFERS:
+    "A certified block has [another result](../guides/monitoring.md#nodes-compute-different-results) on this node.",
+  STATE_DIFFERS: "This node's snapshot differs from the one that a quorum has signed.",
+  CERTIFIED_BLOCK_INVALID: "A certified block breaks a rule of the chain, or does not extend this node's chain.",
+  FINALITY_CONFLICT: "Two conflicting blocks are both irreversible.",
+  PREPARE_CONFLICT: "Under BFT, quorums have prepared two conflicting blocks in one view.",
+  TRUSTED_BLOCK_DIFFERS: "The chain has another block at the height of the one given with `--trust`.",
+  TWO_CHAINS: "One set of producers has signed two different successors. Choose the chain with `--trust`.",
+  FALSE_CHAIN: "The node has followed a chain that former producers continued after their replacement.",
+  INVARIANT_VIOLATED: "The node has found a bug in itself. Please report it.",
+};
+
+const STALLS: Meanings<Stall["code"]> = {
+  PEERS_BEHIND: "Producers report blocks that no connected peer has.",
+  PEERS_SILENT: "Peers have not answered the requests for the next blocks.",
+  BLOCKS_NOT_SENT: "Peers have more blocks, but do not send them.",
+  BLOCKS_NOT_SERVED: "No connected peer serves the next blocks.",
+  SNAPSHOT_NEEDED: "Peers have pruned the next blocks, and `storage.snapshotSeconds` is 0, which forbids a snapshot.",
+  SNAPSHOT_NOT_SERVED: "No connected peer serves the next part of the snapshot.",
+  TRUSTED_BLOCK_UNSEEN: "No connected peer proves that its chain has the block given with `--trust`.",
+  STATE_WRITES_BEHIND: "Execution waits for writes to the state database.",
+  BLOCK_WRITES_BEHIND: "The download waits for writes of blocks.",
+};
+
+const ABSTENTIONS: Meanings<Abstention["code"]> = {
+  AWAITS_QUORUM: "After a start, a BFT producer waits until a quorum has answered.",
+  AWAITS_BLOCK: "The producer waits for blocks for which it has voted.",
+  RECORD_LOST:
+    "The [vote record](../guides/producers.md#a-lost-vote-record) is missing, damaged or from an old backup.",
+  AWAITS_PRODUCERS: "After a confirmed loss of its vote record, the producer waits until all others have answered.",
+  AWAITS_VIEW: "The producer waits for a view in which it cannot have voted before.",
+};
+
+const PROOFS: Meanings<ProofError["code"] | "OTHER_QUESTION" | "TOO_OLD"> = {
+  PROOF_INVALID: "The proof is malformed, or a hash or signature in it is wrong.",
+  PRODUCERS_UNKNOWN: "The signers are not known: the producers or the engine have changed, or the proof is forged.",
+  PRODUCERS_REPLACED: "The signers have been replaced since. Fetch a newer proof.",
+  OTHER_QUESTION: "The proof is valid, but is not about what was asked.",
+  TOO_OLD: "The proof is valid, but its block is older than was asked.",
+};
+
+const CLIENT = {
+  UNREACHABLE: "No node answered. With an `id`: the transaction was not sent.",
+  TIMEOUT: "No answer came in time. (Once a transaction was sent, the code is OUTCOME_UNKNOWN.)",
+  ABORTED: "The caller's signal aborted the call. If there is an `id`, the transaction can still enter the chain.",
+  OUTCOME_UNKNOWN:
+    "The outcome of transaction `id` was not certain at the deadline. It may be in the chain, may still get there, or not.",
+  NOT_DONE:
+    "An operation of an application was refused, failed or expired, and changed nothing. `nodeCode` is the application's own code.",
+  REFUSED: "A node refused the request with `httpStatus` and its own code, `nodeCode`.",
+  ANSWER_INVALID: "An answer is too large, or is not what a Cairn node sends.",
+  BEHIND: "All nodes are below the required height.",
+  INVALID_ARGUMENT: "An argument is invalid: a transaction, a URL, a token, an id.",
+  UNSUPPORTED: "The platform lacks something, such as keys: browsers offer them on secure pages only.",
+  STREAM_NOT_CONSECUTIVE: "Blocks of a stream are not consecutive.",
+  STREAM_FORKED:
+    "The parent of a stream's block is not the block before it: two nodes disagree on what is irreversible.",
+  STREAM_OTHER_CHAIN:
+    "The nodes run another chain, `chainId`, which does not continue the stream's chain at its last block.",
+  STREAM_PRUNED: "All nodes have deleted the next block of the stream.",
+  RECEIPTS_MISSING: "The receipts that say what a transaction changed are not available.",
+};
+
+const LIGHT = {
+  GENESIS_INVALID: "The genesis file is invalid.",
+  STATE_INVALID: "The state of an earlier run is invalid, or its proofs are.",
+  NOT_PROVEN: "No node gave a valid proof. `nodes` has the reasons.",
+  FORKED:
+    "Two different histories are certified, and `evidence` proves it. More producers are Byzantine than the engine tolerates.",
+};
+
+interface Section {
+  readonly title: string;
+  /** Where a user meets these codes. */
+  readonly where: string;
+  /** Meanings by code. The further members of an object become columns. */
+  readonly codes: Readonly<Record<string, string | { readonly meaning: string }>>;
+}
+
+export const CODES: readonly Section[] = [
+  {
+    title: "HTTP",
+    where:
+      'An error is `{"error": {"code", "message", "details"}}`. `/openapi.json` lists the codes of each route, with example messages.',
+    codes: Object.fromEntries(Object.entries(ERRORS).map(([code, { status, meaning }]) => [code, { status, meaning }])),
+  },
+  {
+    title: "Failed transactions",
+    where:
+      "A failed transaction is in a block, but changes nothing. Its receipt has the code `TRANSACTION_FAILED`, and its " +
+      "`applicationCode` is one of these or the application's own. A failed query has such a code as its error code.",
+    codes: TRANSACTION,
+  },
+  {
+    title: "Accounts",
+    where: "The `applicationCode` of a failed transaction of an application with accounts.",
+    codes: ACCOUNTS,
+  },
+  {
+    title: "Problems",
+    where: "The `problems` of `/v1/status`, and the label `code` of `cairn_problem`.",
+    codes: PROBLEMS,
+  },
+  { title: "Halts", where: "`facts.reason` of the problem `HALTED`.", codes: HALTS },
+  { title: "Stalls", where: "`facts.reason` of the problem `STALLED`.", codes: STALLS },
+  { title: "Abstentions", where: "`facts.reason` of the problem `NOT_VOTING`.", codes: ABSTENTIONS },
+  { title: "Proofs", where: "Why `cairn tx verify --json` does not accept a proof.", codes: PROOFS },
+  { title: "The TypeScript client", where: "The `code` of a `ClientError`.", codes: CLIENT },
+  { title: "The light client", where: "The `code` of a `LightError`.", codes: LIGHT },
+];
