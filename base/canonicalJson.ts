@@ -15,6 +15,8 @@ export interface NotCanonical {
   readonly code: "NOT_CANONICAL_JSON";
   readonly message: string;
   readonly path: string;
+  /** True if the fault is a number that is not a safe integer. */
+  readonly isNumber: boolean;
 }
 
 /** Maximum depth of nested arrays and objects: more than a genesis needs, and far less than the stack holds. */
@@ -25,15 +27,18 @@ export function canonicalJson(value: unknown): Result<string, NotCanonical> {
   try {
     return ok(write(value, "", 0));
   } catch (error) {
-    if (error instanceof Refusal) return err({ code: "NOT_CANONICAL_JSON", message: error.message, path: error.path });
+    if (error instanceof Refusal)
+      return err({ code: "NOT_CANONICAL_JSON", message: error.message, path: error.path, isNumber: error.isNumber });
     throw error;
   }
 }
 
 class Refusal extends Error {
   readonly path: string;
-  constructor(path: string, message: string) {
+  readonly isNumber: boolean;
+  constructor(path: string, message: string, isNumber = false) {
     super(message);
+    this.isNumber = isNumber;
     this.path = path;
   }
 }
@@ -44,7 +49,7 @@ function write(value: unknown, path: string, depth: number): string {
     case "boolean":
       return value ? "true" : "false";
     case "number":
-      if (!Number.isSafeInteger(value)) throw new Refusal(path, `${value} is not a safe integer`);
+      if (!Number.isSafeInteger(value)) throw new Refusal(path, `${value} is not a safe integer`, true);
       return String(value); // -0 gives "0", as the RFC has it
     case "string":
       return writeString(value, path);

@@ -21,6 +21,8 @@ export interface ClientErrorDetails {
   readonly id?: string;
   readonly url?: string;
   readonly httpStatus?: number;
+  /** Code of Node.js for the last failed connection, such as ECONNREFUSED. Browsers give none. */
+  readonly systemCode?: string | undefined;
   /** True if a node had the transaction in its last answer, although the outcome is unknown. */
   readonly pending?: boolean;
   /** Error code of the node, such as KEY_NOT_FOUND. */
@@ -59,12 +61,18 @@ export class ClientError extends Error {
   }
 }
 
+/** Code of Node.js for the reason why `fetch` has failed. */
+export function systemCodeOf(error: unknown): string | undefined {
+  const code = error instanceof Error ? (error.cause as { readonly code?: unknown } | undefined)?.code : undefined;
+  return typeof code === "string" ? code : undefined;
+}
+
 /** Short message of anything that was thrown. */
 export function shortMessage(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   // The message of `fetch` is only "fetch failed"; its cause has the reason.
   const { cause } = error;
-  const code = cause instanceof Error && "code" in cause ? String(cause.code) : undefined;
+  const code = systemCodeOf(error);
   if (code === "ECONNREFUSED") return "nothing listens there";
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "it does not speak TLS, so its address begins with http://";
   return cause instanceof Error ? cause.message || (code ?? error.message) : error.message;

@@ -1,14 +1,5 @@
 /** Puts together what several nodes report about their network. */
-import { isId, isListOf, isObject, isText } from "../client/shape.ts";
 import type { Nodes, NodeView } from "../api/node.ts";
-
-/** Checks the members that identify each node, and the quorum. */
-export function isNodes(value: unknown): value is Nodes {
-  if (!isObject(value) || !isObject(value["quorum"]) || typeof value["quorum"]["spare"] !== "number") return false;
-  const isNode = (node: unknown): node is NodeView =>
-    isObject(node) && isId(node["key"]) && isText(node["name"]) && isText(node["role"]) && isText(node["state"]);
-  return isListOf(value["nodes"], isNode);
-}
 
 /**
  * The newest that any of the answers tells of each node. On two sides of a split network the side that sees more producers

@@ -4,7 +4,8 @@ import type { ProducerEntry, ProducerProposal } from "../../chain/producers/prod
 import { ENGINE_RULES } from "../../chain/versions.ts";
 import type { NodeStatus, Producers } from "../client/answers.ts";
 import type { CairnClient } from "../client/index.ts";
-import { isNodes } from "../diagnosis/network.ts";
+import { nodesRoute } from "../api/node.ts";
+import { call } from "../client/call.ts";
 import { answersOf } from "./answering.ts";
 import { cutOffNodes } from "./closing.ts";
 import { codeConcerns, type Signer } from "./code.ts";
@@ -113,7 +114,7 @@ async function problemsOf(
   statuses: readonly NodeStatus[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   // Earlier releases do not know the other nodes.
-  const answers = await answersOf([client], (each, limit) => each.get("/v1/nodes", limit, isNodes));
+  const answers = await answersOf([client], (each, limit) => call(each, nodesRoute, limit));
   return new Map([
     ...answers.flatMap(({ nodes }) => nodes).map(({ key, problems = [] }) => [key, problems] as const),
     ...statuses.map(({ node, problems = [] }) => [node.key, problems.map(({ code }) => code)] as const),

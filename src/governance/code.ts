@@ -5,7 +5,8 @@ import { quorumSize } from "../../chain/producers/producerSets.ts";
 import type { EngineName } from "../../chain/genesis.ts";
 import type { Producers } from "../client/answers.ts";
 import type { CairnClient } from "../client/index.ts";
-import { isNodes } from "../diagnosis/network.ts";
+import { nodesRoute } from "../api/node.ts";
+import { call } from "../client/call.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import type { Concern } from "./concern.ts";
 
@@ -31,7 +32,7 @@ export async function* codeConcerns(
   const [file] = signers.flatMap(({ dir }) => findCode(dir, code) ?? []);
   const { application: inForce = 1 } = now.versions ?? {};
   if (file !== undefined && file.version < inForce) yield { code: "CODE_OUTDATED", version: file.version, inForce };
-  const { nodes } = await client.get("/v1/nodes", {}, isNodes);
+  const { nodes } = await call(client, nodesRoute, {});
   const consenting = new Set([
     ...signers.map(({ key }) => key),
     ...nodes.flatMap(({ key, application }) => (application?.installed.includes(code) === true ? key : [])),

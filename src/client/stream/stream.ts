@@ -108,7 +108,7 @@ export async function* streamBlocks(
           const { httpStatus, refusal } = failure;
           throw new ClientError("REFUSED", failure.message, { url: node.url, httpStatus, nodeCode: refusal.code });
         }
-        failures.note(failure.message);
+        failures.note(failure.message, failure.systemCode);
       }
       if (signal?.aborted) throw failures.end(signal);
       if (turn.isOver) continue;
@@ -127,6 +127,7 @@ class Failures {
   readonly #nodes: number;
   readonly #messages: string[] = [];
   readonly #pruned = new Set<NodeEntry>();
+  #systemCode: string | undefined;
   count = 0;
 
   constructor(nodes: number) {
@@ -139,7 +140,8 @@ class Failures {
     this.#pruned.clear();
   }
 
-  note(message: string): void {
+  note(message: string, systemCode?: string): void {
+    this.#systemCode = systemCode;
     this.#messages.push(message);
     if (this.#messages.length > 8) this.#messages.shift();
   }
@@ -162,7 +164,10 @@ class Failures {
   end(signal: AbortSignal | undefined): ClientError {
     if (signal?.aborted) return new ClientError("ABORTED", "the stream was aborted");
     const causes = [...this.#messages];
-    return new ClientError("UNREACHABLE", causes.at(-1) ?? "no node could be read from", { causes });
+    return new ClientError("UNREACHABLE", causes.at(-1) ?? "no node could be read from", {
+      causes,
+      systemCode: this.#systemCode,
+    });
   }
 }
 

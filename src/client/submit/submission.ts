@@ -56,6 +56,7 @@ interface RequestRefused {
 /** No node could be reached, and the transaction never left this machine. */
 interface NotSent {
   readonly status: "notSent";
+  readonly systemCode: string | undefined;
   readonly id: string;
   readonly message: string;
 }
@@ -115,6 +116,7 @@ class Submission {
   readonly #requests: RequestBatcher;
   /** Message of the last failure. */
   #lastFailure = "no node could be asked";
+  #systemCode: string | undefined;
 
   constructor(target: SubmitTarget, caller: Caller, requests: RequestBatcher) {
     this.#target = target;
@@ -144,7 +146,7 @@ class Submission {
       const { id } = item.transaction;
       if (!item.wasSent && !item.wasKnown && !this.#target.signal?.aborted) {
         giveBackUnsent(item.transaction);
-        item.settled = { status: "notSent", id, message: this.#lastFailure };
+        item.settled = { status: "notSent", id, message: this.#lastFailure, systemCode: this.#systemCode };
         continue;
       }
       const why = item.refusal === undefined ? this.#lastFailure : `${item.refusal.message} (${item.refusal.code})`;
@@ -184,6 +186,7 @@ class Submission {
   #takeFailure(node: NodeEntry, answer: Answer | NoAnswer, open: readonly Item[]): boolean {
     const failure = classifyFailure(node, answer, this.#caller.nodes);
     this.#lastFailure = failure.message;
+    this.#systemCode = failure.systemCode;
     for (const item of open) {
       if (failure.kind === "refused" && !item.mayBeAccepted) {
         const { httpStatus, refusal } = failure;
@@ -379,7 +382,10 @@ export async function submitOne(
       throw new ClientError("REFUSED", refusal.message, { id, url, httpStatus, nodeCode: refusal.code });
     }
     case "notSent":
-      throw new ClientError("UNREACHABLE", `transaction ${id} was not sent: ${settled.message}`, { id });
+      throw new ClientError("UNREACHABLE", `transaction ${id} was not sent: ${settled.message}`, {
+        id,
+        systemCode: settled.systemCode,
+      });
     case "unknown": {
       const message = `transaction ${id}: outcome unknown after ${timeoutMs} ms; look it up by its id. ${settled.message}`;
       if (signal?.aborted)

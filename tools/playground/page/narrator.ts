@@ -3,6 +3,7 @@ import type { Violation } from "../../sim/violation.ts";
 import type { Action } from "../run/description.ts";
 import { actionText, ENGINE_TEXT, type PlaygroundRun } from "../run/playgroundRun.ts";
 import { type BlockView, listText, NetworkState, type NodeView } from "../run/view.ts";
+import { LOGGED } from "../../../consensus/replica/logMessages.ts";
 
 export interface Sentence {
   readonly text: string;
@@ -308,7 +309,7 @@ function tellAccused(before: NetworkState, after: NetworkState): Sentence[] {
 
 /** Tells that somebody tries to replace an old block with the keys of former producers. */
 function tellFormer(after: NetworkState): Sentence[] {
-  const isTold = after.view.events.some(({ text }) => text.includes("former producers have signed a block"));
+  const isTold = after.view.events.some(({ text }) => text.includes(LOGGED.formerProducersBlock));
   const byzantineNodes = after.view.nodes.filter(({ isByzantine }) => isByzantine).map(({ index }) => index);
   if (!isTold || byzantineNodes.length === 0) return [];
   const [name, present] = [after.namesOf(byzantineNodes), after.namesOf(after.view.sets[0] ?? [])];

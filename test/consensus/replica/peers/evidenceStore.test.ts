@@ -7,8 +7,9 @@ import { voteDigest } from "../../../../consensus/bft/messages.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { utf8 } from "../../../../base/bytes.ts";
 import { EVIDENCE_EVERY_MS } from "../../../../consensus/replica/constants.ts";
-import { EvidenceStore, NO_EVIDENCE } from "../../../../consensus/replica/peers/evidenceStore.ts";
+import { EvidenceStore } from "../../../../consensus/replica/peers/evidenceStore.ts";
 import { FakeSignatures } from "../../../../tools/sim/world/fakeSignatures.ts";
+import { LOGGED } from "../../../../consensus/replica/logMessages.ts";
 
 const CHAIN_ID = sha256Hex(utf8("chain"));
 const keys = new FakeSignatures();
@@ -92,7 +93,7 @@ describe("Evidence that the engine finds", () => {
     store.found(piece(keys.makeKey("gone")));
     expect(done).toEqual({ accused: [], said: [], other: [] });
     store.found(utf8("evidence"));
-    expect(done).toEqual({ accused: [], said: [`error ${NO_EVIDENCE}`], other: [] });
+    expect(done).toEqual({ accused: [], said: [`error ${LOGGED.invalidOwnEvidence}`], other: [] });
   });
 });
 

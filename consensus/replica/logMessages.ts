@@ -1,0 +1,9 @@
+/** Log messages that the simulator and the playground recognise. They compare with these names, so the words may change. */
+export const LOGGED = {
+  misbehaviour: "a producer misbehaves",
+  invalidBlock: "a block is not valid",
+  invalidStoredBlock: "a block on disk is not valid",
+  invalidOwnEvidence: "evidence that this node found is not valid: please report this",
+  formerProducersBlock: "former producers have signed a block that is not in the chain",
+  rangePull: "far behind: fetches blocks in ranges",
+} as const;
