@@ -56,3 +56,6 @@ export const REJECTED_BLOCKS_MAX = 1_000;
  * it. Each takes about 600 bytes of the heap, for its changes and for undoing it.
  */
 export const UNFLUSHED_MAX_TRANSACTIONS = 200_000;
+
+/** Largest packed application. It travels between nodes in one frame. */
+export const PACKED_MAX_BYTES = 4 * 1024 * 1024;

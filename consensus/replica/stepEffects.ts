@@ -319,6 +319,11 @@ export class StepEffects {
     return this.#effects.splice(0).filter(({ kind }) => kind === "halt" || kind === "log");
   }
 
+  /** Ends a later step of a halted replica, in which only gossip goes on. What the halt has left unwritten stays so. */
+  finishGossip(): Effect[] {
+    return this.#effects.splice(0);
+  }
+
   #isDirty(): boolean {
     if (this.#blocks.length > 0 || this.#evidence.length > 0 || this.#signedUpTo !== undefined) return true;
     return this.#recordChanged || this.#now() >= this.#irreversibleDueAt;

@@ -7,6 +7,7 @@ import { PROPOSAL_BODY_BYTES } from "../directory/limits.ts";
 import { BODY_ERRORS } from "./errorCodes.ts";
 import { route } from "./route.ts";
 import { type AnswerOf, count, height, hex, ID, KEY, PEER_KEY, producerEntry, time, TIME } from "./schemas.ts";
+import { PROPOSAL_MAX_CHARACTERS } from "../../consensus/replica/gossip/messages.ts";
 
 export type SignedProposal = AnswerOf<typeof signedProposalSchema>;
 export type ProposalView = AnswerOf<typeof proposalSchema>;
@@ -23,9 +24,6 @@ export interface ProposalReports {
    */
   publishProposal(signed: SignedProposal): Result<ProposalView, string>;
 }
-
-/** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
-const PROPOSAL_MAX_CHARACTERS = 100_000;
 
 const signature = z.string().regex(/^[\w-]{86}$/, "must be base64url of 64 bytes");
 const signatures = z.array(z.strictObject({ producer: hex, signature })).max(PRODUCERS_MAX);

@@ -14,7 +14,7 @@ import { checkStoredEvidence } from "../inspect/chainRows.ts";
 import { ChainVerifier } from "../inspect/chainVerifier.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
 import { type Counts, FaultFound } from "../inspect/report.ts";
-import { producerEntryOf } from "../node/nodeProducers.ts";
+import { producerEntryOf } from "../../chain/producers/governed.ts";
 import { ownCertificate } from "./certifiedBlock.ts";
 import { RestoredChain } from "./restoredChain.ts";
 

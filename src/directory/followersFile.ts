@@ -17,7 +17,7 @@ import {
   type FollowerList,
 } from "../../consensus/replica/membership/followerList.ts";
 import { gateFrameMessage } from "../../consensus/replica/membership/memberGate.ts";
-import { isPrintable } from "../system/shownText.ts";
+import { isPrintable } from "../../base/printable.ts";
 import { systemCode, whyNotRead } from "../system/systemError.ts";
 import { jsonFault, readText } from "../system/textFile.ts";
 import { writeWhole } from "../system/wholeFile.ts";

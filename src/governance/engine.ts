@@ -1,7 +1,7 @@
 /** Which failures the producers survive under an engine, and whom they would trust. */
 import { ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
-import { type Tolerance, toleranceOf } from "../application/producerDifference.ts";
+import { type Tolerance, toleranceOf } from "../../chain/producers/producerDifference.ts";
 import type { CairnClient } from "../client/index.ts";
 import { isListOf, isObject, isText } from "../client/shape.ts";
 import type { Concern } from "./concern.ts";

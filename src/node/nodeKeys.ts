@@ -1,6 +1,6 @@
 /** The second key of a running node that rotates its key: reads it for the replica, and retires it. */
 import type { OtherKey } from "../../consensus/replica/start.ts";
-import { toleranceOf } from "../application/producerDifference.ts";
+import { toleranceOf } from "../../chain/producers/producerDifference.ts";
 import { readOtherKey, retireKey } from "../directory/otherKey.ts";
 import { messageOf } from "../system/systemError.ts";
 import type { NodeProducers } from "./nodeProducers.ts";

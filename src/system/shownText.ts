@@ -1,22 +1,11 @@
 /** Text from elsewhere, such as the chain or a peer, on its way to a terminal or a log. */
+import { UNPRINTABLE } from "../../base/printable.ts";
 
-/**
- * Characters that no name needs in any script: controls, which move the cursor or begin commands of the terminal, also those
- * from U+0080 to U+009F; marks that turn the direction of text; and halves of surrogate pairs.
- */
-const UNPRINTABLE = String.raw`\p{Cc}\p{Cs}\p{Bidi_Control}`;
-
-const PRINTABLE_TEXT = new RegExp(`^[^${UNPRINTABLE}]*$`, "u");
 const HARMFUL = new RegExp(`[${UNPRINTABLE}\\p{Zl}\\p{Zp}]`, "gu");
 /** What may harm in a text of several lines, whose ends of lines and tabs stay. */
 const HARMFUL_IN_LINES = new RegExp(`(?![\\n\\t])${HARMFUL.source}`, "gu");
 /** A colour of our own, or what may harm. Other codes can hide text. */
 const COLOUR_OR_HARMFUL = new RegExp(`\\x1b\\[(?:[012]|3[1236]|90)m|${HARMFUL_IN_LINES.source}`, "gu");
-
-/** Whether a text may be a name. */
-export function isPrintable(text: string): boolean {
-  return PRINTABLE_TEXT.test(text);
-}
 
 /** One line without harmful characters: each is replaced by U+FFFD. */
 export function printable(text: string): string {

@@ -47,9 +47,9 @@ export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "a file of a peer is stored whatever its hash",
-    file: "src/node/code/codeExchange.ts",
-    find: "sha256Hex(bytes) !== code",
+    file: "consensus/replica/gossip/codeExchange.ts",
+    find: "sha256Hex(file) !== code",
     replace: "false",
-    tests: ["test/node/code/codeExchange.test.ts"],
+    tests: ["test/consensus/replica/gossip/codeExchange.test.ts"],
   },
 ];

@@ -5,8 +5,8 @@ const IN_CHAIN = {
   file: "chain/producers/producerChange.ts",
   tests: ["test/chain/producers/producerChangeExecution.test.ts"],
 };
-const tests = ["test/node/proposals/openProposals.test.ts"];
-const ON_BOARD = { tag: "change", file: "src/node/proposals/proposalBoard.ts", tests };
+const tests = ["test/consensus/replica/gossip/openProposals.test.ts"];
+const ON_BOARD = { tag: "change", file: "consensus/replica/gossip/proposalBoard.ts", tests };
 
 export const PROPOSALS: readonly MutationSpec[] = [
   {
@@ -46,8 +46,8 @@ export const PROPOSALS: readonly MutationSpec[] = [
   {
     tag: "change",
     name: "nodes submit a proposal while the chain stands still",
-    file: "src/node/proposals/openProposals.ts",
-    find: " || !this.#host.canCommit()",
+    file: "consensus/replica/gossip/openProposals.ts",
+    find: " && host.canCommit()",
     replace: "",
     tests,
   },

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { harmless, harmlessLines, isPrintable, oneLine, printable } from "../../src/system/shownText.ts";
+import { isPrintable } from "../../base/printable.ts";
+import { harmless, harmlessLines, oneLine, printable } from "../../src/system/shownText.ts";
 
 test.each(["می‌خواهم", "க்‌ஷ", "क्‍ष", "Zoë", "東京", "👩‍🚀", "a b"])("%s is a name", (name) => {
   expect(isPrintable(name)).toBe(true);

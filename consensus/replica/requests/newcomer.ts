@@ -71,7 +71,7 @@ export class Newcomer {
     if ((mempool.get(this.#submitted)?.state ?? "early") !== "early") return;
     if (!this.#engine().knowsPromises || effects.isDiskBehind || !isSynced()) return; // [N1]
     if (this.#isAhead) return;
-    this.#submitted = this.#submissions.submitOwn(this.#signed(this.#wanted));
+    this.#submitted = this.#submissions.submitOwn(this.#signed(this.#wanted)).id;
   }
 
   /**

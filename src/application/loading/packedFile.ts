@@ -19,9 +19,7 @@ import { sha256Hex } from "../../../base/hash.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
 import { whyNotRead } from "../../system/systemError.ts";
-
-/** Largest packed file. It travels between nodes in one frame. */
-export const PACKED_MAX_BYTES = 4 * 1024 * 1024;
+import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
 
 /** Beginning of the lines that divide the file. */
 const MARK = "//// cairn ";

@@ -2,7 +2,7 @@
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { quorumSize } from "../../../chain/producers/producerSets.ts";
 import { DEFAULT_LIMITS, firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
-import { toleranceOf } from "../../application/producerDifference.ts";
+import { toleranceOf } from "../../../chain/producers/producerDifference.ts";
 import { timeText } from "../../system/shownText.ts";
 import { fields, table } from "../terminal.ts";
 

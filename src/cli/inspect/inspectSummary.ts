@@ -1,5 +1,5 @@
 /** `cairn inspect WHERE summary`. */
-import { differenceLines } from "../../application/producerDifference.ts";
+import { differenceLines } from "../../../chain/producers/producerDifference.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";

@@ -5,7 +5,12 @@ import type { ProposalView } from "../../api/proposals.ts";
 import type { NodeKey } from "../../directory/keys.ts";
 import type { Asked } from "../../governance/checks.ts";
 import { engineOf, factsOf, toleranceText } from "../../governance/engine.ts";
-import { approvalsIn, isLive, withApprovals, withWithdrawal } from "../../node/proposals/signedProposal.ts";
+import {
+  approvalsIn,
+  isLive,
+  withApprovals,
+  withWithdrawal,
+} from "../../../consensus/replica/gossip/signedProposal.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { print, printError, printResult, shortId } from "../terminal.ts";

@@ -6,7 +6,7 @@ import { EXPIRY_RULES, NEWCOMER_RULES } from "../../../chain/versions.ts";
 import { nextAttempt } from "../../application/faultMessages.ts";
 import type { NodeStatus, Producers } from "../../client/answers.ts";
 import type { Asked } from "../../governance/checks.ts";
-import { LIFETIME_MAX_MS } from "../../node/proposals/signedProposal.ts";
+import { LIFETIME_MAX_MS } from "../../../consensus/replica/gossip/signedProposal.ts";
 import { printable } from "../../system/shownText.ts";
 import { CliError, EXIT } from "../error.ts";
 import { durationMs } from "../input.ts";

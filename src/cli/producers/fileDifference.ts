@@ -4,7 +4,7 @@
  */
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { type ProducerDifference, proposedDifference } from "../../application/producerDifference.ts";
+import { type ProducerDifference, proposedDifference } from "../../../chain/producers/producerDifference.ts";
 import { ClientError } from "../../client/index.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { engineOf } from "../../governance/engine.ts";

@@ -5,7 +5,7 @@ import type { ChainLimits } from "../../../chain/genesis.ts";
 import { CHANGE_REFUSALS, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { NEWCOMER_RULES } from "../../../chain/versions.ts";
 import type { ProposalView } from "../../api/proposals.ts";
-import type { ProducerDifference } from "../../application/producerDifference.ts";
+import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import type { Producers } from "../../client/answers.ts";
 import { type CairnClient, ClientError, type Outcome, type PreparedTransaction } from "../../client/index.ts";
 import type { NodeKey } from "../../directory/keys.ts";

@@ -10,7 +10,7 @@ import {
   opened,
   proposalIn,
   withApprovals,
-} from "../../node/proposals/signedProposal.ts";
+} from "../../../consensus/replica/gossip/signedProposal.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import type { ClientFlags } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";

@@ -6,7 +6,7 @@ import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
 import { isAddress } from "../../../net/link/address.ts";
 import { readMemberFile } from "../../directory/memberFile.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
-import { isPrintable } from "../../system/shownText.ts";
+import { isPrintable } from "../../../base/printable.ts";
 import { CliError, EXIT, orThrow } from "../error.ts";
 import { asHex } from "../input.ts";
 

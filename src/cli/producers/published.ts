@@ -9,7 +9,7 @@ import {
   type SignedProposal,
 } from "../../api/proposals.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
-import { encodedProposal, idOf, proposalIn } from "../../node/proposals/signedProposal.ts";
+import { encodedProposal, idOf, proposalIn } from "../../../consensus/replica/gossip/signedProposal.ts";
 import { answerOf, cliErrorOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
 import { asHex } from "../input.ts";

@@ -9,7 +9,7 @@ import {
   producerText,
   proposedDifference,
   shortName,
-} from "../../application/producerDifference.ts";
+} from "../../../chain/producers/producerDifference.ts";
 import type { Producers } from "../../client/answers.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT } from "../error.ts";

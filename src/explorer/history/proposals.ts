@@ -6,7 +6,7 @@ import {
   differenceSummary,
   type ProducerDifference,
   shortName,
-} from "../../application/producerDifference.ts";
+} from "../../../chain/producers/producerDifference.ts";
 import { addressOf } from "../address.ts";
 import { ask, type Status } from "../answers.ts";
 import {

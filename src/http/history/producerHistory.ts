@@ -14,9 +14,9 @@ import type { TransactionPlace } from "../../../consensus/replica/types.ts";
 import type { ProducerHistoryAnswer, SignersAnswer } from "../../api/history.ts";
 import { producerChangeJson } from "../../application/producerChangeJson.ts";
 import type { NodeApi } from "../../node/api.ts";
-import type { ProducerDifference } from "../../application/producerDifference.ts";
+import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import { pastDifferences } from "../../node/proposals/pastChanges.ts";
-import { producerEntryOf } from "../../node/nodeProducers.ts";
+import { producerEntryOf } from "../../../chain/producers/governed.ts";
 import { type SearchSource, TransactionSearch } from "../routes/transactionSearch.ts";
 
 export type HistorySource = SearchSource &

@@ -26,7 +26,7 @@ import type { ChainDirectory, VoteRecord } from "../chainDirectory.ts";
 import type { BlockView, ProofAnswer } from "../../node/api.ts";
 import { jsonFormOf } from "../../application/loading/applicationByName.ts";
 import type { ProducersProof } from "../../client/light/index.ts";
-import type { ProducerDifference } from "../../application/producerDifference.ts";
+import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import { withAuthorName } from "./authorNames.ts";
 import { SourceError } from "./error.ts";
 import { changesOf } from "./provenChanges.ts";

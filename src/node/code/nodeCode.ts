@@ -1,4 +1,4 @@
-/** The code of a running node: which application runs, which files it fetches, and when it goes on after a halt. */
+/** The code of a running node: which application runs, which files it holds, and when it goes on after a halt. */
 import type { Application } from "../../../chain/execution/application.ts";
 import { applicationUnder, codeOf } from "../../../chain/execution/code.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
@@ -9,19 +9,15 @@ import { codesIn, findCode, removeCode, writeCode } from "../../directory/codeFi
 import { installAdvice, type InstalledCode } from "../../directory/installedCode.ts";
 import { messageOf } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";
-import { CodeExchange, type ExchangeHost } from "./codeExchange.ts";
 import type { Halt } from "../../../consensus/reasons.ts";
+import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
 
-/** Most files that are fetched at a time, and most received files that stay when nothing names them any more. */
-const RECEIVED_MAX = 16;
 /** Most hashes of installed files in a report. */
 export const REPORTED_CODES_MAX = 8;
 
-export interface CodeHost extends Pick<ExchangeHost, "now" | "links" | "send"> {
+export interface CodeHost {
   /** Producer sets that vote on the next block. */
   sets(): ProducerSets;
-  /** Hashes of code that is decided or proposed, and not in force yet. */
-  coming(): readonly (string | undefined)[];
   /** Configurations of the irreversible chain. */
   earlier(): readonly Configuration[];
   /** Opens the node again within the process. */
@@ -37,8 +33,7 @@ export interface RunningCode {
   readonly installed: readonly string[];
 }
 
-export class NodeCode {
-  readonly exchange: CodeExchange;
+export class NodeCode implements CodeStore {
   readonly #options: StartOptions;
   readonly #genesis: Genesis;
   readonly #installed: InstalledCode | undefined;
@@ -56,14 +51,13 @@ export class NodeCode {
     this.#installed = installed;
     this.#host = host;
     this.#received = new Set(codesIn(options.dir, "received").filter((code) => this.file(code) !== undefined));
+  }
+
+  /** Lets the chain choose among the installed files. To be called when the host has producer sets. */
+  begin(): void {
+    const installed = this.#installed;
     if (installed !== undefined)
-      installed.current = () => applicationUnder(installed.application, host.sets(), genesis);
-    this.exchange = new CodeExchange({
-      ...host,
-      wanted: () => this.#named().filter((code) => !this.isInstalled(code) && !this.#received.has(code)),
-      offered: (code) => this.#offered(code),
-      received: (code, bytes) => this.#keep(code, bytes),
-    });
+      installed.current = () => applicationUnder(installed.application, this.#host.sets(), this.#genesis);
   }
 
   /** Hash of the code that the chain names for the next block. */
@@ -105,7 +99,6 @@ export class NodeCode {
   tick(): void {
     if (this.#installed === undefined) return;
     this.refresh();
-    this.exchange.tick();
     if (this.#awaited === undefined || !this.isInstalled(this.#awaited)) return;
     this.#options.log.write("info", "application", "continues with the installed code", { code: this.#awaited });
     this.#awaited = undefined;
@@ -125,26 +118,27 @@ export class NodeCode {
     );
   }
 
-  #named(): string[] {
-    const named = [this.inForce, ...this.#host.coming()].filter((code) => code !== undefined);
-    return [...new Set(named)].slice(0, RECEIVED_MAX);
+  has(code: string): boolean {
+    return this.isInstalled(code) || this.#received.has(code);
   }
 
-  #offered(code: string): Uint8Array | undefined {
-    if (!this.isInstalled(code) && !this.#received.has(code)) return undefined;
+  read(code: string): Uint8Array | undefined {
+    return this.file(code)?.bytes;
+  }
+
+  wasNamed(code: string): boolean {
     const sets = this.#host.sets();
     if (this.#earlier?.sets !== sets) this.#earlier = { sets, codes: this.#host.earlier().map((each) => each.code) };
-    const named = [this.#genesis.terms?.code, ...this.#earlier.codes, ...this.#named()];
-    return named.includes(code) ? this.file(code)?.bytes : undefined;
+    return code === this.#genesis.terms?.code || this.#earlier.codes.includes(code);
   }
 
-  #keep(code: string, bytes: Uint8Array): void {
+  /** Stores a received file, and deletes old ones that are not `named`. */
+  keep(code: string, bytes: Uint8Array, named: readonly string[]): void {
     const { dir, log } = this.#options;
     const packed = decodePacked(bytes);
     try {
-      const named = this.#named();
       const unnamed = codesIn(dir, "received").filter((each) => !named.includes(each));
-      for (const old of unnamed.slice(0, -RECEIVED_MAX)) removeCode(dir, "received", old);
+      for (const old of unnamed.slice(0, -CODE_FILES_MAX)) removeCode(dir, "received", old);
       const refused = [...this.#received].filter((each) => named.includes(each));
       if (packed.ok) writeCode(dir, "received", packed.value);
       this.#received = new Set([...codesIn(dir, "received"), ...refused, code]);

@@ -3,7 +3,7 @@
  * so by itself it cannot tell a chain at rest from neighbours that are stuck. Reports of producers pass through those too.
  */
 import type { PeerKey } from "../../../base/key.ts";
-import type { KnownReport } from "./nodeReports.ts";
+import { type KnownReport, reportedHeight } from "../../../consensus/replica/gossip/reports.ts";
 
 /** Problems of a neighbour because of which it may lack the newest blocks. `NO_NEWS` would keep itself alive in a cycle. */
 const LACKS_BLOCKS: ReadonlySet<string> = new Set(["HALTED", "DISK_FAULT", "STALLED", "BEHIND"]);
@@ -21,16 +21,6 @@ export interface News {
   readonly height: number;
   /** Whether no neighbour is a producer, and each is behind or has not yet said how it is. */
   readonly isCutOff: boolean;
-}
-
-/** @param byzantineCount number of producers that may report a false height */
-export function reportedHeight(
-  reports: ReadonlyMap<PeerKey, KnownReport>,
-  producers: readonly PeerKey[],
-  byzantineCount: number,
-): number {
-  const heights = producers.flatMap((key) => reports.get(key)?.report.height ?? []);
-  return heights.sort((a, b) => b - a)[byzantineCount] ?? 0;
 }
 
 export function newsOf(

@@ -1,17 +1,9 @@
 /** The irreversible changes of a chain's producers, each with the difference that it made. */
-import { toHex } from "../../../base/bytes.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
-import { decodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
 import type { Configuration } from "../../../chain/producers/configuration.ts";
-import {
-  decodeChangeReceipt,
-  decodeProducerChange,
-  type ProducerChange,
-  type ProducerEntry,
-} from "../../../chain/producers/producerChange.ts";
-import { type SetsFrom, versionsOf } from "../../../chain/producers/producerSets.ts";
-import { termsOf } from "../../../chain/producers/terms.ts";
-import { differenceOf, type Governed, type ProducerDifference } from "../../application/producerDifference.ts";
+import { acceptedIn, governedUnder } from "../../../chain/producers/governed.ts";
+import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
+import { differenceOf, type Governed, type ProducerDifference } from "../../../chain/producers/producerDifference.ts";
+import type { SetsFrom } from "../../../chain/producers/producerSets.ts";
 import { firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
 import type { BlockView } from "../api.ts";
 
@@ -24,30 +16,7 @@ export function governedBy(
   genesis: GenesisFile,
   entryOf: (key: string) => ProducerEntry,
 ): Governed {
-  return {
-    producers: configuration.producers.map(entryOf),
-    engine: configuration.engine ?? genesis.engine,
-    versions: versionsOf({ current: configuration }, firstVersions(genesis)),
-    terms: termsOf(configuration, genesis.terms),
-  };
-}
-
-/** A change that the chain has accepted, with id and nonce of its transaction. */
-interface Accepted extends ProducerChange {
-  readonly id: string;
-  readonly nonce: Uint8Array;
-}
-
-/** Proposals that a block has accepted; none if its receipts are not kept. */
-export function acceptedIn({ block: { transactions }, receipts = [] }: BlockView): Accepted[] {
-  return receipts.flatMap((receipt, index) => {
-    if (decodeChangeReceipt(receipt)?.ok !== true) return [];
-    const bytes = elementAt(transactions, index);
-    const decoded = decodeTransaction(bytes);
-    const change = decoded.ok ? decodeProducerChange(decoded.value.payload) : undefined;
-    if (!decoded.ok || change === undefined || change.confirms === true) return [];
-    return [{ ...change, nonce: decoded.value.nonce, id: toHex(transactionId(bytes)) }];
-  });
+  return governedUnder(configuration, { ...genesis, versions: firstVersions(genesis) }, entryOf);
 }
 
 /**
@@ -68,8 +37,9 @@ export function pastDifferences(
   for (const { from, sets } of history.slice(-2 * CHANGES_TOLD)) {
     if (sets.next === undefined) continue;
     const before = governedBy(sets.current, genesis, entryOf);
-    const block = blockAt(from - 1);
-    for (const entry of (block && acceptedIn(block).at(-1)?.proposal.producers) ?? []) entries.set(entry.key, entry);
+    const view = blockAt(from - 1);
+    const accepted = view && acceptedIn(view.block.transactions, view.receipts ?? []).at(-1);
+    for (const entry of accepted?.proposal.producers ?? []) entries.set(entry.key, entry);
     differences.set(from, differenceOf(before, governedBy(sets.next.configuration, genesis, entryOf)));
   }
   return differences;

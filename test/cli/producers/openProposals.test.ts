@@ -10,7 +10,7 @@ import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { createNetwork } from "../../../src/directory/network.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
-import { idOf, opened } from "../../../src/node/proposals/signedProposal.ts";
+import { idOf, opened } from "../../../consensus/replica/gossip/signedProposal.ts";
 import { writeWhole } from "../../../src/system/wholeFile.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";

@@ -5,7 +5,7 @@ import { jointSets, singleSet } from "../../../chain/producers/producerSets.ts";
 import type { ProducerState, ReplicaStatus } from "../../../consensus/replica/types.ts";
 import { type HealthFacts, healthOf } from "../../../src/node/health/health.ts";
 import { newsOf } from "../../../src/node/health/news.ts";
-import type { KnownReport } from "../../../src/node/health/nodeReports.ts";
+import type { KnownReport } from "../../../consensus/replica/gossip/reports.ts";
 
 const DAY_MS = 24 * 3_600_000;
 const NOW = 1_800_000_000_000;

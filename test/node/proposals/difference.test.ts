@@ -1,7 +1,7 @@
 /** The difference that approvers are shown. */
 import { expect, it } from "vitest";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { differenceLines, type Governed, proposedDifference } from "../../../src/application/producerDifference.ts";
+import { differenceLines, type Governed, proposedDifference } from "../../../chain/producers/producerDifference.ts";
 
 const entry = (digit: string, name: string, address = "host:1") => ({ key: digit.repeat(64), name, address });
 const [ANN, BOB, CAT, DAN] = [entry("a", "ann"), entry("b", "bob"), entry("c", "cat"), entry("d", "dan")];

@@ -18,6 +18,7 @@ interface Row {
 
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   anybody: SENDERS,
+  always: STATUSES,
   running: STATUSES.filter((status) => status !== "halted"),
 };
 const inFull = (cell: string): readonly string[] => GROUPS[cell] ?? cell.split(", ");
@@ -68,9 +69,11 @@ describe("The access table", () => {
     },
   );
 
-  it("Consensus messages are accepted from producers only, and a halted node accepts nothing", () => {
+  it("Consensus messages are accepted from producers only, and a halted node accepts only gossip", () => {
+    const gossip = ["report", "codeRequest", "codeResponse", "position", "proposal"];
     for (const kind of MESSAGE_KINDS) {
-      for (const sender of SENDERS) expect(access(kind, sender, "halted", false)).not.toBe("accept");
+      for (const sender of SENDERS)
+        expect(access(kind, sender, "halted", false) === "accept").toBe(gossip.includes(kind));
       const engines = ["requestVote", "vote", "ack", "heartbeat", "heartbeatReply", "timeoutNow"];
       if (engines.includes(kind))
         expect(ACCESS[kind].from.some((each) => each === "stranger" || each === "follower")).toBe(false);

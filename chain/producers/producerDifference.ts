@@ -2,10 +2,10 @@
  * The difference that a change of the producers makes, as data and in words. Commands, nodes and the page all show it from
  * here, for proposals and for the history of a chain.
  */
-import { ENGINE_NAMES, type EngineName } from "../../chain/producers/engineName.ts";
-import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
-import { type Terms, termsOf } from "../../chain/producers/terms.ts";
-import type { Versions } from "../../chain/versions.ts";
+import { ENGINE_NAMES, type EngineName } from "./engineName.ts";
+import type { ProducerEntry, ProducerProposal } from "./producerChange.ts";
+import { type Terms, termsOf } from "./terms.ts";
+import type { Versions } from "../versions.ts";
 
 /** Everything that producers decide about. */
 export interface Governed {

@@ -1,19 +1,21 @@
 /** Reports that nodes give each other of themselves. */
 import { describe, expect, test } from "vitest";
-import { envelopeBytes } from "../../../net/transport/envelope.ts";
-import { networkText } from "../../../src/cli/operate/allNodes.ts";
-import { nodeKeyFromSeed } from "../../../src/directory/keys.ts";
-import { isReport, type NodeReport, NodeReports, REPORTS_FEATURE } from "../../../src/node/health/nodeReports.ts";
+import { networkText } from "../../../../src/cli/operate/allNodes.ts";
+import { nodeKeyFromSeed } from "../../../../src/directory/keys.ts";
+import { type OwnReport, Reports } from "../../../../consensus/replica/gossip/reports.ts";
+import { verifySignature } from "../../../../src/system/signatures.ts";
+import { decoded } from "./delivery.ts";
 
 const NOW = 1_800_000_000_000;
 const KEYS = [1, 2, 3, 4].map((seed) => nodeKeyFromSeed(new Uint8Array(32).fill(seed)));
 
 /** Nodes in a line, of which the last is a follower and those before are producers. Frames arrive at once. */
-function makeLine({ features = [REPORTS_FEATURE] }: { readonly features?: readonly string[] } = {}) {
-  const clock = { ms: 0, isLastLinked: true, firstIsAheadMs: 0 };
-  const sent: { readonly to: string; readonly frame: Uint8Array }[] = [];
+function makeLine({ isLastLinked = true } = {}) {
+  const clock = { ms: 0, firstIsAheadMs: 0 };
+  const sent = [];
+  const faults: string[] = [];
   const keys = KEYS.map(({ publicKey }) => publicKey);
-  const own: Omit<NodeReport, "at">[] = KEYS.map((_, i) => ({
+  const own: OwnReport[] = KEYS.map((_, i) => ({
     name: `n${i}`,
     version: "0.2.0",
     height: i,
@@ -21,31 +23,34 @@ function makeLine({ features = [REPORTS_FEATURE] }: { readonly features?: readon
   }));
   const nodes = KEYS.map(
     (key, i) =>
-      new NodeReports({
+      new Reports({
         chainId: "ab".repeat(32),
-        key,
+        self: key.publicKey,
+        sign: (digest) => key.sign(digest),
+        verify: verifySignature,
         now: () => clock.ms,
         time: () => NOW + clock.ms + (i === 0 ? clock.firstIsAheadMs : 0),
-        own: () => own[i] as Omit<NodeReport, "at">,
-        chainHeight: () => own[i]?.height ?? 0,
-        links: () =>
-          [i - 1, i + 1]
-            .filter((at) => clock.isLastLinked || i + at !== 5)
-            .flatMap((at) => (keys[at] === undefined ? [] : [{ key: keys[at], init: { features } as never }])),
+        chainHeight: () => own[i].height,
         isProducer: (peer) => keys.indexOf(peer) < 3,
+        fault: (peer, what) => void faults.push(`n${keys.indexOf(peer)} ${what}`),
         send: (to, frame) => {
-          sent.push({ to, frame });
-          nodes[keys.indexOf(to)]?.receive(key.publicKey, frame);
+          sent.push(decoded(frame));
+          nodes[keys.indexOf(to)].receive(key.publicKey, decoded(frame));
         },
       }),
   );
+  const link = (i: number): void => {
+    nodes[i].peerUp(keys[i + 1]);
+    nodes[i + 1].peerUp(keys[i]);
+  };
+  for (const i of isLastLinked ? [0, 1, 2] : [0, 1]) link(i);
   const pass = (ms: number): void => {
     for (const until = clock.ms + ms; clock.ms < until;) {
       clock.ms += 1_000;
-      for (const node of nodes) node.tick();
+      for (const [i, node] of nodes.entries()) node.observed(own[i]);
     }
   };
-  return { nodes: nodes as [NodeReports, NodeReports, NodeReports, NodeReports], keys, own, sent, clock, pass };
+  return { nodes, keys, own, sent, faults, clock, pass, link };
 }
 
 test("Every node hears of all producers, and of the followers that are its neighbours", () => {
@@ -55,13 +60,11 @@ test("Every node hears of all producers, and of the followers that are its neigh
   expect(known).toEqual(["- n1 n2 -", "n0 - n2 -", "n0 n1 - n3", "n0 n1 n2 -"]);
 });
 
-test("A new neighbour hears of all producers within a second, and so do they of it", () => {
-  const { nodes, keys, clock, pass } = makeLine();
-  clock.isLastLinked = false;
+test("A new neighbour hears of all producers at once, and its neighbour hears of it", () => {
+  const { nodes, keys, link, pass } = makeLine({ isLastLinked: false });
   pass(3_000);
   expect(nodes[3].all.size).toBe(0);
-  clock.isLastLinked = true;
-  pass(1_000);
+  link(2);
   expect([...nodes[3].all.keys()].toSorted()).toEqual(keys.slice(0, 3).toSorted());
   expect(nodes[2].all.has(keys[3] as string)).toBe(true);
 });
@@ -79,7 +82,7 @@ test("A node whose clock was wrong is heard as soon as its time is right", () =>
 test("A producer that ceases to vote says so within a second, and its word counts only while it reports", () => {
   const { nodes, keys, own, pass, clock } = makeLine();
   pass(1_000);
-  own[2] = { ...(own[2] as NodeReport), notVotingBecause: "recovering" };
+  own[2] = { ...(own[2] as OwnReport), notVotingBecause: "recovering" };
   pass(1_000);
   expect([...nodes[0].notVoting]).toEqual([[keys[2], "recovering"]]);
   clock.ms += 30_000;
@@ -92,8 +95,8 @@ test("A producer that ceases to vote says so within a second, and its word count
 
 test("A name may be of every script, and one that harms a terminal is refused", () => {
   const { nodes, keys, own, pass } = makeLine();
-  own[0] = { ...(own[0] as NodeReport), name: "نود\u200cها" };
-  own[2] = { ...(own[2] as NodeReport), name: "\x1b[2J" };
+  own[0] = { ...(own[0] as OwnReport), name: "نود\u200cها" };
+  own[2] = { ...(own[2] as OwnReport), name: "\x1b[2J" };
   pass(1_000);
   expect(keys.map((key) => nodes[1].all.get(key)?.report.name)).toEqual([
     "نود\u200cها",
@@ -103,38 +106,22 @@ test("A name may be of every script, and one that harms a terminal is refused", 
   ]);
 });
 
-test("A node without the feature gets no report", () => {
-  const { sent, pass } = makeLine({ features: ["rules/1"] });
-  pass(10_000);
-  expect(sent).toEqual([]);
-});
-
-test("No frame of the transport is taken for a report, and none is taken for an envelope", () => {
-  const { sent, pass } = makeLine();
-  pass(1_000);
-  const { frame } = sent[0] as (typeof sent)[number];
-  expect([isReport(frame), envelopeBytes(frame)]).toEqual([true, undefined]);
-  expect(isReport(Uint8Array.of(0, 34, 10, 32))).toBe(false);
-});
-
 describe("A report is not taken", () => {
   function setUp() {
     const line = makeLine();
     line.pass(1_000);
-    const of = (signer: number) =>
-      (line.sent.findLast(({ frame }) => Buffer.from(frame).includes(`"name":"n${signer}"`)) ?? line.sent[0])!.frame;
+    const of = (signer: number) => line.sent.findLast((each) => each.signer === line.keys[signer]);
     const fresh = makeLine();
     fresh.clock.ms = line.clock.ms;
     return { of, fresh, target: fresh.nodes[0], keys: line.keys };
   }
 
   test("if its signature is wrong, and nothing more is read of the neighbour that sent it", () => {
-    const { of, target, keys } = setUp();
-    const wrong = Uint8Array.from(of(1));
-    wrong[wrong.length - 1]! ^= 1;
+    const { of, target, keys, fresh } = setUp();
+    const wrong = { ...of(1), signature: of(2).signature };
     target.receive(keys[1] as string, wrong);
     target.receive(keys[1] as string, of(1));
-    expect(target.all.size).toBe(0);
+    expect([target.all.size, fresh.faults]).toEqual([0, ["n1 badSignature"]]);
     target.receive(keys[2] as string, of(1));
     expect(target.all.size).toBe(1);
   });
@@ -152,15 +139,6 @@ describe("A report is not taken", () => {
     expect(target.all.size).toBe(0);
     target.receive(keys[3] as string, of(3));
     expect(target.all.size).toBe(1);
-  });
-
-  test.each([
-    ["nothing but its first byte", Uint8Array.of(0xff)],
-    ["too long", new Uint8Array(5_000).fill(0xff)],
-  ])("if it is %s", (_, frame) => {
-    const { target, keys } = setUp();
-    target.receive(keys[1] as string, frame);
-    expect(target.all.size).toBe(0);
   });
 });
 

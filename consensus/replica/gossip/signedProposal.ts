@@ -11,13 +11,15 @@ import {
   type ProducerProposal,
   producerProposalMessage,
 } from "../../../chain/producers/producerChange.ts";
-import type { ProposalView, SignedProposal } from "../../api/proposals.ts";
-import type { NodeKey } from "../../directory/keys.ts";
+import type { SignedProposal } from "./messages.ts";
 
 /** Longest time for which a proposal is open, ms. */
 export const LIFETIME_MAX_MS = 90 * 24 * 3_600_000;
 
-export type Signer = Pick<NodeKey, "publicKey" | "sign">;
+export interface Signer {
+  readonly publicKey: string;
+  sign(digest: Uint8Array): Uint8Array;
+}
 export type SignatureJson = SignedProposal["approvals"][number];
 type Opening = Pick<SignedProposal, "proposal" | "proposer" | "openedAt" | "expiresAt">;
 
@@ -87,7 +89,7 @@ export function claimsOf(
 }
 
 /** Whether a proposal can still take effect. */
-export function isLive({ state }: Pick<ProposalView, "state">): boolean {
+export function isLive({ state }: { readonly state: string }): boolean {
   return state === "open" || state === "approved";
 }
 

@@ -3,7 +3,6 @@
  * fixed number of places, for its newest proposals. So nodes come to hold the same in whatever order they hear it, and an old
  * message cannot bring back a proposal that has ended.
  */
-import { z } from "zod";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { isProducer } from "../../../chain/producers/configuration.ts";
@@ -16,15 +15,11 @@ import {
   type ProducerProposal,
 } from "../../../chain/producers/producerChange.ts";
 import {
-  differenceSchema,
-  endSchema,
-  namedKey,
-  type ProposalView,
-  type SignedProposal,
-  signedProposalSchema,
-} from "../../api/proposals.ts";
-import { type AnswerOf, count, hex } from "../../api/schemas.ts";
-import { type Governed, proposedDifference } from "../../application/producerDifference.ts";
+  type Governed,
+  type ProducerDifference,
+  proposedDifference,
+} from "../../../chain/producers/producerDifference.ts";
+import type { SignedProposal } from "./messages.ts";
 import {
   approvalsIn,
   claimsOf,
@@ -42,27 +37,49 @@ export const PLACES_PER_PRODUCER = 8;
 /** Number of proposals for earlier sets that are kept, so that people can see what became of them. */
 export const PAST_KEPT = 20;
 
-export const boardSchema = z.array(
-  z.object({
-    id: hex,
-    signed: signedProposalSchema,
-    /** See {@link positionOf}. */
-    position: z.string(),
-    /** Irreversible height at which the node took the proposal. After a crash, its chain may be lower for a moment. */
-    height: count,
-    /** Hash of the configuration that the proposal brings. */
-    next: hex,
-    /** The set that decides about the proposal, and the number of approvals that it needs. */
-    producers: z.array(namedKey),
-    needed: count,
-    difference: differenceSchema,
-    end: endSchema.optional(),
-    /** True once the chain has left the position. */
-    isPast: z.boolean().optional(),
-  }),
-);
-export type Board = AnswerOf<typeof boardSchema>;
-export type Held = Board[number];
+interface NamedKey {
+  readonly key: string;
+  readonly name: string;
+}
+
+/** What became of a proposal that can no longer be approved. */
+interface End {
+  readonly state: "accepted" | "withdrawn" | "expired" | "replaced" | "refused";
+  /** Why the proposal was replaced or refused. */
+  readonly because?: string;
+  readonly transaction?: { readonly id: string; readonly height: number; readonly byNode: boolean };
+}
+
+/** A proposal as a node holds and stores it. */
+export interface Held {
+  readonly id: string;
+  readonly signed: SignedProposal;
+  /** See {@link positionOf}. */
+  readonly position: string;
+  /** Irreversible height at which the node took the proposal. After a crash, its chain may be lower for a moment. */
+  readonly height: number;
+  /** Hash of the configuration that the proposal brings. */
+  readonly next: string;
+  /** The set that approves the proposal, and the number of approvals that it needs. */
+  readonly producers: readonly NamedKey[];
+  readonly needed: number;
+  readonly difference: ProducerDifference;
+  readonly end?: End;
+  /** True once the chain has left the position. */
+  readonly isPast?: boolean;
+}
+export type Board = readonly Held[];
+
+/** A proposal with its state at some time. `src/api/proposals.ts` describes the members. */
+export interface HeldView extends Omit<End, "state">, Pick<Held, "id" | "needed" | "difference" | "signed"> {
+  readonly state: "open" | "approved" | End["state"];
+  readonly proposer: NamedKey;
+  readonly expiresAt: number;
+  readonly approvedBy: readonly NamedKey[];
+  readonly withdrawnBy: readonly NamedKey[];
+  readonly undecided: readonly NamedKey[];
+  readonly missing: number;
+}
 
 /** The chain after its irreversible block. */
 export interface ChainFacts {
@@ -76,7 +93,7 @@ export interface ChainFacts {
 
 export interface Refusal {
   readonly why: string;
-  /** True if no correct node passes this on. */
+  /** True if no correct node passes this on, unless its stored proposals are damaged. */
   readonly isForged?: boolean;
 }
 
@@ -158,12 +175,12 @@ function byAge(one: Held, other: Held): number {
 export interface AcceptedChange {
   readonly proposal: string;
   readonly approvals: readonly Approval[];
-  readonly transaction: NonNullable<ProposalView["transaction"]>;
+  readonly transaction: NonNullable<End["transaction"]>;
 }
 
 /**
  * Ends the proposals for a position that the chain has left. The board is the same object if there are none.
- * @param accepted finds the changes in the newest blocks; a node that began with a snapshot finds none
+ * @param accepted finds the changes in the blocks that have just become irreversible
  */
 export function settled(
   board: Board,
@@ -188,7 +205,7 @@ export function settled(
 }
 
 /** The end of a proposal for which no transaction was found. */
-function endOf(held: Held, { newest }: ChainFacts, time: number): NonNullable<Held["end"]> {
+function endOf(held: Held, { newest }: ChainFacts, time: number): End {
   const { state } = viewOf(held, time);
   if (state !== "open" && state !== "approved") return { state };
   if (held.next === newest) return { state: "accepted" };
@@ -200,12 +217,12 @@ export function refused(board: Board, id: string, because: string): Board {
   return board.map((held) => (held.id === id && !held.end ? { ...held, end: { state: "refused", because } } : held));
 }
 
-export function viewOf({ id, signed, producers, needed, difference, end }: Held, time: number): ProposalView {
+export function viewOf({ id, signed, producers, needed, difference, end }: Held, time: number): HeldView {
   const among = (list: readonly { readonly producer: string }[]): Held["producers"] =>
     producers.filter(({ key }) => list.some(({ producer }) => producer === key));
   const [approvedBy, withdrawnBy] = [among(approvalsIn(signed)), among(signed.withdrawals)];
   const missing = Math.max(0, needed - approvedBy.length);
-  const stateOf = (): ProposalView["state"] => {
+  const stateOf = (): HeldView["state"] => {
     if (withdrawnBy.some(({ key }) => key === signed.proposer)) return "withdrawn";
     if (time > signed.expiresAt) return "expired";
     return missing === 0 ? "approved" : "open";
@@ -228,4 +245,18 @@ export function viewOf({ id, signed, producers, needed, difference, end }: Held,
 /** An open proposal that has lost its place on the later board. */
 export function displaced(before: Board, after: Board, time: number): Held | undefined {
   return before.find((held) => !after.some(({ id }) => id === held.id) && isLive(viewOf(held, time)));
+}
+
+/**
+ * Orders proposals so that proposers take turns, each with its newest proposal first. Where only the first few are
+ * served, a producer with many proposals then cannot crowd out those of others.
+ */
+export function byTurns<T extends Pick<Held, "signed">>(oldestFirst: readonly T[]): T[] {
+  const counts = new Map<string, number>();
+  const ranked = oldestFirst.toReversed().map((held) => {
+    const turn = counts.get(held.signed.proposer) ?? 0;
+    counts.set(held.signed.proposer, turn + 1);
+    return { held, turn };
+  });
+  return ranked.sort((one, other) => one.turn - other.turn).map(({ held }) => held);
 }

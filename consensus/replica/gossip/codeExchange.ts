@@ -1,0 +1,114 @@
+/**
+ * Packed applications travel between linked nodes (docs/design/network.md, "Code"). A node asks one neighbour after the other for
+ * a file whose hash the chain or an open proposal names. The file is stored as data, and nothing here evaluates it.
+ */
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import type { GossipHost } from "./host.ts";
+import { encodeGossip, type GossipOf } from "./messages.ts";
+
+/** Most files that are fetched at a time, and most received files that stay when nothing names them any more. */
+export const CODE_FILES_MAX = 16;
+/** Time after which another neighbour is asked if one does not answer, ms. */
+const ANSWER_MS = 15_000;
+/** Shortest time between two files that one neighbour gets, ms. */
+const SERVED_EVERY_MS = 2_000;
+
+/** Packed applications on a node's disk, by their hashes. */
+export interface CodeStore {
+  /** Whether a file need not be fetched: it is here, or proved not to be a packed application. */
+  has(code: string): boolean;
+  read(code: string): Uint8Array | undefined;
+  /** Whether the genesis or an irreversible configuration names a file. */
+  wasNamed(code: string): boolean;
+}
+
+export interface CodeHost extends GossipHost {
+  /** Undefined for a built-in application: the node fetches and gives no files. */
+  readonly store: CodeStore | undefined;
+  /** Hashes of the code that is in force, committed or proposed, the most urgent first. */
+  named(): readonly string[];
+  /** Stores a file whose hash was checked. */
+  keep(code: string, file: Uint8Array): void;
+}
+
+export class CodeExchange {
+  readonly #host: CodeHost;
+  readonly #peers = new Set<PeerKey>();
+  /** The request that is not answered yet. There is one at a time. */
+  #asked: { readonly peer: PeerKey; readonly code: string; readonly at: number } | undefined;
+  /** Pairs of hash and neighbour that are left in this round. */
+  #round: { readonly peer: PeerKey; readonly code: string }[] = [];
+  /** Outlives the link, so that a new link earns no further file. */
+  readonly #servedAt = new Map<PeerKey, number>();
+
+  constructor(host: CodeHost) {
+    this.#host = host;
+  }
+
+  /** Number of requests that are left in this round. */
+  get size(): number {
+    return this.#round.length;
+  }
+
+  peerUp(peer: PeerKey): void {
+    this.#peers.add(peer);
+  }
+
+  peerDown(peer: PeerKey): void {
+    this.#peers.delete(peer);
+    this.#round = this.#round.filter((each) => each.peer !== peer);
+    if (this.#asked?.peer === peer) this.#asked = undefined;
+  }
+
+  /** Asks for a missing file, unless an answer is awaited. */
+  tick(): void {
+    const now = this.#host.now();
+    for (const [peer, at] of this.#servedAt) if (now >= at + SERVED_EVERY_MS) this.#servedAt.delete(peer);
+    const asked = this.#asked;
+    if (asked !== undefined && now < asked.at + ANSWER_MS) return;
+    // A silent neighbour is not asked for the other files of this round.
+    this.#round = this.#round.filter(({ peer }) => peer !== asked?.peer);
+    const wanted = this.#wanted();
+    if (this.#round.length === 0)
+      this.#round = [...this.#peers].flatMap((peer) => wanted.map((code) => ({ peer, code })));
+    this.#askNext(wanted);
+  }
+
+  requested(from: PeerKey, { code }: GossipOf<"codeRequest">): void {
+    const file = this.#servedAt.has(from) ? undefined : this.#offered(code);
+    if (file !== undefined) this.#servedAt.set(from, this.#host.now());
+    this.#host.send(from, encodeGossip({ kind: "codeResponse", code, file: file ?? EMPTY_BYTES }));
+  }
+
+  arrived(from: PeerKey, { code, file }: GossipOf<"codeResponse">): void {
+    if (this.#asked?.peer !== from || this.#asked.code !== code)
+      return this.#host.fault(from, "unrequested", `the code ${code}`);
+    if (sha256Hex(file) !== code) {
+      if (file.length > 0) this.#host.fault(from, "refusedMessage", `another file than the code ${code}`);
+      return this.#askNext(this.#wanted());
+    }
+    // The next file waits for the next tick: a Byzantine producer can propose new files without end.
+    this.#asked = undefined;
+    this.#host.keep(code, file);
+  }
+
+  #askNext(wanted: readonly string[]): void {
+    this.#round = this.#round.filter(({ code }) => wanted.includes(code));
+    const next = this.#round.shift();
+    this.#asked = next && { ...next, at: this.#host.now() };
+    if (next !== undefined) this.#host.send(next.peer, encodeGossip({ kind: "codeRequest", code: next.code }));
+  }
+
+  #wanted(): string[] {
+    const { store } = this.#host;
+    return store === undefined ? [] : this.#host.named().filter((code) => !store.has(code));
+  }
+
+  #offered(code: string): Uint8Array | undefined {
+    const { store } = this.#host;
+    if (store?.has(code) !== true) return undefined;
+    return this.#host.named().includes(code) || store.wasNamed(code) ? store.read(code) : undefined;
+  }
+}

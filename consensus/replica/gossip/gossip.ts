@@ -1,0 +1,202 @@
+/**
+ * Joins the gossip protocols to the replica: reports, open proposals and code (docs/design/network.md, "Gossip"). None of them
+ * affects a vote, so they go on in a halted replica, which thus says that it has halted and fetches the code that it lacks.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import { codeOf } from "../../../chain/execution/code.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import { governedUnder, producerEntryOf } from "../../../chain/producers/governed.ts";
+import { PRODUCER_SET_KEY, readProducerSetRecord, setOf } from "../../../chain/producers/producerChange.ts";
+import { isMember, quorumSize, reachesAll } from "../../../chain/producers/producerSets.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import { faultsOf } from "../../bft/rules.ts";
+import type { Engine } from "../../engine.ts";
+import type { Core } from "../core.ts";
+import type { PeerScore } from "../peers/peerScore.ts";
+import type { ProducerWatch } from "../peers/producerWatch.ts";
+import type { Submissions } from "../requests/submissions.ts";
+import { acceptedBy, ChangeSubmitter } from "./changeSubmitter.ts";
+import { CODE_FILES_MAX, CodeExchange } from "./codeExchange.ts";
+import { GOSSIP_TICK_MS, type GossipHost } from "./host.ts";
+import { type Feature, GOSSIP_FEATURES, type GossipMessage } from "./messages.ts";
+import { OpenProposals } from "./openProposals.ts";
+import type { ChainFacts } from "./proposalBoard.ts";
+import { reportedHeight, Reports } from "./reports.ts";
+
+/** The parts of the replica that gossip uses. */
+interface Around {
+  readonly peerScore: PeerScore;
+  readonly transport: Transport;
+  readonly watch: ProducerWatch;
+  readonly submissions: Submissions;
+  readonly engine: () => Engine;
+  readonly isSynced: () => boolean;
+}
+
+/** A protocol knows only the neighbours that list its feature. */
+interface Protocol {
+  peerUp(peer: PeerKey): void;
+  peerDown(peer: PeerKey): void;
+  tick?(): void;
+}
+
+export class Gossip {
+  readonly reports: Reports;
+  readonly proposals: OpenProposals;
+  readonly #code: CodeExchange;
+  readonly #protocols: Readonly<Record<Feature, Protocol>>;
+  readonly #core: Core;
+  readonly #around: Around;
+  readonly #submitter: ChangeSubmitter;
+  /** Features of the neighbours that have any. */
+  readonly #features = new Map<PeerKey, readonly Feature[]>();
+  #tickAt = 0;
+
+  constructor(core: Core, around: Around) {
+    this.#core = core;
+    this.#around = around;
+    this.#submitter = new ChangeSubmitter(core, around.submissions);
+    const { start, effects, ledger, now, time } = core;
+    const { self, verify } = start;
+    const host: GossipHost = {
+      now,
+      // These frames promise nothing, so they do not wait for the step's write.
+      send: (to, { lane, frame }) => effects.add({ kind: "send", to, lane, parts: [frame] }),
+      fault: (peer, what, detail) => around.peerScore.fault(peer, what, detail),
+    };
+    this.reports = new Reports({
+      ...host,
+      chainId: start.genesis.chainId,
+      self,
+      sign: start.sign,
+      verify,
+      time,
+      chainHeight: () => this.#chainHeight(),
+      isProducer: (key) => isMember(ledger.head.setsAfter, key),
+    });
+    this.proposals = new OpenProposals(
+      {
+        ...host,
+        self,
+        verify,
+        time,
+        chain: () => chainFacts(core),
+        canCommit: () => this.#canCommit(),
+        submitter: this.#submitter,
+        keep: (board) => effects.add({ kind: "keepProposals", board }),
+        log: (level, message, fields) => effects.log(level, "node", message, fields),
+      },
+      start.proposals ?? [],
+    );
+    this.#code = new CodeExchange({
+      ...host,
+      store: start.code,
+      named: () => this.#namedCode(),
+      keep: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#namedCode() }),
+    });
+    this.#protocols = { "reports/1": this.reports, "code/1": this.#code, "proposals/1": this.proposals };
+  }
+
+  get deadline(): number {
+    return this.#features.size > 0 || this.proposals.hasCurrent ? this.#tickAt : Number.POSITIVE_INFINITY;
+  }
+
+  get sizes(): Readonly<Record<string, number>> {
+    return { reports: this.reports.size, proposals: this.proposals.size, codeRequests: this.#code.size };
+  }
+
+  peerUp(peer: PeerKey, features: readonly string[]): void {
+    const spoken = GOSSIP_FEATURES.filter((feature) => features.includes(feature));
+    if (spoken.length > 0) this.#features.set(peer, spoken);
+    for (const feature of spoken) this.#protocols[feature].peerUp(peer);
+  }
+
+  peerDown(peer: PeerKey): void {
+    for (const feature of this.#features.get(peer) ?? []) this.#protocols[feature].peerDown(peer);
+    this.#features.delete(peer);
+  }
+
+  speaks(peer: PeerKey, feature: Feature): boolean {
+    return this.#features.get(peer)?.includes(feature) === true;
+  }
+
+  tick(): void {
+    const now = this.#core.now();
+    if (now < this.deadline) return;
+    this.#tickAt = now + GOSSIP_TICK_MS;
+    for (const protocol of Object.values(this.#protocols)) protocol.tick?.();
+  }
+
+  /** Takes a message that the table of access lets in. @param bytes size of its frame */
+  receive(from: PeerKey, message: GossipMessage, bytes: number): void {
+    switch (message.kind) {
+      case "report":
+        return this.reports.receive(from, message);
+      case "codeRequest":
+        return this.#code.requested(from, message);
+      case "codeResponse":
+        return this.#code.arrived(from, message);
+      case "position":
+        return this.proposals.positionTold(from, message.position);
+      case "proposal":
+        return this.proposals.receive(from, message.signed, bytes);
+      default:
+        return message satisfies never;
+    }
+  }
+
+  irreversible(nodes: readonly BlockNode[]): void {
+    if (!this.proposals.hasCurrent) return;
+    this.#submitter.irreversible(nodes);
+    this.proposals.follow(() => acceptedBy(nodes));
+  }
+
+  /** Height of the newest irreversible block that this node has, or that producers have reported. */
+  #chainHeight(): number {
+    const { ledger, kit } = this.#core;
+    const { members, current } = ledger.head.setsAfter;
+    const byzantine = kit().trustsProducers ? 0 : faultsOf(current);
+    return Math.max(ledger.irreversible.height, reportedHeight(this.reports.all, members, byzantine));
+  }
+
+  #namedCode(): string[] {
+    const { ledger, start } = this.#core;
+    const sets = ledger.head.setsAfter;
+    const { waiting } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "head"));
+    const committed = sets.next?.configuration.code ?? waiting?.configuration.code;
+    const named = [codeOf(sets, start.genesis), committed, ...this.proposals.codes()];
+    return [...new Set(named.filter((code) => code !== undefined))].slice(0, CODE_FILES_MAX);
+  }
+
+  /** Whether this node is synced, knows the time, and sees enough voting producers for a commit. */
+  #canCommit(): boolean {
+    const { ledger, start, effects, commonTime } = this.#core;
+    const { transport, watch, engine, isSynced } = this.#around;
+    if (effects.halted !== undefined || commonTime.agreed === undefined || !isSynced()) return false;
+    const { notVoting } = this.reports;
+    const others = watch
+      .states()
+      .filter(({ key, state }) => state === "active" && transport.reaches(key) && !notVoting.has(key));
+    const votes = (key: PeerKey): boolean =>
+      key === start.self ? engine().knowsPromises : others.some((each) => each.key === key);
+    return reachesAll(ledger.head.setsAfter, (set) => quorumSize(start.genesis.engine, set), votes);
+  }
+}
+
+function chainFacts({ start: { genesis, firstProducers = [] }, ledger }: Core): ChainFacts {
+  const { chainId, engine, limits, versions, terms } = genesis;
+  const { height, setsAfter } = ledger.irreversible;
+  const { current, next } = setsAfter;
+  const record = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
+  const { changes, waiting } = record;
+  const rules = { engine, approval: limits.producerApproval, versions, terms };
+  return {
+    chainId,
+    height,
+    base: { ...rules, configuration: current, isUnderWay: next !== undefined, changes, waiting },
+    get governed() {
+      return governedUnder(current, genesis, (key) => producerEntryOf(key, record, { producers: firstProducers }));
+    },
+    newest: (waiting === undefined ? (next?.configuration ?? current) : setOf(waiting)).hash,
+  };
+}

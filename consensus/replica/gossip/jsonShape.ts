@@ -1,0 +1,68 @@
+/** Readers of the JSON in gossip frames. The core has no schema library, and these few shapes are all that it needs. */
+import { fromUtf8 } from "../../../base/bytes.ts";
+
+export interface Shape<T> {
+  /** Returns the value without members that the shape lacks; undefined if the value has another shape. */
+  read(value: unknown): T | undefined;
+  /** Shapes of the members of an object, or of the objects in a list. A test compares them with `proto/`. */
+  readonly members?: Members | undefined;
+  readonly isOptional?: true;
+}
+type Members = Readonly<Record<string, Shape<unknown>>>;
+
+export type Shaped<S> = S extends Shape<infer T> ? T : never;
+type OptionalIn<M> = { [Name in keyof M]: M[Name] extends { readonly isOptional: true } ? Name : never }[keyof M];
+type ObjectOf<M> = { readonly [Name in Exclude<keyof M, OptionalIn<M>>]: Shaped<M[Name]> } & {
+  readonly [Name in OptionalIn<M>]?: Shaped<M[Name]>;
+};
+
+export function integer(min = Number.MIN_SAFE_INTEGER): Shape<number> {
+  return { read: (value) => (Number.isSafeInteger(value) && (value as number) >= min ? (value as number) : undefined) };
+}
+
+export function text(maxLength: number, isValid: (text: string) => boolean = () => true): Shape<string> {
+  return {
+    read: (value) => (typeof value === "string" && value.length <= maxLength && isValid(value) ? value : undefined),
+  };
+}
+
+export function list<T>(element: Shape<T>, maxCount: number): Shape<readonly T[]> {
+  const read = (value: unknown): readonly T[] | undefined => {
+    if (!Array.isArray(value) || value.length > maxCount) return undefined;
+    const elements = value.map((each) => element.read(each));
+    return elements.includes(undefined) ? undefined : (elements as T[]);
+  };
+  return { read, members: element.members };
+}
+
+export function optional<T>(shape: Shape<T>): Shape<T> & { readonly isOptional: true } {
+  return { ...shape, isOptional: true };
+}
+
+/** @param others what becomes of an object that has other members, too */
+export function object<M extends Members>(others: "refused" | "ignored", members: M): Shape<ObjectOf<M>> {
+  const read = (value: unknown): ObjectOf<M> | undefined => {
+    if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;
+    if (others === "refused" && Object.keys(value).some((name) => !Object.hasOwn(members, name))) return undefined;
+    const result: Record<string, unknown> = {};
+    for (const [name, shape] of Object.entries(members)) {
+      const given = (value as Record<string, unknown>)[name];
+      if (given === undefined && shape.isOptional === true) continue;
+      result[name] = shape.read(given);
+      if (result[name] === undefined) return undefined;
+    }
+    return result as ObjectOf<M>;
+  };
+  return { read, members };
+}
+
+/** Reads JSON in UTF-8; undefined for anything else, and for another shape. */
+export function readJson<T>(shape: Shape<T>, bytes: Uint8Array): T | undefined {
+  let value: unknown;
+  try {
+    value = JSON.parse(fromUtf8(bytes) ?? "");
+  } catch {
+    return undefined;
+  }
+  return shape.read(value);
+}

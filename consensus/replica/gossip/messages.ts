@@ -1,0 +1,135 @@
+/**
+ * Gossip messages: first byte, lane, feature, encoder and decoder of each (`proto/gossip.proto`). They go to neighbours
+ * that list the feature, without an envelope. No envelope is long enough to begin with one of these bytes.
+ */
+import { concatBytes, EMPTY_BYTES, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import { HASH_BYTES } from "../../../base/hash.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import { isPrintable } from "../../../base/printable.ts";
+import { PACKED_MAX_BYTES, PRODUCERS_MAX } from "../../../chain/constants.ts";
+import type { Lane } from "../../../net/types.ts";
+import { signedMessage } from "../../messages.ts";
+import { integer, list, object, optional, readJson, type Shaped, text } from "./jsonShape.ts";
+
+export type GossipMessage =
+  /** `content` is JSON in {@link reportShape}. It is read only if its signer's reports are of interest. */
+  | { readonly kind: "report"; readonly signer: PeerKey; readonly content: Uint8Array; readonly signature: Uint8Array }
+  | { readonly kind: "codeRequest"; readonly code: string }
+  /** `file` is empty if the neighbour does not give it. */
+  | { readonly kind: "codeResponse"; readonly code: string; readonly file: Uint8Array }
+  | { readonly kind: "position"; readonly position: string }
+  | { readonly kind: "proposal"; readonly signed: SignedProposal };
+export type GossipOf<Kind extends GossipMessage["kind"]> = Extract<GossipMessage, { kind: Kind }>;
+
+/** The protocols, by the feature that a node lists in its Init if it speaks one. `decode` reads what follows the first byte. */
+export const PROTOCOLS = {
+  "reports/1": { firstByte: 0xff, lane: "urgent", decode: decodeReport },
+  "code/1": { firstByte: 0xfc, lane: "bulk", decode: decodeCode },
+  "proposals/1": { firstByte: 0xf0, lane: "urgent", decode: decodeProposals },
+} as const;
+export type Feature = keyof typeof PROTOCOLS;
+export const GOSSIP_FEATURES = Object.keys(PROTOCOLS) as readonly Feature[];
+
+const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
+  GOSSIP_FEATURES.map((feature) => [PROTOCOLS[feature].firstByte, feature]),
+);
+
+/** Maximum size of a frame with a report. */
+const REPORT_BYTES = 4 * 1024;
+/** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
+export const PROPOSAL_MAX_CHARACTERS = 100_000;
+/** Second byte of the frames about code. */
+const CODE_KINDS = { codeRequest: 0, codeResponse: 1 } as const;
+
+const count = integer(0);
+const hash = text(64, (each) => /^[0-9a-f]{64}$/.test(each));
+const signature = text(86, (each) => /^[\w-]{86}$/.test(each));
+const signatures = list(object("refused", { producer: hash, signature }), PRODUCERS_MAX);
+
+/** Later releases may add members. `proto/gossip.proto` describes each. */
+export const reportShape = object("ignored", {
+  at: count,
+  name: text(64, isPrintable),
+  version: text(32, isPrintable),
+  understands: optional(object("ignored", { rules: count, application: count })),
+  notVotingBecause: optional(text(200, isPrintable)),
+  height: count,
+  snapshot: optional(object("ignored", { height: count, time: count })),
+  disk: optional(object("ignored", { freeBytes: count, totalBytes: count })),
+  clockAheadMs: optional(integer()),
+  application: optional(object("ignored", { version: count, code: hash, installed: list(hash, 16) })),
+  problems: list(text(40, isPrintable), 32),
+});
+export type NodeReport = Shaped<typeof reportShape>;
+
+const signedShape = object("refused", {
+  proposal: text(PROPOSAL_MAX_CHARACTERS),
+  proposer: hash,
+  openedAt: count,
+  expiresAt: count,
+  signature,
+  approvals: signatures,
+  withdrawals: signatures,
+});
+export type SignedProposal = Shaped<typeof signedShape>;
+
+/** A frame has exactly one of these members. */
+export const proposalsShape = object("refused", { position: optional(text(100)), signed: optional(signedShape) });
+
+/** The protocol to which a frame belongs; undefined if the frame is not gossip. */
+export function featureOf(lane: Lane, frame: Uint8Array): Feature | undefined {
+  const feature = BY_FIRST_BYTE.get(frame[0]);
+  return feature !== undefined && PROTOCOLS[feature].lane === lane ? feature : undefined;
+}
+
+/** @returns undefined for a frame that no correct node sends */
+export function decodeGossip(feature: Feature, frame: Uint8Array): GossipMessage | undefined {
+  return PROTOCOLS[feature].decode(frame.subarray(1));
+}
+
+/** A gossip message as it goes over a link. */
+export interface GossipFrame {
+  readonly lane: Lane;
+  readonly frame: Uint8Array;
+}
+
+export function encodeGossip(message: GossipMessage): GossipFrame {
+  switch (message.kind) {
+    case "report":
+      return framed("reports/1", signedMessage.encode({ ...message, attachment: EMPTY_BYTES }));
+    case "codeRequest":
+      return framed("code/1", Uint8Array.of(CODE_KINDS.codeRequest), hexBytes(message.code));
+    case "codeResponse":
+      return framed("code/1", Uint8Array.of(CODE_KINDS.codeResponse), hexBytes(message.code), message.file);
+    case "position":
+      return framed("proposals/1", utf8(JSON.stringify({ position: message.position })));
+    case "proposal":
+      return framed("proposals/1", utf8(JSON.stringify({ signed: message.signed })));
+  }
+}
+
+function framed(feature: Feature, ...parts: readonly Uint8Array[]): GossipFrame {
+  const { firstByte, lane } = PROTOCOLS[feature];
+  return { lane, frame: concatBytes(Uint8Array.of(firstByte), ...parts) };
+}
+
+function decodeReport(bytes: Uint8Array): GossipMessage | undefined {
+  const signed = bytes.length < REPORT_BYTES ? signedMessage.decode(bytes) : undefined;
+  if (signed?.ok !== true) return undefined;
+  const { signer, content, signature } = signed.value;
+  return { kind: "report", signer, content, signature };
+}
+
+function decodeCode(bytes: Uint8Array): GossipMessage | undefined {
+  const file = bytes.subarray(1 + HASH_BYTES);
+  if (bytes.length < 1 + HASH_BYTES || file.length > PACKED_MAX_BYTES) return undefined;
+  const code = toHex(bytes.subarray(1, 1 + HASH_BYTES));
+  if (bytes[0] === CODE_KINDS.codeResponse) return { kind: "codeResponse", code, file };
+  return bytes[0] === CODE_KINDS.codeRequest && file.length === 0 ? { kind: "codeRequest", code } : undefined;
+}
+
+function decodeProposals(bytes: Uint8Array): GossipMessage | undefined {
+  const { position, signed } = readJson(proposalsShape, bytes) ?? {};
+  if (position === undefined) return signed && { kind: "proposal", signed };
+  return signed === undefined ? { kind: "position", position } : undefined;
+}

@@ -1,0 +1,146 @@
+/**
+ * Neighbours tell each other the proposals that they hold (docs/design/network.md, "Proposals"). A node says at which position its
+ * chain is, and gets everything for that position. So a node that was away, or far behind, needs no other repair.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import type { GossipHost } from "./host.ts";
+import { encodeGossip, type SignedProposal } from "./messages.ts";
+import type { Board, Held } from "./proposalBoard.ts";
+
+/** Bytes after which a neighbour gets no more proposals until the next tick. Votes use the same lane. */
+const BYTES_PER_TICK = 64 * 1024;
+/** Bytes after which no more proposals of a neighbour are read until the next tick. It is then asked for all of them again. */
+const READ_BYTES_PER_TICK = 2 * BYTES_PER_TICK;
+/** Time from a change until everything is sent again, because a full lane drops frames, ms. It doubles up to the maximum. */
+const REPEAT_MS = 5_000;
+const REPEAT_MAX_MS = 600_000;
+
+interface Neighbour {
+  /** This node's position, as the neighbour knows it. */
+  told?: string | undefined;
+  /** The neighbour's position. */
+  position?: string;
+  /** Number of signatures that the neighbour has of each proposal, by id. */
+  readonly has: Map<string, number>;
+  /** Proposers whose proposals were sent on this link, the one that has waited longest first. */
+  readonly served: Set<PeerKey>;
+  sentBytes: number;
+  readBytes: number;
+  repeatAt: number;
+  repeatMs: number;
+  /** True if a frame was left unread since the last tick. */
+  hasLost?: boolean;
+  /** True after a forged proposal. Nothing more is read on this link, so a forger costs one check. */
+  isMuted?: boolean;
+}
+
+export class ProposalExchange {
+  readonly #host: GossipHost;
+  readonly #neighbours = new Map<PeerKey, Neighbour>();
+  /** What was last spread. */
+  #spread: { readonly board: Board; readonly position: string } | undefined;
+
+  constructor(host: GossipHost) {
+    this.#host = host;
+  }
+
+  peerUp(peer: PeerKey): void {
+    const repeats = { repeatAt: this.#host.now() + REPEAT_MS, repeatMs: REPEAT_MS };
+    this.#neighbours.set(peer, { has: new Map(), served: new Set(), sentBytes: 0, readBytes: 0, ...repeats });
+  }
+
+  peerDown(peer: PeerKey): void {
+    this.#neighbours.delete(peer);
+  }
+
+  /** Lets each neighbour have further bytes. */
+  tick(): void {
+    const now = this.#host.now();
+    for (const neighbour of this.#neighbours.values()) {
+      const repeats = now >= neighbour.repeatAt;
+      if (repeats) {
+        neighbour.repeatMs = Math.min(REPEAT_MAX_MS, 2 * neighbour.repeatMs);
+        neighbour.repeatAt = now + neighbour.repeatMs;
+        neighbour.has.clear();
+      }
+      // A neighbour that is told the position sends everything again.
+      if (repeats || neighbour.hasLost === true) neighbour.told = undefined;
+      neighbour.hasLost = false;
+      neighbour.sentBytes = 0;
+      neighbour.readBytes = 0;
+    }
+  }
+
+  /** Sends each neighbour what it lacks. */
+  spread(board: Board, position: string): void {
+    const isNews = this.#spread?.board !== board || this.#spread.position !== position;
+    this.#spread = { board, position };
+    const current = board.filter((held) => held.position === position && held.isPast !== true);
+    for (const [key, neighbour] of this.#neighbours) {
+      if (isNews) {
+        neighbour.repeatMs = REPEAT_MS;
+        neighbour.repeatAt = Math.min(neighbour.repeatAt, this.#host.now() + REPEAT_MS);
+      }
+      if (neighbour.told !== position) this.#host.send(key, encodeGossip({ kind: "position", position }));
+      neighbour.told = position;
+      if (neighbour.position === position) this.#sendLacking(key, neighbour, current);
+    }
+  }
+
+  /**
+   * Proposers take turns, each with its newest proposal. Otherwise a Byzantine producer could use up the bytes of every
+   * tick with large proposals, and no other proposal would cross the link.
+   */
+  #sendLacking(key: PeerKey, neighbour: Neighbour, current: Board): void {
+    const { has, served } = neighbour;
+    for (const id of has.keys()) if (!current.some((held) => held.id === id)) has.delete(id);
+    for (const proposer of served)
+      if (!current.some(({ signed }) => signed.proposer === proposer)) served.delete(proposer);
+    while (neighbour.sentBytes < BYTES_PER_TICK) {
+      const lacking = current.filter(({ id, signed }) => has.get(id) !== signatureCount(signed));
+      const order = [...served];
+      const turnOf = ({ signed }: Held): number => order.indexOf(signed.proposer);
+      const next = lacking.toSorted((one, other) => turnOf(other) - turnOf(one)).at(-1);
+      if (next === undefined) return;
+      const { id, signed } = next;
+      const encoded = encodeGossip({ kind: "proposal", signed });
+      neighbour.sentBytes += encoded.frame.length;
+      has.set(id, signatureCount(signed));
+      served.delete(signed.proposer);
+      served.add(signed.proposer);
+      this.#host.send(key, encoded);
+    }
+  }
+
+  positionTold(from: PeerKey, position: string): void {
+    const neighbour = this.#neighbours.get(from);
+    if (neighbour === undefined) return;
+    neighbour.position = position;
+    neighbour.has.clear();
+  }
+
+  /**
+   * Reads a proposal of a neighbour.
+   * @param bytes size of its frame
+   * @param take takes the proposal, and returns it as it is held then
+   */
+  receive(from: PeerKey, signed: SignedProposal, bytes: number, take: () => Held | "forged" | undefined): void {
+    const neighbour = this.#neighbours.get(from);
+    if (neighbour === undefined || neighbour.isMuted === true) return;
+    if (neighbour.readBytes >= READ_BYTES_PER_TICK) {
+      neighbour.hasLost = true;
+      return;
+    }
+    neighbour.readBytes += bytes;
+    const held = take();
+    if (held === "forged") neighbour.isMuted = true;
+    else if (held !== undefined) {
+      // The neighbour may have sent the frame before it got a later one of this node.
+      neighbour.has.set(held.id, Math.max(signatureCount(signed), neighbour.has.get(held.id) ?? 0));
+    }
+  }
+}
+
+function signatureCount({ approvals, withdrawals }: SignedProposal): number {
+  return approvals.length + withdrawals.length;
+}
