@@ -1,6 +1,7 @@
 /** How a command ends when it does not end well. */
 import type { Result } from "../../base/result.ts";
 import type { DirectoryError } from "../directory/directory.ts";
+import { Failure } from "../system/failure.ts";
 
 /** 0 ok, 1 the answer is no, 2 wrong usage, 3 cannot reach or read. */
 export const EXIT = { ok: 0, no: 1, usage: 2, unreachable: 3 } as const;
@@ -14,6 +15,13 @@ export class CliError extends Error {
     super(message);
     this.status = status;
   }
+}
+
+const STATUS_OF_KIND = { refused: EXIT.no, invalid: EXIT.usage, unavailable: EXIT.unreachable } as const;
+
+/** The CliError for a Failure. Other errors stay as they are. */
+export function asCliError(error: unknown): unknown {
+  return error instanceof Failure ? new CliError(STATUS_OF_KIND[error.kind], error.message) : error;
 }
 
 /** Errors of directories that a user fixes on the command line. */

@@ -1,6 +1,7 @@
 /** Parsers for a command's input: numbers, durations, ids, files, standard input. */
 import { readFile } from "node:fs/promises";
 import { buffer } from "node:stream/consumers";
+import { asHex } from "../system/shownText.ts";
 import { whyNotRead } from "../system/systemError.ts";
 import { jsonFault, readText } from "../system/textFile.ts";
 import { CliError, EXIT } from "./error.ts";
@@ -40,11 +41,6 @@ function withUnit(ms: number): string {
 /** The height that a flag names; undefined without the flag. Throws CliError 2. */
 export function heightIn(flag: string, text: string | undefined): number | undefined {
   return text === undefined ? undefined : wholeNumber(flag, text);
-}
-
-/** An id or a key, or the beginning of one, in lower case. Other text stays as it is. */
-export function asHex(text: string): string {
-  return /^[0-9a-f]{8,64}$/i.test(text) ? text.toLowerCase() : text;
 }
 
 /** Reads the whole id of a block or transaction. Throws CliError 2. */

@@ -1,7 +1,7 @@
 /** The command `cairn`: its command line, and how it ends. */
 import { type Command, CommanderError } from "@commander-js/extra-typings";
 import { messageOf } from "../system/systemError.ts";
-import { CliError, EXIT, type ExitStatus } from "./error.ts";
+import { asCliError, CliError, EXIT, type ExitStatus } from "./error.ts";
 import { subcommandFirst } from "./inspect/wordOrder.ts";
 import { makeProgram } from "./program.ts";
 import { endWithOutput, printError } from "./terminal.ts";
@@ -59,7 +59,8 @@ function refuseSynonym(group: string, word = ""): void {
   throw new CliError(EXIT.usage, `there is no cairn kv ${word}; did you mean cairn kv ${SYNONYMS[word]}?`);
 }
 
-function statusOfError(error: unknown): number {
+function statusOfError(thrown: unknown): number {
+  const error = asCliError(thrown);
   if (error instanceof CliError) {
     for (const line of error.message.split("\n")) printError(`cairn: ${line}`);
     return error.status;

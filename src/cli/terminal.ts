@@ -51,11 +51,6 @@ export function fields(entries: readonly (readonly [name: string, value: string]
   return entries.map(([name, value]) => `${name.padEnd(width)}  ${value}`).join("\n");
 }
 
-/** The beginning of an id, long enough to find it again. */
-export function shortId(id: string): string {
-  return id.slice(0, 12);
-}
-
 /** A duration as people read it: 42 s, 3 min 5 s, 2 h 10 min. */
 export function durationText(seconds: number): string {
   const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];

@@ -5,8 +5,8 @@
 import { z } from "zod";
 import { equalBytes } from "../../base/bytes.ts";
 import { err, ok, type Result } from "../../base/result.ts";
-import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { isUsableKey } from "../../chain/block/ed25519.ts";
+import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import {
   type Approval,
@@ -18,8 +18,11 @@ import {
 import { VERSION_MAX } from "../../chain/versions.ts";
 import type { NodeKey } from "../directory/keys.ts";
 import { issueOf } from "../directory/zodIssue.ts";
+import { Failure } from "../system/failure.ts";
 import { verifySignature } from "../system/signatures.ts";
-import { jsonFault } from "../system/textFile.ts";
+import { whyNotRead, whyNotWritten } from "../system/systemError.ts";
+import { jsonFault, readText } from "../system/textFile.ts";
+import { writeWhole } from "../system/wholeFile.ts";
 
 const PROPOSAL_FORMAT = "cairn-producer-proposal-1";
 
@@ -143,4 +146,26 @@ export function merged(one: ProposalFile, other: ProposalFile): ProposalFile | u
 /** Payload of the transaction that makes the change. */
 export function payloadOf({ proposal, approvals }: ProposalFile): Uint8Array {
   return encodeProducerChange({ proposal, approvals });
+}
+
+/** Throws a Failure. */
+export function readProposal(file: string): ProposalFile {
+  let text: string;
+  try {
+    text = readText(file, PROPOSAL_MAX_BYTES);
+  } catch (error) {
+    throw new Failure("unavailable", whyNotRead(file, error));
+  }
+  const parsed = parseProposal(text);
+  if (parsed.ok) return parsed.value;
+  throw new Failure("unavailable", `${file}: ${parsed.error}`);
+}
+
+/** Writes the whole file or nothing: a full disk must not cost the approvals in it. */
+export function writeProposal(file: string, proposal: ProposalFile): void {
+  try {
+    writeWhole(file, proposalText(proposal));
+  } catch (error) {
+    throw new Failure("unavailable", whyNotWritten(file, error));
+  }
 }

@@ -36,3 +36,18 @@ export function timeText(timeMs: number): string {
   const time = new Date(timeMs);
   return Number.isNaN(time.getTime()) ? `${timeMs} ms` : time.toISOString();
 }
+
+/** The beginning of an id, long enough to find it again. */
+export function shortId(id: string): string {
+  return id.slice(0, 12);
+}
+
+/** An id or a key, or the beginning of one, in lower case. Other text stays as it is. */
+export function asHex(text: string): string {
+  return /^[0-9a-f]{8,64}$/i.test(text) ? text.toLowerCase() : text;
+}
+
+/** The name of a node, or the beginning of its key if it has none. */
+export function nameOrKey({ key, name }: { readonly key: string; readonly name: string }): string {
+  return printable(name) || shortId(key);
+}

@@ -3,20 +3,20 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
-import { CliError, EXIT } from "../../src/cli/error.ts";
-import { producersApproveCommand } from "../../src/cli/producers/approve.ts";
-import { parseProposal, proposalText } from "../../src/governance/proposalFile.ts";
-import { unfitProducers } from "../../src/governance/readiness.ts";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
+import { asCliError, CliError, EXIT } from "../../src/cli/error.ts";
+import { producersApproveCommand } from "../../src/cli/producers/approve.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
 import { createNetwork } from "../../src/directory/network.ts";
+import { parseProposal, proposalText } from "../../src/governance/proposalFile.ts";
+import { unfitProducers } from "../../src/governance/readiness.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
-import { FakeNode, NOW, PRODUCER, testGenesis } from "../http/fakeNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
+import { FakeNode, NOW, PRODUCER, testGenesis } from "../http/fakeNode.ts";
 
 const root = scratchDirectory();
 const file = join(root, "proposal.json");
@@ -65,7 +65,8 @@ async function failure(run: () => Promise<unknown>): Promise<CliError> {
   try {
     await run();
   } catch (error) {
-    if (error instanceof CliError) return error;
+    const told = asCliError(error);
+    if (told instanceof CliError) return told;
     throw error;
   }
   throw new Error("it did not fail");

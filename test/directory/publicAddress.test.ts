@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
-import { proposedSet } from "../../src/cli/producers/proposedSet.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
 import { addressFault } from "../../src/directory/publicAddress.ts";
+import { proposedSet } from "../../src/governance/proposedSet.ts";
 
 const setOf = (...addresses: string[]) =>
   addresses.map((address, i) => ({

@@ -15,13 +15,13 @@ import { makeRestoredNode } from "../../directory/restoredNode.ts";
 import { ExportError, readExport } from "../../inspect/exportChain.ts";
 import { type Counts, FaultFound, faultText } from "../../inspect/report.ts";
 import { StorageError } from "../../storage/types.ts";
-import { printable, timeText } from "../../system/shownText.ts";
+import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { whyNotRead, whyNotWritten } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { nameOfInput } from "../input.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
 import { applicationOfChain, chosenApplication } from "../setup/project.ts";
-import { colour, fields, printError, printJson, printResult, shortId } from "../terminal.ts";
+import { colour, fields, printError, printJson, printResult } from "../terminal.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 
 type VerifyFlags = Pick<InitFlags, "genesis" | "trust" | "application" | "json">;

@@ -1,27 +1,22 @@
 /** `cairn pack` and `cairn code`: make a packed application, fetch it from a node, and install it in a node's directory. */
 import { existsSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { resolve } from "node:path";
 import { loadPacked } from "../../application/loading/loadApplication.ts";
+import { packApplication } from "../../application/loading/packApplication.ts";
 import { decodePacked, isPackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
 import { ClientError } from "../../client/index.ts";
 import { isObject, isText } from "../../client/shape.ts";
-import { codeFile, findCode, writeCode } from "../../directory/codeFiles.ts";
-import { NODE_FILES } from "../../directory/directory.ts";
-import { readGenesisFile } from "../../directory/genesisFile.ts";
+import { codeFile, findCode } from "../../directory/codeFiles.ts";
+import { installCode, onceArrived } from "../../governance/consent.ts";
+import { asHex } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { asHex } from "../input.ts";
 import { chosenApplication } from "../setup/project.ts";
 import { fields, printResult } from "../terminal.ts";
-import { packApplication } from "../../application/loading/packApplication.ts";
 
 const HASH = /^[0-9a-f]{64}$/;
-/** Time in which a running node fetches the file of a new proposal, ms. */
-const ARRIVES_WITHIN_MS = 5_000;
-const LOOK_EVERY_MS = 100;
 
 interface OutFlags {
   readonly out?: string;
@@ -73,18 +68,6 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
   return printResult(flags, factsOf(file, packed), () => text);
 }
 
-/** Gives the operator's consent to a packed application. Throws CliError. */
-export function installCode(dir: string, packed: Packed): void {
-  const { name } = orThrow(readGenesisFile(join(dir, NODE_FILES.genesis))).application;
-  if (packed.name !== name)
-    throw new CliError(EXIT.usage, `the file has the application ${packed.name}, and the chain of ${dir} has ${name}`);
-  try {
-    writeCode(dir, "installed", packed);
-  } catch (error) {
-    throw new CliError(EXIT.unreachable, whyNotWritten(codeFile(dir, "installed", packed.code), error));
-  }
-}
-
 /** Fetches a file from a node, and checks its hash. Throws CliError. */
 export async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
   const hasText = (value: unknown): value is { text: string } => isObject(value) && isText(value["text"]);
@@ -104,14 +87,6 @@ export async function fetchCode(code: string, flags: ClientFlags): Promise<Packe
     EXIT.no,
     `the node has sent a file that does not have the hash ${code}; ask another node with --url`,
   );
-}
-
-/** Looks for a file until a node has had the time to fetch it. Undefined if the file has not arrived by then. */
-export async function onceArrived<T>(look: () => T | undefined | Promise<T | undefined>): Promise<T | undefined> {
-  for (const until = Date.now() + ARRIVES_WITHIN_MS; ; await sleep(LOOK_EVERY_MS)) {
-    const found = await look();
-    if (found !== undefined || Date.now() >= until) return found;
-  }
 }
 
 function writePacked(file: string, { bytes }: Packed): string {

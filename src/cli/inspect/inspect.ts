@@ -1,9 +1,10 @@
 /** The subcommands of `cairn inspect`. Each reads its arguments before it opens the node or the directory. */
 import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
+import type { Source } from "../../inspect/source/source.ts";
 import { StorageError } from "../../storage/types.ts";
+import { asHex } from "../../system/shownText.ts";
 import { cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { asHex } from "../input.ts";
 import { inspectBlock, inspectBlocks } from "./inspectBlocks.ts";
 import { type ExportFlags, inspectExport } from "./inspectExport.ts";
 import { checkFlags, type InspectFlags, type KeyFlags, type RangeFlags } from "./inspectFlags.ts";
@@ -11,7 +12,6 @@ import { inspectForks } from "./inspectForks.ts";
 import { inspectLost } from "./inspectLost.ts";
 import { inspectProof, type ProofKind } from "./inspectProof.ts";
 import { inspectCertificates, inspectEvidence, inspectVotes } from "./inspectRecords.ts";
-import type { Source } from "../../inspect/source/source.ts";
 import { inspectHistory } from "./inspectState.ts";
 import { inspectSummary } from "./inspectSummary.ts";
 import { digitsOf, inspectTransactions, inspectTx, type SearchFlags } from "./inspectTransactions.ts";

@@ -4,14 +4,14 @@ import type { BlockAnswer } from "../../api/blocks.ts";
 import type { SignersAnswer } from "../../api/history.ts";
 import { signersOf } from "../../http/history/producerHistory.ts";
 import { missingBlocks, missingReceipts } from "../../inspect/source/gaps.ts";
-import { printable, timeText } from "../../system/shownText.ts";
+import type { Source } from "../../inspect/source/source.ts";
+import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { fields, shortId, table } from "../terminal.ts";
+import { fields, table } from "../terminal.ts";
 import { incomplete, noSuchBlock } from "./gaps.ts";
 import { type InspectFlags, type RangeFlags, rangeIn, showResult } from "./inspectFlags.ts";
 import { showLostBlock } from "./inspectLost.ts";
 import { namesIn } from "./inspectNames.ts";
-import type { Source } from "../../inspect/source/source.ts";
 import { doesText } from "./inspectTransactions.ts";
 
 export async function inspectBlocks(source: Source, flags: RangeFlags): Promise<ExitStatus> {

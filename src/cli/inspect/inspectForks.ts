@@ -1,12 +1,12 @@
 /** `cairn inspect WHERE forks`. */
 import type { ForkView } from "../../api/chain.ts";
-import { printable } from "../../system/shownText.ts";
+import type { Source } from "../../inspect/source/source.ts";
+import { printable, shortId } from "../../system/shownText.ts";
 import type { ExitStatus } from "../error.ts";
+import { colour } from "../terminal.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { lostText, lostWithOutcomes } from "./inspectLost.ts";
 import { type NameOf, namesIn } from "./inspectNames.ts";
-import type { Source } from "../../inspect/source/source.ts";
-import { colour, shortId } from "../terminal.ts";
 
 export async function inspectForks(source: Source, flags: InspectFlags): Promise<ExitStatus> {
   const root = await source.forks();

@@ -2,12 +2,12 @@
 import type { LostBlock } from "../../api/chain.ts";
 import type { LostBlockAnswer } from "../../api/history.ts";
 import { outcomeText, whyLostText } from "../../client/lostBlockText.ts";
-import { printable, timeText } from "../../system/shownText.ts";
+import type { Source } from "../../inspect/source/source.ts";
+import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { colour, fields, shortId, table } from "../terminal.ts";
+import { colour, fields, table } from "../terminal.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { type NameOf, namesIn } from "./inspectNames.ts";
-import type { Source } from "../../inspect/source/source.ts";
 import { doesText } from "./inspectTransactions.ts";
 
 /** Number of transactions that the list of all lost blocks prints for each. */

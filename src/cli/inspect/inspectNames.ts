@@ -1,7 +1,6 @@
 /** Names of present and former producers, as `cairn inspect` prints them. */
 import type { ProducerHistoryAnswer } from "../../api/history.ts";
-import { printable } from "../../system/shownText.ts";
-import { shortId } from "../terminal.ts";
+import { printable, shortId } from "../../system/shownText.ts";
 
 export type NameOf = (key: string) => string;
 

@@ -19,12 +19,12 @@ import { transactionContentJson } from "../../http/json/blockJson.ts";
 import { type EntryChange, followEntry } from "../../inspect/entryHistory.ts";
 import { missingHistory } from "../../inspect/source/gaps.ts";
 import { type Range, searchRange } from "../../inspect/source/search.ts";
-import { bytesJson } from "../../kv/kvJson.ts";
-import { printable, timeText } from "../../system/shownText.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { shortId, table } from "../terminal.ts";
-import { type InspectFlags, type KeyFlags, type RangeFlags, rangeIn } from "./inspectFlags.ts";
 import type { Source } from "../../inspect/source/source.ts";
+import { bytesJson } from "../../kv/kvJson.ts";
+import { printable, shortId, timeText } from "../../system/shownText.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { table } from "../terminal.ts";
+import { type InspectFlags, type KeyFlags, type RangeFlags, rangeIn } from "./inspectFlags.ts";
 import { showCovered, showSearch, transactionsTable } from "./inspectTransactions.ts";
 
 /** A key of the built-in application, or an entry of a collection. */

@@ -1,10 +1,10 @@
 /** `cairn inspect WHERE summary`. */
 import { differenceLines } from "../../../chain/producers/producerDifference.ts";
-import { printable, timeText } from "../../system/shownText.ts";
-import { EXIT, type ExitStatus } from "../error.ts";
-import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import type { Source, Summary } from "../../inspect/source/source.ts";
-import { fields, shortId } from "../terminal.ts";
+import { printable, shortId, timeText } from "../../system/shownText.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
+import { fields } from "../terminal.ts";
+import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { voteRecordLine } from "./voteRecord.ts";
 
 export async function inspectSummary(source: Source, flags: InspectFlags): Promise<ExitStatus> {

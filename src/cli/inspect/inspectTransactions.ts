@@ -12,13 +12,12 @@ import {
   uncommittedOf,
   type Wanted,
 } from "../../inspect/source/search.ts";
-import { printable, timeText } from "../../system/shownText.ts";
+import type { Source } from "../../inspect/source/source.ts";
+import { asHex, printable, shortId, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { asHex } from "../input.ts";
-import { colour, fields, shortId, table } from "../terminal.ts";
+import { colour, fields, table } from "../terminal.ts";
 import { incomplete } from "./gaps.ts";
 import { type InspectFlags, type RangeFlags, rangeIn, showResult } from "./inspectFlags.ts";
-import type { Source } from "../../inspect/source/source.ts";
 
 type Content = NonNullable<TransactionAnswer["transaction"]>;
 const DOES_LENGTH = 100;

@@ -3,8 +3,8 @@ import type { BlockRef } from "../../../chain/block/header.ts";
 import type { EngineRecord } from "../../../consensus/engineChange.ts";
 import type { VoteRecord } from "../../inspect/chainDirectory.ts";
 import type { VoteRecordJson } from "../../inspect/source/voteRecordJson.ts";
-import { printable } from "../../system/shownText.ts";
-import { colour, fields, shortId } from "../terminal.ts";
+import { printable, shortId } from "../../system/shownText.ts";
+import { colour, fields } from "../terminal.ts";
 
 /** A summary in one line. */
 export function voteRecordLine(vote: VoteRecordJson): string {

@@ -4,35 +4,37 @@ import type { ProducerProposal } from "../../../chain/producers/producerChange.t
 import type { ProposalView } from "../../api/proposals.ts";
 import type { NodeKey } from "../../directory/keys.ts";
 import type { Asked } from "../../governance/checks.ts";
+import { withConsent, withdrawConsent } from "../../governance/consent.ts";
 import { engineOf, factsOf, toleranceText } from "../../governance/engine.ts";
+import { approved, readProposal, writeProposal } from "../../governance/proposalFile.ts";
+import { findProposal, isProposalId, publish } from "../../governance/published.ts";
+import { keyFor } from "../../governance/signer.ts";
 import {
   approvalsIn,
   isLive,
   withApprovals,
   withWithdrawal,
 } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { shortId } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { print, printError, printResult, shortId } from "../terminal.ts";
+import { print, printError, printResult } from "../terminal.ts";
 import { ask, checkProposal, tryUpgrade } from "./checks.ts";
 import { fileDifference, wholeProposalText } from "./fileDifference.ts";
 import { awaitSubmitted } from "./outcome.ts";
-import { askingOwnNode, keyFor } from "./ownNode.ts";
-import { approved } from "../../governance/proposalFile.ts";
-import { readProposal, writeProposal } from "./proposalFile.ts";
-import { findProposal, isProposalId, proposalsAt, publish } from "./published.ts";
+import { askingOwnNode } from "./ownNode.ts";
 import {
   approvalLines,
-  confirmSigning,
+  consentSteps,
   differenceAt,
   differenceText,
   headline,
   indented,
   showBeforeSigning,
 } from "./shownProposals.ts";
-import { type CodeFlags, takeConsentBack, withConsent } from "../code/proposedCode.ts";
 
-export interface ApproveFlags extends ClientFlags, CodeFlags {
+export interface ApproveFlags extends ClientFlags {
+  readonly application?: string;
   readonly out?: string;
   readonly force?: boolean;
   readonly yes?: boolean;
@@ -55,7 +57,7 @@ async function find(id: string, dir: string, flags: ClientFlags): Promise<Found>
   const client = clientOf(flags);
   const { chainId } = await answerOf(client.status());
   const key = keyFor(dir, chainId);
-  const found = await findProposal(client, chainId, id);
+  const found = await answerOf(findProposal(client, chainId, id));
   return { asked: await ask(flags), key, ...found };
 }
 
@@ -75,11 +77,10 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   const { client, status, now } = asked;
   const { json } = flags;
   if (json !== true && (isLive(view) || view.state === "accepted")) print(headline(view));
-  const confirm = (): Promise<void> => confirmSigning([dir], flags);
+  const steps = consentSteps([dir], flags);
   if (view.state === "approved" || view.state === "accepted") {
     // The chain needs no further approval, but this node still needs its operator's consent to the code.
-    if (proposal.code !== undefined)
-      await withConsent(proposal, [dir], flags, { check: () => Promise.resolve(), confirm });
+    if (proposal.code !== undefined) await withConsent(proposal, [dir], { ...steps, check: () => Promise.resolve() });
     return awaitSubmitted({ asked, proposal, told: { difference: view.difference }, json }, view);
   }
   requireSay(found, dir);
@@ -90,9 +91,9 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   const difference = differenceAt(now, status.consensus.engine, proposal);
   showBeforeSigning(differenceText(difference, proposal.expiresAt, view.expiresAt), flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);
-  const told = { ...(await withConsent(proposal, [dir], flags, { check, confirm })), difference };
+  const told = { ...(await withConsent(proposal, [dir], { ...steps, check })), difference };
   const { approvals } = approved({ chainId: status.chainId, proposal, approvals: [] }, key);
-  const after = await publish(client, withApprovals(view.signed, approvals));
+  const after = await answerOf(publish(client, withApprovals(view.signed, approvals)));
   if (after.state !== "open") return awaitSubmitted({ asked, proposal, told, json }, after);
   const content = { status: "approvals missing", ...tallyOf(after), ...told };
   return printResult(flags, content, () => `approved; ${headline(after)}\n${indented(approvalLines(after))}`);
@@ -112,9 +113,9 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   showBeforeSigning(difference ? differenceText(difference, proposal.expiresAt) : wholeProposalText(proposal), flags);
   const engine = engineOf(proposal);
   if (engine !== undefined) printError(`cairn: ${toleranceText(proposal.producers, engine)}`);
-  const tried = await withConsent(proposal, [dir], flags, {
+  const tried = await withConsent(proposal, [dir], {
+    ...consentSteps([dir], flags),
     check: () => tryUpgrade(proposal, dir, flags),
-    confirm: () => confirmSigning([dir], flags),
   });
   const signed = approved(read, key);
   const out = flags.out ?? file;
@@ -140,9 +141,9 @@ export async function producersWithdrawCommand(id: string, dir: string, given: C
   }
   if (view.state !== "withdrawn") requireSay(found, dir);
   const withdrawal = withWithdrawal(asked.status.chainId, view.signed, key);
-  const after = view.state === "withdrawn" ? view : await publish(asked.client, withdrawal);
+  const after = view.state === "withdrawn" ? view : await answerOf(publish(asked.client, withdrawal));
   if (after.state === "accepted") throw new CliError(EXIT.no, `too late: ${headline(after)}`);
-  if (proposal.code !== undefined && !(await isNeeded(proposal.code, found))) takeConsentBack(dir, proposal.code);
+  if (proposal.code !== undefined) await answerOf(withdrawConsent(dir, key.publicKey, proposal.code, asked));
   const until = proposal.expiresAt === undefined ? "the producers change" : "it expires or the producers change";
   const caveat =
     view.state === "approved"
@@ -152,20 +153,10 @@ export async function producersWithdrawCommand(id: string, dir: string, given: C
   return printResult(flags, { status: after.state, ...tallyOf(after) }, () => `${own}${headline(after)}\n${caveat}`);
 }
 
-/** Whether the chain has decided on this code, or the key has approved it in a proposal that can still take effect. */
-async function isNeeded(code: string, { asked: { client, now }, key }: Found): Promise<boolean> {
-  if ([now, now.waiting, now.change].some((each) => each?.terms?.code === code)) return true;
-  const { proposals = [] } = (await proposalsAt(client)) ?? {};
-  return proposals.some(
-    (view) =>
-      isLive(view) && view.difference.code?.to === code && view.approvedBy.some((each) => each.key === key.publicKey),
-  );
-}
-
 export async function producersSaveCommand(id: string, file: string, flags: ClientFlags): Promise<ExitStatus> {
   const client = clientOf(flags);
   const { chainId } = await answerOf(client.status());
-  const { view, proposal } = await findProposal(client, chainId, id);
+  const { view, proposal } = await answerOf(findProposal(client, chainId, id));
   if (!isLive(view)) throw new CliError(EXIT.no, headline(view));
   if (existsSync(file)) throw new CliError(EXIT.usage, `${file} exists already; name another file`);
   writeProposal(file, { chainId, proposal, approvals: approvalsIn(view.signed) });

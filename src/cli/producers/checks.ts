@@ -6,12 +6,13 @@ import { type Asked, concernsOf } from "../../governance/checks.ts";
 import { closingConcerns } from "../../governance/closing.ts";
 import { type Concern, type CutOff, forbids, type Tried } from "../../governance/concern.ts";
 import { type EngineFacts, factsOf } from "../../governance/engine.ts";
+import { keyFor } from "../../governance/signer.ts";
 import { type NamedClient, trialConcerns } from "../../governance/trials.ts";
 import { answerOf, type ClientFlags, clientOf, cliErrorOf, urlsOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
 import { colour, print, printError, printJson } from "../terminal.ts";
 import { type ConcernWords, type Subject, wordsFor } from "./concernWords.ts";
-import { interfaceOf, keyFor } from "./ownNode.ts";
+import { interfaceOf } from "./ownNode.ts";
 
 /** Facts about a proposal, as fields of the printed JSON. */
 export interface Told extends EngineFacts {

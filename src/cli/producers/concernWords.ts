@@ -1,10 +1,10 @@
 /** The words in which commands tell the concerns of a proposal. */
-import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { ENGINE_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import type { Concern, Tried } from "../../governance/concern.ts";
 import { factsOf, toleranceText } from "../../governance/engine.ts";
-import { printable } from "../../system/shownText.ts";
-import { shortId, table } from "../terminal.ts";
+import { nameOrKey, printable, shortId } from "../../system/shownText.ts";
+import { table } from "../terminal.ts";
 
 export interface ConcernWords {
   /** The error if the concern forbids the proposal. */
@@ -65,7 +65,7 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
         refusal: `the proposed code has version ${concern.version}, and version ${concern.inForce} is in force`,
       };
     case "CODE_NOT_INSTALLED": {
-      const names = concern.producers.map(nameOf).join(", ");
+      const names = concern.producers.map(nameOrKey).join(", ");
       return warning(
         `these producers stop at the change unless they approve or run cairn code install first: ${names}`,
       );
@@ -105,7 +105,7 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
       return unsafe(concern.faults, "Create the node again with a new key (cairn join), and propose that key;");
     case "PRIVATE_NEEDS_RULES": {
       const why = `the chain has version ${concern.rules} of the rules, and a private chain needs version ${TERMS_RULES}`;
-      const names = concern.outdated.map((each) => `${nameOf(each)} (${each.role})`);
+      const names = concern.outdated.map((each) => `${nameOrKey(each)} (${each.role})`);
       const outdated =
         names.length > 0
           ? `These nodes run a release before 0.3.0, which cannot refuse outsiders: ${names.join(", ")}`
@@ -133,10 +133,6 @@ function unsafe(
 
 function warning(text: string): ConcernWords {
   return { warnings: [`cairn: ${text}`] };
-}
-
-function nameOf({ key, name }: Pick<ProducerEntry, "key" | "name">): string {
-  return printable(name) || shortId(key);
 }
 
 /** Names what the nodes try for a proposal. */

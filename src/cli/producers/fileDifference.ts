@@ -8,12 +8,13 @@ import { type ProducerDifference, proposedDifference } from "../../../chain/prod
 import { ClientError } from "../../client/index.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { engineOf } from "../../governance/engine.ts";
+import { genesisIn } from "../../governance/signer.ts";
 import { governedBy } from "../../node/proposals/pastChanges.ts";
 import { StorageError } from "../../storage/types.ts";
-import { timeText } from "../../system/shownText.ts";
+import { shortId, timeText } from "../../system/shownText.ts";
 import { type ClientFlags, clientOf } from "../client.ts";
-import { colour, printError, shortId, table } from "../terminal.ts";
-import { genesisIn, interfaceOf } from "./ownNode.ts";
+import { colour, printError, table } from "../terminal.ts";
+import { interfaceOf } from "./ownNode.ts";
 import { differenceAt, entryCells } from "./shownProposals.ts";
 
 const ANSWER_MS = 2_500;

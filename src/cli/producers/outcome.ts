@@ -10,14 +10,16 @@ import type { Producers } from "../../client/answers.ts";
 import { type CairnClient, ClientError, type Outcome, type PreparedTransaction } from "../../client/index.ts";
 import type { NodeKey } from "../../directory/keys.ts";
 import type { Asked } from "../../governance/checks.ts";
+import { skippedText } from "../../governance/draft.ts";
+import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
+import { isProposals, proposalsAt, submittedByNodes } from "../../governance/published.ts";
+import { shortId } from "../../system/shownText.ts";
 import { answerOf, cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { explaining } from "../operate/operator.ts";
-import { colour, print, printError, printJson, printResult, shortId } from "../terminal.ts";
+import { colour, print, printError, printJson, printResult } from "../terminal.ts";
 import type { Told } from "./checks.ts";
-import { skippedText, waitingText } from "./producers.ts";
-import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
-import { isProposals, proposalsAt, submittedByNodes } from "./published.ts";
+import { waitingText } from "./producers.ts";
 import { stateText } from "./shownProposals.ts";
 
 /** Longest wait for the end of a change, which takes a few blocks unless the network commits nothing. */
@@ -46,7 +48,7 @@ export async function submit(change: Approved, file: ProposalFile, author: NodeK
   const code = typeof receipt === "object" && !receipt.ok ? (receipt.code ?? "") : undefined;
   if (outcome.status === "irreversible" && code === undefined) return awaitEffect(change, outcome);
   // Another operator may have given the last approval in the meantime.
-  const faster = submittedByNodes(await proposalsAt(client), file.proposal);
+  const faster = submittedByNodes(await answerOf(proposalsAt(client)), file.proposal);
   if (faster !== undefined) return awaitSubmitted(change, faster);
   if (outcome.status !== "irreversible") {
     const why = "message" in outcome ? `: ${outcome.message} (${outcome.code})` : "";

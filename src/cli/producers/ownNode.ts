@@ -1,28 +1,12 @@
-/** The key of a node's directory, and the node that runs on it. */
-import { join } from "node:path";
+/** Finds the node that runs on a directory. */
 import { ClientError } from "../../client/index.ts";
 import { loadConfig } from "../../directory/config.ts";
-import { NODE_FILES } from "../../directory/directory.ts";
-import { type GenesisFile, readGenesisFile } from "../../directory/genesisFile.ts";
-import { type NodeKey, readNodeKey } from "../../directory/keys.ts";
 import { RIGHTS } from "../../directory/settings.ts";
+import { genesisIn } from "../../governance/signer.ts";
 import { type ClientFlags, clientOf, urlsOf } from "../client.ts";
-import { CliError, EXIT, orThrow } from "../error.ts";
 
 /** A node on this machine answers sooner, if it runs. */
 const ANSWER_MS = 2_500;
-
-export function genesisIn(dir: string): GenesisFile {
-  return orThrow(readGenesisFile(join(dir, NODE_FILES.genesis)));
-}
-
-/** The key of a node's directory. Throws CliError if the node is of another chain. */
-export function keyFor(dir: string, chainId: string): NodeKey {
-  const { chainId: own } = genesisIn(dir);
-  if (own !== chainId)
-    throw new CliError(EXIT.usage, `${dir} is of chain ${own}, the proposal is for chain ${chainId}`);
-  return orThrow(readNodeKey(join(dir, NODE_FILES.key)));
-}
 
 /** URL of the node of a directory, and its token with the most rights; undefined if its settings cannot be read. */
 export function interfaceOf(dir: string): { readonly url: string; readonly token: string | undefined } | undefined {

@@ -1,46 +1,52 @@
 /** `cairn producers propose`: publishes a proposal, hands in the approvals of files, and submits a change that has enough. */
 import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import type { Proposals, ProposalView } from "../../api/proposals.ts";
+import type { ProposalView } from "../../api/proposals.ts";
 import type { NodeKey } from "../../directory/keys.ts";
-import type { Asked } from "../../governance/checks.ts";
+import { isDispensable, type Known, liveEntryOf, type NamedFile, proposalOf } from "../../governance/assembly.ts";
+import { withConsent } from "../../governance/consent.ts";
+import { draftOf, namesChange, requireChange, type Wanted } from "../../governance/draft.ts";
+import {
+  approved,
+  merged,
+  type ProposalFile,
+  readProposal,
+  tally,
+  writeProposal,
+} from "../../governance/proposalFile.ts";
+import { entriesOf, proposalsAt, publish, submittedByNodes } from "../../governance/published.ts";
+import { keyFor } from "../../governance/signer.ts";
 import {
   approvalsIn,
-  encodedProposal,
+  LIFETIME_MAX_MS,
   opened,
-  proposalIn,
   withApprovals,
 } from "../../../consensus/replica/gossip/signedProposal.ts";
-import { printable, timeText } from "../../system/shownText.ts";
-import type { ClientFlags } from "../client.ts";
+import { Failure } from "../../system/failure.ts";
+import { printable, shortId, timeText } from "../../system/shownText.ts";
+import { answerOf, type ClientFlags } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { colour, print, printError, printResult, shortId } from "../terminal.ts";
+import { durationMs } from "../input.ts";
+import { colour, print, printError, printResult } from "../terminal.ts";
 import { ask, checkProposal, requireClosable } from "./checks.ts";
-import { type DraftFlags, draftOf, lifetimeOf, namesChange, requireChange } from "./draft.ts";
 import { type Approved, awaitSubmitted, submit } from "./outcome.ts";
-import { askingOwnNode, keyFor } from "./ownNode.ts";
+import { askingOwnNode } from "./ownNode.ts";
 import { changeText } from "./producers.ts";
-import { approved, merged, type ProposalFile, tally } from "../../governance/proposalFile.ts";
-import { DEFAULT_FILE, readProposal, writeProposal } from "./proposalFile.ts";
-import { entriesOf, proposalsAt, publish, submittedByNodes } from "./published.ts";
-import { confirmSigning, differenceAt, differenceText, headline, showBeforeSigning } from "./shownProposals.ts";
-import { withConsent } from "../code/proposedCode.ts";
+import { consentSteps, differenceAt, differenceText, headline, showBeforeSigning } from "./shownProposals.ts";
 
-export interface ProposeFlags extends ClientFlags, DraftFlags {
+/** Name of the file if the user gives none. */
+const DEFAULT_FILE = "proposal.json";
+
+export interface ProposeFlags extends ClientFlags, Wanted {
+  readonly expires?: string;
   readonly approve?: readonly string[];
   readonly out?: string;
   readonly yes?: boolean;
 }
 
-/** The node that is asked, with its proposals; they are undefined if it runs an earlier release. */
-interface Known extends Asked {
-  readonly listed: Proposals | undefined;
-  /** The node's time, ms since the epoch. */
-  readonly time: number;
-}
-
-interface NamedFile extends ProposalFile {
-  readonly name: string;
+/** Time for which a proposal is open, ms. Throws CliError 2. */
+export function lifetimeOf({ expires = "14d" }: Pick<ProposeFlags, "expires">): number {
+  return durationMs("--expires", expires, { minMs: 1_000, maxMs: LIFETIME_MAX_MS });
 }
 
 export async function producersProposeCommand(dirs: readonly string[], given: ProposeFlags): Promise<ExitStatus> {
@@ -49,7 +55,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const flags = await askingOwnNode(dirs, named === undefined ? given : { ...given, url: named });
   const asked = await ask(flags);
   const { client, status, now } = asked;
-  const listed = await proposalsAt(client);
+  const listed = await answerOf(proposalsAt(client));
   const known = { ...asked, listed, time: listed?.time ?? Date.now() };
   const files = (flags.approve ?? []).map((name) => ({ name, ...readProposal(name) }));
   const late = namesChange(flags) ? undefined : await reportIfSubmitted(files, known, flags);
@@ -60,7 +66,8 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   }
   const keys = dirs.map((dir) => keyFor(dir, status.chainId));
   if (flags.private === true) await requireClosable(now, flags);
-  const unsigned = proposalOf(files, known, keys, flags);
+  const draft = namesChange(flags) ? draftOf(known, flags, known.time + lifetimeOf(flags)) : undefined;
+  const unsigned = proposalOf(files, known, keys, draft);
   const { proposal } = unsigned;
   requireChange(proposal, now, flags);
   const entry = liveEntryOf(proposal, known, keys);
@@ -69,9 +76,9 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   // A user who has typed the change is not asked about it.
   const asking = { ...flags, yes: flags.yes === true || namesChange(flags) || keys.length === 0 };
   showBeforeSigning(differenceText(difference, proposal.expiresAt), asking);
-  const checked = await withConsent(proposal, dirs, flags, {
+  const checked = await withConsent(proposal, dirs, {
+    ...consentSteps(dirs, asking),
     check: () => checkProposal(proposal, asked, dirs, flags),
-    confirm: () => confirmSigning(dirs, asking),
   });
   const told = { ...checked, difference };
   const signed = keys.reduce(approved, unsigned);
@@ -95,67 +102,6 @@ async function reportIfSubmitted(
   if (view === undefined) return undefined;
   if (json !== true) print(headline(view));
   return awaitSubmitted({ asked: known, proposal: first.proposal, told: { difference: view.difference }, json }, view);
-}
-
-/** The proposal that flags or files make, with the approvals of the files. Throws CliError. */
-function proposalOf(
-  files: readonly NamedFile[],
-  known: Known,
-  keys: readonly NodeKey[],
-  flags: ProposeFlags,
-): ProposalFile {
-  const { now, status, time } = known;
-  const { chainId } = status;
-  const proposal = namesChange(flags) ? joined(draftOf(known, flags, time), files, known, keys) : files[0]?.proposal;
-  if (proposal === undefined) {
-    const options =
-      "--add, --remove, --replace, --engine, --upgrade, --application, --private, --open, or --approve FILE";
-    throw new CliError(EXIT.usage, `what is to change? ${options}`);
-  }
-  return files.reduce<ProposalFile>(
-    (whole, file) => {
-      const { name, proposal: filed } = file;
-      if (file.chainId !== chainId)
-        throw new CliError(EXIT.usage, `${name} is for chain ${file.chainId}, the node has chain ${chainId}`);
-      if (filed.base !== now.config || filed.changesBefore !== now.changes) {
-        const why = `${name} was made for an earlier set of producers, which has changed since. Make a new proposal`;
-        throw new CliError(EXIT.no, why);
-      }
-      if (filed.expiresAt !== undefined && filed.expiresAt < time)
-        throw new CliError(EXIT.no, `${name} expired at ${timeText(filed.expiresAt)}. Make a new proposal`);
-      const both = merged(whole, file);
-      if (both === undefined)
-        throw new CliError(EXIT.usage, `${name} approves a different change from the proposed one`);
-      return both;
-    },
-    { chainId, proposal, approvals: [] },
-  );
-}
-
-/** The proposal of a file or of the network that differs from a draft only in its expiry, so that approvals add up. */
-function joined(
-  draft: ProducerProposal,
-  files: readonly ProposalFile[],
-  known: Known,
-  keys: readonly NodeKey[],
-): ProducerProposal {
-  const timeless = (proposal: ProducerProposal): string => encodedProposal({ ...proposal, expiresAt: undefined });
-  const open = (known.listed?.proposals ?? []).filter((view) => isOpenFor(view, keys));
-  const others = [...files.map(({ proposal }) => proposal), ...open.flatMap(({ signed }) => proposalIn(signed) ?? [])];
-  return others.find((other) => timeless(other) === timeless(draft)) ?? draft;
-}
-
-function isOpenFor({ state, withdrawnBy }: ProposalView, keys: readonly NodeKey[]): boolean {
-  const hasWithdrawn = withdrawnBy.some(({ key }) => keys.some(({ publicKey }) => publicKey === key));
-  return (state === "open" || state === "approved") && !hasWithdrawn;
-}
-
-function liveEntryOf(
-  proposal: ProducerProposal,
-  { listed }: Known,
-  keys: readonly NodeKey[],
-): ProposalView | undefined {
-  return entriesOf(listed, proposal).find((view) => isOpenFor(view, keys));
 }
 
 /** Throws CliError 1 for the file of a withdrawn proposal, whose signatures the chain would still accept. */
@@ -227,37 +173,12 @@ async function published(
   if (listed === undefined) return warn("the node runs a release before 0.3.0");
   if (signed === undefined) return warn("to publish a proposal, name the directory of a producer");
   try {
-    return await publish(
-      client,
-      withApprovals(
-        signed,
-        file.approvals.filter(({ producer }) => isProducer(producer)),
-      ),
-    );
+    const approvals = file.approvals.filter(({ producer }) => isProducer(producer));
+    return await answerOf(publish(client, withApprovals(signed, approvals)));
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     return warn(error.message);
   }
-}
-
-/** Whether a file can be overwritten without a loss: its proposal is over, or the node has all its approvals. */
-function isDispensable(name: string, { status, now, listed, time }: Known): boolean {
-  let file: ProposalFile;
-  try {
-    file = readProposal(name);
-  } catch {
-    return false; // a file of something else
-  }
-  const { chainId, proposal, approvals } = file;
-  if (chainId !== status.chainId) return false;
-  const isReplaced =
-    proposal.changesBefore < now.changes || (proposal.changesBefore === now.changes && proposal.base !== now.config);
-  if (isReplaced || (proposal.expiresAt ?? time) < time) return true;
-  return entriesOf(listed, proposal).some(
-    ({ state, signed }) =>
-      state === "withdrawn" ||
-      approvals.every(({ producer }) => signed.approvals.some((each) => each.producer === producer)),
-  );
 }
 
 /** @param isOptional whether the command has done its work without the file. @returns whether the file was written */
@@ -266,7 +187,7 @@ function writeCopy(out: string, file: ProposalFile, isOptional: boolean): boolea
     writeProposal(out, file);
     return true;
   } catch (error) {
-    if (!isOptional || !(error instanceof CliError)) throw error;
+    if (!isOptional || !(error instanceof Failure)) throw error;
     printError(colour("yellow", `cairn: the proposal is published, but ${error.message}`));
     return false;
   }

@@ -11,9 +11,10 @@ import {
   shortName,
 } from "../../../chain/producers/producerDifference.ts";
 import type { Producers } from "../../client/answers.ts";
-import { printable, timeText } from "../../system/shownText.ts";
+import type { ConsentSteps, NewConsent } from "../../governance/consent.ts";
+import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT } from "../error.ts";
-import { fields, print, printError, shortId } from "../terminal.ts";
+import { fields, print, printError } from "../terminal.ts";
 
 /** Number of ended proposals that the list names. */
 const ENDED_SHOWN = 5;
@@ -70,7 +71,7 @@ export function showBeforeSigning(text: string, flags: AskFlags): void {
 }
 
 /** Asks on a terminal. Throws CliError 1 unless the answer is yes. */
-export async function confirmSigning(dirs: readonly string[], flags: AskFlags): Promise<void> {
+async function confirmSigning(dirs: readonly string[], flags: AskFlags): Promise<void> {
   if (!isAsked(flags)) return;
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   // Ctrl-C and Ctrl-D reject the question.
@@ -138,4 +139,17 @@ export function proposalsText(proposals: readonly ProposalView[]): string {
 export function summaryText({ id, summary, approvedBy, missing }: ProposalSummary): string {
   const needs = missing === 0 ? "is being submitted" : `needs ${missingText(missing)}`;
   return printable(`${shortId(id)}: ${summary}; approved by ${namesText(approvedBy)}; ${needs}`);
+}
+
+/** The steps of `withConsent` that ask the user: it says which code the directories may run, and confirms the signing. */
+export function consentSteps(
+  dirs: readonly string[],
+  flags: Parameters<typeof confirmSigning>[1] & { readonly application?: string; readonly json?: boolean },
+): Omit<ConsentSteps<unknown>, "check"> {
+  const confirm = (consent: NewConsent | undefined): Promise<void> => {
+    if (consent !== undefined && flags.json !== true)
+      printError(`cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}`);
+    return confirmSigning(dirs, flags);
+  };
+  return { application: flags.application, confirm };
 }

@@ -7,12 +7,12 @@ import { reportsOf, type Round, syncOnce, WRONG } from "../../audit/round.ts";
 import { CairnClient, ClientError } from "../../client/index.ts";
 import { LightClient, LightError, type NodeReport, trustedGenesis } from "../../client/light/index.ts";
 import { GENESIS_MAX_BYTES } from "../../directory/genesisFile.ts";
-import { timeText } from "../../system/shownText.ts";
+import { shortId, timeText } from "../../system/shownText.ts";
 import { messageOf } from "../../system/systemError.ts";
 import { answerOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { durationMs, readJson } from "../input.ts";
-import { colour, print, printError, printJson, shortId } from "../terminal.ts";
+import { colour, print, printError, printJson } from "../terminal.ts";
 
 export interface AuditFlags {
   readonly genesis?: string;

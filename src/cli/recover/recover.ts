@@ -5,11 +5,14 @@ import type { BlockRank } from "../../../chain/block/header.ts";
 import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
 import { RestoreError } from "../../../consensus/replica/restore.ts";
 import { LinkError } from "../../../net/link/error.ts";
-import { findApplicationOf } from "../../directory/findApplication.ts";
 import { checkFree, DECISION_LOGS, type NodeDirectory, readNodeDirectory } from "../../directory/directory.ts";
+import { findApplicationOf } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
+import { addressFault } from "../../directory/publicAddress.ts";
 import { toleranceText } from "../../governance/engine.ts";
+import { memberOf, namesOf, readEntry } from "../../governance/proposedSet.ts";
 import { type LastBlock, readLastBlock } from "../../recovery/lastBlock.ts";
+import { newGenesis, recover } from "../../recovery/newChain.ts";
 import {
   checkFirstRecovery,
   checkLoss,
@@ -22,10 +25,7 @@ import {
 import { StorageError } from "../../storage/types.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
-import { addressFault } from "../../directory/publicAddress.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { memberOf, namesOf, readEntry } from "../producers/proposedSet.ts";
-import { newGenesis, recover } from "../../recovery/newChain.ts";
 import { fields, print, printJson, table } from "../terminal.ts";
 
 interface RecoverFlags {

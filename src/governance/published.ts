@@ -1,18 +1,17 @@
-/** The proposals that a node holds, as commands ask for them and add to them. */
+/** The proposals that a node holds, as operators ask for them and add to them. Requests may reject with a ClientError. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import {
   type Proposals,
   proposalSchema,
   proposalsSchema,
   type ProposalView,
   type SignedProposal,
-} from "../../api/proposals.ts";
-import { type CairnClient, ClientError } from "../../client/index.ts";
-import { encodedProposal, idOf, proposalIn } from "../../../consensus/replica/gossip/signedProposal.ts";
-import { answerOf, cliErrorOf } from "../client.ts";
-import { CliError, EXIT } from "../error.ts";
-import { asHex } from "../input.ts";
+} from "../api/proposals.ts";
+import { type CairnClient, ClientError } from "../client/index.ts";
+import { encodedProposal, idOf, proposalIn } from "../../consensus/replica/gossip/signedProposal.ts";
+import { Failure } from "../system/failure.ts";
+import { asHex } from "../system/shownText.ts";
 
 /** Time in which a new proposal reaches all nodes that run, ms. */
 const ARRIVES_WITHIN_MS = 3_000;
@@ -26,49 +25,49 @@ export function isProposalId(text: string): boolean {
   return /^[0-9a-f]{8,64}$/i.test(text);
 }
 
-/** The proposals of a node; undefined if it runs an earlier release, which has none. Throws CliError. */
+/** The proposals of a node; undefined if it runs an earlier release, which has none. Throws a Failure. */
 export async function proposalsAt(client: CairnClient): Promise<Proposals | undefined> {
   try {
     return await client.get("/v1/proposals", {}, isProposals);
   } catch (error) {
     if (error instanceof ClientError && error.details.nodeCode === "NOT_FOUND") return undefined;
-    throw cliErrorOf(error);
+    throw error;
   }
 }
 
-/** The proposal whose id begins so, and its change, decoded from the bytes that the id covers. Throws CliError. */
+/** The proposal whose id begins so, and its change, decoded from the bytes that the id covers. Throws a Failure. */
 export async function findProposal(
   client: CairnClient,
   chainId: string,
   given: string,
 ): Promise<{ readonly view: ProposalView; readonly proposal: ProducerProposal }> {
   if (!isProposalId(given))
-    throw new CliError(EXIT.usage, `${given}: the id of a proposal is 8 to 64 hex digits; cairn producers lists them`);
+    throw new Failure("invalid", `${given}: the id of a proposal is 8 to 64 hex digits; cairn producers lists them`);
   for (const until = Date.now() + ARRIVES_WITHIN_MS; ; await sleep(ASK_EVERY_MS)) {
     const listed = await proposalsAt(client);
     if (listed === undefined)
-      throw new CliError(
-        EXIT.no,
+      throw new Failure(
+        "refused",
         "the node runs a release before 0.3.0, which has no open proposals; ask for the file",
       );
     const [view, other] = listed.proposals.filter(({ id }) => id.startsWith(asHex(given)));
-    if (other !== undefined) throw new CliError(EXIT.no, `several proposals begin with ${given}; give more digits`);
+    if (other !== undefined) throw new Failure("refused", `several proposals begin with ${given}; give more digits`);
     if (view !== undefined) {
       const proposal = proposalIn(view.signed);
       if (proposal !== undefined && idOf(chainId, view.signed) === view.id) return { view, proposal };
-      throw new CliError(EXIT.unreachable, `the node shows a different proposal under the id ${view.id}`);
+      throw new Failure("unavailable", `the node shows a different proposal under the id ${view.id}`);
     }
     if (Date.now() < until) continue;
     const remedy = "cairn producers lists the open proposals, and cairn status says whether the node is synced";
-    throw new CliError(EXIT.no, `the node has no proposal ${given}\n${remedy}`);
+    throw new Failure("refused", `the node has no proposal ${given}\n${remedy}`);
   }
 }
 
-/** Hands signatures to a node. @returns the proposal as the node has it then. Throws CliError. */
+/** Hands signatures to a node. @returns the proposal as the node has it then. Throws a Failure. */
 export async function publish(client: CairnClient, signed: SignedProposal): Promise<ProposalView> {
-  const answer = proposalSchema.safeParse(await answerOf(client.post("/v1/proposals", { json: signed })));
+  const answer = proposalSchema.safeParse(await client.post("/v1/proposals", { json: signed }));
   if (answer.success) return answer.data as ProposalView;
-  throw new CliError(EXIT.unreachable, "the node's answer to the proposal is not understood");
+  throw new Failure("unavailable", "the node's answer to the proposal is not understood");
 }
 
 /** The node's entries with exactly this change, oldest first. */

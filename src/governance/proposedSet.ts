@@ -1,16 +1,16 @@
-/** The set of producers that the flags `--add`, `--remove` and `--replace` ask for. */
+/** The set of producers that results from additions, removals and replacements. */
 import { existsSync } from "node:fs";
-import { isUsableKey } from "../../../chain/block/ed25519.ts";
-import { PRODUCERS_MAX } from "../../../chain/constants.ts";
-import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
-import { isAddress } from "../../../net/link/address.ts";
-import { readMemberFile } from "../../directory/memberFile.ts";
-import { addressFault } from "../../directory/publicAddress.ts";
-import { isPrintable } from "../../../base/printable.ts";
-import { CliError, EXIT, orThrow } from "../error.ts";
-import { asHex } from "../input.ts";
+import { isPrintable } from "../../base/printable.ts";
+import { isUsableKey } from "../../chain/block/ed25519.ts";
+import { PRODUCERS_MAX } from "../../chain/constants.ts";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { isAddress } from "../../net/link/address.ts";
+import { readMemberFile } from "../directory/memberFile.ts";
+import { addressFault } from "../directory/publicAddress.ts";
+import { Failure, orFail } from "../system/failure.ts";
+import { asHex } from "../system/shownText.ts";
 
-export interface SetFlags {
+export interface SetChanges {
   /** A member file, `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. */
   readonly add?: readonly string[];
   /** A name, a key, or the first digits of one. */
@@ -19,39 +19,39 @@ export interface SetFlags {
   readonly replace?: readonly string[];
 }
 
-/** The set that flags make of the present one. Throws CliError 2. */
-export function proposedSet(current: readonly ProducerEntry[], flags: SetFlags): ProducerEntry[] {
+/** The set that these changes make of the present one. Throws a Failure. */
+export function proposedSet(current: readonly ProducerEntry[], changes: SetChanges): ProducerEntry[] {
   let set = [...current];
-  for (const text of flags.replace ?? []) {
+  for (const text of changes.replace ?? []) {
     const at = text.indexOf("=");
-    if (at < 1) throw new CliError(EXIT.usage, `--replace ${text}: must be OLD=NEW`);
+    if (at < 1) throw new Failure("invalid", `--replace ${text}: must be OLD=NEW`);
     const old = memberOf(set, text.slice(0, at), "--replace");
     const added = readEntry(text.slice(at + 1), "--replace");
     set = set.map((each) => (each.key === old.key ? added : each));
   }
-  for (const text of flags.remove ?? []) {
+  for (const text of changes.remove ?? []) {
     const old = memberOf(set, text, "--remove");
     set = set.filter((each) => each.key !== old.key);
   }
-  for (const text of flags.add ?? []) set.push(readEntry(text, "--add"));
+  for (const text of changes.add ?? []) set.push(readEntry(text, "--add"));
   const doubled = set.find(({ key }, index) => set.findIndex((each) => each.key === key) < index);
-  if (doubled !== undefined) throw new CliError(EXIT.usage, `${doubled.key} would be a producer twice`);
-  if (set.length === 0) throw new CliError(EXIT.usage, "no producer would be left");
-  if (set.length > PRODUCERS_MAX) throw new CliError(EXIT.usage, `at most ${PRODUCERS_MAX} producers`);
+  if (doubled !== undefined) throw new Failure("invalid", `${doubled.key} would be a producer twice`);
+  if (set.length === 0) throw new Failure("invalid", "no producer would be left");
+  if (set.length > PRODUCERS_MAX) throw new Failure("invalid", `at most ${PRODUCERS_MAX} producers`);
   // A new key may keep the address of the key that it replaces, whatever that address is.
   const freed = current.filter((entry) => !set.includes(entry)).map(({ address }) => address);
   const isKept = ({ address }: ProducerEntry): boolean =>
     freed.includes(address) && set.filter((each) => each.address === address).length === 1;
   const fault = addressFault(set, (entry) => !current.includes(entry) && !isKept(entry));
-  if (fault !== undefined) throw new CliError(EXIT.usage, fault);
+  if (fault !== undefined) throw new Failure("invalid", fault);
   return set;
 }
 
-/** The producer of a member file, or of `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. Throws CliError 2. */
+/** The producer of a member file, or of `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. Throws a Failure. */
 export function readEntry(text: string, flag: string): ProducerEntry {
   const isFile = !/^[0-9a-f]{64}(?:,|$)/i.test(text) && (text.endsWith(".json") || existsSync(text));
   if (!isFile) return entryIn(text, flag);
-  const { key, name, address } = orThrow(readMemberFile(text), EXIT.usage);
+  const { key, name, address } = orFail(readMemberFile(text), "invalid");
   return checkedEntry({ key, name, address }, text, flag);
 }
 
@@ -62,7 +62,7 @@ function entryIn(text: string, flag: string): ProducerEntry {
 
 function checkedEntry({ key, name, address }: ProducerEntry, text: string, flag: string): ProducerEntry {
   const refuse = (what: string, why: string): never => {
-    throw new CliError(EXIT.usage, `${flag} ${what}: ${why}`);
+    throw new Failure("invalid", `${flag} ${what}: ${why}`);
   };
   if (!/^[0-9a-f]{64}$/.test(key) || !isUsableKey(key))
     refuse(key, "a producer's key is 64 hex digits; cairn keys show DIR prints it");
@@ -72,14 +72,14 @@ function checkedEntry({ key, name, address }: ProducerEntry, text: string, flag:
   return { key, name, address };
 }
 
-/** The producer with this name or key, or with a key that begins so. Throws CliError 2. */
+/** The producer with this name or key, or with a key that begins so. Throws a Failure. */
 export function memberOf(set: readonly ProducerEntry[], text: string, flag: string): ProducerEntry {
   const digits = asHex(text);
   const byKey = /^[0-9a-f]{8,64}$/.test(digits) ? set.filter(({ key }) => key.startsWith(digits)) : [];
   const found = byKey.length > 0 ? byKey : set.filter(({ name }) => name === text);
   if (found.length === 1) return found[0] as ProducerEntry;
   const why = found.length === 0 ? "is not a producer" : "matches several producers; give more digits of its key";
-  throw new CliError(EXIT.usage, `${flag} ${text}: ${why}. The set: ${namesOf(set)}`);
+  throw new Failure("invalid", `${flag} ${text}: ${why}. The set: ${namesOf(set)}`);
 }
 
 export function namesOf(set: readonly ProducerEntry[]): string {

@@ -1,0 +1,101 @@
+/** Brings a draft, the approvals in files and the open proposals of the network together into one proposal. */
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import type { Proposals, ProposalView } from "../api/proposals.ts";
+import type { NodeKey } from "../directory/keys.ts";
+import { encodedProposal, proposalIn } from "../../consensus/replica/gossip/signedProposal.ts";
+import { Failure } from "../system/failure.ts";
+import { timeText } from "../system/shownText.ts";
+import type { Asked } from "./checks.ts";
+import { merged, type ProposalFile, readProposal } from "./proposalFile.ts";
+import { entriesOf } from "./published.ts";
+
+/** The node that is asked, with its proposals; they are undefined if it runs an earlier release. */
+export interface Known extends Asked {
+  readonly listed: Proposals | undefined;
+  /** The node's time, ms since the epoch. */
+  readonly time: number;
+}
+
+export interface NamedFile extends ProposalFile {
+  readonly name: string;
+}
+
+/** The proposal of a draft, or else of the files, with the approvals of the files. Throws a Failure. */
+export function proposalOf(
+  files: readonly NamedFile[],
+  known: Known,
+  keys: readonly NodeKey[],
+  draft: ProducerProposal | undefined,
+): ProposalFile {
+  const { now, status, time } = known;
+  const { chainId } = status;
+  const proposal = draft === undefined ? files[0]?.proposal : joined(draft, files, known, keys);
+  if (proposal === undefined) {
+    const options =
+      "--add, --remove, --replace, --engine, --upgrade, --application, --private, --open, or --approve FILE";
+    throw new Failure("invalid", `what is to change? ${options}`);
+  }
+  return files.reduce<ProposalFile>(
+    (whole, file) => {
+      const { name, proposal: filed } = file;
+      if (file.chainId !== chainId)
+        throw new Failure("invalid", `${name} is for chain ${file.chainId}, the node has chain ${chainId}`);
+      if (filed.base !== now.config || filed.changesBefore !== now.changes) {
+        const why = `${name} was made for an earlier set of producers, which has changed since. Make a new proposal`;
+        throw new Failure("refused", why);
+      }
+      if (filed.expiresAt !== undefined && filed.expiresAt < time)
+        throw new Failure("refused", `${name} expired at ${timeText(filed.expiresAt)}. Make a new proposal`);
+      const both = merged(whole, file);
+      if (both === undefined) throw new Failure("invalid", `${name} approves a different change from the proposed one`);
+      return both;
+    },
+    { chainId, proposal, approvals: [] },
+  );
+}
+
+/** The proposal of a file or of the network that differs from a draft only in its expiry, so that approvals add up. */
+function joined(
+  draft: ProducerProposal,
+  files: readonly ProposalFile[],
+  known: Known,
+  keys: readonly NodeKey[],
+): ProducerProposal {
+  const timeless = (proposal: ProducerProposal): string => encodedProposal({ ...proposal, expiresAt: undefined });
+  const open = (known.listed?.proposals ?? []).filter((view) => isOpenFor(view, keys));
+  const others = [...files.map(({ proposal }) => proposal), ...open.flatMap(({ signed }) => proposalIn(signed) ?? [])];
+  return others.find((other) => timeless(other) === timeless(draft)) ?? draft;
+}
+
+function isOpenFor({ state, withdrawnBy }: ProposalView, keys: readonly NodeKey[]): boolean {
+  const hasWithdrawn = withdrawnBy.some(({ key }) => keys.some(({ publicKey }) => publicKey === key));
+  return (state === "open" || state === "approved") && !hasWithdrawn;
+}
+
+export function liveEntryOf(
+  proposal: ProducerProposal,
+  { listed }: Known,
+  keys: readonly NodeKey[],
+): ProposalView | undefined {
+  return entriesOf(listed, proposal).find((view) => isOpenFor(view, keys));
+}
+
+/** Whether a file can be overwritten without a loss: its proposal is over, or the node has all its approvals. */
+export function isDispensable(name: string, { status, now, listed, time }: Known): boolean {
+  let file: ProposalFile;
+  try {
+    file = readProposal(name);
+  } catch {
+    return false; // a file of something else
+  }
+  const { chainId, proposal, approvals } = file;
+  if (chainId !== status.chainId) return false;
+  const isReplaced =
+    proposal.changesBefore < now.changes || (proposal.changesBefore === now.changes && proposal.base !== now.config);
+  if (isReplaced || (proposal.expiresAt ?? time) < time) return true;
+  return entriesOf(listed, proposal).some(
+    ({ state, signed }) =>
+      state === "withdrawn" ||
+      approvals.every(({ producer }) => signed.approvals.some((each) => each.producer === producer)),
+  );
+}

@@ -1,0 +1,141 @@
+/** An operator's consent to the code that a proposal names. Without it, the node does not run that code. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
+import { isPackedFile, type Packed, readPacked } from "../application/loading/packedFile.ts";
+import { codeFile, findCode, readCode, removeCode, writeCode } from "../directory/codeFiles.ts";
+import { isLive } from "../../consensus/replica/gossip/signedProposal.ts";
+import { Failure, orFail } from "../system/failure.ts";
+import { whyNotWritten } from "../system/systemError.ts";
+import type { Asked } from "./checks.ts";
+import { proposalsAt } from "./published.ts";
+import { genesisIn } from "./signer.ts";
+
+/** Time in which a running node fetches the file of a new proposal, ms. */
+const ARRIVES_WITHIN_MS = 5_000;
+const LOOK_EVERY_MS = 100;
+
+/** Throws a Failure. */
+export function readPackedFile(file: string): Packed {
+  if (isPackedFile(file)) return orFail(readPacked(file), "invalid");
+  throw new Failure("invalid", `--application ${file} is not a packed application; cairn pack makes such a file`);
+}
+
+/** Code that is about to be installed, and the directories that get it. */
+export interface NewConsent {
+  readonly dirs: readonly string[];
+  readonly file: string;
+}
+
+export interface ConsentSteps<T> {
+  /** A packed file with the proposed code. Default: the file that a node has received. */
+  readonly application?: string | undefined;
+  readonly check: () => Promise<T>;
+  /** Rejects if the operator declines. */
+  readonly confirm: (consent: NewConsent | undefined) => Promise<void>;
+}
+
+/**
+ * Runs the checks of a proposal and asks for confirmation. Proposed code is installed in between: the operator confirms
+ * first, because a trial runs the code. If a check fails, the code is not installed any more.
+ */
+export async function withConsent<T>(
+  proposal: ProducerProposal,
+  dirs: readonly string[],
+  { application, check, confirm }: ConsentSteps<T>,
+): Promise<T> {
+  const { code } = proposal;
+  if (dirs.length === 0 && application !== undefined)
+    throw new Failure("invalid", "--application: name the directory of your node, which gives the file to the others");
+  if (code === undefined || dirs.length === 0) {
+    const told = await check();
+    await confirm(undefined);
+    return told;
+  }
+  const packed = await proposedFile(code, dirs, application);
+  requireFitting(packed, proposal, dirs);
+  const added = dirs.filter((dir) => !readCode(dir, "installed", code).ok);
+  const [first] = added;
+  await confirm(
+    first === undefined ? undefined : { dirs: added, file: application ?? codeFile(first, "received", code) },
+  );
+  try {
+    for (const dir of added) installCode(dir, packed);
+    return await check();
+  } catch (error) {
+    for (const dir of added) takeConsentBack(dir, code);
+    throw error;
+  }
+}
+
+/** Makes an installed file a received one, which does not run. */
+function takeConsentBack(dir: string, code: string): void {
+  const installed = readCode(dir, "installed", code);
+  if (!installed.ok || genesisIn(dir).terms.code === code) return;
+  writeCode(dir, "received", installed.value);
+  removeCode(dir, "installed", code);
+}
+
+async function proposedFile(code: string, dirs: readonly string[], application: string | undefined): Promise<Packed> {
+  if (application !== undefined) {
+    const given = readPackedFile(application);
+    if (given.code === code) return given;
+    throw new Failure(
+      "refused",
+      `--application ${application} has the hash ${given.code}, and the proposal names ${code}`,
+    );
+  }
+  const found = await onceArrived(() => dirs.flatMap((dir) => findCode(dir, code) ?? [])[0]);
+  if (found !== undefined) return found;
+  const remedy = `Wait, or get it from another node (cairn code fetch ${code} --url URL) and name it with --application`;
+  throw new Failure("refused", `${dirs.join(", ")} has not received the proposed code\n${remedy}`);
+}
+
+/** Throws a Failure if no node could execute blocks with the file. */
+function requireFitting(
+  { name, version }: Packed,
+  { applicationVersion = version }: ProducerProposal,
+  dirs: readonly string[],
+): void {
+  const own = genesisIn(dirs[0] as string).application.name;
+  if (name !== own || APPLICATION_NAMES.includes(own))
+    throw new Failure("refused", `the proposed code has the application ${name}, and this chain keeps ${own}`);
+  if (version !== applicationVersion)
+    throw new Failure(
+      "refused",
+      `the proposal names version ${applicationVersion}, and its code has version ${version}`,
+    );
+}
+
+/**
+ * Takes the consent to the code of a withdrawn proposal back, unless the chain has decided on that code, or this key has
+ * approved it in another proposal that can still take effect.
+ */
+export async function withdrawConsent(dir: string, key: string, code: string, { client, now }: Asked): Promise<void> {
+  if ([now, now.waiting, now.change].some((each) => each?.terms?.code === code)) return;
+  const { proposals = [] } = (await proposalsAt(client)) ?? {};
+  const isNeeded = proposals.some(
+    (view) => isLive(view) && view.difference.code?.to === code && view.approvedBy.some((each) => each.key === key),
+  );
+  if (!isNeeded) takeConsentBack(dir, code);
+}
+
+/** Gives the operator's consent to a packed application. Throws a Failure. */
+export function installCode(dir: string, packed: Packed): void {
+  const { name } = genesisIn(dir).application;
+  if (packed.name !== name)
+    throw new Failure("invalid", `the file has the application ${packed.name}, and the chain of ${dir} has ${name}`);
+  try {
+    writeCode(dir, "installed", packed);
+  } catch (error) {
+    throw new Failure("unavailable", whyNotWritten(codeFile(dir, "installed", packed.code), error));
+  }
+}
+
+/** Looks for a file until a node has had the time to fetch it. Undefined if the file has not arrived by then. */
+export async function onceArrived<T>(look: () => T | undefined | Promise<T | undefined>): Promise<T | undefined> {
+  for (const until = Date.now() + ARRIVES_WITHIN_MS; ; await sleep(LOOK_EVERY_MS)) {
+    const found = await look();
+    if (found !== undefined || Date.now() >= until) return found;
+  }
+}

@@ -1,0 +1,151 @@
+/** Drafts the proposal for a change that an operator wants. */
+import { ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { termsOf } from "../../chain/producers/terms.ts";
+import { EXPIRY_RULES, NEWCOMER_RULES, TERMS_RULES } from "../../chain/versions.ts";
+import { nextAttempt } from "../application/faultMessages.ts";
+import type { NodeStatus, Producers } from "../client/answers.ts";
+import { Failure } from "../system/failure.ts";
+import { printable } from "../system/shownText.ts";
+import type { Asked } from "./checks.ts";
+import { readPackedFile } from "./consent.ts";
+import { proposedSet, type SetChanges } from "./proposedSet.ts";
+
+export interface Wanted extends SetChanges {
+  /** A packed file. */
+  readonly application?: string;
+  readonly upgrade?: boolean;
+  readonly engine?: EngineName;
+  readonly private?: boolean;
+  readonly open?: boolean;
+  readonly cancelWaiting?: boolean;
+  readonly force?: boolean;
+}
+
+/** Fields of a proposal besides its set that change something. */
+type Decisions = Pick<ProducerProposal, "rulesVersion" | "applicationVersion" | "engine" | "private" | "code">;
+
+/** Whether any change is wanted. Otherwise only files can name one. */
+export function namesChange(wanted: Wanted): boolean {
+  return wanted.upgrade === true || wanted.cancelWaiting === true || namesMoreThanUpgrade(wanted);
+}
+
+function namesMoreThanUpgrade(wanted: Wanted): boolean {
+  const { add = [], remove = [], replace = [], engine } = wanted;
+  return (
+    add.length + remove.length + replace.length > 0 ||
+    (engine ?? wanted.private ?? wanted.open ?? wanted.application) !== undefined
+  );
+}
+
+/**
+ * The proposal for a wanted change. Throws a Failure.
+ * @param expiresAt ms since the epoch, by the node's clock
+ */
+export function draftOf({ now, status }: Asked, wanted: Wanted, expiresAt: number): ProducerProposal {
+  const { engine, upgrade = false } = wanted;
+  if (wanted.cancelWaiting === true && (upgrade || namesMoreThanUpgrade(wanted))) {
+    const why = "leave it out to propose another change, which replaces the waiting change";
+    throw new Failure("invalid", `--cancel-waiting: ${why}`);
+  }
+  const newer = upgrade ? newerVersions(now, status.node) : {};
+  if (upgrade && !namesMoreThanUpgrade(wanted) && Object.keys(newer).length === 0) throw nothingNewer(now, status.node);
+  const current = now.producers.map(({ key, name, address }) => ({ key, name, address }));
+  const producers = proposedSet(current, wanted);
+  const isOtherEngine = engine !== undefined && engine !== (now.engine ?? status.consensus.engine);
+  const hasNewcomers = producers.some(({ key }) => !current.some((each) => each.key === key));
+  const { rules = 1 } = now.versions ?? {};
+  return {
+    base: now.config,
+    changesBefore: now.changes,
+    producers,
+    ...newer,
+    ...codeFields(now, wanted),
+    ...(isOtherEngine && { engine: ENGINE_NAMES.indexOf(engine) }),
+    ...accessOf(now, wanted),
+    ...(wanted.force === true && hasNewcomers && rules >= NEWCOMER_RULES && { force: true }),
+    ...(rules >= EXPIRY_RULES && { expiresAt }),
+  };
+}
+
+/** The field `private` of a proposal, if another value is wanted than the chain has. */
+function accessOf({ terms = {} }: Producers, wanted: Wanted): Pick<Decisions, "private"> {
+  const isPrivate = wanted.private ?? (wanted.open === true ? false : undefined);
+  return isPrivate === undefined || isPrivate === termsOf(terms).private ? {} : { private: isPrivate };
+}
+
+function nothingNewer({ skippedVersion, versions, terms }: Producers, node: NodeStatus["node"]): Failure {
+  const why = `--upgrade: the chain has the newest versions that ${printable(node.name)} has`;
+  if (terms?.code !== undefined)
+    return new Failure("refused", `${why}\nTo upgrade its code: cairn producers propose DIR --application FILE`);
+  if (skippedVersion === undefined || skippedVersion < (node.understands?.application ?? 0))
+    return new Failure("refused", why);
+  const remedy = nextAttempt(skippedVersion, versions?.application ?? 1);
+  return new Failure("refused", `${why}, and skips ${skippedText(skippedVersion)}\n${remedy}`);
+}
+
+/** Versions that a node has, and the chain does not use yet. */
+function newerVersions(
+  { versions, skippedVersion = 0, terms }: Producers,
+  { name, understands }: NodeStatus["node"],
+): Pick<ProducerProposal, "rulesVersion" | "applicationVersion"> {
+  if (versions === undefined || understands === undefined)
+    throw new Failure("refused", `--upgrade: ${printable(name)} runs a release that has no versions of the rules`);
+  const { rules, application } = understands;
+  return {
+    ...(rules > versions.rules && { rulesVersion: rules }),
+    // Where the chain names its code, a version comes only together with its file.
+    ...(terms?.code === undefined &&
+      application > Math.max(versions.application, skippedVersion) && { applicationVersion: application }),
+  };
+}
+
+/** Throws a Failure if nothing changes: the chain refuses that, after all approvals were collected. */
+export function requireChange(proposal: ProducerProposal, now: Producers, wanted: Wanted): void {
+  const { producers, rulesVersion, applicationVersion, engine, code } = proposal;
+  const keys = new Set(now.producers.map(({ key }) => key));
+  const isSame = producers.length === keys.size && producers.every(({ key }) => keys.has(key));
+  if (!isSame || (rulesVersion ?? applicationVersion ?? engine ?? proposal.private ?? code) !== undefined) return;
+  if (now.waiting !== undefined && (wanted.cancelWaiting === true || !namesChange(wanted))) return;
+  if (wanted.cancelWaiting === true) {
+    const remedy = "To withdraw a proposal that still needs approvals: cairn producers withdraw ID DIR";
+    throw new Failure("refused", `--cancel-waiting: no change waits for new producers\n${remedy}`);
+  }
+  if (wanted.private === true) throw new Failure("refused", "--private: the chain is private already");
+  if (wanted.open === true) throw new Failure("refused", "--open: the chain is open already");
+  if (wanted.engine !== undefined) throw new Failure("refused", `--engine: the chain already uses ${wanted.engine}`);
+  const why = "the producers would have the same keys, and a name or an address changes only together with a key";
+  const remedy =
+    "A producer that moves needs no proposal: start it with its new --listen address, and it tells the others";
+  throw new Failure("refused", `${why}\n${remedy}`);
+}
+
+/** The fields of a proposal that bring the code of `--application` into force. Throws a Failure. */
+function codeFields(now: Producers, wanted: Wanted): Pick<ProducerProposal, "code" | "applicationVersion"> {
+  if (wanted.application === undefined) return {};
+  const { code, version } = readPackedFile(wanted.application);
+  const refuse = (...lines: string[]): never => {
+    throw new Failure("refused", `--application ${wanted.application}: ${lines.join("\n")}`);
+  };
+  const { versions: { rules, application } = { rules: 1, application: 1 }, skippedVersion = 0, terms } = now;
+  if (rules < TERMS_RULES)
+    refuse(
+      `the chain has version ${rules} of the rules, and names code from version ${TERMS_RULES} on`,
+      "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade",
+    );
+  if (code === terms?.code) refuse("this code is in force already");
+  if (version < application) refuse(`it has version ${version}, and version ${application} is in force`);
+  if (version > Math.max(application, skippedVersion)) return { code, applicationVersion: version };
+  if (skippedVersion > application)
+    refuse(`the chain has skipped version ${skippedVersion}`, nextAttempt(skippedVersion, application));
+  if (terms?.code !== undefined && wanted.force !== true)
+    refuse(
+      `it is different code with the same version ${version}, so new nodes would need both files`,
+      "Make the change with .nextVersion(), or override with --force",
+    );
+  return { code };
+}
+
+export function skippedText(version: number): string {
+  return `version ${version} of the application, permanently: its migration threw`;
+}

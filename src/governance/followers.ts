@@ -1,0 +1,233 @@
+/** Lists the admitted followers, and changes `followers.json` of a producer, which its node signs. */
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import type { SetsFrom } from "../../chain/producers/producerSets.ts";
+import { termsOf } from "../../chain/producers/terms.ts";
+import {
+  type Decision,
+  DECISIONS_MAX,
+  FOLLOWER_NAME_BYTES,
+  type FollowerList,
+  FOLLOWERS_MAX,
+  mergeDecisions,
+} from "../../consensus/replica/membership/followerList.ts";
+import {
+  decisionsInForce,
+  FOLLOWERS_FILE,
+  isFollowerName,
+  type OwnDecision,
+  readDecisions,
+  readFollowerLists,
+  writeDecisions,
+} from "../directory/followersFile.ts";
+import { ChainDirectory } from "../inspect/chainDirectory.ts";
+import { acquireLock } from "../storage/lock.ts";
+import { StorageError } from "../storage/types.ts";
+import { Failure, orFail } from "../system/failure.ts";
+import { nameOrKey, printable } from "../system/shownText.ts";
+import { whyNotWritten } from "../system/systemError.ts";
+import { keyIn } from "./signer.ts";
+
+/** Longest wait for a running node, which reads the file every second. */
+const SIGNED_WITHIN_MS = 15_000;
+const LOOK_EVERY_MS = 50;
+
+/** The files about admitted nodes in a node's directory. */
+interface Known {
+  readonly dir: string;
+  readonly self: string;
+  readonly isPrivate: boolean;
+  readonly producers: readonly ProducerEntry[];
+  /** The decisions in `followers.json`. */
+  readonly inFile: readonly OwnDecision[];
+  readonly history: readonly SetsFrom[];
+  /** Height of the newest block. */
+  readonly height: number;
+  /** The signed lists of all producers. */
+  readonly lists: readonly FollowerList[];
+}
+
+/** An admission by one producer. */
+export interface Follower {
+  readonly key: string;
+  readonly name: string;
+  readonly producer: { readonly key: string; readonly name: string };
+  /** Time of the admission, ms since the epoch. */
+  readonly since: number;
+}
+
+/** The effect of an admission or a revocation. */
+export interface AccessChange {
+  readonly key: string;
+  readonly name: string;
+  readonly admitted: boolean;
+  /** Whether the node has signed the decision. Otherwise it does so when it runs as a producer. */
+  readonly inForce: boolean;
+  readonly alsoAdmittedBy: readonly Follower["producer"][];
+  /** Whether the chain is private. */
+  readonly private: boolean;
+  /** Whether the follower is a producer, too. Then it needs no admission. */
+  readonly isProducer: boolean;
+}
+
+/** The admissions of all producers, as a node's directory knows them. Throws a Failure. */
+export function listFollowers(dir: string): { readonly private: boolean; readonly followers: readonly Follower[] } {
+  const known = knownIn(dir);
+  return { private: known.isPrivate, followers: followersOf(known) };
+}
+
+/** Admits a follower. Without a name it keeps the one that it had. Rejects with a Failure. */
+export async function admitFollower(
+  dir: string,
+  given: { readonly key: string; readonly name?: string | undefined },
+): Promise<AccessChange> {
+  const known = knownIn(dir);
+  if (!isProducer(known)) {
+    const remedy = `run this command in the directory of one of them: ${known.producers.map(nameOrKey).join(", ")}`;
+    throw new Failure("refused", `only producers admit followers, and ${dir} is not a producer's directory; ${remedy}`);
+  }
+  const own = ownDecisions(known);
+  const { key } = given;
+  const name = given.name ?? own.find((each) => each.key === key)?.name ?? "";
+  if (!isFollowerName(name))
+    throw new Failure("invalid", `--name: must be printable text of at most ${FOLLOWER_NAME_BYTES} bytes`);
+  const others = own.filter((each) => each.admitted && each.key !== key);
+  if (others.length >= FOLLOWERS_MAX)
+    throw new Failure("refused", `a producer admits at most ${FOLLOWERS_MAX} followers; revoke one first`);
+  const namesake = others.find((each) => name !== "" && each.name === name);
+  if (namesake !== undefined) {
+    const remedy = "revoke that follower first, or give this one another --name";
+    throw new Failure("refused", `${printable(name)} is admitted with the key ${namesake.key}; ${remedy}`);
+  }
+  return await decide(known, { key, name, admitted: true });
+}
+
+/**
+ * Revokes an admission of this directory's producer. Rejects with a Failure.
+ * @param text name of the follower, its key, or the beginning of its key
+ * @param node how messages call the follower
+ */
+export async function revokeFollower(dir: string, text: string, node = text): Promise<AccessChange> {
+  const known = knownIn(dir);
+  const isMeant = ({ key, name }: Pick<Decision, "key" | "name">): boolean =>
+    (name !== "" && name === text) || (text.length >= 8 && key.startsWith(text.toLowerCase()));
+  const meant = ownDecisions(known).filter(isMeant);
+  const admitted = meant.filter((each) => each.admitted);
+  const [found, second] = admitted.length > 0 ? admitted : meant;
+  if (second !== undefined) throw new Failure("invalid", `${node} matches several followers; give the whole key`);
+  if (found !== undefined) return await decide(known, { key: found.key, name: found.name, admitted: false });
+  const foreign = followersOf(known).find(isMeant);
+  const why =
+    foreign !== undefined
+      ? `is admitted by ${nameOrKey(foreign.producer)}, and only that producer can revoke it`
+      : known.producers.some(isMeant)
+        ? "is a producer; the producers remove it with: cairn producers propose --remove"
+        : `is not a follower of this producer; cairn followers ${dir} lists them`;
+  throw new Failure("refused", `${node} ${why}`);
+}
+
+/** Writes a decision down, and waits until a running producer has signed it. */
+async function decide(known: Known, content: Omit<Decision, "at">): Promise<AccessChange> {
+  const { dir } = known;
+  const own = ownDecisions(known);
+  const { key, name, admitted } = content;
+  // The clock may have been set back since the last decision.
+  const lastAt = own.find((each) => each.key === key)?.at ?? 0;
+  const at = Math.min(Number.MAX_SAFE_INTEGER, Math.max(Date.now(), lastAt + 1));
+  const decision: OwnDecision = { ...content, at, height: known.height };
+  // The oldest decision leaves a full list, and that must not be an admission.
+  const isStillAdmitted = (each: Decision): boolean =>
+    each.key !== key && each.admitted && own.some((newest) => newest.key === each.key && newest.admitted);
+  const renewed = own.length < DECISIONS_MAX ? [] : known.inFile.filter(isStillAdmitted);
+  try {
+    writeDecisions(dir, mergeDecisions([decision, ...renewed.map((each) => ({ ...each, at }))], known.inFile));
+  } catch (error) {
+    throw new Failure("unavailable", `${whyNotWritten(join(dir, FOLLOWERS_FILE), error)}; nothing has changed`);
+  }
+  const inForce = isProducer(known) && isRunning(dir);
+  const current = inForce ? await awaitSigned(known, decision) : known;
+  if (hasEnded(current, decision)) return decide(current, content);
+  const alsoAdmittedBy = followersOf(known)
+    .filter((each) => each.key === key && each.producer.key !== known.self)
+    .map(({ producer }) => producer);
+  const isMember = current.producers.some((each) => each.key === key);
+  return { key, name, admitted, inForce, alsoAdmittedBy, private: known.isPrivate, isProducer: isMember };
+}
+
+/**
+ * Whether the follower became a producer above the height of its admission. `chain.db` lags behind a running node, so a
+ * command right after that change records too low a height.
+ */
+function hasEnded({ history }: Known, decision: OwnDecision): boolean {
+  return decision.admitted && decisionsInForce([decision], history).some(({ admitted }) => !admitted);
+}
+
+/** Waits until the node has signed a decision, or has ended it. @returns the directory as it is then */
+async function awaitSigned({ dir, self }: Known, decision: OwnDecision): Promise<Known> {
+  const isAnswer = ({ key, at }: Decision): boolean => key === decision.key && at >= decision.at;
+  for (const end = performance.now() + SIGNED_WITHIN_MS; performance.now() < end; await sleep(LOOK_EVERY_MS)) {
+    const lists = readFollowerLists(dir);
+    const signed = lists.ok
+      ? lists.value.find(({ producer }) => producer === self)?.decisions.find(isAnswer)
+      : undefined;
+    if (signed === undefined) continue;
+    const current = knownIn(dir);
+    if (signed.admitted === decision.admitted || hasEnded(current, decision)) return current;
+  }
+  const why = `${join(dir, FOLLOWERS_FILE)} is written, but the node has not signed the decision`;
+  throw new Failure("refused", `${why}; see cairn status. Releases before 0.3.0 do not read this file`);
+}
+
+function knownIn(dir: string): Known {
+  let chain: ChainDirectory | undefined;
+  try {
+    chain = ChainDirectory.open(dir);
+    const lists = readFollowerLists(dir);
+    if (!lists.ok) throw new Failure("unavailable", `${lists.error}; delete it, and start the node again`);
+    return {
+      dir,
+      self: keyIn(dir).publicKey,
+      isPrivate: termsOf(chain.nextSets().current, chain.genesis.terms).private,
+      producers: chain.producers(),
+      inFile: orFail(readDecisions(dir)),
+      history: chain.producerSets(),
+      height: chain.tree().head.block.height,
+      lists: lists.value,
+    };
+  } catch (error) {
+    throw error instanceof StorageError ? new Failure("unavailable", error.message) : error;
+  } finally {
+    chain?.close();
+  }
+}
+
+/** The newest decisions of this node's operator, whether the node has signed them or not. */
+function ownDecisions({ self, inFile, history, lists }: Known): Decision[] {
+  const signed = lists.find(({ producer }) => producer === self)?.decisions ?? [];
+  return mergeDecisions<Decision>(signed, decisionsInForce(inFile, history));
+}
+
+function followersOf(known: Known): Follower[] {
+  const { self, producers, lists } = known;
+  const own = isProducer(known) ? [{ producer: self, decisions: ownDecisions(known) }] : [];
+  return [...own, ...lists.filter(({ producer }) => producer !== self)].flatMap(({ producer: by, decisions }) => {
+    const producer = { key: by, name: producers.find(({ key }) => key === by)?.name ?? "" };
+    const admitted = (decisions as readonly Decision[]).filter((each) => each.admitted).reverse();
+    return admitted.map(({ key, name, at }) => ({ key, name, producer, since: at }));
+  });
+}
+
+function isProducer({ self, producers }: Known): boolean {
+  return producers.some(({ key }) => key === self);
+}
+
+function isRunning(dir: string): boolean {
+  try {
+    acquireLock(dir).release();
+    return false;
+  } catch (error) {
+    if (error instanceof StorageError) return error.code === "LOCKED";
+    throw error;
+  }
+}

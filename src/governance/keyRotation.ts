@@ -1,0 +1,130 @@
+/**
+ * Gives a node a new key. A running producer gets its next key beside the present one, and votes until the others have
+ * approved the change. A stopped node gets a new key at once, as it must after a theft. To the others it is another node
+ * from then on, so a producer follows until a proposal has put it in the place of its old key.
+ */
+import { linkSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { isMember, quorumSize } from "../../chain/producers/producerSets.ts";
+import { NEWCOMER_RULES } from "../../chain/versions.ts";
+import type { Producers } from "../client/answers.ts";
+import { NODE_FILES } from "../directory/directory.ts";
+import { generateNodeKey, writeNodeKey } from "../directory/keys.ts";
+import { formerKeyFile, makeNextKey, readOtherKey, retireKey, type StoredOtherKey } from "../directory/otherKey.ts";
+import { forgetRestoredKey } from "../directory/restoredNode.ts";
+import { ChainDirectory } from "../inspect/chainDirectory.ts";
+import { acquireLock, type Lock } from "../storage/lock.ts";
+import { StorageError } from "../storage/types.ts";
+import { Failure, orFail } from "../system/failure.ts";
+import { whyNotWritten } from "../system/systemError.ts";
+import { keyIn } from "./signer.ts";
+
+const STOP_IT = "To give the node a new key at once, stop it and run this command again";
+
+export interface ReplacedKey {
+  readonly key: string;
+  readonly former: string;
+  /** File that has the former key. */
+  readonly formerFile: string;
+  /** Entry of the former key among the producers; undefined if the node is a follower. */
+  readonly producer: ProducerEntry | undefined;
+}
+
+/**
+ * Replaces the key of a stopped node. Throws a Failure.
+ * @param isForced also if the other producers are no quorum, or a rotation is in progress
+ * @returns undefined if the node runs. Then nothing has changed
+ */
+export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey | undefined {
+  const own = keyIn(dir);
+  const lock = lockUnlessRunning(dir);
+  if (lock === undefined) return undefined;
+  try {
+    const other = orFail(readOtherKey(dir, own));
+    const producer = producerOf(dir, own.publicKey, other, isForced);
+    const [file, formerFile] = [join(dir, NODE_FILES.key), formerKeyFile(dir, own)];
+    const next = generateNodeKey();
+    const unfinished = `${file}.new`;
+    rmSync(unfinished, { force: true });
+    orFail(writeNodeKey(unfinished, next));
+    try {
+      if (other !== undefined) retireKey(dir, other); // a thief may have it, too
+      linkSync(file, formerFile); // both keys are there at every moment
+      renameSync(unfinished, file);
+      forgetRestoredKey(dir);
+    } catch (error) {
+      throw new Failure("unavailable", whyNotWritten(formerFile, error));
+    }
+    return { key: next.publicKey, former: own.publicKey, formerFile, producer };
+  } finally {
+    lock.release();
+  }
+}
+
+/**
+ * Stores the next key of a running producer. Throws a Failure.
+ * @returns the entry that a proposal has to put in the place of the present key
+ */
+export function prepareNextKey(dir: string, now: Producers): ProducerEntry {
+  const own = keyIn(dir);
+  const entry = now.producers.find(({ key }) => key === own.publicKey);
+  if (entry === undefined) throw new Failure("unavailable", `${dir} is in use by a follower. ${STOP_IT}`);
+  if ((now.versions?.rules ?? 1) < NEWCOMER_RULES) {
+    const why = `a running producer can rotate its key from version ${NEWCOMER_RULES} of the rules on`;
+    throw new Failure(
+      "refused",
+      `${why}. Upgrade the chain first: cairn producers propose ${dir} --upgrade\n${STOP_IT}`,
+    );
+  }
+  const other = orFail(readOtherKey(dir, own));
+  const isApproved = now.waiting?.producers.some(({ key }) => key === other?.key.publicKey) === true;
+  if (other?.role === "former" || isApproved)
+    throw new Failure("refused", "an approved rotation of this key has not ended yet; see cairn producers");
+  // The key of a proposal that was withdrawn or has expired is used again.
+  const next = other?.key ?? orFail(makeNextKey(dir));
+  return { key: next.publicKey, name: entry.name, address: entry.address };
+}
+
+function lockUnlessRunning(dir: string): Lock | undefined {
+  try {
+    return acquireLock(dir);
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    if (error.code === "LOCKED") return undefined;
+    throw new Failure("unavailable", error.message);
+  }
+}
+
+/**
+ * The entry of the producer with this key; undefined: it is none. Throws a Failure if the others could not commit the
+ * change, since they are too few without it.
+ */
+function producerOf(
+  dir: string,
+  key: string,
+  other: StoredOtherKey | undefined,
+  isForced: boolean,
+): ProducerEntry | undefined {
+  const directory = ChainDirectory.open(dir);
+  try {
+    const found = directory.producers().find((each) => each.key === key);
+    const sets = directory.nextSets();
+    const { current } = sets;
+    if (other?.role === "next" && isMember(sets, other.key.publicKey) && !isForced)
+      throw new Failure(
+        "refused",
+        "a rotation of this key is in progress: start the node to complete it; or override with --force",
+      );
+    const needed = quorumSize(directory.genesis.engine, current);
+    const others = current.producers.filter((each) => each !== key).length;
+    if (found === undefined || isForced || others >= needed) return found;
+    const why = `the other ${others} producers are not a quorum without this producer, ${needed} are needed`;
+    const remedy =
+      "Start the node and run this command again, so that it votes until the change is made; or override with " +
+      "--force";
+    throw new Failure("refused", `${why}\n${remedy}`);
+  } finally {
+    directory.close();
+  }
+}

@@ -1,0 +1,24 @@
+/** The error of work that an operator has asked for. Commands turn its kind into an exit status. */
+import type { Result } from "../../base/result.ts";
+
+/** `refused`: the answer is no. `invalid`: the request is wrong. `unavailable`: a file or a node cannot be used. */
+export type FailureKind = "refused" | "invalid" | "unavailable";
+
+/** Its message says what is wrong, where, and what to do. */
+export class Failure extends Error {
+  override readonly name = "Failure";
+  readonly kind: FailureKind;
+  constructor(kind: FailureKind, message: string) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+/** The value of a result. Throws a Failure of this kind for an error. */
+export function orFail<T>(
+  result: Result<T, string | { readonly message: string }>,
+  kind: FailureKind = "unavailable",
+): T {
+  if (result.ok) return result.value;
+  throw new Failure(kind, typeof result.error === "string" ? result.error : result.error.message);
+}
