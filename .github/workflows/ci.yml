@@ -12,7 +12,7 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     # Some tests mount a small disk and need Debian's packages, so they run as root in Debian.
     container:
       image: node:24-trixie

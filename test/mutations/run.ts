@@ -6,32 +6,27 @@ import { CONTROL, MODEL_CONTROL, MUTATIONS, testsControl } from "./mutations.ts"
 import { copySources, type Mutation, runMutation } from "./runner.ts";
 import { SHARE_SEEDS, shareOf } from "./share.ts";
 
-/** Time for one mutation or control of a full run, ms. */
+/** Time after which the check of a mutation or control is taken to hang, ms. */
 const CHECK_MS = 60 * 60_000;
-/** CI counts a step with this exit status as skipped. */
-const NOTHING_DECIDED = 77;
 
 const command = new Command("npm run mutations --")
   .description("Puts deliberate faults into copies of the sources. The exit status is 1 when one is not found.")
   .argument("[text]", "only mutations whose tag starts with this text, or whose name contains it", "")
   .option(
     "--share <hash>",
-    `only the mutations that this hash chooses, as in CI. A mutation that needs more than ${SHARE_SEEDS} seeds, or is ` +
-      `not done in time, stays undecided`,
+    `only the mutations that this hash chooses, as in CI. A mutation that needs more than ${SHARE_SEEDS} seeds stays undecided`,
   )
   .option("--count <n>", "number of mutations in the share", integer(1, 1_000), 10)
-  .option("--seconds <n>", "time for the whole share", integer(1, 86_400), 180)
   .addHelpText(
     "after",
     '\nExamples:\n  npm run mutations -- S5\n  npm run mutations -- --share "$(node .ci/core-hash.mjs)"',
   )
   .parse();
 const [text] = command.processedArgs as [string];
-const { share, count, seconds: shareSeconds } = command.opts<{ share?: string; count: number; seconds: number }>();
+const { share, count } = command.opts<{ share?: string; count: number }>();
 
 const named = MUTATIONS.filter(({ name, tag }) => tag.startsWith(text) || name.includes(text));
 const waiting = share === undefined ? named : shareOf(named, share, count);
-const endOfShare = share === undefined ? undefined : AbortSignal.timeout(shareSeconds * 1000);
 const outcomes = { found: 0, "NOT FOUND": 0, undecided: 0 };
 
 const CAUGHT: Record<Mutation["check"], (at: number) => string> = {
@@ -42,7 +37,7 @@ const CAUGHT: Record<Mutation["check"], (at: number) => string> = {
 
 async function judge(mutation: Mutation, copy: string): Promise<[outcome: keyof typeof outcomes, detail: string]> {
   const maxSeeds = share === undefined ? mutation.maxSeeds : Math.min(mutation.maxSeeds, SHARE_SEEDS);
-  const signal = endOfShare ?? AbortSignal.timeout(CHECK_MS);
+  const signal = AbortSignal.timeout(CHECK_MS);
   try {
     const { caughtAt, how, seconds } = await runMutation({ ...mutation, maxSeeds }, copy, signal);
     const took = `after ${seconds.toFixed(1)} s`;
@@ -50,7 +45,7 @@ async function judge(mutation: Mutation, copy: string): Promise<[outcome: keyof 
     if (mutation.check !== "sweep" || maxSeeds === mutation.maxSeeds) return ["NOT FOUND", took];
     return ["undecided", `not in the first ${maxSeeds} of its ${mutation.maxSeeds} seeds`];
   } catch (error) {
-    return signal.aborted ? ["undecided", "the time is over"] : ["NOT FOUND", String(error)];
+    return ["NOT FOUND", signal.aborted ? "the check hangs" : String(error)];
   }
 }
 
@@ -63,7 +58,7 @@ async function work(copy: string): Promise<void> {
 }
 
 const copies = Array.from({ length: availableParallelism() }, copySources);
-// A share has no controls, because CI has run the same tests, the model and sweeps on the unchanged sources before it.
+// A share has no controls, because CI runs the same tests, the model and sweeps on the unchanged sources, too.
 const controls = share === undefined ? [CONTROL, MODEL_CONTROL, testsControl(waiting)] : [];
 for (const unchanged of controls.filter(({ check }) => waiting.some((each) => each.check === check))) {
   const { caughtAt, how } = await runMutation(unchanged, copies[0] as string, AbortSignal.timeout(CHECK_MS));
@@ -75,5 +70,4 @@ await Promise.all(copies.map(work));
 const { found, undecided, "NOT FOUND": missed } = outcomes;
 const run = found + missed + undecided;
 console.log(`${run} of ${MUTATIONS.length} mutations: ${found} found, ${missed} not found, ${undecided} undecided`);
-if (run === 0 || missed > 0 || (undecided > 0 && share === undefined)) process.exitCode = 1;
-else if (found === 0) process.exitCode = NOTHING_DECIDED;
+if (found === 0 || missed > 0) process.exitCode = 1;
