@@ -3,7 +3,7 @@
  * checked for consistency. Header and body are kept as the received bytes, from which ids, hashes and storage are made.
  * `proto/chain.proto` describes the format.
  */
-import { EMPTY_BYTES, hexBytes, toHex } from "../../base/bytes.ts";
+import { hexBytes, toHex } from "../../base/bytes.ts";
 import type { DecodeError } from "../../base/codec.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import { err, ok, type Result } from "../../base/result.ts";
@@ -231,5 +231,3 @@ function decodeBody(body: Uint8Array): Result<BodyParts, DecodeError> {
 function undecodable(detail: string): DecodeError {
   return { code: "UNDECODABLE", message: "Block", detail };
 }
-
-export const EMPTY_BODY = EMPTY_BYTES;

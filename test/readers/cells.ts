@@ -17,13 +17,6 @@ export const REFUSALS = {
 
 export type Lack = keyof typeof REFUSALS;
 
-/** A node as readers name it. */
-export interface Place {
-  readonly dir: string;
-  /** Undefined while the node does not run. */
-  readonly url: string | undefined;
-}
-
 /** Words that stand in braces in the questions of columns, such as the id of an old transaction. */
 export type Facts = Readonly<Record<string, string | number>>;
 

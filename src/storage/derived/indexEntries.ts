@@ -11,7 +11,6 @@
 import type { TransactionPlace } from "../../../consensus/replica/types.ts";
 
 export const WORDS = 4;
-export const ENTRY_BYTES = 16;
 const INDEX_BITS = 24;
 const ID_BYTES = 32;
 
