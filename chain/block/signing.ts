@@ -4,36 +4,38 @@ import { sha256 } from "../../base/hash.ts";
 import { Scratch } from "../../base/memory.ts";
 import { FORMAT_VERSION } from "../constants.ts";
 
-export type SignedKind =
-  | "block"
-  | "transaction"
-  | "producerChange"
-  | "proposalOpening"
-  | "proposalWithdrawal"
-  | "requestVote"
-  | "vote"
-  | "ack"
-  | "heartbeat"
-  | "heartbeatReply"
-  | "timeoutNow"
-  | "prepare"
-  | "commit"
-  | "viewChange"
-  | "summary"
-  | "startViewChange"
-  | "doViewChange"
-  | "commitNotice"
-  | "recovery"
-  | "recoveryResponse"
-  | "nodeStarting"
-  | "nodePresence"
-  | "nodeStopping"
-  | "seqno"
-  | "addresses"
-  | "readIndexReply"
-  | "snapshotRoot"
-  | "followerDecision"
-  | "nodeReport";
+export const SIGNED_KINDS = [
+  "block",
+  "transaction",
+  "producerChange",
+  "proposalOpening",
+  "proposalWithdrawal",
+  "requestVote",
+  "vote",
+  "ack",
+  "heartbeat",
+  "heartbeatReply",
+  "timeoutNow",
+  "prepare",
+  "commit",
+  "viewChange",
+  "summary",
+  "startViewChange",
+  "doViewChange",
+  "commitNotice",
+  "recovery",
+  "recoveryResponse",
+  "nodeStarting",
+  "nodePresence",
+  "nodeStopping",
+  "seqno",
+  "addresses",
+  "readIndexReply",
+  "snapshotRoot",
+  "followerDecision",
+  "nodeReport",
+] as const;
+export type SignedKind = (typeof SIGNED_KINDS)[number];
 
 /** A signature to be checked: is it valid for this key and digest? */
 export interface SignatureClaim {

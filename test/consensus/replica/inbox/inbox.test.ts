@@ -158,7 +158,6 @@ class Node {
         this.#adopted = certificate;
         return true;
       },
-      giveBackAck: () => undefined,
       isNews: ({ height }) => height > this.certifiedHeight,
       dropped: (peer, { id }) => void this.dropped.push([peer, id]),
     },
