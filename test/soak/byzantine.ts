@@ -49,11 +49,15 @@ export function surviveEveryBehaviour({ seconds, port, note }: SoakOptions): Pro
   return underLoad({ ...NETWORK, basePort: port, start }, async ({ network, nodes, load, figures, faults }) => {
     const byzantine = byzantineOf(network);
     const patienceMs = (seconds + 30) * 1000;
-    for (const name of BEHAVIOUR_NAMES) {
-      const isTold = (): boolean => BEHAVIOUR.exec(byzantine.stderr)?.[1] === name;
-      await poll(`the Byzantine behaviour ${name}`, patienceMs, async () => isTold() || undefined);
-      const before = load.acknowledged.size;
-      await poll(`the end of ${name}`, patienceMs, async () => !isTold() || undefined);
+    const current = (): string | undefined => BEHAVIOUR.exec(byzantine.stderr)?.[1];
+    const after = (name: string | undefined): Promise<string> =>
+      poll(`the end of ${name}`, patienceMs, async () => (current() === name ? undefined : current()));
+    // The behaviours take turns since the producer's start, so the first whole turn can be that of any.
+    const unseen = new Set<string>(BEHAVIOUR_NAMES);
+    for (let next = await after(current()); unseen.size > 0;) {
+      const [name, before] = [next, load.acknowledged.size];
+      unseen.delete(name);
+      next = await after(name);
       const committed = load.acknowledged.size - before;
       figures[`irreversible during ${name}`] = committed;
       note(`${name}: ${committed} transactions became irreversible`);
