@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { baitFor, type Base, forge, inventProducers } from "../../../../tools/sim/byzantine/forgery.ts";
+import { assertLinksKept, judgeDamage } from "../../../../tools/sim/oracles/guarantees/damage.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 /** Number of certified blocks that a node may hold besides the quota, until its disk has them as irreversible. */
@@ -38,15 +39,11 @@ describe("resources under BFT", () => {
   });
 
   it("Keys that only unexecuted blocks propose are no producers, and evidence against them parts no honest nodes", () => {
-    const { cluster, honest, peer, toolkit, timeMs, show, tell } = withFaultyLeader({ followers: 1 });
+    const { cluster, byzantine, honest, peer, toolkit, timeMs, show, tell } = withFaultyLeader({ followers: 1 });
     const [witness] = honest;
-    const closed: string[] = [];
-    cluster.simulation.listeners.push({
-      stepped: (_, __, effects) => {
-        for (const effect of effects)
-          if (effect.kind === "disconnect" && effect.peer !== peer.key) closed.push(effect.detail);
-      },
-    });
+    const { simulation } = cluster;
+    simulation.byzantineNodes.push(cluster.node(byzantine));
+    simulation.listeners.push({ stepped: (node, _, effects) => assertLinksKept(simulation, node, effects) });
     // The invalid blocks hang beside a run of valid ones, so nobody executes them.
     const began = timeMs();
     const valid: Base[] = [];
@@ -66,9 +63,6 @@ describe("resources under BFT", () => {
     cluster.start(witness);
     for (const each of honest)
       expect(cluster.node(each).replica.evidence.filter(({ producer }) => producer !== peer.key)).toEqual([]);
-    cluster.advance(2_000);
-    cluster.commit(4);
-    cluster.settle();
-    expect(closed).toEqual([]);
+    simulation.run(judgeDamage(simulation));
   });
 });
