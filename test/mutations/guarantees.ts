@@ -218,4 +218,28 @@ export const GUARANTEES: readonly MutationSpec[] = [
     replace: "source === from;",
     tests: ["test/sim/scenarios/guarantees/neighbours.test.ts"],
   },
+  {
+    tag: "B13",
+    name: "a grown timeout lets older blocks pass",
+    file: "consensus/bft/pacemaker.ts",
+    find: "return Math.max(this.#patience.ms, this.#learned.ms) + this.#disksMs;",
+    replace: "return this.#timeoutMs;",
+    tests: ["test/sim/scenarios/guarantees/time.test.ts"],
+  },
+  {
+    tag: "B13",
+    name: "a block from the far future makes its transactions disputed",
+    file: "consensus/replica/replica.ts",
+    find: "earlyByMs(event.node.block.header.time) <= BLOCK_TIME_OFF_MS",
+    replace: "earlyByMs(event.node.block.header.time) <= BLOCK_TIME_OFF_MS * Infinity",
+    tests: ["test/sim/scenarios/guarantees/resources.test.ts"],
+  },
+  {
+    tag: "fairness",
+    name: "each message of a backlog counts as a fault",
+    file: "consensus/replica/peers/peerScore.ts",
+    find: "now < countedAt + FLOOD_FAULT_EVERY_MS",
+    replace: "now < countedAt - FLOOD_FAULT_EVERY_MS",
+    tests: ["test/consensus/replica/peers/peerScore.test.ts"],
+  },
 ];

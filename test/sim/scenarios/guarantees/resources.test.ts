@@ -1,8 +1,10 @@
 /** Under BFT a leader cannot make the others hold blocks or evidence without a bound. */
 import { describe, expect, it } from "vitest";
+import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { baitFor, type Base, forge, inventProducers } from "../../../../tools/sim/byzantine/forgery.ts";
 import { assertLinksKept, judgeDamage } from "../../../../tools/sim/oracles/guarantees/damage.ts";
+import { payloadOfSize } from "../../../../tools/sim/workload.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 /** Number of certified blocks that a node may hold besides the quota, until its disk has them as irreversible. */
@@ -36,6 +38,18 @@ describe("resources under BFT", () => {
     cluster.crash(witness);
     cluster.start(witness);
     expect(Math.max(most, held())).toBeLessThanOrEqual(UNCERTIFIED_BLOCKS_MAX + CERTIFIED_BLOCKS);
+  });
+
+  it.each([
+    ["a year ahead", "no", 365 * 86_400_000, 0],
+    ["correctly", "its", 0, 1],
+  ])("An invalid block that is dated %s leaves %s transactions disputed", (_, __, aheadMs, disputed) => {
+    const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader();
+    const time = timeMs() + aheadMs;
+    const content = { payload: payloadOfSize(0), nonce: new Uint8Array(16), expiresAt: time + 30_000 };
+    show(forge(toolkit, cluster.head(honest[0]), { time }, { transactions: [encodeTransaction(content)] }).block);
+    cluster.advance(200);
+    expect(cluster.node(honest[0]).replica.mempool.suspected).toBe(disputed);
   });
 
   it("Keys that only unexecuted blocks propose are no producers, and evidence against them parts no honest nodes", () => {

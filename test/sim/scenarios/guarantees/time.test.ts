@@ -3,7 +3,14 @@ import { describe, expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
 import { approvalDigest, encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
+import { RULES_VERSION } from "../../../../chain/versions.ts";
+import { BLOCK_TIME_OFF_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeSigned } from "../../../../consensus/messages.ts";
+import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
+import { interpret } from "../../../../tools/sim/attack/interpreter.ts";
+import { readProgram } from "../../../../tools/sim/attack/program.ts";
+import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 describe("time under BFT", () => {
@@ -38,6 +45,25 @@ describe("time under BFT", () => {
     cluster.commit(witness);
     expect(oracles.finality.idAt(block.header.height)).not.toBe(block.id);
     expect(cluster.head(witness).setsAfter.hash).toBe(setsAfter.hash);
+  });
+
+  it("A leader that has made the voters' timeouts grow before its turn commits no older block for that", () => {
+    const faults = { ...NO_FAULTS, latency: { ...NO_FAULTS.latency, lowMs: 15, highMs: 35 } };
+    const cluster = openBftCluster(4, { rules: RULES_VERSION, faults });
+    cluster.advance(10_000);
+    const { leader, simulation } = cluster;
+    const byzantine = (leader + 1) % 4;
+    const ages: number[] = [];
+    simulation.listeners.push({ committed: ({ header }) => ages.push(cluster.node(leader).timeMs - header.time) });
+    const attacker = new Attacker(simulation, cluster.node(byzantine));
+    interpret(attacker, readProgram("producer,holdAll:0,dated:-2420,wait:1300,vote:0,wait:10000").value.steps);
+    // Only the voters hear the request for the next view, so they wait in vain for the leader to close this one.
+    const view = cluster.status(leader).engine.view + 1;
+    const content = { view, irreversibleHeight: cluster.height(leader), question: 0 };
+    attacker.tell(attacker.toolkit.signed({ kind: "summary", content }), cluster.others(leader, byzantine));
+    cluster.advance(8_000);
+    expect(ages).not.toEqual([]);
+    expect(Math.max(...ages)).toBeLessThanOrEqual(BLOCK_TIME_OFF_MS);
   });
 
   it("A replayed summary from a time when an honest clock was wrong does not move the common time", () => {
