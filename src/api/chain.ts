@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
+import { checkedAs, conforms } from "./conforms.ts";
 import { route } from "./route.ts";
 import {
   type AnswerOf,
@@ -51,6 +52,17 @@ const forkSchema = z.object({
   children: z.array(z.unknown()).describe("of the same shape"),
 });
 
+/** Checks every level of a tree without recursion, since it may have any depth. */
+function isForkTree(root: unknown): boolean {
+  const waiting = [root];
+  while (waiting.length > 0) {
+    const node = waiting.pop();
+    if (!conforms(node, forkSchema)) return false;
+    for (const child of (node as ForkView).children) waiting.push(child);
+  }
+  return true;
+}
+
 export const lostBlockSchema = forkSchema
   .omit({ isHead: true, onBestChain: true, invalid: true, children: true })
   .extend({
@@ -68,7 +80,7 @@ export const lostBlockSchema = forkSchema
       .describe("the irreversible block at the height where its branch begins"),
   });
 
-export const lostBlocksSchema = z.object({ blocks: z.array(lostBlockSchema).describe("newest first, at most 100") });
+const lostBlocksSchema = z.object({ blocks: z.array(lostBlockSchema).describe("newest first, at most 100") });
 
 const genesisSchema = z.looseObject({
   name: z.string(),
@@ -112,7 +124,7 @@ export const forksRoute = route({
   tag: "chain",
   summary: "The tree of reversible blocks, the irreversible block at its root",
   // OpenAPI shows no recursion, so the schema has one level of the tree.
-  answer: forkSchema as z.ZodType<ForkView>,
+  answer: checkedAs(forkSchema, z.custom(isForkTree)) as z.ZodType<ForkView>,
   example: {
     height: 2,
     id: BLOCK_ID,

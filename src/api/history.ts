@@ -30,7 +30,7 @@ const named = z.object({
 
 const NODE0 = { key: KEY, name: "node0" };
 
-export const producerHistorySchema = z.object({
+const producerHistorySchema = z.object({
   sets: z
     .array(
       z.object({

@@ -76,7 +76,7 @@ export const endSchema = z.object({
     .describe("the transaction that brought an accepted proposal into the chain"),
 });
 
-export const proposalSchema = z.object({
+const proposalSchema = z.object({
   id: hex,
   ...endSchema.shape,
   state: z
@@ -93,7 +93,7 @@ export const proposalSchema = z.object({
   signed: signedProposalSchema,
 });
 
-export const proposalsSchema = z.object({
+const proposalsSchema = z.object({
   time: time.describe("the time by which this node judges expiry, ms since the epoch"),
   proposals: z.array(proposalSchema),
 });

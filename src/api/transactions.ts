@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { TRANSACTION_PROOF_FORMAT } from "../../consensus/proofs/proofs.ts";
 import { SEARCH_LIMIT } from "../directory/limits.ts";
+import { checkedAs } from "./conforms.ts";
 import { path, producersWith, provenWith } from "./proofs.ts";
 import { route } from "./route.ts";
 import {
@@ -120,14 +121,14 @@ export interface SearchAnswer extends Omit<AnyAnswer, "transactions"> {
     Pick<Found, "receipt" | "authorName">)[];
 }
 
+const foundSchema = transactionStateSchema
+  .omit({ chainId: true, proof: true, authorProof: true, producers: true })
+  .extend({ time: time.describe("of its block") });
+
+const inBlock = { height, index: count, blockId: hex, transaction: foundSchema.shape.transaction.unwrap() };
+
 const searchSchema = z.object({
-  transactions: z
-    .array(
-      transactionStateSchema
-        .omit({ chainId: true, proof: true, authorProof: true, producers: true })
-        .extend({ time: time.describe("of its block") }),
-    )
-    .describe("newest first"),
+  transactions: z.array(checkedAs(foundSchema, foundSchema.extend(inBlock))).describe("newest first"),
   looked: z
     .object({ from: height, to: height })
     .nullable()

@@ -3,7 +3,8 @@ import { ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { type Tolerance, toleranceOf } from "../../chain/producers/producerDifference.ts";
 import type { CairnClient } from "../client/index.ts";
-import { isListOf, isObject, isText } from "../client/shape.ts";
+import { evidenceRoute } from "../api/evidence.ts";
+import { call } from "../client/call.ts";
 import type { Concern } from "./concern.ts";
 
 /** Engine of a proposal and the failures that its producers survive. */
@@ -36,13 +37,7 @@ export async function* engineConcerns(
   yield { code: "TOLERANCE", engine, producers };
   if (toleranceOf(producers.length, engine).crashed === 0) yield { code: "NO_FAILURE_TOLERATED", engine };
   if (engine === "bft") return;
-  const { evidence } = await client.get("/v1/evidence", {}, isEvidence);
+  const { evidence } = await call(client, evidenceRoute, {});
   const accused = producers.filter(({ key }) => evidence.some(({ producer }) => producer === key));
   if (accused.length > 0) yield { code: "BYZANTINE_TRUSTED", engine, accused };
-}
-
-function isEvidence(value: unknown): value is { readonly evidence: readonly { readonly producer: string }[] } {
-  const names = (piece: unknown): piece is { readonly producer: string } =>
-    isObject(piece) && isText(piece["producer"]);
-  return isObject(value) && isListOf(value["evidence"], names);
 }

@@ -3,11 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import {
   type Proposals,
-  proposalSchema,
-  proposalsSchema,
+  proposalsRoute,
+  publishProposalRoute,
   type ProposalView,
   type SignedProposal,
 } from "../api/proposals.ts";
+import { call } from "../client/call.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
 import { encodedProposal, idOf, proposalIn } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure } from "../system/failure.ts";
@@ -17,10 +18,6 @@ import { asHex } from "../system/shownText.ts";
 const ARRIVES_WITHIN_MS = 3_000;
 const ASK_EVERY_MS = 100;
 
-export function isProposals(value: unknown): value is Proposals {
-  return proposalsSchema.safeParse(value).success;
-}
-
 export function isProposalId(text: string): boolean {
   return /^[0-9a-f]{8,64}$/i.test(text);
 }
@@ -28,7 +25,7 @@ export function isProposalId(text: string): boolean {
 /** The proposals of a node; undefined if it runs an earlier release, which has none. Throws a Failure. */
 export async function proposalsAt(client: CairnClient): Promise<Proposals | undefined> {
   try {
-    return await client.get("/v1/proposals", {}, isProposals);
+    return await call(client, proposalsRoute, {});
   } catch (error) {
     if (error instanceof ClientError && error.details.nodeCode === "NOT_FOUND") return undefined;
     throw error;
@@ -63,11 +60,9 @@ export async function findProposal(
   }
 }
 
-/** Hands signatures to a node. @returns the proposal as the node has it then. Throws a Failure. */
-export async function publish(client: CairnClient, signed: SignedProposal): Promise<ProposalView> {
-  const answer = proposalSchema.safeParse(await client.post("/v1/proposals", { json: signed }));
-  if (answer.success) return answer.data as ProposalView;
-  throw new Failure("unavailable", "the node's answer to the proposal is not understood");
+/** Hands signatures to a node. @returns the proposal as the node has it then */
+export function publish(client: CairnClient, signed: SignedProposal): Promise<ProposalView> {
+  return call(client, publishProposalRoute, { json: signed });
 }
 
 /** The node's entries with exactly this change, oldest first. */

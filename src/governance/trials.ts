@@ -1,9 +1,10 @@
 /** Trials of a new version of the application, at the nodes of the producers who approve it. */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { SANDBOX_RULES } from "../../chain/versions.ts";
-import type { UpgradeTrial } from "../api/upgrade.ts";
+import type { Sent } from "../api/route.ts";
+import { tryUpgradeRoute } from "../api/upgrade.ts";
+import { call } from "../client/call.ts";
 import { type CairnClient, ClientError } from "../client/index.ts";
-import { isObject } from "../client/shape.ts";
 import { printable } from "../system/shownText.ts";
 import type { Concern, Tried } from "./concern.ts";
 
@@ -11,6 +12,8 @@ import type { Concern, Tried } from "./concern.ts";
 const TRIAL_MS = 250_000;
 /** Half of the time after which producers look for another leader, by default. */
 const STEP_MS = 300;
+
+type TrialQuery = Sent<typeof tryUpgradeRoute, "query">;
 
 /** A node that can be asked. `name` stands for it until it has told its own name. */
 export interface NamedClient {
@@ -24,10 +27,10 @@ export async function* trialConcerns(
   nodes: readonly NamedClient[],
 ): AsyncGenerator<Concern> {
   let trials: readonly Tried[] = [];
-  if (code !== undefined) trials = await tryAtEach(nodes, `code=${code}`);
-  else if (applicationVersion !== undefined) trials = await tryAtEach(nodes, `application=${applicationVersion}`);
+  if (code !== undefined) trials = await tryAtEach(nodes, { code });
+  else if (applicationVersion !== undefined) trials = await tryAtEach(nodes, { application: applicationVersion });
   else if (rulesVersion >= SANDBOX_RULES)
-    trials = (await tryAtEach(nodes, "only=rules")).filter(({ trial }) => trial?.unfit);
+    trials = (await tryAtEach(nodes, { only: "rules" })).filter(({ trial }) => trial?.unfit);
   for (const { node, untried } of trials) if (untried !== undefined) yield { code: "NOT_TRIED", node, why: untried };
   if (trials.some(({ trial }) => trial?.works === false)) yield { code: "TRIAL_FAILED", trials };
   for (const { node, trial } of trials) {
@@ -37,7 +40,7 @@ export async function* trialConcerns(
   if (trials.length > 0) yield { code: "TRIED", trials };
 }
 
-async function tryAtEach(nodes: readonly NamedClient[], query: string): Promise<Tried[]> {
+async function tryAtEach(nodes: readonly NamedClient[], query: TrialQuery): Promise<Tried[]> {
   const asked = await Promise.all(nodes.map((node) => tryAt(node, query)));
   // The same node may be named by its URL and by its directory.
   return [...new Map(asked.map((each) => [each.key, each.tried])).values()];
@@ -45,23 +48,18 @@ async function tryAtEach(nodes: readonly NamedClient[], query: string): Promise<
 
 async function tryAt(
   { name, client }: NamedClient,
-  query: string,
+  query: TrialQuery,
 ): Promise<{ readonly key: string; readonly tried: Tried }> {
   let [key, node] = [name, name];
   try {
     const status = await client.status();
     key = status.node.key;
     node = printable(status.node.name);
-    const trial = await client.post(`/v1/upgrade/trial?${query}`, { timeoutMs: TRIAL_MS });
-    if (isTrial(trial)) return { key, tried: { node, trial } };
-    return { key, tried: { node, untried: "its answer is not understood" } };
+    const trial = await call(client, tryUpgradeRoute, { query, timeoutMs: TRIAL_MS });
+    return { key, tried: { node, trial } };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
     const isOld = error.details.nodeCode === "NOT_FOUND";
     return { key, tried: { node, untried: isOld ? "it runs 0.2.0 (cc4ab19) or 0.1" : error.message } };
   }
-}
-
-function isTrial(value: unknown): value is UpgradeTrial {
-  return isObject(value) && typeof value["works"] === "boolean";
 }

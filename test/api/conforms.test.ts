@@ -2,6 +2,8 @@ import { expect, test } from "vitest";
 import { BLOCK, blockRoute } from "../../src/api/blocks.ts";
 import { changesRoute, collectionsRoute } from "../../src/api/collections.ts";
 import { nodesRoute, STATUS, statusRoute } from "../../src/api/node.ts";
+import { forksRoute } from "../../src/api/chain.ts";
+import { searchTransactionsRoute } from "../../src/api/transactions.ts";
 
 const withConsensus = (members: object) => ({ ...STATUS, consensus: { ...STATUS.consensus, ...members } });
 
@@ -47,4 +49,16 @@ test.each([
   { collection: "tickets" },
 ])("The check of changes refuses an entry that no SQL table can hold: %j", (entry) => {
   expect(changesRoute.isAnswer({ entries: [entry], height: 2, next: null })).toBe(false);
+});
+
+test("The check of the forks covers every level of a tree of any depth", () => {
+  const chainTo = (leaf: object) =>
+    Array.from({ length: 20_000 }).reduce((child) => ({ ...forksRoute.example, children: [child] }), leaf);
+  expect(forksRoute.isAnswer(chainTo(forksRoute.example))).toBe(true);
+  expect(forksRoute.isAnswer(chainTo({ ...forksRoute.example, id: 7 }))).toBe(false);
+});
+
+test.each(["height", "transaction"])("The check of a search refuses a found transaction without %s", (member) => {
+  const { example, isAnswer } = searchTransactionsRoute;
+  expect(isAnswer({ ...example, transactions: [{ ...example.transactions[0], [member]: undefined }] })).toBe(false);
 });

@@ -2,10 +2,11 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { loadPacked } from "../../application/loading/loadApplication.ts";
+import { codeRoute } from "../../api/upgrade.ts";
 import { packApplication } from "../../application/loading/packApplication.ts";
 import { decodePacked, isPackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
+import { call } from "../../client/call.ts";
 import { ClientError } from "../../client/index.ts";
-import { isObject, isText } from "../../client/shape.ts";
 import { codeFile, findCode } from "../../directory/codeFiles.ts";
 import { installCode, onceArrived } from "../../governance/consent.ts";
 import { asHex } from "../../system/shownText.ts";
@@ -70,13 +71,14 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
 
 /** Fetches a file from a node, and checks its hash. Throws CliError. */
 export async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
-  const hasText = (value: unknown): value is { text: string } => isObject(value) && isText(value["text"]);
   const unlessMissing = (error: unknown): undefined => {
     if (error instanceof ClientError && error.details.nodeCode === "NO_CODE") return undefined;
     throw error;
   };
   const client = clientOf(flags);
-  const answer = await onceArrived(() => answerOf(client.get(`/v1/code/${code}`, {}, hasText).catch(unlessMissing)));
+  const answer = await onceArrived(() =>
+    answerOf(call(client, codeRoute, { params: { hash: code } }).catch(unlessMissing)),
+  );
   if (answer === undefined) {
     const remedy = "Compare the hash with the proposal in cairn producers, or ask another node with --url";
     throw new CliError(EXIT.no, `the node has no packed application with the hash ${code}\n${remedy}`);

@@ -12,7 +12,7 @@ import type { NodeKey } from "../../directory/keys.ts";
 import type { Asked } from "../../governance/checks.ts";
 import { skippedText } from "../../governance/draft.ts";
 import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
-import { isProposals, proposalsAt, submittedByNodes } from "../../governance/published.ts";
+import { proposalsAt, submittedByNodes } from "../../governance/published.ts";
 import { shortId } from "../../system/shownText.ts";
 import { answerOf, cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
@@ -21,6 +21,8 @@ import { colour, print, printError, printJson, printResult } from "../terminal.t
 import type { Told } from "./checks.ts";
 import { waitingText } from "./producers.ts";
 import { stateText } from "./shownProposals.ts";
+import { proposalsRoute } from "../../api/proposals.ts";
+import { call } from "../../client/call.ts";
 
 /** Longest wait for the end of a change, which takes a few blocks unless the network commits nothing. */
 const ACTIVE_WITHIN_MS = 60_000;
@@ -76,7 +78,7 @@ async function awaitAccepted(client: CairnClient, approved: ProposalView): Promi
   let view = approved;
   for (const until = Date.now() + ACTIVE_WITHIN_MS; view.state === "approved" && Date.now() < until;) {
     await sleep(ASK_EVERY_MS);
-    const listed = await client.get("/v1/proposals", { timeoutMs: ANSWER_MS }, isProposals).catch(unlessAway);
+    const listed = await call(client, proposalsRoute, { timeoutMs: ANSWER_MS }).catch(unlessAway);
     view = listed?.proposals.find(({ id }) => id === approved.id) ?? view;
   }
   return view;

@@ -10,15 +10,15 @@ const ANSWERS_MAX = 1_024;
 const CHARACTERS_MAX = 128 * 1024 * 1024;
 
 /**
- * @param ask gets the answer to a path of the node
+ * @param ask gets the node's proof of the changes that began above a height
  * @returns proofs of which each begins where the one before ends, or why there are none
  */
 export async function allChanges(
-  ask: (path: string) => Promise<ProducersProof>,
+  ask: (above: number) => Promise<ProducersProof>,
 ): Promise<Result<readonly ProducersProof[], string>> {
   const proofs: ProducersProof[] = [];
   for (let above = 0, characters = 0; proofs.length <= ANSWERS_MAX && characters <= CHARACTERS_MAX;) {
-    const proof = await ask(`/v1/proofs/producers?above=${above}`);
+    const proof = await ask(above);
     const last = proof.changes.at(-1);
     if (last === undefined) return ok(proofs);
     const header = headerMessage.decode(fromBase64Url(last.header) ?? EMPTY_BYTES);

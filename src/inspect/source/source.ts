@@ -5,14 +5,30 @@
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { ok } from "../../../base/result.ts";
 import type { EngineFrom } from "../../../chain/producers/engineHistory.ts";
-import type { BlockAnswer } from "../../api/blocks.ts";
-import { type LostBlockAnswer, type ProducerHistoryAnswer, producerHistorySchema } from "../../api/history.ts";
-import type { SearchAnswer, SearchQuery, TransactionAnswer } from "../../api/transactions.ts";
-import { isBlock, isBlockPage } from "../../client/answers.ts";
+import { type BlockAnswer, blockRoute, blocksRoute } from "../../api/blocks.ts";
+import { collectionsRoute } from "../../api/collections.ts";
+import { evidenceRoute } from "../../api/evidence.ts";
+import {
+  type LostBlockAnswer,
+  lostBlockRoute,
+  type ProducerHistoryAnswer,
+  producerHistoryRoute,
+} from "../../api/history.ts";
+import { producersRoute } from "../../api/node.ts";
+import { blockProofRoute, stateProofRoute } from "../../api/proofs.ts";
+import type { RouteAnswer } from "../../api/route.ts";
+import {
+  type SearchAnswer,
+  type SearchQuery,
+  searchTransactionsRoute,
+  type TransactionAnswer,
+  transactionRoute,
+} from "../../api/transactions.ts";
+import { call } from "../../client/call.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
-import { isHeight, isId, isListOf, isObject, isText } from "../../client/shape.ts";
+import type { ProducerEvidence } from "../../../consensus/proofs/producerEvidence.ts";
 import { blockJson } from "../../http/json/blockJson.ts";
-import { type ForkView, type LostBlock, lostBlockSchema, lostBlocksSchema } from "../../api/chain.ts";
+import { forksRoute, type ForkView, type LostBlock, lostBlocksRoute } from "../../api/chain.ts";
 import type { KeyRange } from "../../client/light/state.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
 import { lostBlockJson } from "../../http/history/lostBlockJson.ts";
@@ -100,7 +116,7 @@ export interface Source {
   /** The value of genesis.json. */
   genesis(): Promise<unknown>;
   /** Evidence against producers, unchecked. */
-  evidence(): Promise<readonly unknown[]>;
+  evidence(): Promise<readonly ProducerEvidence[]>;
   /** Proofs of the changes of the producers, unchecked: as many as there are. */
   provenChanges(): Promise<readonly ProducersProof[]>;
   /** Whether a key is or was a producer. Without this method only the producers of the genesis are known. */
@@ -243,13 +259,14 @@ const PAGE = 100;
 export function nodeSource(client: CairnClient): Source {
   const status = () => client.status();
   const genesis = () => client.genesis();
-  const forks = () => client.get("/v1/forks", {}, isForks);
+  const forks = () => call(client, forksRoute, {});
 
   async function* pages(from: number, limit: number, transactions: boolean): AsyncGenerator<BlockAnswer> {
     let next: number | null = from;
     for (let left = limit; left > 0 && next !== null;) {
-      const path = `/v1/blocks?from=${next}&limit=${Math.min(PAGE, left)}&transactions=${transactions}`;
-      const page: ShownPage = await client.get(path, {}, isPage);
+      const page: RouteAnswer<typeof blocksRoute> = await call(client, blocksRoute, {
+        query: { from: next, limit: Math.min(PAGE, left), transactions },
+      });
       if (page.blocks.length === 0) return; // a wrong `next` must not make this loop endless
       yield* page.blocks;
       left -= page.blocks.length;
@@ -259,7 +276,7 @@ export function nodeSource(client: CairnClient): Source {
 
   async function block(ref: string): Promise<BlockAnswer | "ambiguous" | undefined> {
     try {
-      return await client.get(`/v1/blocks/${ref}`, {}, isShown);
+      return await call(client, blockRoute, { params: { ref } });
     } catch (error) {
       const code = error instanceof ClientError ? error.details.nodeCode : undefined;
       if (code === "BLOCK_NOT_FOUND") return undefined;
@@ -268,21 +285,10 @@ export function nodeSource(client: CairnClient): Source {
     }
   }
 
-  /** Undefined if the node has no such thing, or its release has no such route. */
-  async function ifThere<T>(path: string, isShape: (value: unknown) => value is T): Promise<T | undefined> {
-    try {
-      return await client.get(path, {}, isShape);
-    } catch (error) {
-      const { httpStatus, nodeCode } = error instanceof ClientError ? error.details : {};
-      if (httpStatus === 404 || nodeCode === "BLOCKS_GONE") return undefined;
-      throw error;
-    }
-  }
-
   /** A node of an earlier release tells only its first and its present producers. */
   async function partialHistory(): Promise<ProducerHistoryAnswer> {
     const { consensus } = await status();
-    const now = await ifThere("/v1/producers", isProducers);
+    const now = await ifThere(call(client, producersRoute, {}));
     const members = now?.change === null ? now.producers.map(({ key }) => key) : [];
     const sets = [{ from: now?.activeFrom ?? 0, engine: consensus.engine, members, changing: false }];
     const named = [...(await genesis()).producers, ...consensus.producers];
@@ -303,25 +309,20 @@ export function nodeSource(client: CairnClient): Source {
     blocks: (from, limit) => pages(from, limit, false),
     block,
     forks,
-    transaction: (id) => ifThere(`/v1/transactions/${id}`, isTransaction),
-    search(query) {
-      const parameters = new URLSearchParams(
-        Object.entries(query).map(([name, value]): [string, string] => [name, String(value)]),
-      );
-      return client.get(`/v1/transactions?${parameters.toString()}`, {}, isSearch);
-    },
-    producerHistory: async () => (await ifThere("/v1/producers/history", isHistory)) ?? partialHistory(),
-    lostBlocks: async () => (await ifThere("/v1/forks/lost", isLostList))?.blocks ?? [],
-    lostBlock: async (lost) => (await ifThere(`/v1/forks/lost/${lost.id}`, isLostBlock)) ?? { ...lost, outcomes: [] },
-    collections: async () => (await client.get("/v1/collections", {}, isCollections)).collections,
+    transaction: (id) => ifThere(call(client, transactionRoute, { params: { id } })),
+    search: (query) => call(client, searchTransactionsRoute, { query }),
+    producerHistory: async () => (await ifThere(call(client, producerHistoryRoute, {}))) ?? partialHistory(),
+    lostBlocks: async () => (await ifThere(call(client, lostBlocksRoute, {})))?.blocks ?? [],
+    lostBlock: async (lost) =>
+      (await ifThere(call(client, lostBlockRoute, { params: { id: lost.id } }))) ?? { ...lost, outcomes: [] },
+    collections: async () => (await call(client, collectionsRoute, {})).collections,
     async proof(subject) {
-      const ask = (path: string) => client.get(path, {}, isObject);
       if (subject.kind === "key") {
         const { start, end } = subject.range;
-        return ask(`/v1/proofs/state?start=${toBase64Url(start)}&end=${toBase64Url(end)}&limit=1`);
+        return call(client, stateProofRoute, { query: { start: toBase64Url(start), end: toBase64Url(end), limit: 1 } });
       }
-      if (subject.kind === "block") return ask(`/v1/blocks/${subject.id}/proof`);
-      return (await ask(`/v1/transactions/${subject.id}?proof=true`))["proof"];
+      if (subject.kind === "block") return call(client, blockProofRoute, { params: { ref: subject.id } });
+      return (await call(client, transactionRoute, { params: { id: subject.id }, query: { proof: true } })).proof;
     },
     async certificate(height) {
       const found = await block(String(height));
@@ -338,7 +339,7 @@ export function nodeSource(client: CairnClient): Source {
       }
     },
     genesis,
-    evidence: async () => (await client.get("/v1/evidence", {}, isEvidence)).evidence,
+    evidence: async () => (await call(client, evidenceRoute, {})).evidence,
     provenChanges: () => changesOf(client),
     voteRecord: () => undefined,
     close() {},
@@ -352,81 +353,15 @@ function readBlock(shown: BlockAnswer): ReadBlock {
   throw new SourceError("wrongData", `the node's block ${shown.height} is wrong: ${read.error}`);
 }
 
-interface ShownPage {
-  readonly blocks: readonly BlockAnswer[];
-  readonly next: number | null;
-}
-
-function isPage(value: unknown): value is ShownPage {
-  return isBlockPage(value) && isListOf(value.blocks, isShown);
-}
-
-/** Checks what is shown of a block, which is more than the client uses. */
-function isShown(value: unknown): value is BlockAnswer {
-  if (!isBlock(value) || (value.certificate !== null && !isText(value.certificate))) return false;
-  return value.transactions === undefined || isListOf(value.transactions, isShownTransaction);
-}
-
-function isShownTransaction(value: unknown): value is unknown {
-  if (!isObject(value) || !isText(value["payload"])) return false;
-  const { producerChange } = value;
-  if (producerChange === undefined) return true;
-  return isObject(producerChange) && isListOf(producerChange["producers"], isNamed);
-}
-
-function isNamed(value: unknown): value is unknown {
-  return isObject(value) && isText(value["key"]) && isText(value["name"]);
-}
-
-/** Checks a tree without recursion, since it may have any depth. */
-function isForks(value: unknown): value is ForkView {
-  const waiting = [value];
-  while (waiting.length > 0) {
-    const node = waiting.pop();
-    if (!isObject(node) || !isHeight(node["height"]) || !isId(node["id"]) || !isText(node["producer"])) return false;
-    const { invalid, children } = node;
-    if ((invalid !== undefined && !isText(invalid)) || !Array.isArray(children)) return false;
-    for (const child of children) waiting.push(child);
+/** Undefined if the node has no such thing, or its release has no such route. */
+async function ifThere<T>(answer: Promise<T>): Promise<T | undefined> {
+  try {
+    return await answer;
+  } catch (error) {
+    const { httpStatus, nodeCode } = error instanceof ClientError ? error.details : {};
+    if (httpStatus === 404 || nodeCode === "BLOCKS_GONE") return undefined;
+    throw error;
   }
-  return true;
-}
-
-function isTransaction(value: unknown): value is TransactionAnswer {
-  if (!isObject(value) || !isId(value["id"]) || !isText(value["status"])) return false;
-  return value["transaction"] === undefined || isShownTransaction(value["transaction"]);
-}
-
-function isSearch(value: unknown): value is SearchAnswer {
-  const isFound = (each: unknown): each is unknown =>
-    isTransaction(each) && isHeight(each.height) && "transaction" in each;
-  return (
-    isObject(value) && isListOf(value["transactions"], isFound) && (value["next"] === null || isText(value["next"]))
-  );
-}
-
-function isHistory(value: unknown): value is ProducerHistoryAnswer {
-  return producerHistorySchema.safeParse(value).success;
-}
-
-function isProducers(value: unknown): value is { producers: { key: string }[]; change: unknown; activeFrom: number } {
-  return isObject(value) && isListOf(value["producers"], isNamed) && isHeight(value["activeFrom"]);
-}
-
-function isLostList(value: unknown): value is { readonly blocks: readonly LostBlock[] } {
-  return lostBlocksSchema.safeParse(value).success;
-}
-
-function isLostBlock(value: unknown): value is LostBlockAnswer {
-  const isOutcome = (each: unknown): each is unknown => isTransaction(each);
-  return lostBlockSchema.safeParse(value).success && isObject(value) && isListOf(value["outcomes"], isOutcome);
-}
-
-function isCollections(value: unknown): value is { readonly collections: readonly string[] } {
-  return isObject(value) && isListOf(value["collections"], isText);
-}
-
-function isEvidence(value: unknown): value is { readonly evidence: readonly unknown[] } {
-  return isObject(value) && Array.isArray(value["evidence"]);
 }
 
 interface Branching {

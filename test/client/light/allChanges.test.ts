@@ -10,9 +10,9 @@ const { header } = naiveGenesis(testGenesis()).block;
 function nodeWith(lastHeight: number, padding = "") {
   const node = {
     asked: 0,
-    ask: async (path: string) => {
+    ask: async (above: number) => {
       if (++node.asked > 5_000) throw new Error("asked without end");
-      const height = Number(path.split("=")[1]) + 1;
+      const height = above + 1;
       const change = { header: toBase64Url(headerMessage.encode({ ...header, height })), padding };
       return { changes: height > lastHeight ? [] : [change] };
     },

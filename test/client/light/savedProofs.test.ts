@@ -17,6 +17,7 @@ import { type Answer, answerOf } from "../../fixtures/commandLine.ts";
 import { listen, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { FakeNode } from "../../http/fakeNode.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
+import { forksRoute } from "../../../src/api/chain.ts";
 
 const PYTHON = fileURLToPath(new URL("../../../tools/proofs/check_proof.py", import.meta.url));
 const hasPython = spawnSync("python3", ["--version"]).status === 0;
@@ -48,7 +49,7 @@ beforeAll(async () => {
     if (path === "/v1/genesis") return Response.json(chain.genesis.value);
     if (path === "/v1/evidence") return Response.json({ evidence });
     if (path === "/v1/status") return Response.json(new FakeNode(chainGenesis()).status());
-    if (path === "/v1/forks") return Response.json({ height: 0, id: "0".repeat(64), producer: "", children: [] });
+    if (path === "/v1/forks") return Response.json(forksRoute.example);
     return chain.fetch()(asked);
   });
   id = toHex(chain.viewAt(2)!.block.transactionIds.subarray(0, 32));
