@@ -4,7 +4,7 @@ import type { Result } from "../../base/result.ts";
 /** `refused`: the answer is no. `invalid`: the request is wrong. `unavailable`: a file or a node cannot be used. */
 export type FailureKind = "refused" | "invalid" | "unavailable";
 
-/** Its message says what is wrong, where, and what to do. */
+/** The message of a Failure says what is wrong, where, and what to do. */
 export class Failure extends Error {
   override readonly name = "Failure";
   readonly kind: FailureKind;
