@@ -3,7 +3,6 @@ import { readFile } from "node:fs/promises";
 import { buffer } from "node:stream/consumers";
 import { asHex } from "../system/shownText.ts";
 import { whyNotRead } from "../system/systemError.ts";
-import { jsonFault, readText } from "../system/textFile.ts";
 import { CliError, EXIT } from "./error.ts";
 
 /** A whole number within bounds. Throws CliError 2. */
@@ -64,17 +63,4 @@ export async function readInput(file: string): Promise<Uint8Array> {
 
 export function nameOfInput(file: string): string {
   return file === "-" ? "standard input" : file;
-}
-
-/** Longest JSON file: a proof of a head with 1,000 changes of 100 producers fits. */
-const JSON_FILE_MAX_BYTES = 16 * 1024 * 1024;
-
-/** Throws CliError 3. */
-export function readJson(file: string, maxBytes = JSON_FILE_MAX_BYTES): unknown {
-  try {
-    return JSON.parse(readText(file, maxBytes));
-  } catch (error) {
-    const why = error instanceof SyntaxError ? `${file} is not JSON: ${jsonFault(error)}` : whyNotRead(file, error);
-    throw new CliError(EXIT.unreachable, why);
-  }
 }

@@ -2,7 +2,8 @@
 import { readFileSync, statSync } from "node:fs";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { fileText } from "../../base/fileText.ts";
-import { messageOf } from "./systemError.ts";
+import { Failure } from "./failure.ts";
+import { messageOf, whyNotRead } from "./systemError.ts";
 
 /** Throws the system's error, or one that says why the file is not text. */
 export function readText(file: string, maxBytes = Number.POSITIVE_INFINITY): string {
@@ -32,4 +33,17 @@ function lineOfBadByte(bytes: Uint8Array): number {
 /** Why text is not JSON, in one line. The platform's message may quote several lines of the text. */
 export function jsonFault(error: unknown): string {
   return messageOf(error).replace(/\s+/g, " ");
+}
+
+/** Longest JSON file: a proof of a head with 1,000 changes of 100 producers fits. */
+const JSON_FILE_MAX_BYTES = 16 * 1024 * 1024;
+
+/** Throws a Failure. */
+export function readJson(file: string, maxBytes = JSON_FILE_MAX_BYTES): unknown {
+  try {
+    return JSON.parse(readText(file, maxBytes));
+  } catch (error) {
+    const why = error instanceof SyntaxError ? `${file} is not JSON: ${jsonFault(error)}` : whyNotRead(file, error);
+    throw new Failure("unavailable", why);
+  }
 }

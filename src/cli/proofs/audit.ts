@@ -9,9 +9,10 @@ import { LightClient, LightError, type NodeReport, trustedGenesis } from "../../
 import { GENESIS_MAX_BYTES } from "../../directory/genesisFile.ts";
 import { shortId, timeText } from "../../system/shownText.ts";
 import { messageOf } from "../../system/systemError.ts";
+import { readJson } from "../../system/textFile.ts";
 import { answerOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
-import { durationMs, readJson } from "../input.ts";
+import { durationMs } from "../input.ts";
 import { colour, print, printError, printJson } from "../terminal.ts";
 
 export interface AuditFlags {

@@ -4,28 +4,30 @@
  * seed of the project.
  */
 import { spawn } from "node:child_process";
-import { closeSync, existsSync, openSync, readFileSync, type Stats, statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { RULES_VERSION } from "../../../chain/versions.ts";
-import { genesisApplication } from "../../directory/chosenApplication.ts";
 import { filesOfApplications } from "../../application/loading/loadApplication.ts";
-import { CairnClient } from "../../client/index.ts";
+import { type Activity, activityOf } from "../../devnet/activity.ts";
+import { Changes } from "../../devnet/changes.ts";
+import { Companion } from "../../devnet/companion.ts";
+import { cairnArguments, NodeProcess, refuseRunning } from "../../devnet/nodeProcess.ts";
+import { freeBasePort } from "../../devnet/ports.ts";
+import { genesisApplication } from "../../directory/chosenApplication.ts";
 import { NODE_FILES } from "../../directory/directory.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { DEFAULT_BASE_PORT } from "../../directory/network.ts";
+import { printable } from "../../system/shownText.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { messageOf } from "../../system/systemError.ts";
-import { readText } from "../../system/textFile.ts";
-import { printable } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { makeNetwork, readPlan } from "../setup/init.ts";
 import { wholeNumber } from "../input.ts";
+import { makeNetwork, readPlan } from "../setup/init.ts";
 import { forGenesis, withNames } from "../setup/keyNames.ts";
-import { Companion } from "./companion.ts";
-import { cairnArguments, freeBasePort, NodeProcess, printReady, refuseRunning } from "./nodeProcess.ts";
-import { chosenApplication, findManifest, readProject } from "../setup/project.ts";
+import { chosenApplication, environmentForPages, findManifest, readProject } from "../setup/project.ts";
 import { colour, outliveOutput, print, printError, stopWithReaders } from "../terminal.ts";
+import { printReady } from "./ready.ts";
 
 export interface DevFlags {
   readonly application?: string;
@@ -39,7 +41,6 @@ export interface DevFlags {
   readonly replay?: boolean;
 }
 
-const LOOK_EVERY_MS = 300;
 /** Where debuggers look for Node.js. */
 const DEBUGGER_PORT = 9_229;
 
@@ -55,8 +56,11 @@ export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
     () => undefined,
   );
   stopWithReaders(() => ending.resolve("end"));
-  const changes = new Changes();
-  const companion = new Companion(flags.run, resolve(dir, NODE_FILES.genesis), () => ending.resolve("end"));
+  const changes = new Changes(findManifest);
+  const companion = new Companion(flags.run, resolve(dir, NODE_FILES.genesis), (fault) => {
+    if (fault !== undefined) printError(`cairn: ${fault}`);
+    ending.resolve("end");
+  });
   try {
     let isEnding = false;
     void ending.promise.then(() => (isEnding = true));
@@ -138,7 +142,11 @@ async function runOnce(
   const prepared = await prepare(flags, changes);
   if (prepared === undefined) return false;
   const node = { name: "node0", dir, role: "producer", key: "", address: "", url: "" } as const;
-  const child = new NodeProcess(node, (line) => print(printable(line)), debuggerFlags(flags));
+  const child = new NodeProcess(node, {
+    env: environmentForPages(),
+    onLine: (line) => print(printable(line)),
+    nodeFlags: debuggerFlags(flags),
+  });
   if (!(await child.serving)) {
     printError(child.logTail());
     return false;
@@ -147,7 +155,7 @@ async function runOnce(
   const url = child.url as string;
   printReady(url);
   onReady(url);
-  void printTransactions(url, child.logFile, stop.signal);
+  void printActivity(url, child.logFile, stop.signal);
   if (prepared.isEmpty) runSeed(url, flags, changes, stop.signal);
   const how = await Promise.race([until.then(() => undefined), child.exited]);
   stop.abort();
@@ -196,106 +204,16 @@ function runSeed(url: string, { dir }: DevFlags, changes: Changes, signal: Abort
   });
 }
 
-/**
- * Prints each transaction as it becomes irreversible, and what the log says of the application: errors that it threw, and
- * transactions whose second execution had another result.
- */
-async function printTransactions(url: string, logFile: string, signal: AbortSignal): Promise<void> {
-  const client = new CairnClient(url);
-  const names = new Map<string, string | undefined>();
-  /** Name that the application has for an author. The node is asked once for each author of a block. */
-  const nameOf = async (author: string, id: string): Promise<string | undefined> => {
-    if (!names.has(author)) {
-      const state = await client.transaction(id, { signal }).catch(() => undefined);
-      const name = state !== undefined && "authorName" in state ? state.authorName : undefined;
-      names.set(author, name && printable(name));
-    }
-    return names.get(author);
-  };
-  const log = openSync(logFile, "r");
-  try {
-    for await (const { transactions = [], receipts } of client.stream({ signal })) {
-      names.clear();
-      const written = readFileSync(log, "utf8"); // what was added since the last time
-      for (const [, words = ""] of written.matchAll(/ error \[application\] (.*)/g))
-        print(colour("red", printable(words)));
-      for (const [i, { id, operations, author }] of transactions.entries()) {
-        const receipt = receipts?.[i];
-        const verdict = typeof receipt !== "object" || receipt.ok ? colour("green", "done  ") : colour("red", "failed");
-        const texts = [operations, receipt, author].map((value) => withNames(printable(JSON.stringify(value) ?? "")));
-        const [what, outcome = "", by = ""] = texts;
-        const name = author === undefined ? undefined : await nameOf(author, id);
-        const signer = [name, by.startsWith("@") ? by : undefined].flatMap((each) =>
-          each === undefined ? [] : `${each} `,
-        );
-        print(`${verdict} ${signer.join("")}${what} ${colour("dim", outcome)}`);
-      }
-    }
-  } catch {
-    // the node stops
-  } finally {
-    closeSync(log);
-  }
+async function printActivity(url: string, logFile: string, signal: AbortSignal): Promise<void> {
+  for await (const activity of activityOf(url, logFile, signal)) print(activityText(activity));
 }
 
-/** Watches the files of an application. It polls, because systems and editors report changes in many ways. */
-class Changes {
-  readonly #timer = setInterval(() => this.#look(), LOOK_EVERY_MS);
-  /** For each file a text that changes with it. */
-  readonly #seen = new Map<string, string>();
-  #manifest = manifestState();
-  #waiter = Promise.withResolvers<"changed">();
-  /** The file that changed last. */
-  last = "";
-
-  /** @param since time at which they were not read yet, ms. A file that was written later counts as changed. */
-  watch(files: readonly string[], since: number): void {
-    const isNewer = ({ mtimeMs }: Stats): boolean => mtimeMs >= since && mtimeMs <= Date.now();
-    this.#seen.clear();
-    for (const file of files) {
-      const stats = statsOf(file);
-      this.#seen.set(file, stats !== undefined && isNewer(stats) ? "unread" : stateOf(stats));
-    }
-  }
-
-  add(file: string): void {
-    this.#seen.set(file, stateOf(statsOf(file)));
-  }
-
-  next(): Promise<"changed"> {
-    this.#waiter = Promise.withResolvers();
-    return this.#waiter.promise;
-  }
-
-  close(): void {
-    clearInterval(this.#timer);
-  }
-
-  #look(): void {
-    const changed = [...this.#seen].find(([file, state]) => stateOf(statsOf(file)) !== state)?.[0];
-    const manifest = manifestState();
-    if (changed === undefined && manifest === this.#manifest) return;
-    for (const file of this.#seen.keys()) this.#seen.set(file, stateOf(statsOf(file)));
-    this.#manifest = manifest;
-    this.last = changed === undefined ? "package.json" : relative("", changed);
-    this.#waiter.resolve("changed");
-  }
-}
-
-function statsOf(file: string): Stats | undefined {
-  return statSync(file, { throwIfNoEntry: false });
-}
-
-function stateOf(stats: Stats | undefined): string {
-  return stats === undefined ? "missing" : `${stats.mtimeMs} ${stats.size}`;
-}
-
-/** What `package.json` says of the application. Its other members do not matter. */
-function manifestState(): string {
-  const file = findManifest();
-  try {
-    return JSON.stringify((JSON.parse(readText(file ?? "")) as { readonly cairn?: unknown }).cairn) ?? "";
-  } catch {
-    return ""; // it is missing, or being written
-  }
+function activityText(activity: Activity): string {
+  if (activity.kind === "error") return colour("red", printable(activity.text));
+  const { operations, receipt, author, authorName } = activity;
+  const verdict = typeof receipt !== "object" || receipt.ok ? colour("green", "done  ") : colour("red", "failed");
+  const texts = [operations, receipt, author].map((value) => withNames(printable(JSON.stringify(value) ?? "")));
+  const [what, outcome = "", by = ""] = texts;
+  const signer = [...(authorName ? [printable(authorName)] : []), ...(by.startsWith("@") ? [by] : [])];
+  return [verdict, ...signer, what, colour("dim", outcome)].join(" ");
 }

@@ -1,5 +1,4 @@
 /** The load of `cairn devnet --load N`: N puts a second through the batch endpoint, to all nodes in turn. */
-import type { SubmitAnswer } from "../transactions/submit.ts";
 
 const TICK_MS = 100;
 const VALUE_BYTES = 100;
@@ -10,7 +9,7 @@ const REQUESTS_MAX = 64;
 /** Number of requests whose latencies are kept. */
 const LATENCIES_KEPT = 256;
 
-interface LoadReport {
+export interface LoadReport {
   readonly sent: number;
   readonly irreversible: number;
   readonly unsent: number;
@@ -105,7 +104,7 @@ export class Load {
   #count(text: string): void {
     for (const line of text.split("\n")) {
       if (line === "") continue;
-      const { status, error } = JSON.parse(line) as SubmitAnswer;
+      const { status, error } = JSON.parse(line) as { readonly status: string; readonly error?: { readonly code: string } };
       if (status === "irreversible") this.#irreversible++;
       else this.#fail(error?.code ?? status.toUpperCase(), 1);
     }
@@ -116,10 +115,3 @@ export class Load {
   }
 }
 
-export function loadText({ sent, irreversible, unsent, failures, p50Ms, p99Ms }: LoadReport, seconds: number): string {
-  const rate = (irreversible / Math.max(seconds, 1)).toFixed(0);
-  const latency = p50Ms === undefined ? "" : `, p50 ${p50Ms.toFixed(0)} ms, p99 ${(p99Ms ?? p50Ms).toFixed(0)} ms`;
-  const failed = Object.entries(failures).map(([code, count]) => `, ${count} ${code}`);
-  const kept = unsent === 0 ? "" : `, ${unsent} not sent (too many in flight)`;
-  return `load: ${sent} sent, ${irreversible} irreversible (${rate}/s)${latency}${failed.join("")}${kept}`;
-}

@@ -1,6 +1,6 @@
 /** The program of `cairn dev --run`. It starts when the node is first ready, outlives the node's restarts, and ends with `cairn dev`. */
 import { type ChildProcess, spawn } from "node:child_process";
-import { printError } from "../terminal.ts";
+import { resolve } from "node:path";
 
 /** Time that the program gets to end by itself. */
 const STOP_MS = 5_000;
@@ -10,15 +10,18 @@ const INTERRUPTED = 130;
 export class Companion {
   readonly #command: string | undefined;
   readonly #genesisFile: string;
-  readonly #onEnd: () => void;
+  readonly #onEnd: (fault: string | undefined) => void;
   #child: ChildProcess | undefined;
   #ended: Promise<void> = Promise.resolve();
   #isStopping = false;
   /** True if the program could not start, or has ended with an error. */
   hasFailed = false;
 
-  /** @param command a program and its arguments, with spaces between them; undefined: nothing is started */
-  constructor(command: string | undefined, genesisFile: string, onEnd: () => void) {
+  /**
+   * @param command a program and its arguments, with spaces between them; undefined: nothing is started
+   * @param onEnd is called when the program has ended, with a sentence if it has failed
+   */
+  constructor(command: string | undefined, genesisFile: string, onEnd: (fault: string | undefined) => void) {
     this.#command = command;
     this.#genesisFile = genesisFile;
     this.#onEnd = onEnd;
@@ -42,8 +45,7 @@ export class Companion {
       });
     }).then((fault) => {
       this.hasFailed = fault !== undefined && !this.#isStopping;
-      if (this.hasFailed) printError(`cairn: ${program} ${fault}`);
-      this.#onEnd();
+      this.#onEnd(this.hasFailed ? `${program} ${fault}` : undefined);
     });
   }
 

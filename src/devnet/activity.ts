@@ -1,0 +1,46 @@
+/** What happens on a node that is used to develop an application: its transactions, and the errors that it logs. */
+import { closeSync, openSync, readFileSync } from "node:fs";
+import type { BlockAnswer } from "../client/answers.ts";
+import { CairnClient } from "../client/index.ts";
+
+export type Activity =
+  /** An error that the application threw, or a transaction whose second execution had another result. */
+  | { readonly kind: "error"; readonly text: string }
+  | {
+      readonly kind: "transaction";
+      readonly operations: unknown;
+      readonly receipt: NonNullable<BlockAnswer["receipts"]>[number] | undefined;
+      readonly author: string | undefined;
+      /** Name that the application has for the author. */
+      readonly authorName: string | undefined;
+    };
+
+/** Yields each transaction as it becomes irreversible, after the errors logged so far. Ends when the node stops. */
+export async function* activityOf(url: string, logFile: string, signal: AbortSignal): AsyncGenerator<Activity> {
+  const client = new CairnClient(url);
+  const names = new Map<string, string | undefined>();
+  /** The node is asked once for each author of a block. */
+  const nameOf = async (author: string, id: string): Promise<string | undefined> => {
+    if (!names.has(author)) {
+      const state = await client.transaction(id, { signal }).catch(() => undefined);
+      names.set(author, state !== undefined && "authorName" in state ? state.authorName : undefined);
+    }
+    return names.get(author);
+  };
+  const log = openSync(logFile, "r");
+  try {
+    for await (const { transactions = [], receipts } of client.stream({ signal })) {
+      names.clear();
+      const written = readFileSync(log, "utf8"); // what was added since the last time
+      for (const [, text = ""] of written.matchAll(/ error \[application\] (.*)/g)) yield { kind: "error", text };
+      for (const [i, { id, operations, author }] of transactions.entries()) {
+        const authorName = author === undefined ? undefined : await nameOf(author, id);
+        yield { kind: "transaction", operations, receipt: receipts?.[i], author, authorName };
+      }
+    }
+  } catch {
+    // the node stops
+  } finally {
+    closeSync(log);
+  }
+}

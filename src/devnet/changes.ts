@@ -1,0 +1,74 @@
+/** Watches the files of an application. It polls, because systems and editors report changes in many ways. */
+import { type Stats, statSync } from "node:fs";
+import { relative } from "node:path";
+import { readText } from "../system/textFile.ts";
+
+const LOOK_EVERY_MS = 300;
+
+export class Changes {
+  readonly #timer = setInterval(() => this.#look(), LOOK_EVERY_MS);
+  /** For each file a text that changes with it. */
+  readonly #seen = new Map<string, string>();
+  readonly #findManifest: () => string | undefined;
+  #manifest: string;
+  #waiter = Promise.withResolvers<"changed">();
+  /** The file that changed last. */
+  last = "";
+
+  /** @param findManifest returns the project's `package.json`, which is always watched */
+  constructor(findManifest: () => string | undefined) {
+    this.#findManifest = findManifest;
+    this.#manifest = manifestState(findManifest());
+  }
+
+  /** @param since time at which they were not read yet, ms. A file that was written later counts as changed. */
+  watch(files: readonly string[], since: number): void {
+    const isNewer = ({ mtimeMs }: Stats): boolean => mtimeMs >= since && mtimeMs <= Date.now();
+    this.#seen.clear();
+    for (const file of files) {
+      const stats = statsOf(file);
+      this.#seen.set(file, stats !== undefined && isNewer(stats) ? "unread" : stateOf(stats));
+    }
+  }
+
+  add(file: string): void {
+    this.#seen.set(file, stateOf(statsOf(file)));
+  }
+
+  next(): Promise<"changed"> {
+    this.#waiter = Promise.withResolvers();
+    return this.#waiter.promise;
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+
+  #look(): void {
+    const changed = [...this.#seen].find(([file, state]) => stateOf(statsOf(file)) !== state)?.[0];
+    const manifest = manifestState(this.#findManifest());
+    if (changed === undefined && manifest === this.#manifest) return;
+    for (const file of this.#seen.keys()) this.#seen.set(file, stateOf(statsOf(file)));
+    this.#manifest = manifest;
+    this.last = changed === undefined ? "package.json" : relative("", changed);
+    this.#waiter.resolve("changed");
+  }
+}
+
+function statsOf(file: string): Stats | undefined {
+  return statSync(file, { throwIfNoEntry: false });
+}
+
+function stateOf(stats: Stats | undefined): string {
+  return stats === undefined ? "missing" : `${stats.mtimeMs} ${stats.size}`;
+}
+
+/** What `package.json` says of the application. Its other members do not matter. */
+function manifestState(file: string | undefined): string {
+  try {
+    return JSON.stringify((JSON.parse(readText(file ?? "")) as { readonly cairn?: unknown }).cairn) ?? "";
+  } catch {
+    return ""; // it is missing, or being written
+  }
+}
+

@@ -1,0 +1,89 @@
+/** A whole network on loopback, one process a node. Its directory has `devnet.json`, so that it can be resumed. */
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { ENGINE_NAMES } from "../../chain/genesis.ts";
+import type { NodeStatus } from "../api/node.ts";
+import type { NetworkNode, NetworkPlan } from "../directory/network.ts";
+import { issueOf } from "../directory/zodIssue.ts";
+import { Failure } from "../system/failure.ts";
+import { readJson } from "../system/textFile.ts";
+import { NodeProcess } from "./nodeProcess.ts";
+
+const STATUS_TIMEOUT_MS = 2_000;
+/** Time after which nodes are killed; longer than a node takes to stop itself. */
+const STOP_LIMIT_MS = 20_000;
+
+/** What `devnet.json` keeps: how the devnet was made, and its nodes. */
+const devnetSchema = z.strictObject({
+  engine: z.enum(ENGINE_NAMES),
+  producers: z.number().int().min(1).max(200),
+  followers: z.number().int().min(0).max(200),
+  basePort: z.number().int().min(1).max(65_535),
+  nodes: z.array(
+    z.strictObject({
+      name: z.string(),
+      role: z.enum(["producer", "follower"]),
+      key: z.string(),
+      address: z.string(),
+      url: z.string(),
+    }),
+  ),
+});
+
+export interface Devnet extends Pick<NetworkPlan, "engine" | "producers" | "followers" | "basePort"> {
+  readonly nodes: readonly NetworkNode[];
+}
+
+/** Writes down a network that was just made in `dir`. */
+export function writeDevnet(dir: string, { engine, producers, followers, basePort, nodes }: Devnet): void {
+  const content = { engine, producers, followers, basePort, nodes: nodes.map(({ dir: _, ...node }) => node) };
+  writeFileSync(fileIn(dir), `${JSON.stringify(content, null, 2)}\n`, { flag: "wx" });
+}
+
+/** The devnet in a directory; undefined if there is none. Throws a Failure. */
+export function readDevnet(dir: string): Devnet | undefined {
+  const file = fileIn(dir);
+  if (!existsSync(file)) return undefined;
+  const value = readJson(file);
+  const parsed = devnetSchema.safeParse(value);
+  if (!parsed.success) {
+    const { path, message } = issueOf(parsed.error, value);
+    throw new Failure("unavailable", `${file}: ${path}: ${message}`);
+  }
+  return { ...parsed.data, nodes: parsed.data.nodes.map((node) => ({ ...node, dir: join(dir, node.name) })) };
+}
+
+function fileIn(dir: string): string {
+  return join(dir, "devnet.json");
+}
+
+/** Resolves when all nodes serve. Rejects with a Failure as soon as one ends before that. */
+export async function allServing(processes: readonly NodeProcess[]): Promise<void> {
+  const serve = async (child: NodeProcess): Promise<void> => {
+    if (await child.serving) return;
+    const what = `${child.node.name} did not start (${child.ending}); the devnet is stopped`;
+    throw new Failure("unavailable", `${what}\n${child.logTail().replaceAll("cairn: ", "")}`);
+  };
+  await Promise.all(processes.map(serve));
+}
+
+/** The status of a node; undefined if it does not answer. */
+export async function statusOf(url: string): Promise<NodeStatus | undefined> {
+  try {
+    const response = await fetch(`${url}/v1/status`, { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) });
+    return response.status === 200 ? ((await response.json()) as NodeStatus) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export async function stopAll(processes: readonly NodeProcess[]): Promise<void> {
+  for (const child of processes) child.signal("SIGTERM");
+  const timer = setTimeout(() => {
+    for (const child of processes) child.signal("SIGKILL");
+  }, STOP_LIMIT_MS);
+  await Promise.all(processes.map((child) => child.exited));
+  clearTimeout(timer);
+}
+

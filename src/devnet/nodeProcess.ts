@@ -1,0 +1,115 @@
+/** Nodes of `devnet` and `dev`: each is a process of its own, with its log in `D/nodeI.log`. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { closeSync, existsSync, openSync, readFileSync, renameSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
+import type { NetworkNode } from "../directory/network.ts";
+import { acquireLock } from "../storage/lock.ts";
+import { Failure } from "../system/failure.ts";
+import { HEAP_FLAGS } from "../system/processLimits.ts";
+import { messageOf, whyNotWritten } from "../system/systemError.ts";
+
+const LOG_TAIL_LINES = 5;
+
+/** Arguments for `process.execPath` that run this program with `args`. */
+export function cairnArguments(args: readonly string[]): string[] {
+  const isSource = import.meta.url.endsWith(".ts");
+  // Built, this file is dist/src/devnet/nodeProcess.js.
+  const script = new URL(isSource ? "../cli/run.ts" : "../../../bin/cairn.js", import.meta.url);
+  return [...HEAP_FLAGS, fileURLToPath(script), ...args];
+}
+
+/** Opens a new log, and keeps the one before. Throws a Failure. */
+function openLog(file: string): number {
+  try {
+    if (existsSync(file)) renameSync(file, `${file}.1`);
+    return openSync(file, "a");
+  } catch (error) {
+    throw new Failure("unavailable", whyNotWritten(file, error));
+  }
+}
+
+
+/** Throws a Failure if a node runs there, such as that of the same command in another terminal. */
+export function refuseRunning(dir: string): void {
+  try {
+    acquireLock(dir).release();
+  } catch (error) {
+    throw new Failure("unavailable", messageOf(error));
+  }
+}
+
+export interface NodeProcessOptions {
+  readonly env: NodeJS.ProcessEnv;
+  /** Gets each line that the application writes by `console.log`. */
+  readonly onLine?: (line: string) => void;
+  /** Flags of Node.js. */
+  readonly nodeFlags?: readonly string[];
+}
+
+export class NodeProcess {
+  readonly node: NetworkNode;
+  readonly logFile: string;
+  readonly #child: ChildProcess;
+  readonly #serving = Promise.withResolvers<boolean>();
+  readonly #exited = Promise.withResolvers<string>();
+  /** URL where the node serves; undefined until it does. */
+  url: string | undefined;
+  /** How the process ended; undefined while it runs. */
+  ending: string | undefined;
+
+  constructor(node: NetworkNode, { env, onLine, nodeFlags = [] }: NodeProcessOptions) {
+    this.node = node;
+    this.logFile = `${node.dir}.log`;
+    const log = openLog(this.logFile);
+    // The closing of the channel tells the node that this process is gone, even if it was killed.
+    const child = spawn(process.execPath, [...nodeFlags, ...cairnArguments(["start", node.dir, "--with-parent"])], {
+      stdio: ["ignore", "pipe", log, "ipc"],
+      env,
+    });
+    closeSync(log);
+    this.#child = child;
+    if (child.stdout !== null) {
+      createInterface({ input: child.stdout }).on("line", (line) => {
+        if (!line.startsWith("listening ")) return onLine?.(line);
+        this.url = line.slice("listening ".length);
+        this.#serving.resolve(true);
+      });
+    }
+    child.on("error", (error) => this.#end(`cannot be started: ${error.message}`));
+    child.on("exit", (status, signal) => this.#end(signal ?? `exit status ${status}`));
+  }
+
+  /** Resolves with true when the node serves, with false when it ended before. */
+  get serving(): Promise<boolean> {
+    return this.#serving.promise;
+  }
+
+  /** Resolves with {@link ending}; never rejects. */
+  get exited(): Promise<string> {
+    return this.#exited.promise;
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    if (this.ending !== undefined) return;
+    // On Windows every signal kills. A node also stops cleanly when its channel closes.
+    if (process.platform !== "win32" || signal === "SIGKILL") this.#child.kill(signal);
+    else if (this.#child.connected) this.#child.disconnect();
+  }
+
+  /** The last lines of the node's log. */
+  logTail(): string {
+    return readFileSync(this.logFile, "utf8").trimEnd().split("\n").slice(-LOG_TAIL_LINES).join("\n");
+  }
+
+  #end(how: string): void {
+    if (this.ending !== undefined) return;
+    this.ending = how;
+    this.#serving.resolve(false);
+    this.#exited.resolve(how);
+  }
+}
+
+
+
+

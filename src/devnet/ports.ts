@@ -1,0 +1,42 @@
+/** Finds free ports on loopback for the nodes of a new network. */
+import { createServer } from "node:net";
+import { resolve } from "node:path";
+import { isPortRangeValid, nodePorts } from "../directory/network.ts";
+import { Failure } from "../system/failure.ts";
+
+/** Distance between the first ports that are tried. Two devnets of the usual size fit. */
+const STEP = 100;
+const TRIES = 50;
+
+/**
+ * The first port of a devnet that is about to be made. Throws a Failure if a port is in use.
+ * @param isGiven whether the user chose the port: then no other one is tried
+ */
+export async function freeBasePort(nodes: number, wanted: number, isGiven: boolean): Promise<number> {
+  const taken = await firstTaken(wanted, nodes);
+  if (taken === undefined) return wanted;
+  for (
+    let base = wanted + STEP;
+    !isGiven && base <= wanted + TRIES * STEP && isPortRangeValid(base, nodes);
+    base += STEP
+  )
+    if ((await firstTaken(base, nodes)) === undefined) return base;
+  throw new Failure("unavailable", `port ${taken} is in use by another program; choose others with --base-port`);
+}
+
+async function firstTaken(base: number, nodes: number): Promise<number | undefined> {
+  for (let index = 0; index < nodes; index++) {
+    const { peers, http } = nodePorts(base, index);
+    for (const port of [peers, http]) if (!(await isFree(port))) return port;
+  }
+  return undefined;
+}
+
+function isFree(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer()
+      .once("error", () => resolve(false))
+      .listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+  });
+}
+
