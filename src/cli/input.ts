@@ -1,6 +1,7 @@
 /** Parsers for a command's input: numbers, durations, ids, files, standard input. */
 import { readFile } from "node:fs/promises";
 import { buffer } from "node:stream/consumers";
+import { parseDuration, type Unit, UNIT_MS } from "../system/duration.ts";
 import { asHex } from "../system/shownText.ts";
 import { whyNotRead } from "../system/systemError.ts";
 import { CliError, EXIT } from "./error.ts";
@@ -12,9 +13,6 @@ export function wholeNumber(flag: string, text: string, min = 0, max = Number.MA
   throw new CliError(EXIT.usage, `${flag} ${text}: must be a whole number from ${min} to ${max}`);
 }
 
-const UNIT_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 } as const;
-type Unit = keyof typeof UNIT_MS;
-
 interface DurationRule {
   /** The unit of a number that is given without one. If absent, such a number is refused. */
   readonly bare?: Unit;
@@ -24,8 +22,7 @@ interface DurationRule {
 
 /** Reads a duration such as `30s` or `5m`, and returns milliseconds. Throws CliError 2. */
 export function durationMs(flag: string, text: string, { bare, minMs = 0, maxMs }: DurationRule): number {
-  const [, count, unit = bare] = /^(\d{1,16})(ms|[smhd])?$/.exec(text) ?? [];
-  const ms = Number(count) * UNIT_MS[unit as Unit];
+  const ms = parseDuration(text, bare);
   if (ms >= minMs && ms <= (maxMs ?? ms)) return ms;
   const bounds = maxMs === undefined ? "" : `, from ${withUnit(minMs)} to ${withUnit(maxMs)}`;
   throw new CliError(EXIT.usage, `${flag} ${text}: must be a duration such as 500ms, 30s, 5m, 12h or 7d${bounds}`);

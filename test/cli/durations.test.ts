@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { durationMs } from "../../src/cli/input.ts";
 import { freshnessOf } from "../../src/cli/proofs/verifyProof.ts";
+import { duration } from "../../tools/bench/common.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 
@@ -36,4 +37,18 @@ test("A bare number is seconds for wait --timeout and for --max-age", async () =
   const { status, err } = await answerOf(["wait", "--timeout", "1", "--url", `http://${await reserveAddress()}`], root);
   expect([status, err]).toEqual([1, expect.stringContaining("timed out after 1 s")]);
   expect(freshnessOf({ maxAge: "60" }).maxAgeMs).toBe(60_000);
+});
+
+test.each([
+  ["s", "90", 90],
+  ["s", "2m", 120],
+  ["s", "3000ms", 3],
+  ["ms", "90", 90],
+  ["ms", "30s", 30_000],
+] as const)("A flag of a benchmark that counts in %s reads %s as %d", (unit, text, value) => {
+  expect(duration(unit, 1)(text)).toBe(value);
+});
+
+test.each(["0", "1500ms", "11m", "soon"])("A benchmark refuses --seconds %s with the bounds of the flag", (text) => {
+  expect(() => duration("s", 1, 600)(text)).toThrow("in whole seconds, from 1s to 600s");
 });

@@ -1,13 +1,14 @@
 /** Writes the pages of docs/reference from the tables of the code. `names.test.ts` compares them with the files. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import * as limits from "../../src/directory/limits.ts";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { CODES } from "../../src/api/codes.ts";
 import { ALIAS } from "../../src/cli/flags.ts";
 import { makeProgram } from "../../src/cli/program.ts";
 import { environmentName, SETTINGS } from "../../src/directory/settings.ts";
 import { Metrics, type MetricSources } from "../../src/node/health/metrics.ts";
+import { ALIASES as BENCH_ALIASES } from "../../tools/bench/rates/command.ts";
+import * as limits from "../../src/directory/limits.ts";
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "..", "..", file), "utf8");
 const code = (text: unknown): string => `\`${String(text)}\``;
@@ -36,10 +37,16 @@ export function commandsPage(helps: ReadonlyMap<string, string>): string[] {
     ["## Aliases", "", "These spellings work, too. Help and completion leave them out."],
     table(
       ["alias", "use instead"],
-      aliasesIn(
-        makeProgram(() => undefined),
-        "cairn",
-      ),
+      [
+        ...aliasesIn(
+          makeProgram(() => undefined),
+          "cairn",
+        ),
+        ...Object.entries(BENCH_ALIASES).map(([alias, taught]) => [
+          code(`cairn bench ${alias}`),
+          `cairn bench ${taught}`,
+        ]),
+      ],
     ),
   );
 }

@@ -1,6 +1,7 @@
 /** Functions that several benchmarks use: flags, statistics and a description of the machine. */
 import { availableParallelism, cpus } from "node:os";
 import { type CommandUnknownOpts, InvalidArgumentError } from "@commander-js/extra-typings";
+import { parseDuration, UNIT_MS } from "../../src/system/duration.ts";
 import { memoryLimitBytes } from "../../src/system/processLimits.ts";
 
 /** The flags of the command that a function declares. */
@@ -26,6 +27,18 @@ export function integer(min: number, max: number): (text: string) => number {
 export function integers(min: number, max: number): (text: string) => number[] {
   const one = integer(min, max);
   return (text) => text.split(",").map(one);
+}
+
+/** Reads a duration such as `30s`, and returns a whole number of `unit`. A bare number has that unit. */
+export function duration(unit: "s" | "ms", min: number, max = Number.POSITIVE_INFINITY): (text: string) => number {
+  return (text) => {
+    const value = Number.isNaN(Number(text)) ? parseDuration(text) / UNIT_MS[unit] : Number(text);
+    if (Number.isInteger(value) && value >= min && value <= max) return value;
+    const bounds = Number.isFinite(max) ? `from ${min}${unit} to ${max}${unit}` : `at least ${min}${unit}`;
+    throw new InvalidArgumentError(
+      `must be a duration such as 30s or 5m, in whole ${unit === "s" ? "seconds" : "milliseconds"}, ${bounds}`,
+    );
+  };
 }
 
 export function machine() {
@@ -57,6 +70,14 @@ export function parse(command: CommandUnknownOpts, argv: readonly string[]): 0 |
 export function quantile(samples: readonly number[], share: number): number {
   const sorted = [...samples].sort((a, b) => a - b);
   return sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? Number.NaN;
+}
+
+export function medianOf<T>(samples: readonly T[], of: (sample: T) => number): number {
+  return quantile(samples.map(of), 0.5);
+}
+
+export function sumOf<T>(samples: readonly T[], of: (sample: T) => number): number {
+  return samples.reduce((sum, sample) => sum + of(sample), 0);
 }
 
 export function round(value: number, digits = 2): number {

@@ -9,8 +9,8 @@ import { Command } from "@commander-js/extra-typings";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
-import { integer, machine, oneOf, parse, round } from "./common.ts";
 import { ioBytes } from "../network/usage.ts";
+import { duration, integer, machine, oneOf, parse, round } from "./common.ts";
 import { emptyTimes, nameOf, purposes, type Times, timesOf } from "./purposes.ts";
 import { measureThroughput, type ThroughputSettings } from "./throughput.ts";
 
@@ -44,8 +44,13 @@ function makeCommand() {
     )
     .option("--engine <name>", "engine: raft, vsr or bft", oneOf(ENGINE_NAMES), "raft")
     .option("--producers <n>", "number of producers", integer(1, 31), 3)
-    .option("--seconds <n>", "seconds of each measurement", integer(1, 600), 5)
-    .option("--warm-up <n>", "seconds of load before it, so that V8 has compiled the code", integer(0, 600), 8)
+    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 5)
+    .option(
+      "--warm-up <duration>",
+      "time of load before it, so that V8 has compiled the code; a bare number is seconds",
+      duration("s", 0, 600),
+      8,
+    )
     .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_700)
     .option("--json", "print the report as one line of JSON", false)
     .addHelpText("after", "\nExample:\n  cairn bench cost --engine bft --producers 4");

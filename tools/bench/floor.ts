@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
 import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
-import { integer, machine, parse, quantile, round } from "./common.ts";
+import { duration, integer, machine, parse, quantile, round } from "./common.ts";
 
 const SERVER = fileURLToPath(new URL(`./floorServer.${import.meta.url.slice(-2)}`, import.meta.url));
 const SERVERS = ["leader", "follower", "follower"];
@@ -21,7 +21,12 @@ function makeCommand() {
       "Measures a write that three processes of Node.js store, and that does nothing else:\n" +
         "no encryption, signatures, blocks or database.",
     )
-    .option("--seconds <n>", "seconds of the measurement, after as many to warm up", integer(1, 600), 5)
+    .option(
+      "--seconds <duration>",
+      "time of the measurement, after as long to warm up; a bare number is seconds",
+      duration("s", 1, 600),
+      5,
+    )
     .option("--base-port <port>", "first port that the servers use", integer(1024, 65_000), 27_900);
 }
 

@@ -9,7 +9,7 @@ import { RULES_VERSION } from "../../chain/versions.ts";
 import { LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, withNetwork } from "../network/processes.ts";
 import { type Usage, usageOf } from "../network/usage.ts";
-import { integer, machine, oneOf, parse, quantile, round } from "./common.ts";
+import { duration, integer, machine, oneOf, parse, quantile, round } from "./common.ts";
 
 interface Start {
   /** Time until a write is irreversible, ms. */
@@ -27,8 +27,13 @@ function makeCommand() {
     .option("--engine <name>", "engine: raft, vsr or bft", oneOf(ENGINE_NAMES), "raft")
     .option("--producers <n>", "number of producers", integer(1, 31), 3)
     .option("--starts <n>", "number of networks, one after the other; the report has the medians", integer(1, 99), 5)
-    .option("--rest <n>", "seconds between the start of the last network and the measurement", integer(0, 3_600), 10)
-    .option("--seconds <n>", "seconds of the measurement", integer(1, 3_600), 20)
+    .option(
+      "--rest <duration>",
+      "time between the start of the last network and the measurement; a bare number is seconds",
+      duration("s", 0, 3_600),
+      10,
+    )
+    .option("--seconds <duration>", "time of the measurement; a bare number is seconds", duration("s", 1, 3_600), 20)
     .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_800)
     .addHelpText("after", "\nExample:\n  cairn bench idle --starts 9 --rest 60");
 }

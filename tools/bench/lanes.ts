@@ -19,7 +19,7 @@ import {
   type LinkLimits,
   type PeerKey,
 } from "../../net/link/index.ts";
-import { type FlagsOf, parse, quantile, round } from "./common.ts";
+import { duration, type FlagsOf, parse, quantile, round } from "./common.ts";
 
 const FIGURES = ["p50Ms", "p90Ms", "p99Ms", "bulkMegabytesPerSecond"] as const;
 type Figure = (typeof FIGURES)[number];
@@ -36,9 +36,14 @@ function makeCommand() {
     .description(
       "Measures how much bulk transfer delays short messages on the same link, and how fast bulk transfer is.",
     )
-    .option("--seconds <n>", "seconds of each measurement", atLeast(1), 3)
+    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1), 3)
     .option("--repeat <n>", "measurements of each mode; the report has the medians and all values", atLeast(1), 3)
-    .option("--rtt <ms>", "round-trip time that a proxy adds to the link", atLeast(0), 0)
+    .option(
+      "--rtt <duration>",
+      "round-trip time that a proxy adds to the link; a bare number is ms",
+      duration("ms", 0),
+      0,
+    )
     .option(
       "--only <modes>",
       `modes to measure, separated by semicolons: ${MODES.map(({ name }) => name).join("; ")}`,

@@ -10,7 +10,7 @@ import { RULES_VERSION } from "../../chain/versions.ts";
 import { fill, LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
 import { usageOf, usageText } from "../network/usage.ts";
-import { type FlagsOf, integer, machine, parse, round } from "./common.ts";
+import { duration, type FlagsOf, integer, machine, parse, round } from "./common.ts";
 
 const BATCH_MS = 20;
 const SAMPLE_MS = 250;
@@ -22,7 +22,7 @@ const SHAPE = { bytes: 256, keys: "random" } as const;
 function makeCommand() {
   return new Command("bench readers")
     .description("Measures the cost of event streams and lists of keys for the leader of three producers under load.")
-    .option("--seconds <n>", "seconds of each measurement", integer(1, 600), 10)
+    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 10)
     .option("--streams <n>", "number of event streams", integer(1, 200), 200)
     .option("--streams-load <n>", "transactions per second during the measurement of streams", integer(1, 50_000), 500)
     .option("--pages-load <n>", "transactions per second during the measurement of lists", integer(1, 50_000), 5_000)

@@ -9,7 +9,7 @@ import { INCLUSION_MS, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.
 import { CairnClient } from "../../../src/client/index.ts";
 import { BLOCKS_LIMIT } from "../../../src/directory/limits.ts";
 import { type NodeProcess, withNetwork } from "../../network/processes.ts";
-import { type FlagsOf, integer, machine, oneOf, parse, quantile, round } from "../common.ts";
+import { duration, type FlagsOf, integer, machine, oneOf, parse, quantile, round } from "../common.ts";
 import { measureThroughput, type ThroughputRow } from "../throughput.ts";
 import { STRATEGIES, type StrategyName } from "./strategies.ts";
 
@@ -57,12 +57,22 @@ function makeCommand() {
   return new Command("bench faults")
     .description("Measures rate and latency of four BFT producers, of which one is honest, dead, silent or Byzantine.")
     .option("--rows <list>", "rows, separated by commas; default: all", (text) => text.split(",").map(oneOf(ROW_NAMES)))
-    .option("--seconds <n>", "seconds of each measurement", integer(1, 600), 15)
-    .option("--warm-up <n>", "seconds of load before the fault begins", integer(1, 600), 3)
+    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 15)
+    .option(
+      "--warm-up <duration>",
+      "time of load before the fault begins; a bare number is seconds",
+      duration("s", 1, 600),
+      3,
+    )
     .option("--repeat <n>", "measurements of each row, taken in turn; the report has the medians", integer(1, 99), 1)
     .option("--inflight <n>", "number of transactions in flight; 1 sends single requests", integer(1, 16_384), 1024)
     .option("--bytes <n>", "size of a transaction in bytes", integer(100, 60_000), 256)
-    .option("--close-after <ms>", "time after which the rows late close their view", integer(1, 60_000), 1_400)
+    .option(
+      "--close-after <duration>",
+      "time after which the rows late close their view; a bare number is ms",
+      duration("ms", 1, 60_000),
+      1_400,
+    )
     .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_100)
     .option("--json", "print the report as JSON")
     .addHelpText(

@@ -4,7 +4,7 @@
  */
 import { basename, resolve } from "node:path";
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
-import { type FlagsOf, integer, machine, oneOf, parse } from "../common.ts";
+import { duration, type FlagsOf, integer, machine, oneOf, parse } from "../common.ts";
 import { PACKAGE } from "../project.ts";
 import { cairnSystem, isBuiltCheckout } from "./cairn.ts";
 import { prepareEtcd } from "./etcd.ts";
@@ -39,7 +39,7 @@ function makeCommand() {
     .option("--rows <list>", `some of ${ROWS.join(",")} (default: all; for bft ${BFT_ROWS.join(",")})`, someOf(ROWS))
     .option("--cairn <dir>", "another built checkout, measured with its own nodes and client; repeatable", checkouts)
     .option("--repeat <n>", "number of turns; the report has the medians", integer(1, 99), 3)
-    .option("--seconds <n>", "seconds of each measurement", integer(1, 600), 2)
+    .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 2)
     .option("--warm-up <n>", "writes before a measurement", integer(1, 1_000_000), 4_000)
     .option("--entries <n>", "entries that a server catches up with", integer(1, 1_000_000), 50_000)
     .option("--base-port <port>", "first port that the servers use", integer(1024, 65_000), 27_600)

@@ -1,0 +1,70 @@
+/** Signed transfers between accounts, in the application of `templates/accounts`. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { generateNodeKey, type NodeKey } from "../../../src/directory/keys.ts";
+import { LoadClient, type LoadTransaction } from "../../network/load.ts";
+import { PACKAGE, signOperations } from "../project.ts";
+
+const PATIENCE_MS = 20_000;
+/**
+ * Largest number of transfers in flight above the requested one. All connections have the same number, which is rounded
+ * up.
+ */
+const ROUNDED_UP = 4;
+/** Typical size of a signed transfer in bytes. */
+export const TRANSFER_BYTES = 350;
+
+export function accountsSource(): string {
+  return readFileSync(join(PACKAGE, "templates", "accounts", "src", "application.ts"), "utf8");
+}
+
+interface Owner {
+  readonly key: NodeKey;
+  sequence: number;
+}
+
+/** Accounts with money. They sign the transfers. */
+export class Bank {
+  readonly #chainId: string;
+  readonly #owners: readonly Owner[];
+
+  /** @param inFlight most transfers in flight; each is from another account */
+  constructor(chainId: string, inFlight: number) {
+    this.#chainId = chainId;
+    this.#owners = Array.from({ length: inFlight + ROUNDED_UP }, () => ({ key: generateNodeKey(), sequence: 0 }));
+  }
+
+  /** Lets the issuer send money to all accounts. */
+  async open(url: string): Promise<void> {
+    const issuer = generateNodeKey();
+    const amount = 1_000_000_000;
+    const gifts = this.#owners.map(({ key }, sequence) => ({ send: { to: key.publicKey, amount, sequence } }));
+    const operations = [{ issue: { amount: amount * gifts.length } }, ...gifts];
+    const client = new LoadClient(url);
+    const results = await client.batch(
+      operations.map((operation) => this.#sign(issuer, [operation])),
+      "irreversible",
+      PATIENCE_MS,
+    );
+    client.close();
+    const missing = results.find(({ status }) => status !== "irreversible");
+    if (missing) throw new Error(`an account got no money: ${JSON.stringify(missing)}`);
+  }
+
+  /** Returns the next transfer of an account to its neighbour. */
+  transfer(account: number): LoadTransaction {
+    const from = this.#owner(account);
+    const to = this.#owner((account + 1) % this.#owners.length).key.publicKey;
+    return this.#sign(from.key, [{ send: { to, amount: 1, sequence: from.sequence++ } }]);
+  }
+
+  #owner(account: number): Owner {
+    const owner = this.#owners[account];
+    if (owner === undefined) throw new RangeError(`there is no account ${account}`);
+    return owner;
+  }
+
+  #sign(key: NodeKey, operations: unknown): LoadTransaction {
+    return signOperations(this.#chainId, key, operations);
+  }
+}

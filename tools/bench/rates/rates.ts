@@ -1,0 +1,184 @@
+/**
+ * Measures irreversible transactions per second and their latency in clusters of real processes, beside the limits of the
+ * machine. Results vary on a shared machine. Compare only results of one run, and use medians.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { InvalidArgumentError } from "@commander-js/extra-typings";
+import type { EngineName } from "../../../chain/genesis.ts";
+import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
+import { NetworkProcesses, type NodeProcess } from "../../network/processes.ts";
+import { type Usage, usageOf, usageText } from "../../network/usage.ts";
+import { note } from "../../script.ts";
+import { processorSeconds, withCluster } from "../cluster.ts";
+import { machine, medianOf, round, sumOf } from "../common.ts";
+import { type Limits, measureLimits } from "../limits.ts";
+import { measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
+import { accountsSource, Bank } from "./bank.ts";
+
+export interface NetworkSpec {
+  readonly engine: EngineName;
+  readonly producers: number;
+}
+
+export interface RatesPlan {
+  readonly networks: readonly NetworkSpec[];
+  readonly application: "kv" | "accounts";
+  /** Each load is measured on each network. */
+  readonly loads: readonly ThroughputSettings[];
+  readonly repeat: number;
+  readonly basePort: number;
+  /** Whether the resources of the last cluster are reported. That takes a rest of some seconds. */
+  readonly hasResources?: boolean;
+}
+
+interface Run extends ThroughputRow {
+  /** CPU time of all nodes. */
+  readonly processorSeconds: number;
+}
+
+/** One load on one network. Rate and latencies are the medians of its runs. */
+interface Row extends NetworkSpec, ThroughputRow {
+  readonly runs: readonly Run[];
+  /** Rate of each run. */
+  readonly spread: readonly number[];
+  /** CPU time of all nodes for each irreversible transaction, µs. */
+  readonly processorUs: number;
+}
+
+/** Resources of the nodes of the last cluster. */
+interface Resources {
+  readonly residentMegabytes: readonly (number | undefined)[];
+  /** At the end of the load, and after a rest. */
+  readonly usage: readonly (readonly Usage[])[];
+}
+
+export interface RatesReport extends Resources {
+  readonly limits: Limits;
+  readonly rows: readonly Row[];
+}
+
+/** Time for which the nodes rest before their resources are read again, ms. */
+const REST_MS = 10_000;
+const WARM_UP_SECONDS = 1;
+
+/** Reads a list such as `raft:3,bft:4`. */
+export function parseNetworks(text: string): NetworkSpec[] {
+  return text.split(",").map((each) => {
+    const [, engine, count] = /^(raft|vsr|bft):([1-9]\d?)$/.exec(each) ?? [];
+    if (engine === undefined) throw new InvalidArgumentError("must be like raft:3,bft:4");
+    return { engine: engine as EngineName, producers: Number(count) };
+  });
+}
+
+export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
+  const { networks, loads, repeat, basePort } = plan;
+  const limits = await limitsOfMachine();
+  const source = plan.application === "accounts" ? accountsSource() : undefined;
+  // Several networks take turns, so that other work of the machine affects all of them.
+  const turns = networks.length > 1 ? repeat : 1;
+  const measured = networks.map((spec) => ({ spec, cells: loads.map((load) => ({ load, runs: [] as Run[] })) }));
+  let resources: Resources = { residentMegabytes: [], usage: [] };
+  for (let turn = 1; turn <= turns; turn++) {
+    for (const { spec, cells } of measured) {
+      note(`turn ${turn} of ${turns}: ${spec.engine}, ${spec.producers} producers`);
+      await withCluster({ ...spec, basePort, source }, async (leader, network) => {
+        const measure = await warmedUp(plan, leader, network);
+        for (const { load, runs } of cells) for (let i = 0; i < repeat / turns; i++) runs.push(await measure(load));
+        if (plan.hasResources === true && turn === turns && spec === networks.at(-1))
+          resources = await resourcesOf(network);
+      });
+    }
+  }
+  const rows = measured.flatMap(({ spec, cells }) => cells.map(({ load, runs }) => rowOf(spec, load, runs)));
+  return { limits, rows, ...resources };
+}
+
+async function limitsOfMachine(): Promise<Limits> {
+  const dir = makeScratch("cairn-bench-");
+  try {
+    return await measureLimits(dir);
+  } finally {
+    removeScratch(dir);
+  }
+}
+
+/** Prepares the application, and warms up code and connections. @returns the function that measures a load */
+async function warmedUp(
+  { application, loads }: RatesPlan,
+  leader: NodeProcess,
+  network: NetworkProcesses,
+): Promise<(load: ThroughputSettings) => Promise<Run>> {
+  const inFlight = Math.max(...loads.map((load) => load.inFlight));
+  const bank = application === "accounts" ? new Bank((await leader.status()).chainId, inFlight) : undefined;
+  await bank?.open(leader.url);
+  const measure = async (load: ThroughputSettings): Promise<Run> => {
+    const before = processorSeconds(network);
+    const row = await measureThroughput(leader.url, load, bank && ((at) => bank.transfer(at)));
+    return { ...row, processorSeconds: processorSeconds(network) - before };
+  };
+  const heaviest = loads.find((load) => load.inFlight === inFlight);
+  if (heaviest !== undefined) await measure({ ...heaviest, seconds: WARM_UP_SECONDS });
+  return measure;
+}
+
+function rowOf(spec: NetworkSpec, load: ThroughputSettings, runs: readonly Run[]): Row {
+  const irreversible = sumOf(runs, (run) => run.irreversible);
+  return {
+    ...spec,
+    ...load,
+    transactionsPerSecond: medianOf(runs, (run) => run.transactionsPerSecond),
+    p50Ms: medianOf(runs, (run) => run.p50Ms),
+    p99Ms: medianOf(runs, (run) => run.p99Ms),
+    longestMs: Math.max(...runs.map((run) => run.longestMs)),
+    failed: sumOf(runs, (run) => run.failed),
+    spread: runs.map((run) => run.transactionsPerSecond),
+    irreversible,
+    processorUs: Math.round((sumOf(runs, (run) => run.processorSeconds) * 1e6) / irreversible),
+    runs,
+  };
+}
+
+async function resourcesOf({ nodes }: NetworkProcesses): Promise<Resources> {
+  const residentMegabytes = await Promise.all(nodes.map((node) => residentOf(node.url)));
+  const atEnd = nodes.map(usageOf);
+  await sleep(REST_MS);
+  return { residentMegabytes, usage: [atEnd, nodes.map(usageOf)] };
+}
+
+async function residentOf(url: string): Promise<number | undefined> {
+  const text = await (await fetch(`${url}/metrics`)).text();
+  const match = /^cairn_process_resident_memory_bytes (\S+)/m.exec(text);
+  return match ? Math.round(Number(match[1]) / 1e6) : undefined;
+}
+
+export function ratesText({ limits, rows, usage }: RatesReport): string {
+  const lines = [
+    `machine: ${JSON.stringify(machine())}; one more process for the client, fsync on`,
+    `limits: fsync p50 ${round(limits.fsyncMs.p50)} ms p99 ${round(limits.fsyncMs.p99)} ms, SHA-256 of 256 B ${limits.sha256Of256BytesPerSecond}/s, ` +
+      `Ed25519 ${limits.ed25519SignsPerSecond} signs/s ${limits.ed25519VerifiesPerSecond} verifies/s, loopback ${limits.loopbackMegabytesPerSecond} MB/s ` +
+      `${round(limits.loopbackRoundTripMs, 3)} ms, SQLite ${limits.sqliteRandomInsertsPerSecond} random inserts/s`,
+    "",
+    "| network | bytes | keys | requests | in flight | tx/s (median) | p50 ms | p99 ms | all tx/s | failed | node µs |",
+    "|---|--:|---|---|--:|--:|--:|--:|---|--:|--:|",
+    ...rows.map(
+      ({
+        engine,
+        producers,
+        shape,
+        requests,
+        inFlight,
+        transactionsPerSecond,
+        p50Ms,
+        p99Ms,
+        spread,
+        failed,
+        processorUs,
+      }) =>
+        `| ${engine}:${producers} | ${shape.bytes} | ${shape.keys} | ${requests} | ${inFlight} | ${transactionsPerSecond} | ${p50Ms} | ${p99Ms} | ${spread.join(" ")} | ${failed} | ${processorUs} |`,
+    ),
+    "",
+    "node µs: CPU time of all nodes for each irreversible transaction",
+    ...usage.map((each, at) => `${at === 0 ? "nodes at the end" : `${REST_MS / 1000} s later`}: ${usageText(each)}`),
+  ];
+  return `${lines.join("\n")}\n`;
+}
