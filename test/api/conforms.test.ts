@@ -32,7 +32,7 @@ test("The check of an answer looks at the values of a record", () => {
   expect(collectionsRoute.isAnswer(answer)).toBe(false);
 });
 
-test("A schema that one answer marks as added later stays required in other answers", () => {
+test("A field that is optional in one answer, because a later release added it, stays required in other answers", () => {
   expect(nodesRoute.isAnswer({ nodes: [], quorum: STATUS.consensus.quorum })).toBe(true);
   expect(nodesRoute.isAnswer({ nodes: [] })).toBe(false);
 });

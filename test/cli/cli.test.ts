@@ -99,7 +99,7 @@ describe("Wrong usage gives status 2 and one message on standard error", () => {
     [["inspect", ".", "block", "abc"], /abc is not a REF/],
     [["inspect", ".", "forks", "head"], /too many arguments for 'forks'/],
     [["config", "show", ".", "--set", "consensus.heartbeat=1"], /did you mean "consensus.heartbeatMs"/],
-  ])("%j", async (args, message) => {
+  ])("The arguments %j are wrong usage, and give status 2", async (args, message) => {
     const { status, out, err } = await cairn(args);
     expect([status, out]).toEqual([2, ""]);
     expect(err).toMatch(message);
@@ -132,7 +132,7 @@ describe("A node or file that cannot be reached or read gives status 3", () => {
     [["keys", "show", "nowhere"], /nowhere does not exist/],
     [["tx", "submit", "nowhere"], /nowhere does not exist/],
     [["init", "i", "--genesis", "nowhere"], /nowhere does not exist/],
-  ])("%j", async (args, message) => {
+  ])("The arguments %j name an unavailable node or file, and give status 3", async (args, message) => {
     const { status, out, err } = await cairn(args);
     expect([status, out]).toEqual([3, ""]);
     expect(err).toMatch(message);
@@ -320,7 +320,7 @@ describe("Commands that ask a node", () => {
     expect(JSON.parse(json.out)).toEqual(node.nodes());
   });
 
-  test("Answers of several nodes are put together: each knows itself best, and the side with more producers is right", () => {
+  test("Merging the answers of nodes takes each node's own report, and the quorum of the side with more producers", () => {
     const [a, b] = ["a", "b"].map((name) => ({ key: name.repeat(64), name, role: "producer" as const }));
     const quorum = { producers: 3, needed: 2, up: 1, voting: 1, spare: -1 };
     const both = merged([

@@ -25,7 +25,7 @@ it.each([
   ["bft", 3, "under bft, none of 3 producers can crash or be Byzantine"],
   ["bft", 6, "under bft, 1 of 6 producers can crash or be Byzantine"],
   ["bft", 7, "under bft, 2 of 7 producers can crash or be Byzantine"],
-] as const)("%s with %d producers: %s", (engine, producers, text) => {
+] as const)("The tolerated failures of %s with %d producers are described as: %s", (engine, producers, text) => {
   const set = Array.from({ length: producers }, () => SET[0] as (typeof SET)[number]);
   expect(toleranceText(set, engine)).toBe(text);
 });
@@ -62,7 +62,7 @@ describe("A proposal of another engine", () => {
     answerOf(["producers", "propose", "node0", "--url", server.url, ...flags], root);
   const proposal = (): { readonly engine?: string } => JSON.parse(readFileSync(join(root, "proposal.json"), "utf8"));
 
-  it("It says first which failures the producers survive, and its JSON says the same", async () => {
+  it("A proposal of another engine begins with the failures that the producers tolerate, as text and as JSON", async () => {
     serve("raft", 4);
     const { status, out, err } = await propose("--engine", "bft", "--json");
     const first = "cairn: under bft, 1 of 4 producers can crash or be Byzantine\n";
@@ -76,7 +76,7 @@ describe("A proposal of another engine", () => {
     expect([approved.err, JSON.parse(approved.out)]).toEqual([first, expect.objectContaining(told)]);
   });
 
-  it("It needs --force if the producers survive no failure", async () => {
+  it("A proposal of another engine needs --force if the producers tolerate no failure", async () => {
     serve("raft", 3);
     const refused = await propose("--engine", "bft", "--json");
     expect([refused.status, refused.err]).toEqual([EXIT.no, expect.stringContaining("at least 4, or override")]);
@@ -89,13 +89,13 @@ describe("A proposal of another engine", () => {
     expect(proposal().engine).toBe("bft");
   });
 
-  it("It names the upgrade that a chain with older rules needs", async () => {
+  it("A proposal of another engine on a chain with older rules names the upgrade that it needs", async () => {
     serve("raft", 4, { rules: 3 });
     const { status, err } = await propose("--engine", "bft", "--force");
     expect([status, err]).toEqual([EXIT.no, expect.stringMatching(/has version 3 .* needs version 4\n.*--upgrade/)]);
   });
 
-  it("A Byzantine producer under BFT has to leave before an engine that trusts it, or together with BFT", async () => {
+  it("A change from BFT to an engine that trusts producers is refused unless it removes a proven Byzantine producer", async () => {
     serve("bft", 4, { byzantine: 2 });
     const refused = await propose("--engine", "raft", "--json");
     expect([refused.status, refused.err]).toEqual([EXIT.no, expect.stringContaining("trusts every producer: node2")]);
@@ -104,7 +104,7 @@ describe("A proposal of another engine", () => {
     expect(proposal()).toMatchObject({ engine: "raft", producers: [{}, {}, {}] });
   });
 
-  it("The engine that is in force already is not a change, and other changes leave it out", async () => {
+  it("Proposing the current engine alone is refused, and with another change the proposal omits the engine", async () => {
     serve("bft", 4);
     const { status, err } = await propose("--engine", "bft");
     expect([status, err]).toEqual([EXIT.no, "cairn: --engine: the chain already uses bft\n"]);

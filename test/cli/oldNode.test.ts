@@ -16,7 +16,7 @@ function cairn(...args: string[]) {
   return { status, stdout, stderr };
 }
 
-test("the command says how to install a Node.js for it, and uses that", () => {
+test("Under an old Node.js, cairn says how to install a newer one for itself, and then uses it", () => {
   cpSync(fileURLToPath(new URL("../../bin", import.meta.url)), join(command, ".."), { recursive: true });
   writeFileSync(join(command, "../../package.json"), `{ "type": "module" }`);
   const refused = cairn("status");

@@ -115,7 +115,7 @@ test.each([false, true])(
   },
 );
 
-test("propose names the nodes that stop meanwhile, and goes on when they are back", async () => {
+test("propose names the nodes that stop while it waits, and continues when they are back", async () => {
   const node = new FakeNode();
   for (let height = 1; height < 9; height++) node.add();
   let server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT });
@@ -168,7 +168,7 @@ test("show names the newcomers for which a change waits, and propose --cancel-wa
   expect(shown.out).toMatch(/awaited +joins[^]*change +waits until node7 has caught up and can vote/);
 });
 
-test("A new producer that reports no vote record is unfit", () => {
+test("The checks of a proposal report a new producer that has no vote record", () => {
   const set = ["a", "b", "c"].map((name) => ({ key: name.repeat(64), name, address: "" }));
   const problems = new Map([
     ["a".repeat(64), ["DISK_SLOW"]],

@@ -71,7 +71,7 @@ it("The error of a missing initial state names package.json and shows an example
   expect(() => make()).toThrow(/must be text[^]*package\.json, such as "cairn": \{.*"initialState": /);
 });
 
-it("@NAME stands for a key in JSON, and for people keys are written so; texts stay texts", () => {
+it("@NAME in JSON input becomes a public key, and output shows that key as @NAME; quoted strings are unchanged", () => {
   const bob = "ab".repeat(32);
   describe({ application: "./src/application.ts", keys: { bob } });
   const ann = publicKeyOf("ann");
@@ -115,7 +115,7 @@ it("The advice for a missing key works in a subfolder, and --key also finds a ke
   expect(keyFileOf("eve")).toBe("eve.key");
 });
 
-it("Declared names in the initial state become keys, and keys for development are made", () => {
+it("Key names declared in package.json become keys in the initial state, and missing development keys are generated", () => {
   const bob = "ab".repeat(32);
   const initialState = { "@ann": ["@bob", "@eve", "to @ann", 'say "@ann', "@constructor"] };
   describe({ application: "./src/application.ts", initialState, devKeys: ["ann"], keys: { bob } });

@@ -99,12 +99,12 @@ describe("cairn recover refuses before it asks any node", () => {
       /producers\[1\].name/,
     ],
     ["A directory with other files", [...LOST, "--producer", "node3", "--out", "net"], 2, /net is not empty/],
-  ])("%s is refused", async (_, flags, status, words) => {
+  ])("recover refuses, before it asks any node: %s", async (_, flags, status, words) => {
     const answer = await recover("node3", ...flags);
     expect([answer.status, answer.err]).toEqual([status, expect.stringMatching(words)]);
   });
 
-  test("A running node is refused", async () => {
+  test("recover refuses the directory of a running node", async () => {
     await run("net/node3");
     const answer = await recover("node3", ...LOST, "--producer", "node3");
     expect([answer.status, answer.err]).toEqual([3, expect.stringContaining("is in use by")]);
@@ -120,7 +120,7 @@ describe("cairn recover refuses after it has asked the other nodes", () => {
     expect([answer.status, answer.err]).toEqual([1, expect.stringContaining("node4 does not answer: start it")]);
   });
 
-  test("A node with a better block stops the recovery", async () => {
+  test("recover refuses if another node has a better last block", async () => {
     await run("net/node4");
     const answer = await recover("node3", ...LOST, ...confirmed);
     expect([answer.status, answer.err]).toEqual([
@@ -187,7 +187,7 @@ describe("The new chain", () => {
       root,
     );
 
-  test("Nodes of the new chain begin with the state, also after state.db was deleted", async () => {
+  test("Nodes of a recovered chain begin with the old chain's state, also after state.db was deleted", async () => {
     const key = ["--key", "net/node4/node.key", "--vote-record", "first"];
     expect(await init("new", ...key)).toMatchObject({ status: 0, out: expect.stringContaining("a producer of chain") });
     const dir = join(root, "new");
@@ -220,7 +220,7 @@ describe("The new chain", () => {
     await expect(run("new")).rejects.toThrow(/genesis.state is missing: this chain continues another one/);
   });
 
-  test("A node with another state than that of the genesis is refused", async () => {
+  test("A node of a recovered chain is refused if its first state does not match the genesis", async () => {
     const file = join(root, "recovered/genesis.state");
     const bytes = readFileSync(file);
     writeFileSync(file, Buffer.from(bytes).fill(1, 400, 401));
@@ -245,14 +245,14 @@ describe("The new chain", () => {
     return newGenesis({ node, last, producers, nowMs }, { parts: 1, root: "cd".repeat(32) });
   }
 
-  test("Applications see heights that continue those of the earlier chains", () => {
+  test("After repeated recoveries, applications see heights that continue those of all earlier chains", () => {
     const first = continuing(directoryOf("net/node3").genesis);
     const second = continuing(first);
     expect([first.continues, second.continues]).toMatchObject([{ applicationHeight: 5 }, { applicationHeight: 10 }]);
     expect(second.continues?.chainId).toBe(first.chainId);
   });
 
-  test("The new chain keeps the versions by which the last block was executed", () => {
+  test("A recovered chain keeps the versions under which the old chain's last block was executed", () => {
     const { genesis } = directoryOf("net/node3");
     const versions = { rules: 2, application: 7 };
     expect(firstVersions(continuing(genesis, versions))).toEqual(versions);
@@ -260,7 +260,7 @@ describe("The new chain", () => {
     expect(continuing(genesis).continues).not.toHaveProperty("rules");
   });
 
-  test("The new chain begins when all transactions of the old one have expired", () => {
+  test("A recovered chain begins only when all transactions of the old chain have expired", () => {
     const node = directoryOf("net/node3");
     const timeAfter = (nowMs: number): number => continuing(node.genesis, undefined, nowMs).time;
     const { expiryAheadMs } = node.genesis.limits;
@@ -291,7 +291,7 @@ test("Under BFT a new chain continues the greatest certified block, since it may
   expect(JSON.parse(answer.out)).toMatchObject({ height: 11, id: certified.id, undecided: 1, unproven: 1 });
 });
 
-test("After a change from BFT to Raft an uncommitted block counts, and the new chain has Raft", async () => {
+test("After a change from BFT to Raft, recover keeps an uncommitted block, and the new chain uses Raft", async () => {
   const names = ["changed/node0", "changed/node1"];
   const shape = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 2, signed: false, blocks: 14 };
   const changes = [

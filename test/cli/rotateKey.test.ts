@@ -10,7 +10,7 @@ import { answerOf } from "../fixtures/commandLine.ts";
 import { directoryOf, fillNode } from "../node/filledNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
-test("A node gets a new key and keeps the old one, unless the other producers could not commit without it", async () => {
+test("Key rotation gives a stopped node a new key and keeps the old one, unless the other producers are no quorum", async () => {
   const root = scratchDirectory();
   const dir = join(root, "node");
   await fillNode(dir, 6);
@@ -28,7 +28,7 @@ test("A node gets a new key and keeps the old one, unless the other producers co
   expect([again.former, again.replace]).toEqual([key, undefined]);
 });
 
-test("After a change of the engine, the others are counted by the new one", async () => {
+test("Key rotation uses the current engine's quorum", async () => {
   const root = scratchDirectory();
   const change = { height: 9, producers: [0, 1, 2], engine: "bft" } as const;
   const upgrade = { height: 1, producers: [0, 1, 2], rulesVersion: ENGINE_RULES };
@@ -41,7 +41,7 @@ test("After a change of the engine, the others are counted by the new one", asyn
   ]);
 });
 
-test("A node is awaited until it answers, is synced, or votes", () => {
+test("cairn wait says what a node lacks to answer, to be synced, or to vote", () => {
   const status = (state: string, role: string, consensus: object) =>
     ({ node: { name: "a", role }, sync: { state }, consensus: { status: "follower", ...consensus } }) as never;
   const syncing = status("syncing", "producer", {});

@@ -25,7 +25,7 @@ describe("The sync bar of cairn start", () => {
     );
   });
 
-  it("There is no bar if the node is synced or knows no target", () => {
+  it("The sync bar is hidden if the node is synced or knows no target", () => {
     expect(syncBarText(statusOf({ state: "synced", target: 9, rate: 0 }, 9))).toBeUndefined();
     expect(syncBarText(statusOf({ state: "searching", target: 9, rate: 0 }, 9))).toBeUndefined();
   });

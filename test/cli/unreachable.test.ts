@@ -23,7 +23,7 @@ test.each([
   expect(error.message).toContain(advice);
 });
 
-test("The advice also follows a transaction that was not sent", async () => {
+test("A transaction that was not sent because no node is reachable gets the advice on how to reach one", async () => {
   const time = new VirtualTime();
   const submitted = clientFailingWith("ECONNREFUSED", time).submit({ put: { key: "a", value: "b" } });
   const error = await time.run(submitted.catch(cliErrorOf));

@@ -22,7 +22,7 @@ function clientOf(outcome: object) {
   return new ApplicationClient<typeof tickets>("tickets", host, {});
 }
 
-test("The code that the application gave to fail is that of the error, and other errors have none", async () => {
+test("codeOf returns the code that the application passed to fail, and undefined for other errors", async () => {
   const failed = withApplicationCode({ code: "TRANSACTION_FAILED", message: "NO_TICKET: there is none" });
   const client = clientOf({ status: "rejected", ...failed });
   const error: unknown = await client.submit.close({ id: "a" }).catch((thrown: unknown) => thrown);
@@ -39,7 +39,7 @@ test.each<[string, unknown]>([
   ["id is a Uint8Array", new Uint8Array([7, 8])],
   ["id.1 is undefined", [1, undefined]],
   ["id.0.a is 9007199254740992, and numbers beyond 2^53 are not exact; use text", [{ a: 2 ** 53 }]],
-])("What JSON would lose is refused with its place before anything is sent: %s", async (lost, id) => {
+])("Input that JSON cannot represent is refused with its path before anything is sent: %s", async (lost, id) => {
   const client = clientOf({ status: "accepted" });
   const { submit, query } = client;
   const refused = (place: string) => ({
@@ -55,7 +55,7 @@ test.each<[string, unknown]>([
 it.each([
   [{ result: null, isUndefined: true, height: 1 }, undefined],
   [{ result: null, height: 1 }, null],
-])("A query that answers %j gives %j", async (answer, value) => {
+])("A query whose answer is %j returns %j", async (answer, value) => {
   const chain = { "cairn-chain": "0a".repeat(32) };
   const genesis = { name: "a", producers: [], application: { name: "lab" } };
   const nodes = new VirtualNodes({ a: ({ path }) => json(path === "/v1/genesis" ? genesis : answer, 200, chain) });
@@ -66,7 +66,7 @@ it.each([
   ["NO_TICKET: there is none", "NO_TICKET", "there is none"],
   ["no ticket: see: a", "no ticket", "see: a"],
   ["TypeError", "TRANSACTION_FAILED", "TypeError"],
-])("A failure message %j gives the error the application's own code", async (message, nodeCode, words) => {
+])("The failure message %j becomes an error with the application's own code", async (message, nodeCode, words) => {
   const { submit } = clientOf({ status: "rejected", ...withApplicationCode({ code: "TRANSACTION_FAILED", message }) });
   await expect(submit.close({ id: "a" })).rejects.toMatchObject({
     code: "NOT_DONE",

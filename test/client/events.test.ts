@@ -77,7 +77,7 @@ const PLACES = [
   [3, 0, 0],
 ];
 
-test("Each event has its place, its time and its author", async () => {
+test("Each streamed event has its position in the chain, its time and its author", async () => {
   const seen = await eventsOf({ from: 1 }, 5);
   expect(seen.map(placeOf)).toEqual(PLACES);
   const place = { chainId: CHAIN, height: 1, index: 0, eventIndex: 1 };
@@ -85,7 +85,7 @@ test("Each event has its place, its time and its author", async () => {
   expect(seen[3]).toMatchObject({ name: "closed", author: ANN });
 });
 
-test("An indexer goes on behind any event without a gap or a repetition", async () => {
+test("An event stream resumes after any given event without a gap or a repetition", async () => {
   const all = await eventsOf({ from: 1 }, 5);
   for (const [i, after] of all.slice(0, -1).entries()) {
     const { height, index, eventIndex } = after;
@@ -94,13 +94,13 @@ test("An indexer goes on behind any event without a gap or a repetition", async 
   }
 });
 
-test("A place of another chain is an error", async () => {
+test("Resuming an event stream after an event of another chain fails with STREAM_OTHER_CHAIN", async () => {
   const { nodes, app } = shopClient();
   const after = { chainId: NEXT_CHAIN, height: 1, index: 0, eventIndex: 0 };
   await expect(nodes.run(app.events({ after }).next())).rejects.toMatchObject({ code: "STREAM_OTHER_CHAIN" });
 });
 
-test("Events are found by name and by the values of their data", async () => {
+test("An event stream filters by event name and by the values in the event's data", async () => {
   expect((await eventsOf({ from: 1, name: "closed" }, 1)).map(placeOf)).toEqual([[1, 2, 1]]);
   expect((await eventsOf({ from: 1, where: { to: "a" } }, 3)).map(placeOf)).toEqual([PLACES[0], PLACES[1], PLACES[4]]);
   expect((await eventsOf({ from: 1, name: "paid", where: { to: "b", amount: 5 } }, 1)).map(placeOf)).toEqual([
@@ -111,7 +111,7 @@ test("Events are found by name and by the values of their data", async () => {
 test.each([
   ["selects the blocks itself", true],
   ["is of an earlier version and sends all of them", false],
-])("Only blocks with an event of the name are streamed if the node %s", async (_, knowsTopics) => {
+])("An event stream yields only the events of its name if the node %s", async (_, knowsTopics) => {
   const asked: (string | null)[] = [];
   const nodes = new VirtualNodes({
     a: ({ query }) => {
@@ -132,12 +132,12 @@ test.each([
   expect(new Set(asked)).toEqual(new Set(knowsTopics ? [topic] : [topic, null]));
 });
 
-test("Events of a block without receipts are an error, since they would be missing", async () => {
+test("An event stream fails at a block without receipts, since its events would be missing", async () => {
   const { nodes, app } = shopClient([{ ...withEvents(1, [pay("a")]), receipts: null }]);
   await expect(nodes.run(app.events({ from: 1 }).next())).rejects.toMatchObject({ code: "RECEIPTS_MISSING" });
 });
 
-test("The types of names and data are those of the application", () => {
+test("The types of event names and event data follow from the application", () => {
   const { app } = shopClient();
   const paid = app.events({ name: "paid", where: { to: "a" } });
   type Paid = Awaited<ReturnType<(typeof paid)["next"]>>["value"] & object;

@@ -42,7 +42,7 @@ describe("server-sent events", () => {
     { id: "3", data: undefined },
   ];
 
-  test("Events are the same however the text is split", () => {
+  test("The parser of server-sent events gives the same events however the text is split", () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.nat(text.length), { maxLength: 20 }), (cuts) => {
         const parser = new EventParser(100);
@@ -53,7 +53,7 @@ describe("server-sent events", () => {
     );
   });
 
-  test("The size limit holds for one event, in one piece or in many", () => {
+  test("The size limit of a server-sent event applies whether it arrives in one piece or in many", () => {
     const parser = new EventParser(50);
     for (let i = 0; i < 10; i++) expect([...parser.push("id: 1\ndata: 0123456789\n\n")]).toHaveLength(1);
     expect(() => {
@@ -205,7 +205,7 @@ describe("reads", () => {
     });
   });
 
-  test("The lookup of a transaction asks every node, and the furthest search counts", async () => {
+  test("A transaction lookup asks every node, and reports it absent up to the highest block that any node searched", async () => {
     const absent =
       (height: number): Handler =>
       () =>
@@ -234,7 +234,7 @@ describe("reads", () => {
     }
   });
 
-  test("Invalid URLs are refused", () => {
+  test("The client refuses invalid node URLs", () => {
     expect(() => new CairnClient("localhost")).toThrow(/must be a URL/);
     expect(() => new CairnClient([])).toThrow(ClientError);
   });
@@ -259,7 +259,7 @@ describe("reads", () => {
     expect(new Set(asked)).toEqual(new Set(["/v1/status Bearer secret", "/v1/stream?from=1 Bearer secret"]));
   });
 
-  test("`fetch` gets only what Cloudflare Workers know, too", async () => {
+  test("The client passes `fetch` only options that Cloudflare Workers support", async () => {
     const inits: RequestInit[] = [];
     const platform = { fetch: (_: string, init: RequestInit) => (inits.push(init), Promise.resolve(json({}))) };
     const client = new CairnClient("http://a", { platform });
@@ -296,7 +296,7 @@ describe("time limits", () => {
     Object.entries(calls).map(([what, call]) => [what, how, call, node] as const),
   );
 
-  test.each(cases)("The first call ends on time: %s at a node that %s", async (_, __, call, node) => {
+  test.each(cases)("A client's first call ends at its time limit: %s at a node that %s", async (_, __, call, node) => {
     const late = new VirtualNodes({ a: node, b: node });
     const codes = expect.stringMatching(/^(?:TIMEOUT|OUTCOME_UNKNOWN|UNREACHABLE)$/);
     await expect(late.run(call(late.client(), { timeoutMs: 1_000 }))).rejects.toMatchObject({ code: codes });
@@ -334,7 +334,7 @@ describe("time limits", () => {
     expect(nodes.time.now - START).toBeLessThan(2_000);
   });
 
-  test("A patient call gets the chain's identity although an impatient one has asked for it first", async () => {
+  test("A call with a long time limit gets the genesis although a call with a short limit requested it first", async () => {
     const nodes: VirtualNodes = new VirtualNodes({
       a: async ({ path }) => {
         if (nodes.time.now < START + 1_000) return "hang";
@@ -351,7 +351,7 @@ describe("time limits", () => {
     expect(await nodes.run(Promise.all([impatient, ...patient]))).toEqual(["TIMEOUT", 1, 1]);
   });
 
-  test("A call that gives up leaves the question for the chain to others, and the last one cancels it", async () => {
+  test("The shared request for the genesis continues when one call times out, and is cancelled with the last call", async () => {
     const nodes = new VirtualNodes({ a: () => "hang" });
     const app = nodes.client().for<AnyApplication>("lab");
     const patient = app.query.get({}, { timeoutMs: 2_000 }).catch(() => undefined);
@@ -363,7 +363,7 @@ describe("time limits", () => {
 });
 
 describe("the browser's SHA-256", () => {
-  test("The hash equals that of Node.js, for any bytes in any parts", () => {
+  test("The browser's SHA-256 equals that of Node.js, for any bytes in any parts", () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 4 }), (parts) => {
         const whole = Buffer.concat(parts);
@@ -380,7 +380,7 @@ describe("the browser's SHA-256", () => {
     );
   });
 
-  test("The file has the same exports as base/hash.ts", () => {
+  test("The browser's hash module has the same exports as base/hash.ts", () => {
     expect(Object.keys(browserHash).sort()).toEqual(Object.keys(nodeHash).sort());
   });
 });
@@ -415,7 +415,7 @@ test.each([
   }
 });
 
-test.each([Number.POSITIVE_INFINITY, 2 ** 31])("A sleep of %s ms does not end at once", async (ms) => {
+test.each([Number.POSITIVE_INFINITY, 2 ** 31])("The client's sleep of %s ms does not end at once", async (ms) => {
   const waiting = new AbortController();
   let hasEnded = false;
   const wait = WEB.sleep(ms, waiting.signal).then(() => (hasEnded = true));

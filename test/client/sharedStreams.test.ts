@@ -38,7 +38,7 @@ test("Six streams of a client read from one connection, and close it when the la
   expect(streamsOf(nodes).map(({ signal }) => signal.aborted)).toEqual([true]);
 });
 
-test("A stream that comes later joins if the block is still kept, and one that is much slower goes on by itself", async () => {
+test("A later stream joins a shared connection if its block is still kept, and a much slower stream gets its own", async () => {
   const nodes = new VirtualNodes({ a: holds(400) });
   const client = nodes.client();
   const fast = read(nodes, { client, options: { from: 1 }, last: 400, slowness: 1 });
@@ -83,7 +83,7 @@ test("A stream does not join others that have ended with an error", async () => 
   await expect(nodes.run(slow.next())).rejects.toMatchObject({ code: "STREAM_NOT_CONSECUTIVE" });
 });
 
-test("An aborted stream leaves the others their connection", async () => {
+test("Aborting one stream keeps the shared connection open for the others", async () => {
   const nodes = new VirtualNodes({ a: holds(5) });
   const client = nodes.client();
   const stop = new AbortController();
@@ -110,7 +110,7 @@ const shown = (height: number) => ({
   receipts: [{ ok: true }],
 });
 
-test("Any streams of a page see all their blocks in order, with a bounded number of connections", async () => {
+test("Any set of streams in a web page sees all blocks in order, with a bounded number of connections", async () => {
   let open = 0;
   let most = 0;
   const node: Handler = ({ query, signal }) => {
@@ -150,7 +150,7 @@ test("Any streams of a page see all their blocks in order, with a bounded number
   );
 });
 
-test("Streams that share a connection go on together with a chain that continues theirs", async () => {
+test("Streams that share a connection move together to a recovered chain that continues theirs", async () => {
   const [old, recovered] = ["0a".repeat(32), "0b".repeat(32)];
   let isNew = false;
   const nodes = new VirtualNodes({

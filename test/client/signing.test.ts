@@ -4,14 +4,14 @@ import { toHex } from "../../base/bytes.ts";
 import { newSigner, signerOf } from "../../src/client/index.ts";
 import { WEB } from "../../src/client/request/platform.ts";
 
-test("Random bytes never repeat, also when their pool is filled again", () => {
+test("The client's random bytes never repeat, also when their pool is refilled", () => {
   const drawn = Array.from({ length: 1_000 }, (_, i) => WEB.randomBytes(16 + (i % 3)));
   expect(drawn.every(({ length }, i) => length === 16 + (i % 3))).toBe(true);
   expect(new Set(drawn.map((bytes) => toHex(bytes.subarray(0, 16)))).size).toBe(drawn.length);
 });
 
 test.each([false, true])(
-  "A new signer (extractable: %s) signs as its pair does, with libsodium",
+  "A new signer (extractable: %s) makes the same signatures with libsodium as its key pair does",
   async (extractable) => {
     const signer = await newSigner({ extractable });
     expect(signer.pair.privateKey.extractable).toBe(extractable);

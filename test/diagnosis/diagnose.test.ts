@@ -45,7 +45,7 @@ async function examined(dir: string, set: readonly string[] = []): Promise<Findi
 }
 const of = (findings: readonly Finding[], check: string) => findings.filter((each) => each.check === check);
 
-test("A producer that others reach where they expect it is well, and its directory stays as it was", async () => {
+test("The diagnosis finds no fault in a producer that is reachable at its address, and leaves its directory unchanged", async () => {
   const dir = await makeProducer("well", await reserveAddress());
   const findings = await examined(dir);
   expect(findings.filter(({ severity }) => severity === "critical")).toEqual([]);
@@ -55,19 +55,19 @@ test("A producer that others reach where they expect it is well, and its directo
   expect(readdirSync(dir).filter((name) => name.includes("tmp"))).toEqual([]);
 });
 
-test("An address in the set of producers at which nobody listens is named", async () => {
+test("The diagnosis names a producer's address at which nobody listens", async () => {
   const wrong = await reserveAddress();
   const dir = await makeProducer("astray", await reserveAddress(), { address: wrong });
   const [address] = of(await examined(dir), "address");
   expect(address).toMatchObject({ severity: "warning", message: expect.stringMatching(`${wrong}.*ECONNREFUSED`) });
 });
 
-test("A producer without its vote record is told that it will not vote", async () => {
+test("The diagnosis says that a producer without its vote record will not vote", async () => {
   const dir = await makeProducer("forgetful", await reserveAddress(), { isRecordLost: true });
   expect(of(await examined(dir), "vote record")[0]?.severity).toBe("warning");
 });
 
-test("Another program at the address, or at the port of the node, is noticed", async () => {
+test("The diagnosis notices another program at the producer's address or at the node's port", async () => {
   const other = createServer((socket) => socket.end("hello")).listen(0, "127.0.0.1");
   await once(other, "listening");
   const taken = `127.0.0.1:${(other.address() as AddressInfo).port}`;
@@ -84,7 +84,7 @@ test("Another program at the address, or at the port of the node, is noticed", a
   }
 });
 
-test("Wrong settings, a missing directory and an unusable certificate are critical", async () => {
+test("The diagnosis reports wrong settings, a missing directory and an unusable certificate as critical", async () => {
   const dir = await makeProducer("wrong", await reserveAddress());
   expect(of(await examined(join(root, "none")), "directory")[0]).toMatchObject({ severity: "critical" });
   expect(of(await examined(dir, ["log.level=loud"]), "directory")[0]?.message).toContain("log.level");
@@ -101,7 +101,7 @@ test.each([
   ['[p2p]\nlisten = "127.0.0.1:26601"', "both use port 26601"],
   ["[p2p]\nmaxPeers = 2", "the chain has 3 producers"],
   ['[http]\nlisten = "10.0.0.1:80"\ntoken = "a"', "tokens cross the network unencrypted"],
-])("Settings that contradict each other: %j", (text, message) => {
+])("The diagnosis reports settings that contradict each other: %j", (text, message) => {
   const loaded = resolveConfig(text, "config.toml", {});
   if (!loaded.ok) throw new Error(loaded.error.problems.join());
   expect([...contradictionsOf(loaded.value.config, 3)].map((each) => each.message)).toEqual([
@@ -109,6 +109,6 @@ test.each([
   ]);
 });
 
-test("Releases of Node.js without long support are named", () => {
+test("The diagnosis names releases of Node.js without long-term support", () => {
   expect([nodeVersion("24.1.0").severity, nodeVersion("25.0.0").severity]).toEqual(["ok", "warning"]);
 });

@@ -105,7 +105,7 @@ test("renewCertificate reads the files at once", async () => {
   await expect.poll(() => nameAt(port)).toBe("second");
 });
 
-test("An error about a file names the setting that it comes from", async () => {
+test("An error about a certificate or key file names the setting that it comes from", async () => {
   makeCertificate("first");
   const none = join(dir, "none.pem");
   await expect(serve({ tls: { ...tls, certificate: none } })).rejects.toThrow(

@@ -24,7 +24,7 @@ function makeNode(next?: ChangesPlace): FakeNode {
   return node;
 }
 
-test("Changes name collection and key, and have a value unless the entry was deleted", async () => {
+test("GET /v1/changes names collection and key of each change, and its value unless the entry was deleted", async () => {
   const node = makeNode();
   const answer = await (await appOf(node)).inject("/v1/changes?after=5");
   expect(answer.json()).toEqual({
@@ -41,7 +41,7 @@ test("Changes name collection and key, and have a value unless the entry was del
 test.each<ChangesPlace>([
   { kind: "entries", since: 5, after: fromBase64Url("AP8B") as Uint8Array },
   { kind: "changes", above: 5, offset: 77 },
-])("The cursor of a page leads to the next one: %j", async (place) => {
+])("The cursor of a page of changes leads to the next page: %j", async (place) => {
   const node = makeNode(place);
   const app = await appOf(node);
   const { next } = (await app.inject("/v1/changes")).json();
@@ -52,14 +52,14 @@ test.each<ChangesPlace>([
 });
 
 test.each(["cursor=x", "cursor=000000000000.5", "cursor=.5~1", "after=-1", "after=x"])(
-  "A place that is none is refused: %s",
+  "GET /v1/changes refuses an invalid position with a 400: %s",
   async (query) => {
     const answer = await (await appOf(makeNode())).inject(`/v1/changes?${query}`);
     expect([answer.statusCode, answer.json().error.code]).toEqual([400, "INVALID_REQUEST"]);
   },
 );
 
-test("A node says when it does not know the changes any more, or when there are no collections", async () => {
+test("GET /v1/changes answers CHANGES_GONE for pruned changes, and NO_COLLECTIONS for an application without any", async () => {
   const node = makeNode();
   node.changesPage = undefined;
   expect((await (await appOf(node)).inject("/v1/changes?after=1")).json().error.code).toBe("CHANGES_GONE");

@@ -4,7 +4,7 @@ import { appOf, FakeNode, PRODUCER } from "./fakeNode.ts";
 
 const [B, C, D, E] = ["b", "c", "d", "e"].map((digit) => digit.repeat(64)) as [string, string, string, string];
 
-test("The network has the links of this node, and those that follow from its neighbours' routes", async () => {
+test("The network map has this node's links, and the links that its neighbours' routes imply", async () => {
   const node = new FakeNode();
   const peer = (key: string, rttMs?: number) => ({ key, name: `node ${key[0]}`, role: "producer", rttMs }) as never;
   const follower = { key: E, name: "node e", role: "follower", rttMs: 3 } as never;

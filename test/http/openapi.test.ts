@@ -38,7 +38,7 @@ describe("The OpenAPI document", () => {
     }
   });
 
-  test("The check of these tests finds stray, missing and wrong members", () => {
+  test("The schema checker of the OpenAPI tests finds stray, missing and wrong fields", () => {
     const status = contract.operations.find(({ path }) => path === "/v1/status");
     const { schema = {}, example } = status?.responses["200"]?.content?.["application/json"] ?? {};
     const valid = example as { readonly head: object };
@@ -51,7 +51,7 @@ describe("The OpenAPI document", () => {
     expect(contract.fault(error, { error: "X" })).toBeDefined();
   });
 
-  test("What an application says of its operations keeps its references, and has nonce and expiry", async () => {
+  test("The OpenAPI document keeps the references in an application's operation schemas, and adds nonce and expiry", async () => {
     const node = new FakeNode(testGenesis({ application: { name: "parts" } }));
     const part = { type: "object", properties: { name: { $ref: "#/$defs/name" } } };
     const list = { type: "object", properties: { next: { $ref: "#" } }, additionalProperties: false };
@@ -76,7 +76,7 @@ describe("The OpenAPI document", () => {
     expect(fault({ add: { name: 1 } })).toBeDefined();
   });
 
-  test("It is valid OpenAPI 3.1, also with an application whose schemas have names or contain themselves", async () => {
+  test("The document is valid OpenAPI 3.1, also with an application whose schemas are named or recursive", async () => {
     const address = z.object({ city: z.string() }).meta({ id: "Postal address/1" });
     const other = z.object({ town: z.string() }).meta({ id: "Postal address_1" });
     const part: z.ZodType<unknown> = z.lazy(() => z.object({ at: address, parts: z.array(part) }));

@@ -39,7 +39,7 @@ function chainOf(certificate = "") {
   return { chain, pages };
 }
 
-test("Answers have each change once, in full proofs, and a known change is not proven again", async () => {
+test("Proofs of producer changes come in full pages with each change once, and a cached change is not proven again", async () => {
   const { chain, pages } = chainOf();
   expect(await pages()).toBeUndefined();
   chain.count = 1;
@@ -56,7 +56,7 @@ test("Answers have each change once, in full proofs, and a known change is not p
   expect(chain.proven).toBe(proven);
 });
 
-test("Changes beyond the bound are neither kept nor sent", async () => {
+test("Proofs of producer changes above the size limit are neither cached nor sent", async () => {
   const { chain, pages } = chainOf("A".repeat(20_000));
   chain.count = 1_000;
   expect(await pages()).toBeUndefined();

@@ -3,7 +3,7 @@ import { SnapshotError } from "../../src/snapshot/snapshotFile.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { appOf, FakeNode } from "./fakeNode.ts";
 
-test("A HEAD request does not read the state", async () => {
+test("A HEAD request for a snapshot does not read the state", async () => {
   const node = new FakeNode();
   node.snapshot = () => {
     throw new Error("read");

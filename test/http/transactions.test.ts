@@ -206,7 +206,7 @@ describe("POST /v1/transactions", () => {
   });
 
   test.each(["?wait=never", "?timeout=-1", "?timeout=1s", "?wiat=included", "?timeout=300001"])(
-    "The query %s is a 400",
+    "POST /v1/transactions with the query %s is a 400",
     async (query) => {
       const answer = await post(new FakeNode(), PUT, query);
       expect(answer.statusCode).toBe(400);
@@ -253,7 +253,7 @@ describe("Writing to a node", () => {
 });
 
 describe("GET /v1/transactions/{id}", () => {
-  test("The answer has place, receipt and content of the transaction", async () => {
+  test("GET /v1/transactions/{id} answers with the transaction's place, receipt and content", async () => {
     const node = new FakeNode();
     const payload = encodeKvPayload([{ kind: "put", key: utf8("a"), value: new Uint8Array([0xff]) }]);
     const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16).fill(1), expiresAt: NOW });

@@ -60,7 +60,7 @@ describe("a chain that forks above its irreversible block", () => {
 
   const idOf = (view: BlockView | "ambiguous" | undefined) => (typeof view === "object" ? view.block.id : view);
 
-  test("the head is the block of the highest view, and heights lead to it", () => {
+  test("In a forked directory, the head is the block of the highest view, and heights refer to its branch", () => {
     expect(idOf(chain.block("head"))).toBe(other.id);
     expect(idOf(chain.block("irreversible"))).toBe(two.id);
     expect(["0", "1", "2", "3", "4"].map((height) => idOf(chain.block(height)))).toEqual([
@@ -72,14 +72,14 @@ describe("a chain that forks above its irreversible block", () => {
     ]);
   });
 
-  test("every block is found by its id or the beginning of it", () => {
+  test("In a forked directory, every block is found by its id or a prefix of it", () => {
     expect(idOf(chain.block(four.id))).toBe(four.id);
     expect(idOf(chain.block(four.id.slice(0, 10)))).toBe(four.id);
     expect(idOf(chain.block(genesisBlock.id.slice(0, 10)))).toBe(genesisBlock.id);
     expect(chain.block("ab".repeat(32))).toBeUndefined();
   });
 
-  test("each block is shown as irreversible or pending", () => {
+  test("In a forked directory, each block is shown as irreversible or pending", () => {
     const statuses = ["2", "3"].map((height) => {
       const view = chain.block(height) as BlockView;
       return [view.status, view.certificate?.length];
@@ -91,7 +91,7 @@ describe("a chain that forks above its irreversible block", () => {
     expect([...chain.blocks(1, 10)].map(({ block }) => block.id)).toEqual([one.id, two.id, other.id]);
   });
 
-  test("the forks are a tree with the irreversible block at its root", () => {
+  test("The forks of a directory form a tree with the irreversible block at its root", () => {
     const shape = ({ id, isHead, onBestChain, children }: ForkView): unknown => [
       id,
       isHead,
@@ -109,27 +109,27 @@ describe("a chain that forks above its irreversible block", () => {
     ]);
   });
 
-  test("the vote record is shown, and missing files are", () => {
+  test("A directory without state.db and index.db shows its vote record, and no heights for these databases", () => {
     expect(chain.voteRecord()).toMatchObject({ verdict: "ok", record: { engine: "raft", content: { view: 3 } } });
     expect([chain.applied(), chain.indexedHeight(), chain.firstHeight()]).toEqual([undefined, undefined, 0]);
     expect(chain.files().map(({ name }) => name)).toEqual(["chain.db"]);
   });
 });
 
-test("a new chain has only its genesis block, which is in no database", () => {
+test("A new directory shows only its genesis block, which is in no database", () => {
   const chain = ChainDirectory.open(make("new", []));
   expect(chain.block("head")).toMatchObject({ status: "irreversible", block: { id: genesisBlock.id } });
   expect(chain.forks()).toMatchObject({ height: 0, isHead: true, children: [] });
   chain.close();
 });
 
-test("a directory with another chain's genesis cannot be opened", () => {
+test("A directory with another chain's genesis cannot be opened", () => {
   const dir = make("foreign", [one], one);
   writeFileSync(join(dir, "genesis.json"), JSON.stringify(testGenesis({ name: "another" }).value));
   expect(() => ChainDirectory.open(dir)).toThrow(expect.objectContaining({ code: "WRONG_FORMAT" }));
 });
 
-test("the tree is drawn with a column for each branch, the best one last", () => {
+test("The tree of forks is drawn with a column for each branch, the best one last", () => {
   const node = (height: number, changes: Partial<ForkView> = {}): ForkView => ({
     height,
     id: String(height).repeat(64).slice(0, 64),

@@ -97,7 +97,7 @@ describe.each(["stopped", "crashed", "running", "asked over HTTP"])("A node that
     expect((await inspect(where(), "certificates", "--from", "7", "--to", "8")).out).toMatch(/\n8 .*node3.*\n$/);
   });
 
-  test("A history says whether it is complete", async () => {
+  test("The history of a key, and a search for transactions, say whether they are complete", async () => {
     const written = await json(where(), "history", "key 22.1");
     expect(written).toMatchObject({ complete: true, transactions: [{ height: 22, index: 1, receipt: { ok: true } }] });
     const author = written.transactions[0].transaction.author.slice(0, 8);
@@ -142,7 +142,7 @@ test("A history lists the transactions of uncommitted blocks apart", async () =>
   expect((await json("short", "history", "key 8.1", "--to", "irreversible")).undecided).toEqual([]);
 });
 
-test("A proposal that was refused gives no producer its name", async () => {
+test("The producer history takes no names from a proposal that the chain refused", async () => {
   const chain = ChainDirectory.open(join(root, "stopped"));
   vi.spyOn(chain, "receiptAt").mockReturnValue(new Uint8Array(0));
   const { producers } = await new ProducerHistory(chain).answer();
@@ -202,13 +202,13 @@ test("Lost blocks are shown with the reason and the outcomes of their transactio
   expect((await inspect("forked", "tx", outcomes[1].id)).err).toMatch(/was in block 7 \w+, which lost/);
 });
 
-test("Checks name the signers", async () => {
+test("inspect verify and snapshot verify print the names of the signers", async () => {
   expect((await inspect("stopped", "verify")).out).toMatch(/signed by .*node3/);
   await cairn("snapshot", "create", "stopped", "--out", "made.snapshot");
   expect((await cairn("snapshot", "verify", "made.snapshot")).out).toMatch(/certified by +node\d, node\d, node\d/);
 });
 
-test("A flag has its meaning or is refused, and a command that fails writes no file", async () => {
+test("inspect refuses flags that a subcommand does not use, and a failing command writes no file", async () => {
   expect((await json("stopped", "blocks", "--to", "5", "--limit", "2")).blocks).toMatchObject([
     { height: 4 },
     { height: 5 },

@@ -19,17 +19,22 @@ test.each([
   ["SIGINT", 130],
   ["SIGTERM", 143],
   ["SIGHUP", 129],
-] as const)("After %s the directory is deleted, and the exit status names the signal", async (signal, status) => {
-  const child = spawn(process.execPath, ["--input-type=module", "-e", WORK], { stdio: ["ignore", "pipe", "inherit"] });
-  const exited = once(child, "exit");
-  const [said] = (await once(child.stdout, "data")) as [Buffer];
-  expect(existsSync(said.toString())).toBe(true);
-  child.kill(signal);
-  expect((await exited)[0]).toBe(status);
-  expect(existsSync(said.toString())).toBe(false);
-});
+] as const)(
+  "After %s the scratch directory is deleted, and the exit status names the signal",
+  async (signal, status) => {
+    const child = spawn(process.execPath, ["--input-type=module", "-e", WORK], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    const exited = once(child, "exit");
+    const [said] = (await once(child.stdout, "data")) as [Buffer];
+    expect(existsSync(said.toString())).toBe(true);
+    child.kill(signal);
+    expect((await exited)[0]).toBe(status);
+    expect(existsSync(said.toString())).toBe(false);
+  },
+);
 
-test("After the last directory is removed, nobody listens to signals", () => {
+test("After the last scratch directory is removed, its signal handlers are removed", () => {
   const before = process.listenerCount("SIGINT");
   const dir = makeScratch("cairn-scratch-");
   expect([existsSync(dir), process.listenerCount("SIGINT")]).toEqual([true, before + 1]);

@@ -39,7 +39,7 @@ function changeRow(table: Table, where: string, column: string, fixed: boolean, 
     void flipBit(database, { table, where, column, ...(bit !== undefined && { bit }) }, fixed);
 }
 
-test("A right chain is verified, and everything in it is counted", async () => {
+test("Verification accepts a valid chain, and counts everything in it", async () => {
   expect(await verify(original)).toEqual({
     ok: true,
     signers: PRODUCER_KEYS.raft.slice(0, 2).map(({ publicKey }) => publicKey),
@@ -89,7 +89,7 @@ test("One flipped bit in any column of any table is found with its place", async
   expect([before.ok, after]).toEqual([true, before]);
 });
 
-test("A wrong checksum of right content is reported as that", async () => {
+test("Verification reports a wrong checksum as such if the content is right", async () => {
   const report = await afterChange("chain.db", (database) =>
     database.exec("UPDATE blocks SET crc = crc + 1 WHERE height = 7"),
   );
@@ -99,7 +99,7 @@ test("A wrong checksum of right content is reported as that", async () => {
 describe("state.db and index.db are compared with the chain, which is executed again", () => {
   const key = (name: string): Buffer => Buffer.from(`key ${name}`);
 
-  test("The first receipt that differs is named", async () => {
+  test("Verification names the first stored receipt that differs from a new execution", async () => {
     const report = await afterChange("state.db", changeRow("receipts", "height = 9", "receipts", false));
     expect(report.fault).toMatchObject({ kind: "receipts", height: 9, index: expect.any(Number) });
     const missing = await afterChange("state.db", (database) =>
@@ -108,7 +108,7 @@ describe("state.db and index.db are compared with the chain, which is executed a
     expect(missing.fault).toMatchObject({ kind: "receipts", height: 10, detail: "they are missing" });
   });
 
-  test("A changed, missing or additional row of the state is named", async () => {
+  test("Verification names a changed, missing or additional row of the state", async () => {
     const change = (sql: string, ...values: unknown[]) =>
       afterChange("state.db", (database) => void database.prepare(sql).run(...values));
     const fault = { kind: "state row", height: 20 };
@@ -136,7 +136,7 @@ describe("state.db and index.db are compared with the chain, which is executed a
     });
   });
 
-  test("A state with the height or id of another block is found", async () => {
+  test("Verification finds a state with the height or id of another block", async () => {
     const change = (sql: string) => afterChange("state.db", (database) => database.exec(sql));
     expect((await change("UPDATE applied SET height = 16")).fault).toMatchObject({ kind: "state", height: 16 });
     expect((await change("UPDATE applied SET height = 24")).fault).toMatchObject({ kind: "state", found: "24" });
@@ -146,7 +146,7 @@ describe("state.db and index.db are compared with the chain, which is executed a
     });
   });
 
-  test("A changed or missing entry of the index is found", async () => {
+  test("Verification finds a changed or missing entry of the index", async () => {
     const flip = (table: Table, column: string, byte: number) =>
       afterChange(
         "index.db",

@@ -10,7 +10,7 @@ const BASE_PORT = await reservePorts();
 const root = scratchDirectory();
 
 test.each(["raft", "vsr", "bft"] as const)(
-  "%s: a founder's lost record is confirmed only when the operator says that it is alone",
+  "%s: a sole producer that has lost its vote record gets a new one only if the operator says that it is alone",
   async (engine) => {
     const plan = {
       name: "test",

@@ -72,7 +72,7 @@ describe.each([
   test.each([
     ["missing", LOSE],
     ["damaged", DAMAGE],
-  ])("A record that is %s is replaced after --confirm, which is logged", async (verdict, sql) => {
+  ])("A vote record that is %s is replaced after --confirm, which is logged", async (verdict, sql) => {
     const dir = directory(engine, producers);
     edit(dir, sql);
     await expect(confirmLostRecordCommand(dir, {})).rejects.toMatchObject({
@@ -91,7 +91,7 @@ describe.each([
     await expect(confirmLostRecordCommand(dir, { confirm: true })).rejects.toMatchObject({ status: 1 });
   });
 
-  test("An old record is replaced by one above its view", async () => {
+  test("An outdated vote record is replaced by one with a higher view", async () => {
     const dir = directory(engine, producers);
     const decoded = decodeRecord(kitOf(dir).initialRecord());
     if (!decoded.ok) throw new Error(decoded.error.detail);
@@ -120,7 +120,7 @@ function kitOf(dir: string): ReturnType<typeof engineKit> {
 }
 
 describe("A lost vote record under VSR", () => {
-  test("A confirmed record takes the records that are left for all that there are", async () => {
+  test("Under VSR, a confirmed loss marks the new vote record as lost together with others, and is not confirmed twice", async () => {
     const dir = directory("vsr", 3);
     edit(dir, LOSE);
     expect(await confirmLostRecordCommand(dir, { confirm: true, json: true })).toBe(0);
@@ -142,11 +142,11 @@ describe("A known key in a new directory", () => {
     initCommand(made, { genesis: join(dir, "genesis.json"), key: join(dir, "node.key"), json: true, ...flags });
     return recordOf(made).verdict;
   };
-  test("The directory gets a first vote record only with --vote-record first", () => {
+  test("A new directory with an existing key gets a first vote record only with --vote-record first", () => {
     expect(from("first", { voteRecord: "first" })).toBe("ok");
     expect(from("lost", { voteRecord: "lost" })).toBe("missing");
   });
-  test("A known key is refused without --vote-record", () => {
+  test("A new directory with an existing key is refused without --vote-record", () => {
     expect(() => from("unsaid", {})).toThrow(/has a node run with this key.*--vote-record lost.*first/);
     expect(() => initCommand(join(root, "unsaid"), { voteRecord: "lost" })).toThrow(
       /--vote-record: applies only together with --key/,
@@ -167,7 +167,7 @@ test("A record that is damaged in chain.db is not lost if the journal has a newe
 });
 
 describe("confirm-lost-record refuses", () => {
-  test("A whole record is not replaced", async () => {
+  test("confirm-lost-record does not replace an intact vote record", async () => {
     expect(await refusal(directory("raft", 3))).toBe("RECORD_IS_WHOLE");
   });
   test.each([
@@ -191,7 +191,7 @@ describe("confirm-lost-record refuses", () => {
       error: { code: "OTHERS_ARE_TOO_FEW", producers: 3 },
     });
   });
-  test("The directory of a running node is refused", async () => {
+  test("confirm-lost-record refuses the directory of a running node", async () => {
     const dir = directory("raft", 3);
     edit(dir, LOSE);
     const lock = acquireLock(dir);
@@ -209,7 +209,7 @@ describe("The warning of a start about the vote record", () => {
   const said = (found: Parameters<typeof voteRecordWarning>[2], engine: EngineName = "raft"): string | undefined =>
     voteRecordWarning(engine, "chain.db", found)?.message;
 
-  test("A lost record gives a warning with the command that helps", () => {
+  test("A start with a lost vote record warns, and names the command that helps", () => {
     for (const verdict of ["missing", "damaged"] as const)
       expect(said(verdict)).toMatch(new RegExp(`is ${verdict}: .*recovering.*new key.*confirm-lost-record`));
     expect(said(new Uint8Array([255]))).toMatch(/not readable/);
@@ -217,7 +217,7 @@ describe("The warning of a start about the vote record", () => {
       /when the other producers have reported their state; if.*have lost their records too.*confirm-lost-record/,
     );
   });
-  test("A whole record gives no warning", () => {
+  test("A start with an intact vote record gives no warning", () => {
     expect(said(kit.initialRecord())).toBeUndefined();
   });
 });

@@ -60,7 +60,7 @@ const isRetired = (name: string, key: string): boolean =>
   existsSync(join(root, name, `former-${key.slice(0, 12)}.key`));
 let basePort: number;
 
-test("Three founders, who are all needed for each block, rotate a key after a withdrawn attempt", async () => {
+test("Three founders who are all needed for a quorum can rotate a key after withdrawing a first attempt", async () => {
   basePort = await reservePorts();
   const names = ["a", "b", "c"];
   for (const [index, name] of names.entries())
@@ -92,7 +92,7 @@ test("Three founders, who are all needed for each block, rotate a key after a wi
   expect(readdirSync(join(root, "a")).filter((file) => file.includes(".key"))).toHaveLength(2);
 }, 90_000);
 
-test("A producer that misses the end of its rotation, and is refused with its old key, switches by itself", async () => {
+test("A producer that misses the end of its key rotation switches to the new key when peers refuse the old one", async () => {
   const { key } = await cairn(`member d --address 127.0.0.1:${basePort + 6}`);
   await cairn("join d genesis.json --follower");
   await cairn(`followers admit a ${key}`);

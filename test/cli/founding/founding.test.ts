@@ -60,7 +60,7 @@ test("Three members found a private BFT chain from public files, and each sees t
   expect(await cairn(`found ${FILES} --name trade`)).toMatchObject(refusal(2, "exists already"));
 });
 
-test("A genesis with another fingerprint, or with a missing or altered own entry, is refused", async () => {
+test("Joining refuses a genesis with another fingerprint, or in which the member's own entry is missing or altered", async () => {
   const { cairn, path, genesis, fingerprint } = await founded();
   const [own, ...others] = genesis.producers;
   const joinWith = (producers: object[], flags = ""): Promise<Answer> => {
@@ -114,7 +114,7 @@ test("On a terminal, a member joins only after a yes", async () => {
   }
 });
 
-test("Wrong members, limits and initial states are refused with what to do", async () => {
+test("Founding a chain refuses invalid members, limits and initial states, and says what to do", async () => {
   const { cairn, path, genesis } = await founded("--open --engine raft");
   expect(genesis.private).toBeUndefined();
   expect(await cairn("member x --address 0.0.0.0:26600")).toMatchObject(refusal(2, "every interface"));

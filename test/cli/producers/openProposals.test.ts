@@ -64,7 +64,7 @@ test("An upgrade from the first rules survives a restart of all nodes, and its l
   expect(nodes[2]?.api.blocks(1, 100).reduce((sum, { block }) => sum + block.transactions.count, 0)).toBe(1);
 }, 60_000);
 
-test("A script that hands in the file after the nodes have made the change succeeds", async () => {
+test("propose --approve FILE succeeds if the nodes have already made the change in the file", async () => {
   expect((await cairn("producers approve proposal.json net/node2")).status).toBe(EXIT.ok);
   expect(await json(`producers propose --approve proposal.json ${asked(2)}`)).toMatchObject({
     status: "active",
@@ -74,7 +74,7 @@ test("A script that hands in the file after the nodes have made the change succe
   });
 });
 
-test("An approval runs the checks, and shows a new key under an old name", async () => {
+test("approve runs the safety checks, and points out that a new key takes an existing producer's name", async () => {
   const { publicKey: key } = generateNodeKey();
   writeWhole(join(root, "new.member.json"), JSON.stringify({ name: "node2", key, address: "127.0.0.1:1" }));
   const { proposal: id } = await json("producers propose net/node0 --replace node2=new.member.json --force");
@@ -84,7 +84,7 @@ test("An approval runs the checks, and shows a new key under an old name", async
   expect(nodes[1]?.api.proposals().at(-1)?.missing).toBe(1);
 }, 60_000);
 
-test("A withdrawn proposal takes effect neither by its id nor by its file", async () => {
+test("A withdrawn proposal can be neither approved by its id nor submitted from its file", async () => {
   const { proposal: id } = await json("producers propose net/node0 --remove node1");
   expect((await cairn(`producers withdraw ${id} net/node0`)).out).toContain("was withdrawn by its proposer");
   await everywhere((api) => api.proposals().at(-1)?.state === "withdrawn");
@@ -105,7 +105,7 @@ test("An approver is told when the signature stays valid for longer than the pro
   expect(out).toMatch(/expires +\S+, but an approval stays valid until the producers change/);
 }, 60_000);
 
-test("On a terminal nothing is signed unless the answer is yes", async () => {
+test("On a terminal, a proposal is signed only if the user answers yes", async () => {
   const { proposal: id } = await json("producers propose net/node0 --remove node2 --expires 1h");
   const before = readFileSync(join(root, "proposal.json"), "utf8");
   const answering = () => Object.assign(new PassThrough().end("n\n"), { isTTY: true });

@@ -20,7 +20,7 @@ function nodeWith(lastHeight: number, padding = "") {
   return node;
 }
 
-it("Each question for changes of the producers begins above the last answer", async () => {
+it("The light client pages through producer changes, each request starting after the last change received", async () => {
   const node = nodeWith(3);
   expect(await allChanges(node.ask)).toMatchObject({ ok: true, value: { length: 3 } });
   expect(node.asked).toBe(4);
@@ -29,7 +29,7 @@ it("Each question for changes of the producers begins above the last answer", as
 it.each([
   ["small", "", 1_025],
   ["large", "x".repeat(16 * 1024 * 1024), 8],
-])("A node that invents %s changes without end is left", async (_, padding, asked) => {
+])("The light client gives up on a node that invents %s producer changes without end", async (_, padding, asked) => {
   const node = nodeWith(Infinity, padding);
   expect(await allChanges(node.ask)).toEqual({ ok: false, error: expect.stringContaining("ask another node") });
   expect(node.asked).toBe(asked);

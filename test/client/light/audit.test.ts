@@ -212,7 +212,7 @@ it("An audit that finds two histories saves evidence that verifies, and that fai
   ]);
 });
 
-it("Evidence of two changes of the same producers passes the command and the Python script", async () => {
+it("Evidence of two conflicting producer changes is accepted by cairn audit verify and by the Python verifier", async () => {
   const { status, text } = await once("ways", "oneWay", "otherWay");
   expect([status, text]).toEqual([1, expect.stringContaining("ALARM")]);
   const file = join(root, "ways", "fork-6.json");

@@ -94,7 +94,7 @@ describe.each([
     );
   });
 
-  it("A node whose producers go on with the old engine is reported, with evidence", async () => {
+  it("A node whose producers keep using the old engine after an engine change is reported, with evidence", async () => {
     const light = await open(kept(), real());
     const { head, nodes } = await light.sync();
     expect([head.height, ...nodes.map(({ verdict }) => verdict)]).toEqual([16, "lying", "current"]);
@@ -103,7 +103,7 @@ describe.each([
     expect(await checkEvidence(evidence, light.genesis)).toMatchObject({ ok: true, ended: { at: 9 } });
   });
 
-  it("`cairn tx verify` says what a proof is worth, and an old proof gets no stronger", async () => {
+  it("`cairn tx verify` states the trust that a proof needs, and a later engine change does not strengthen an old proof", async () => {
     const genesis = join(root, `${from}.json`);
     writeFileSync(genesis, JSON.stringify(chainGenesis(from).value));
     const verified = async (newest: number) => {
@@ -162,7 +162,7 @@ describe.each([
     expect(found).toMatchObject({ evidence: [{ kind: "twoVotes" }], invalid: [], producers: [{ above: 0 }] });
   });
 
-  it("A block in JSON has all that its id covers, also the engine to come", async () => {
+  it("A block's JSON has every field that its id covers, including the next engine", async () => {
     for (const height of [3, 9, LAST, LAST + 1]) {
       const { body } = await real().answer(`/v1/blocks/${height}`);
       const read = blockOfJson(body);
@@ -176,7 +176,7 @@ describe.each([
     });
   });
 
-  it("The vote record of a follower, which has promised nothing in the new engine, is right", async () => {
+  it("Verification accepts a follower's vote record that has no votes under the new engine", async () => {
     const dir = join(root, from, "follower");
     cpSync(join(root, from, "changed"), dir, { recursive: true });
     const { block } = real().viewAt(LAST) as BlockView;
@@ -189,7 +189,7 @@ describe.each([
     expect(verified.fault).toBeUndefined();
   });
 
-  it("The stored chain is verified as a whole, unless the program lacks a version", async () => {
+  it("A stored chain with an engine change is verified completely, unless the program lacks a version of its rules", async () => {
     const verified = (application: Application): ReturnType<typeof verifyDirectory> =>
       verifyDirectory(join(root, from, "changed"), chainGenesis(from), application, () => undefined);
     const application = createKvApplication();

@@ -80,7 +80,7 @@ describe.each(["raft", "bft"] as const)("%s: a chain that began with one produce
     },
   );
 
-  it("Today's producers prove old blocks, even if a node shows old certificates", async () => {
+  it("The current producers prove old blocks, even if a node shows certificates of former producers", async () => {
     for (const forgery of [undefined, asOlderReleases(real())]) {
       const light = await followed({ [HONEST]: real().fetch(forgery) });
       for (const height of [1, 2, 3, 4, 12]) {

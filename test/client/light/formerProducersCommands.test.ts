@@ -70,7 +70,7 @@ describe("tx verify", () => {
   });
 
   it.each([0, 1])(
-    "A proof signed by the first producer alone is valid until the change is known: chain %i",
+    "A proof signed by the first producer alone verifies only until the producer change is known: chain %i",
     async (which) => {
       const file = await saved(chains[which]!);
       const before = await verify(file);
@@ -87,7 +87,7 @@ describe("tx verify", () => {
     },
   );
 
-  it("The changes in a proof do not replace those given by --producers", async () => {
+  it("The producer changes inside a proof do not override those given by --producers", async () => {
     const others = join(root, "others");
     const changes = [{ height: 5, producers: [0, 5] }];
     const shape = { firstProducers: 1, blocks: 8, transactionsPerBlock: 3, valueBytes: 20, blocksPerCertificate: 2 };

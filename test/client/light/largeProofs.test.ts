@@ -34,13 +34,13 @@ beforeAll(async () => {
 });
 afterAll(() => node.stop());
 
-it("A page of large entries ends with the one that fills it", async () => {
+it("A proven page of large entries ends with the entry that reaches the size limit", async () => {
   const light = await LightClient.open(node.genesis, [node.url], { timeoutMs: 60_000 });
   const { entries, more } = await light.entries("pages");
   expect([entries.length, more]).toEqual([LIST_BYTES / MIB, true]);
 });
 
-it("The light client takes an entry that is larger than a page", async () => {
+it("The light client accepts a single entry that is larger than the size limit of a page", async () => {
   const light = await LightClient.open(node.genesis, [node.url], { timeoutMs: 60_000 });
   expect((await light.entry<string>("books", "0")).value?.length).toBe(13 * MIB);
 });

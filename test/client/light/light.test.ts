@@ -105,7 +105,7 @@ it("A light client says under which condition its proofs are reliable", async ()
 describe("a node behind the others", () => {
   const verdicts = (nodes: readonly NodeReport[]): string[] => nodes.map(({ verdict }) => verdict);
 
-  it("A head behind that of another node is not the newest", async () => {
+  it("A light client takes the highest proven head, and reports the node with a lower one as behind", async () => {
     const { raft } = chains;
     const light = await open({ [BYZANTINE]: raft.fetch(undefined, raft.proofsUpTo(12)), [HONEST]: raft.fetch() });
     const { head, nodes } = await light.sync();
@@ -158,7 +158,7 @@ const FORGERIES: Readonly<Record<string, Forgery>> = {
 };
 
 describe.each(Object.entries(FORGERIES))("a Byzantine node: %s", (_, forgery) => {
-  it("A light client reports the node and continues with another one", async () => {
+  it("A light client reports a node that forges proofs, and continues with an honest node", async () => {
     const { raft } = chains;
     const known = await open({ [HONEST]: raft.fetch(undefined, raft.proofsUpTo(8)) });
     await known.sync();
@@ -170,7 +170,7 @@ describe.each(Object.entries(FORGERIES))("a Byzantine node: %s", (_, forgery) =>
     expect((await light.block(5)).id).toBe(raft.viewAt(5)?.block.id);
   });
 
-  it("A light client accepts nothing from the node alone", async () => {
+  it("A light client whose only node forges proofs accepts nothing", async () => {
     const { raft } = chains;
     const light = await open({ [BYZANTINE]: raft.fetch(forgery) });
     expect((await errorOf(light.sync())).code).toBe("NOT_PROVEN");
@@ -257,7 +257,7 @@ describe("two histories", () => {
     expect(await verdict(evidence)).toMatchObject({ ok: true, height: 8 });
   });
 
-  it("Invalid evidence is refused", async () => {
+  it("Invalid evidence of two histories is refused", async () => {
     const { raft, fork } = chains;
     const light = await open({ [HONEST]: raft.fetch(), [BYZANTINE]: fork.fetch() });
     const evidence = await evidenceOf(light.sync());
@@ -285,7 +285,7 @@ describe.each(["raft", "bft"] as const)("a chain whose producers change, %s", (e
     (path, served) =>
       path.startsWith("/v1/proofs/producers") ? { status: 200, body } : served;
 
-  it("A light client follows the changes from the genesis on, and from its saved state", async () => {
+  it("A light client follows producer changes from the genesis on, and from its saved state", async () => {
     const light = await from();
     const { head, nodes } = await light.sync();
     expect(head).toMatchObject({ height: 16, id: chain().viewAt(16)?.block.id });
@@ -302,13 +302,13 @@ describe.each(["raft", "bft"] as const)("a chain whose producers change, %s", (e
     expect((await later.sync()).head).toEqual(head);
   });
 
-  it("Several nodes can prove the changes at the same time", async () => {
+  it("Several nodes can prove the same producer changes to a light client at the same time", async () => {
     const light = await open({ [BYZANTINE]: chain().fetch(), [HONEST]: chain().fetch() }, undefined, engine);
     const { nodes } = await light.sync();
     expect(nodes.map(({ verdict }) => verdict)).toEqual(["current", "current"]);
   });
 
-  it("A missing, invented or late change is refused", async () => {
+  it("A light client refuses a missing, invented or late producer change", async () => {
     const whole = await both();
     const [first, second] = whole["changes"] as [Proof, Proof];
     const without = async (change: Record<string, unknown>): Promise<string> => {
@@ -347,7 +347,7 @@ describe.each(["raft", "bft"] as const)("a chain whose producers change, %s", (e
     ]);
   });
 
-  it("Saved changes that were altered on disk are refused", async () => {
+  it("A light client refuses saved producer changes that were altered on disk", async () => {
     const light = await from();
     await light.sync();
     const state = light.state as LightState;

@@ -71,19 +71,22 @@ describe.each(["raft", "bft"] as const)("two certified ways of changing one prod
   const verdict = async (evidence: unknown) =>
     checkEvidence(JSON.parse(JSON.stringify(evidence)), (await open({}, engine)).genesis);
 
-  it.each(["atOnce", "longer"] as const)("The two changes give evidence that anybody can check: %s", async (name) => {
-    for (const nodes of [
-      { [OURS]: chain("ours").fetch(), [THEIRS]: chain(name).fetch() },
-      { [THEIRS]: chain(name).fetch(), [OURS]: chain("ours").fetch() },
-    ]) {
-      const light = await open(nodes, engine);
-      const { code, details } = await errorOf(light.sync());
-      expect([code, details.nodes]).toEqual(["FORKED", { [OURS]: "forked", [THEIRS]: "forked" }]);
-      expect(light.head).toBeUndefined();
-      const height = Math.min(HISTORIES.ours.blocks, HISTORIES[name].blocks);
-      expect(await verdict(details.evidence)).toMatchObject({ ok: true, height });
-    }
-  });
+  it.each(["atOnce", "longer"] as const)(
+    "Two conflicting certified producer changes give evidence that anybody can check: %s",
+    async (name) => {
+      for (const nodes of [
+        { [OURS]: chain("ours").fetch(), [THEIRS]: chain(name).fetch() },
+        { [THEIRS]: chain(name).fetch(), [OURS]: chain("ours").fetch() },
+      ]) {
+        const light = await open(nodes, engine);
+        const { code, details } = await errorOf(light.sync());
+        expect([code, details.nodes]).toEqual(["FORKED", { [OURS]: "forked", [THEIRS]: "forked" }]);
+        expect(light.head).toBeUndefined();
+        const height = Math.min(HISTORIES.ours.blocks, HISTORIES[name].blocks);
+        expect(await verdict(details.evidence)).toMatchObject({ ok: true, height });
+      }
+    },
+  );
 
   const laterFrom = async (known: number): Promise<readonly [LightClient, LightClient]> => {
     const light = await open({ [OURS]: chain("ours").fetch(undefined, chain("ours").proofsUpTo(known)) }, engine);
@@ -92,7 +95,7 @@ describe.each(["raft", "bft"] as const)("two certified ways of changing one prod
     return [light, await open(nodes, engine, light.state)];
   };
 
-  it("A light client that knows neither change stops, and continues from its saved state with nodes of its own history", async () => {
+  it("A light client that meets two conflicting producer changes stops, and resumes from its saved state with nodes of one history", async () => {
     const [light, later] = await laterFrom(2);
     const { code, details } = await errorOf(later.sync());
     expect(code).toBe("FORKED");
@@ -103,7 +106,7 @@ describe.each(["raft", "bft"] as const)("two certified ways of changing one prod
   });
 
   it.each([6, 12])(
-    "A light client that knows one change at height %i continues, with evidence against former producers",
+    "A light client that knows one of two conflicting changes at height %i continues, with evidence against former producers",
     async (known) => {
       const [, later] = await laterFrom(known);
       const { head, nodes } = await later.sync();
@@ -114,7 +117,7 @@ describe.each(["raft", "bft"] as const)("two certified ways of changing one prod
     },
   );
 
-  it("Evidence is valid only with the changes that make each certificate valid", async () => {
+  it("Evidence of two histories is valid only with the producer changes that each certificate needs", async () => {
     const light = await open({ [OURS]: chain("ours").fetch(), [THEIRS]: chain("atOnce").fetch() }, engine);
     const evidence = (await errorOf(light.sync())).details.evidence as ForkEvidence;
     const { producers, secondProducers, ...rest } = evidence;
@@ -163,7 +166,7 @@ describe("single histories", () => {
   const verdicts = async (light: LightClient) =>
     (await light.sync()).nodes.map(({ verdict, height }) => [verdict, height]);
 
-  it("A node that gets no new blocks is behind, and has not gone back", async () => {
+  it("A light client reports a node that gets no new blocks as behind, and not as having gone back", async () => {
     const [stays, goes] = [showing(chain("ours"), 6), showing(chain("ours"), 6)];
     const light = await open({ [OURS]: goes.fetch, [THEIRS]: stays.fetch }, "raft");
     await light.sync();
@@ -216,7 +219,7 @@ describe("single histories", () => {
     ]);
   });
 
-  it("A head does not count if its node hides its block at the height of another head", async () => {
+  it("A light client ignores a higher head if its node will not prove its block at the height of another node's head", async () => {
     const silent = chain("longer").fetch((path, served) =>
       path.endsWith("?from=12") ? refused(409, "NO_PROOF") : served,
     );

@@ -45,7 +45,7 @@ function shownToNodes(dir: string, engine: "raft" | "bft") {
 }
 
 describe.each(["raft", "bft"] as const)(`${CHANGES} changes of four producers, %s`, (engine) => {
-  it("A light client follows them from the genesis with three requests and less than 100 kB, and stores two proofs", async () => {
+  it("A light client follows many producer changes from the genesis with three requests and less than 100 kB, and stores two proofs", async () => {
     const dir = join(root, engine);
     const blocks = 4 * CHANGES + 4;
     const shape = { ...SMALL_CHAIN, engine, blocks, transactionsPerBlock: 1, blocksPerCertificate: 2, reversible: 0 };

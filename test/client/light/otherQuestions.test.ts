@@ -201,7 +201,7 @@ const questions: fc.Arbitrary<Question> = fc.oneof(
 );
 
 describe("A node that answers with the true answer to another question", () => {
-  it("is refused or gives the right result, and never keeps an honest node from answering", async () => {
+  it("A true answer to another question is refused or gives the right result, and an honest node is still asked", async () => {
     let refusals = 0;
     const property = fc.asyncProperty(questions, forgeries, async ([ask, right], forgery) => {
       const alone = await ask(await open(node, forgery, ["http://byzantine"])).catch((error: unknown) => error);
@@ -218,7 +218,7 @@ describe("A node that answers with the true answer to another question", () => {
     ["a range that ends before it begins", () => ({ end: toBase64Url(utf8("a")) })],
     ["a wider range", () => ({ end: null })],
     ["another key", () => ({ start: toBase64Url(utf8("bob")), end: toBase64Url(utf8("bob\0")) })],
-  ])("cannot deny a key of the built-in application by %s", async (_, changed) => {
+  ])("A node cannot prove a key of the built-in application absent by %s", async (_, changed) => {
     const forgery = asking(() => kv, changed);
     await expect((await open(kv, forgery, ["http://byzantine"])).get("ann")).rejects.toMatchObject({
       code: "NOT_PROVEN",
@@ -235,23 +235,26 @@ describe("The newest block that a client knows", () => {
   it.each([
     ["a value", (light: LightClient) => light.get("seat")],
     ["a transaction", (light: LightClient, id: string) => light.transaction(id)],
-  ])("includes that of %s, so no node takes the client back to the state before", async (_, learn) => {
-    await set("free");
-    let recorded: string | undefined;
-    let isReplaying = false;
-    const replaying = async (url: string, init: RequestInit): Promise<Response> => {
-      if (!url.includes("/v1/proofs/state")) return fetch(url, init);
-      recorded ??= await (await fetch(url, init)).text();
-      return isReplaying ? new Response(recorded) : fetch(url, init);
-    };
-    const light = await LightClient.open(kv.genesis, [kv.url], { platform: { fetch: replaying } });
-    expect(await light.get("seat")).toMatchObject({ text: "free" });
-    await learn(light, (await set("taken")).id);
-    isReplaying = true;
-    await expect(light.get("seat")).rejects.toThrow(/shows the state of block \d+, \d+ is known/);
-  });
+  ])(
+    "After a light client learns a newer block from %s, it refuses a replayed proof of an older state",
+    async (_, learn) => {
+      await set("free");
+      let recorded: string | undefined;
+      let isReplaying = false;
+      const replaying = async (url: string, init: RequestInit): Promise<Response> => {
+        if (!url.includes("/v1/proofs/state")) return fetch(url, init);
+        recorded ??= await (await fetch(url, init)).text();
+        return isReplaying ? new Response(recorded) : fetch(url, init);
+      };
+      const light = await LightClient.open(kv.genesis, [kv.url], { platform: { fetch: replaying } });
+      expect(await light.get("seat")).toMatchObject({ text: "free" });
+      await learn(light, (await set("taken")).id);
+      isReplaying = true;
+      await expect(light.get("seat")).rejects.toThrow(/shows the state of block \d+, \d+ is known/);
+    },
+  );
 
-  it("is the one at the time of the question, so a sync meanwhile refuses no honest answer", async () => {
+  it("A light client accepts an honest answer although a concurrent sync has found a newer block", async () => {
     const overtaken = async (url: string, init: RequestInit): Promise<Response> => {
       const answer = await fetch(url, init);
       if (url.includes("/v1/proofs/state")) await set("").then(() => light.sync());
@@ -262,7 +265,7 @@ describe("The newest block that a client knows", () => {
   });
 });
 
-it("A key that no chain can have is a wrong argument, and is not taken for another key", async () => {
+it("A malformed key is an invalid argument, and is not replaced by a similar key", async () => {
   const light = await LightClient.open(kv.genesis, [kv.url]);
   const replaced = JSON.parse(JSON.stringify(await light.get("\ufffd"))) as unknown;
   for (const asked of [
@@ -275,7 +278,7 @@ it("A key that no chain can have is a wrong argument, and is not taken for anoth
     await expect(asked()).rejects.toMatchObject({ name: "ClientError", code: "INVALID_ARGUMENT" });
 });
 
-it("A caller can demand a minimum height and a maximum age", async () => {
+it("A caller of the light client can demand a minimum height and a maximum age", async () => {
   const { height, time } = await (await LightClient.open(kv.genesis, [kv.url])).get("ann");
   const light = await LightClient.open(kv.genesis, [kv.url], { platform: { now: () => time + 5_000 } });
   expect(await light.get("ann", { minHeight: height, maxAgeMs: 5_000 })).toMatchObject({ text: "5000" });

@@ -141,12 +141,12 @@ function edited(value: unknown, path = ""): [string, unknown][] {
 }
 
 describe("A saved answer", () => {
-  it("holds with the genesis alone, and has no field that its proof leaves open", async () => {
+  it("A saved answer verifies with the genesis alone, and its proof covers every field", async () => {
     for (const name of saved.keys())
       for (const { out } of await expectAll(0, name)) expect(JSON.parse(out), name).toMatchObject({ unproven: [] });
   });
 
-  it("is told as what it proves: key or range, value or absence, author, signers, block and time", async () => {
+  it("Verifying a saved answer prints what it proves: key or range, value or absence, author, signers, block and time", async () => {
     const block = { blockId: expect.any(String), time: expect.any(Number), signers: [expect.any(String)] };
     for (const [name, told] of Object.entries({
       value: { key: "debt/ann", absent: false },
@@ -164,7 +164,7 @@ describe("A saved answer", () => {
       for (const { out } of await expectAll(0, name)) expect(JSON.parse(out)).toMatchObject({ ...told, ...block });
   });
 
-  it("fails if any field beside the proof is edited", async () => {
+  it("A saved answer fails verification if any field beside the proof is edited", async () => {
     let count = 0;
     for (const [name, { node, file }] of saved)
       for (const [path, other] of "format" in file ? [] : edited(file)) {
@@ -190,12 +190,15 @@ describe("A saved answer", () => {
     ["failure, light", () => ({ failure: undefined })],
     ["block, light", () => ({ transactions: [] })],
     ["block, light", () => ({ header: { time: 1 } })],
-  ])("of the kind '%s' fails in both verifiers if it says something else (%#)", async (name, other) => {
-    for (const { out } of await expectAll(1, name, [], { ...fileOf(name), ...other() }))
-      expect(out).toContain("the file");
-  });
+  ])(
+    "A saved answer of the kind '%s' fails in both verifiers if it contradicts its proof (%#)",
+    async (name, other) => {
+      for (const { out } of await expectAll(1, name, [], { ...fileOf(name), ...other() }))
+        expect(out).toContain("the file");
+    },
+  );
 
-  it("may have other fields, which are named as unproven", async () => {
+  it("Additional fields of a saved answer are allowed, and are reported as unproven", async () => {
     for (const { out } of await expectAll(0, "value", [], { ...fileOf("value"), note: "paid" }))
       expect(JSON.parse(out)).toMatchObject({ unproven: ["note"] });
   });
@@ -216,12 +219,15 @@ describe("A saved answer", () => {
     ],
     ["collection", "--collection debts", ["--collection debts --prefix a", "--prefix debts"]],
     ["block", "--height 1", ["--key debt/ann"]],
-  ])("of the kind '%s' answers %s, and no other question", async (name, right, wrong) => {
-    await expectAll(0, name, right.split(" "));
-    for (const flags of wrong) await expectAll(1, name, flags.split(" "));
-  });
+  ])(
+    "A saved answer of the kind '%s' verifies as the answer to %s, and to no other question",
+    async (name, right, wrong) => {
+      await expectAll(0, name, right.split(" "));
+      for (const flags of wrong) await expectAll(1, name, flags.split(" "));
+    },
+  );
 
-  it("of one transaction is not a proof of another", async () => {
+  it("The saved answer about one transaction does not prove another transaction", async () => {
     await expectAll(0, "transaction", ["--id", ids.put]);
     await expectAll(1, "transaction", ["--id", ids.upgrade]);
   });
@@ -230,7 +236,7 @@ describe("A saved answer", () => {
 describe("`cairn kv get`", () => {
   const get = (key: string, ...flags: readonly string[]) => cairn("kv", "get", key, "--url", kv.url, ...flags);
 
-  it("has one status for a proven absence, and another for no proof", async () => {
+  it("kv get has one exit status for a proven absence, and another for a missing proof", async () => {
     const absent = await get("debt/eve", "--verify", "--json");
     expect([absent.status, JSON.parse(absent.out)]).toMatchObject([
       1,
@@ -246,7 +252,7 @@ describe("`cairn kv get`", () => {
     }
   });
 
-  it("does not give the status of a proven absence to a node that refuses, or to an empty key", async () => {
+  it("kv get does not report a proven absence if the node refuses or the key is empty", async () => {
     const server = createServer();
     onTestFinished(() => void server.close());
     const refusal = { error: { code: "UNAUTHORIZED", message: "a token is needed" } };
@@ -256,7 +262,7 @@ describe("`cairn kv get`", () => {
     expect((await get("", "--verify")).status).toBe(2);
   });
 
-  it("passes no code of a value on to a terminal", async () => {
+  it("kv get escapes the control characters of a value on a terminal", async () => {
     await kv.client.submit({ put: { key: "colour", value: "\x1b[31mred\x1b[8m\nline" } });
     const { isTTY } = process.stdout;
     process.stdout.isTTY = true;
@@ -269,7 +275,7 @@ describe("`cairn kv get`", () => {
 });
 
 describe("The node's page", () => {
-  it("verifies a transaction only if it shows what the proof has", async () => {
+  it("The explorer verifies a transaction only if what it shows matches the proof", async () => {
     const shown = (await (await fetch(`${kv.url}/v1/transactions/${ids.put}`)).json()) as { readonly id: string };
     const holds = async (other: object) =>
       (await verifyTransaction(kv.url, { ...shown, ...other }, "", vi.fn<() => void>())).holds;
@@ -278,7 +284,7 @@ describe("The node's page", () => {
       expect(await holds(other)).toBe(false);
   });
 
-  it("does not verify a list that it shows as whole if other entries follow", async () => {
+  it("The explorer does not verify a list that it shows as complete if more entries follow", async () => {
     const entries = fileOf("collection")["entries"] as { key: unknown; value: unknown }[];
     const holds = async (count: number, isAll: boolean) =>
       (await verifyEntries(shop.url, "debts", "", entries.slice(0, count), isAll)).holds;

@@ -117,7 +117,7 @@ const FORMS = [
 const BARE = ["transaction, node", "block, node", "head, node", "evidence, node", "evidence, one piece"];
 
 describe("A saved file", () => {
-  it.each(FORMS)("needs nothing but the genesis: %s", async (name) => {
+  it.each(FORMS)("A saved proof verifies with nothing but the genesis: %s", async (name) => {
     const content = saved.get(name) as string;
     expect((await checkSaved(parsed(content), chain.genesis.value)).kind).not.toBe("nothing");
     expect(await verdicts(content)).not.toContain(false);
@@ -128,7 +128,7 @@ describe("A saved file", () => {
     expect(await verdicts(content, { changes: producers })).not.toContain(false);
   });
 
-  it.each(BARE)("of a node is checked with the changes of the producers: %s", async (name) => {
+  it.each(BARE)("A proof saved from a node verifies together with the producer changes: %s", async (name) => {
     const content = saved.get(name) as string;
     const known = parsed(readFileSync(producers, "utf8"));
     expect(await checkSaved(parsed(content), chain.genesis.value)).toMatchObject({ code: "PRODUCERS_UNKNOWN" });
@@ -141,7 +141,7 @@ describe("A saved file", () => {
     expect(await verdicts(content, { changes: answer })).not.toContain(false);
   });
 
-  it("may be written again by an editor or a shell", async () => {
+  it("A saved proof still verifies after an editor or a shell has changed its encoding and line ends", async () => {
     const value = parsed(saved.get("transaction, cairn") as string);
     const text = `${JSON.stringify(value, null, "\t").replaceAll("\n", "\r\n")}\r\n`;
     for (const bytes of [
@@ -153,7 +153,7 @@ describe("A saved file", () => {
       expect(await verdicts(bytes, { withPython: true })).not.toContain(false);
   });
 
-  it("gets the same verdict from the verifier in Python", async () => {
+  it("A saved proof gets the same verdict from the Python verifier", async () => {
     for (const [name, content] of saved) {
       const changes = BARE.includes(name) ? producers : undefined;
       expect(await verdicts(content, { withPython: true, ...(changes && { changes }) }), name).not.toContain(false);
@@ -163,7 +163,7 @@ describe("A saved file", () => {
     expect(await verdicts(bare, { withPython: true })).not.toContain(true);
   });
 
-  it("of another chain is named as such, also with changes of its producers", async () => {
+  it("A saved proof of another chain is reported as such, also if it has producer changes", async () => {
     const genesisOf = (more: object): object => ({ ...(chain.genesis.value as object), name: "other", ...more });
     for (const name of ["transaction, cairn", "value, cairn", "evidence, cairn"]) {
       const file = parsed(saved.get(name) as string);
@@ -175,7 +175,7 @@ describe("A saved file", () => {
     }
   });
 
-  it("that has neither a proof nor evidence is refused, and the right command is named for others", async () => {
+  it("A file with neither proof nor evidence is refused, and a file of another kind gets the right command named", async () => {
     const refused = async (command: string, content: string): Promise<string> => {
       const file = join(root, "other.json");
       writeFileSync(file, content);

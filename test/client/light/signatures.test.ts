@@ -49,7 +49,7 @@ function mixedOrderClaims(): SignatureClaim[] {
   );
 }
 
-it("Points of mixed order are judged by the equation without the cofactor", async () => {
+it("Signatures with points of mixed order are checked by the equation without the cofactor", async () => {
   const claims = mixedOrderClaims();
   const verdicts = await agreedVerdicts(claims);
   expect(verdicts.filter((isValid) => isValid).length).toBeGreaterThan(1);
@@ -58,7 +58,7 @@ it("Points of mixed order are judged by the equation without the cofactor", asyn
   expect(ed25519.verify(signature, digest, hexBytes(key), { zip215: false })).toBe(true);
 });
 
-it("Points of small order and encodings that are not canonical are judged alike", async () => {
+it("All signature verifiers agree on points of small order and on non-canonical encodings", async () => {
   const vectors = signatureVectors();
   const claims = vectors.map(({ key, message, signature }) => ({
     key,
@@ -68,7 +68,7 @@ it("Points of small order and encodings that are not canonical are judged alike"
   expect(await agreedVerdicts(claims)).toEqual(vectors.map(({ fault }) => fault === undefined));
 });
 
-it("Arbitrary bytes as the key or as R are refused, also if they are not a point", async () => {
+it("A signature with arbitrary bytes as its key or as R is refused, also if they are not a point", async () => {
   const [valid] = mixedOrderClaims() as [SignatureClaim];
   const claims = Array.from({ length: 16 }, (_, i) => bytesOf(`point ${i}`)).flatMap((point) => [
     { ...valid, key: toHex(point) },
@@ -85,7 +85,7 @@ it("libsodium is used where it loads, and node:crypto elsewhere", () => {
   expect(bestLibrary(withoutBinary)).toBe(NODE_CRYPTO);
 });
 
-it("Both libraries make the same signature, and refuse it with any bit changed", () => {
+it("libsodium and node:crypto make the same signature, and refuse it with any bit changed", () => {
   const [seed, digest] = [bytesOf("seed"), bytesOf("digest")];
   const key = toHex(ed25519.getPublicKey(seed));
   for (const library of [bestLibrary(), NODE_CRYPTO]) {
@@ -99,7 +99,7 @@ it("Both libraries make the same signature, and refuse it with any bit changed",
   }
 });
 
-it("Other threads refuse keys and signatures of a wrong length, and go on with the next claim", async () => {
+it("Verifier threads refuse keys and signatures of a wrong length, and continue with the next signature", async () => {
   const valid = mixedOrderClaims()[0];
   const wrong = [{ key: "" }, { key: `${valid.key}00` }, { key: "ä".repeat(64) }, { signature: new Uint8Array(65) }];
   const claims = [...wrong, ...wrong].flatMap((part) => [{ ...valid, ...part }, valid]);

@@ -71,7 +71,7 @@ function forging(change: (proof: StateProof) => unknown): Forgery {
 }
 
 describe("proofs of the state", () => {
-  it("The header has the root of the tree over all entries", () => {
+  it("A block's header has the root of the tree over all state entries", () => {
     const state = StateReader.open(join(root, "new"));
     const entries = state.range(new Uint8Array(0), undefined, 10_000);
     state.close();
@@ -87,7 +87,7 @@ describe("proofs of the state", () => {
     expect(await light.get("no such key")).toMatchObject({ height: 16, value: undefined });
   });
 
-  it("Wrong arguments are refused before a node is asked", async () => {
+  it("The light client refuses invalid arguments for a state proof before it asks a node", async () => {
     const light = await open({ "http://silent": () => Promise.reject(new Error("asked")) });
     const alone = await open({});
     for (const wrong of [light.get(""), light.transaction("ab"), alone.sync(), alone.get("a")])
@@ -189,7 +189,7 @@ describe("proofs of the state", () => {
       expect(shown.out).toContain(`\n${key}  `);
     });
 
-    it("The page that checks files accepts it, and refuses another value", async () => {
+    it("The page that checks files accepts a saved state proof, and refuses it with another value", async () => {
       const content = await saved(key);
       const found = await checkSaved(content, chains.new.genesis.value);
       expect(found).toMatchObject({ kind: "state", proven: { height: 16, entries: [{}] } });
@@ -200,7 +200,7 @@ describe("proofs of the state", () => {
       expect(await verify()).toMatchObject({ status: 1, out: expect.stringContaining("not proven: entries") });
     });
 
-    it("The verifier in Python tells the value, too", async () => {
+    it("The Python verifier prints the value of a saved state proof", async () => {
       await saved(key);
       const python = spawnSync("python3", [PYTHON, "--genesis", genesis, file], { encoding: "utf8" });
       if (python.error !== undefined) return;
@@ -208,14 +208,14 @@ describe("proofs of the state", () => {
     });
   });
 
-  it("Keys that no application has written stay bytes", () => {
+  it("A state key that is not in the format of a collection is shown as base64url", () => {
     const keyOf = (text: string) => readableKey(Buffer.from(text, "latin1"), "tickets");
     expect(keyOf("tickets\0\x02ann\0\x27")).toEqual({ collection: "tickets", key: ["ann", true] });
     for (const text of ["tickets", "tickets\0", "tickets\0\x02ann", "tickets\0\x21ab", "tickets\0?"])
       expect(keyOf(text)).toEqual({ key: { base64url: Buffer.from(text, "latin1").toString("base64url") } });
   });
 
-  it("Versions count on from an earlier chain, and blocks do not", () => {
+  it("An entry's version is shown as a block of this chain, an earlier chain, or the genesis", () => {
     expect([writtenIn(8, 6), writtenIn(6, 6), writtenIn(3), writtenIn(0)]).toEqual([
       "block 2",
       "an earlier chain",
@@ -243,7 +243,7 @@ describe("proofs of the state", () => {
     ).toBe(text);
   });
 
-  it("Pages of a collection go on where the one before ended, and have no entries of others", () => {
+  it("Proven pages of a collection continue where the previous page ended, and have no entries of other collections", () => {
     const memory = new Map<string, Uint8Array>();
     const range: StateView["range"] = (...bounds) => rangeOf(memory, ...bounds);
     const access = {

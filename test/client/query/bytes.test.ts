@@ -6,7 +6,7 @@ const ONCE = { nonce: "00".repeat(16), expiresAt: 1 };
 const bytes = Uint8Array.of(9, 0, 255, 9).subarray(1, 3);
 const same = { base64url: "AP8" };
 
-test("Bytes make the same transaction as their base64url, also in the client of the application kv", async () => {
+test("A Uint8Array in an operation makes the same transaction as its base64url, also in the key-value client", async () => {
   const genesis = { name: "a", producers: [], application: { name: "kv" } };
   const nodes = new VirtualNodes({ a: () => json(genesis, 200, { "cairn-chain": "0a".repeat(32) }) });
   const client = nodes.client();
@@ -17,7 +17,7 @@ test("Bytes make the same transaction as their base64url, also in the client of 
   expect(() => client.prepare({ delete: { key: Uint16Array.of(1) as never } })).toThrow("delete.key");
 });
 
-test("Reads take bytes as key, prefix and bound", async () => {
+test("Key-value reads accept bytes as key, prefix and bound", async () => {
   const answer = { key: same, value: "AP8", version: 1, height: 1, entries: [], more: false };
   const nodes = new VirtualNodes({ a: () => json(answer) });
   await nodes.run(nodes.client().kvGet(bytes));

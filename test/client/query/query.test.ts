@@ -88,7 +88,7 @@ test("A live query calls back at first and for each changed answer, and asks not
   expect(queries()).toHaveLength(4);
 });
 
-test("A burst of blocks costs ten requests a second, and ends with the newest answer", async () => {
+test("During a burst of blocks a live query sends ten requests a second, and ends with the newest answer", async () => {
   const { a, told, watch, pass, queries } = network();
   watch();
   for (let i = 0; i < 100; i++) {
@@ -117,7 +117,7 @@ test("Live queries share one stream, and a signal stops them", async () => {
   expect([a.streams.size, told]).toEqual([0, []]);
 });
 
-test("A node that is behind never replaces a newer answer", async () => {
+test("A live query never replaces its answer by that of a node that is behind", async () => {
   const { a, b, told, watch, pass } = network(["a", "b"]);
   a.height = 5;
   watch();
@@ -146,7 +146,7 @@ test("A live query outlasts a long outage, and repeats its answer after the erro
   expect(told.slice(-2)).toEqual([1, 2]);
 });
 
-test("An answer that reads the present time changes without a block, and a slow clock does not take it back", async () => {
+test("A live query that reads the present time updates without a block, and a node with a slow clock does not revert it", async () => {
   const { a, b, told, watch, pass } = network(["a", "b"]);
   const byClock =
     (aheadMs: number) =>
@@ -162,20 +162,23 @@ test("An answer that reads the present time changes without a block, and a slow 
   expect([told, b.streams.size]).toEqual([["valid", "expired"], 1]);
 });
 
-test.each([[["a"]], [["a", "b"]]])("A live query goes on with a new chain of the nodes %j", async (names) => {
-  const { a, b, told, watch, pass } = network(names);
-  a.height = 9;
-  watch();
-  await pass(500);
-  a.stop();
-  for (const node of [a, b]) Object.assign(node, { chain: "0b".repeat(32), height: 2, isDown: false });
-  await pass(30_000);
-  for (const node of [a, b]) node.grow();
-  await pass(500);
-  expect(told.filter((each) => typeof each === "number")).toEqual([9, 2, 3]);
-});
+test.each([[["a"]], [["a", "b"]]])(
+  "A live query continues when the nodes %j come back with a new chain",
+  async (names) => {
+    const { a, b, told, watch, pass } = network(names);
+    a.height = 9;
+    watch();
+    await pass(500);
+    a.stop();
+    for (const node of [a, b]) Object.assign(node, { chain: "0b".repeat(32), height: 2, isDown: false });
+    await pass(30_000);
+    for (const node of [a, b]) node.grow();
+    await pass(500);
+    expect(told.filter((each) => typeof each === "number")).toEqual([9, 2, 3]);
+  },
+);
 
-test("A hidden tab gives its connection back, and catches up when it is shown", async () => {
+test("A live query in a hidden tab releases its connection, and catches up when the tab is shown", async () => {
   const document = Object.assign(new EventTarget(), { hidden: false });
   vi.stubGlobal("document", document);
   const { a, told, watch, pass } = network();
@@ -196,14 +199,14 @@ test("A hidden tab gives its connection back, and catches up when it is shown", 
 const idsOf = (count: number) => ({ ids: Array.from({ length: count }, (_, i) => `order-${i}`) });
 const asOldNode = ({ method }: Asked) => (method === "GET" ? { result: "old" } : failure(405, "METHOD_NOT_ALLOWED"));
 
-test("A long input goes into a POST, to a node that takes it", async () => {
+test("A query with a long input is sent by POST to a node that supports it", async () => {
   const { a, b, app, run } = network(["a", "b"]);
   a.answer = asOldNode;
   b.answer = ({ body }) => ({ result: JSON.parse(Buffer.from(body).toString()) });
   expect(await run(app.query.read(idsOf(1_000)))).toEqual(idsOf(1_000));
 });
 
-test("Nodes without that POST get a long input in the URL, and the error for a longer input says what to do", async () => {
+test("A node without query by POST gets a long input in the URL, and the error for a longer input says what to do", async () => {
   const { a, app, run } = network();
   a.answer = asOldNode;
   expect(await run(app.query.read(idsOf(500)))).toBe("old");

@@ -182,29 +182,32 @@ function requestOf({ method, path, types }: Route): (string | Uint8Array)[] {
 }
 
 describe("Answers", () => {
-  test("The walk has the routes of both kinds of application", () => {
+  test("The tests of memory budgets cover the routes of the built-in and of a custom application", () => {
     expect([...found.keys()]).toEqual(expect.arrayContaining(["GET /v1/kv", "GET /v1/changes", `POST ${STREAM}`]));
   });
 
-  test.each(ROUTES)("$name counts its answer until a slow reader leaves", async (route) => {
-    const app = await serve(makeNode(route.application), ONE_ANSWER);
-    const slow = await new Client(app, false, ...requestOf(route)).answered();
-    expect(slow.status, slow.text).toBe(200);
-    await turns();
-    expect(await statusOf(app)).toBe(503);
-    if (route.method === "GET") expect(await statusOf(app, route.path)).toBe(503);
-    slow.destroy();
-    await until(async () => (await statusOf(app)) === 200);
-  });
+  test.each(ROUTES)(
+    "The answer of $name counts against the memory budget until its slow reader disconnects",
+    async (route) => {
+      const app = await serve(makeNode(route.application), ONE_ANSWER);
+      const slow = await new Client(app, false, ...requestOf(route)).answered();
+      expect(slow.status, slow.text).toBe(200);
+      await turns();
+      expect(await statusOf(app)).toBe(503);
+      if (route.method === "GET") expect(await statusOf(app, route.path)).toBe(503);
+      slow.destroy();
+      await until(async () => (await statusOf(app)) === 200);
+    },
+  );
 
-  test("A route cannot send a stream without saying what it holds", async () => {
+  test("A route that sends a stream without declaring its memory fails", async () => {
     const app = fastify();
     new Answers(1, 100).install(app);
     app.get("/", (_, reply) => reply.send(Duplex.from([Buffer.from("a")])));
     expect((await app.inject("/")).json().message).toBe("/ sends a stream, and has not said what it holds");
   });
 
-  test("The refusal of a block that may be cached for ever may not be cached", async () => {
+  test("A 503 for an immutable block has no caching headers", async () => {
     const node = makeNode();
     const app = await serve(node, ONE_ANSWER);
     await new Client(app, false, head("GET", "/v1/status")).answered();
@@ -221,7 +224,7 @@ describe("Answers", () => {
     return { node, written };
   }
 
-  test("Slow readers of JSON that is many times as long as its block hold a bounded amount of it", async () => {
+  test("A block whose JSON is many times its size needs bounded memory for a slow reader", async () => {
     const { node, written } = nodeOfZeros();
     const app = await serve(node, { ...MEMORY, answersBytes: 20 * MIB });
     const clients = Array.from({ length: 19 }, () => new Client(app, false, head("GET", "/v1/blocks/3")));
@@ -231,14 +234,14 @@ describe("Answers", () => {
     await until(async () => (await statusOf(app, "/v1/blocks/3")) === 200);
   });
 
-  test("HEAD writes no JSON", async () => {
+  test("A HEAD request for a block does not serialize it", async () => {
     const { node, written } = nodeOfZeros();
     expect((await new Client(await serve(node), false, head("HEAD", "/v1/blocks/3")).answered()).status).toBe(200);
     await turns();
     expect(written).not.toHaveBeenCalled();
   });
 
-  test("Reads that are sent in one packet are answered one after the other", async () => {
+  test("Pipelined reads are answered one after the other", async () => {
     const node = makeNode();
     const reads = vi.spyOn(node, "read");
     const app = await serve(node);
@@ -266,7 +269,7 @@ describe("Answers", () => {
     expect([next.status, node.submissions.length]).toEqual([503, 1]);
   });
 
-  test("A batch holds the memory for its results until it has them, also if its client has left", async () => {
+  test("A batch keeps its reserved memory until its results arrive, also if its client has disconnected", async () => {
     const node = makeNode();
     const results = Promise.withResolvers<void>();
     const { answer } = node;
@@ -286,28 +289,31 @@ describe("Answers", () => {
     ["kv", "/v1/kv?proof=true"],
     ["kv", "/v1/kv/greeting?proof=true"],
     ["tickets", "/v1/collections/list?proof=true"],
-  ])("Entries of %s count while %s waits for a certificate, also if its client has left", async (name, path) => {
-    const node = makeNode(name);
-    const state = { range: () => [{ key: "a", value: new Uint8Array(MIB) }], tree: { prove: () => undefined } };
-    const stored = Promise.withResolvers<void>();
-    let waiting = 0;
-    (node as NodeApi).stateProof = async (start, end, limits) => {
-      provenRange(state as never, start, end, limits);
-      waiting++;
-      await stored.promise;
-      return { refused: "no certificate", lasting: false };
-    };
-    const app = await serve(node, { ...MEMORY, answersBytes: 3.5 * MIB });
-    for (let asked = 0; asked < 6; asked++) {
-      const client = new Client(app, true, head("GET", path));
-      await turns();
-      client.destroy();
-      await turns();
-    }
-    expect(waiting).toBe(3);
-    stored.resolve();
-    await until(async () => (await statusOf(app, path)) === 409);
-  });
+  ])(
+    "State entries of %s count against the memory budget while %s waits for a certificate, also if its client has left",
+    async (name, path) => {
+      const node = makeNode(name);
+      const state = { range: () => [{ key: "a", value: new Uint8Array(MIB) }], tree: { prove: () => undefined } };
+      const stored = Promise.withResolvers<void>();
+      let waiting = 0;
+      (node as NodeApi).stateProof = async (start, end, limits) => {
+        provenRange(state as never, start, end, limits);
+        waiting++;
+        await stored.promise;
+        return { refused: "no certificate", lasting: false };
+      };
+      const app = await serve(node, { ...MEMORY, answersBytes: 3.5 * MIB });
+      for (let asked = 0; asked < 6; asked++) {
+        const client = new Client(app, true, head("GET", path));
+        await turns();
+        client.destroy();
+        await turns();
+      }
+      expect(waiting).toBe(3);
+      stored.resolve();
+      await until(async () => (await statusOf(app, path)) === 409);
+    },
+  );
 
   test("Clients that leave while their requests wait hold nothing afterwards", async () => {
     const node = makeNode();
@@ -338,22 +344,25 @@ describe("Bodies", () => {
   /** The beginning of a body that is too large not to count: a transaction of 60,000 bytes, behind its length. */
   const BEGINNING = Buffer.concat([Buffer.from([0xe0, 0xd4, 0x03]), Buffer.alloc(2 * SMALL_BODY_BYTES)]);
 
-  test.each(BODIES)("$name counts $type that is under way, and refuses more", async ({ path, type }) => {
-    const app = await serve(makeNode(), { ...MEMORY, bodiesBytes: 1 });
-    const begin = (): Client => new Client(app, true, head("POST", path, type, 100_000), BEGINNING);
-    const first = begin();
-    await turns();
-    const second = begin();
-    await until(() => second.text.includes("too many large requests"));
-    first.destroy();
-    await turns();
-    const third = begin();
-    await turns();
-    expect([first.text, third.text].filter((text) => text.includes('"error"'))).toEqual([]);
-  });
+  test.each(BODIES)(
+    "$name counts an incomplete body of $type against the memory budget, and refuses further bodies",
+    async ({ path, type }) => {
+      const app = await serve(makeNode(), { ...MEMORY, bodiesBytes: 1 });
+      const begin = (): Client => new Client(app, true, head("POST", path, type, 100_000), BEGINNING);
+      const first = begin();
+      await turns();
+      const second = begin();
+      await until(() => second.text.includes("too many large requests"));
+      first.destroy();
+      await turns();
+      const third = begin();
+      await turns();
+      expect([first.text, third.text].filter((text) => text.includes('"error"'))).toEqual([]);
+    },
+  );
 
   test.each(BODIES.filter(({ path }) => path !== STREAM))(
-    "$name refuses $type above its limit, without asking for it",
+    "$name refuses a body of $type above its limit without reading it",
     async ({ path, type }) => {
       const app = await serve(makeNode());
       const asking = (bytes: number): Promise<Client> =>
@@ -376,24 +385,27 @@ describe("Bodies", () => {
     "one name": (bytes) => Buffer.from(`{"${"n".repeat(Math.min(bytes, SINGLE_BODY_BYTES) - 10)}":1}`.padEnd(bytes)),
   };
 
-  test.each(BODIES)("$name does bounded work for $type at its limit, and holds a bounded answer", async (route) => {
-    const node = makeNode(route.application);
-    node.answer = (id) => ({ status: "invalid", id, code: "TRANSACTION_UNDECODABLE", detail: "no transaction" });
-    const app = await serve(node);
-    for (const [what, make] of Object.entries(MISTAKES)) {
-      node.submissions.length = 0;
-      const [start, body] = post(route.path, route.type, make(limitOf(route.path)));
-      const client = new Client(app, true, start.replace("Host", "Connection: close\r\nHost"), body);
-      await once(client, "finish");
-      expect(client.status, what).toBeLessThan(500);
-      expect(node.submissions.flatMap(({ transactions }) => transactions).length, what).toBeLessThanOrEqual(
-        2 * STREAM_SLICE,
-      );
-      expect(client.text.length, what).toBeLessThan(2 * STREAM_SLICE * RESULT_BYTES + 3 * MESSAGE_LENGTH);
-    }
-  });
+  test.each(BODIES)(
+    "$name does bounded work and holds a bounded answer for a body of $type at its limit",
+    async (route) => {
+      const node = makeNode(route.application);
+      node.answer = (id) => ({ status: "invalid", id, code: "TRANSACTION_UNDECODABLE", detail: "no transaction" });
+      const app = await serve(node);
+      for (const [what, make] of Object.entries(MISTAKES)) {
+        node.submissions.length = 0;
+        const [start, body] = post(route.path, route.type, make(limitOf(route.path)));
+        const client = new Client(app, true, start.replace("Host", "Connection: close\r\nHost"), body);
+        await once(client, "finish");
+        expect(client.status, what).toBeLessThan(500);
+        expect(node.submissions.flatMap(({ transactions }) => transactions).length, what).toBeLessThanOrEqual(
+          2 * STREAM_SLICE,
+        );
+        expect(client.text.length, what).toBeLessThan(2 * STREAM_SLICE * RESULT_BYTES + 3 * MESSAGE_LENGTH);
+      }
+    },
+  );
 
-  test("A batch of as many transactions as it may have is submitted in slices", async () => {
+  test("A batch with the maximum number of transactions is submitted in slices", async () => {
     const node = makeNode();
     node.submit = async (transactions) => {
       node.submissions.push({ transactions, wait: "accepted", timeoutMs: 0 });
@@ -419,7 +431,7 @@ describe("Bodies", () => {
 });
 
 describe("A stream of submissions", () => {
-  test("A stream reads on only as fast as its lines are taken", async () => {
+  test("A stream of submissions reads its body only as fast as the client reads the answers", async () => {
     const node = makeNode();
     const app = await serve(node);
     const submitted = (): number => node.submissions.reduce((sum, { transactions }) => sum + transactions.length, 0);
@@ -440,7 +452,7 @@ describe("A stream of submissions", () => {
     expect((await new Client(app, true, ...large).answered()).status).toBe(200);
   });
 
-  test("A stream that ends within a transaction says so", async () => {
+  test("A stream of submissions that ends in the middle of a transaction answers with an error", async () => {
     const client = new Client(await serve(makeNode()), true, ...post(STREAM, BYTES, framed(2).subarray(0, -1)));
     await until(() => client.text.endsWith("\r\n0\r\n\r\n"));
     expect(client.text.match(/"irreversible"|"BATCH_CUT_SHORT"/g)?.sort()).toEqual([

@@ -24,7 +24,7 @@ const preflight = (url: string, origin = PAGE) =>
 const corsOf = ({ headers }: { headers: object }) => Object.keys(headers).filter((name) => name.startsWith("access-"));
 const open = await nodeWith();
 
-test("Without the setting, no page gets CORS headers", async () => {
+test("Without http.origins, no web page gets CORS headers", async () => {
   const app = await nodeWith({ origins: [] });
   for (const request of [{ url: "/v1/status", headers: { origin: PAGE } }, preflight("/v1/transactions", LOCAL_PAGE)])
     expect(corsOf(await app.inject(request))).toEqual([]);
@@ -102,7 +102,7 @@ test.each([
   ["https://App.example.org:443/shop", `as browsers send it: ${PAGE}`],
   [`${PAGE}/`, `as browsers send it: ${PAGE}`],
   ["http://[::1]:5173", undefined],
-])("The setting takes only exact origins: %s", (origin, words) => {
+])("The setting http.origins is checked to be an exact origin: %s", (origin, words) => {
   expect(webOrigin.safeParse(origin).error?.issues[0]?.message).toEqual(words && expect.stringContaining(words));
 });
 
