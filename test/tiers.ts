@@ -29,6 +29,7 @@ export const TIERS = {
     "diagnosis",
     "directory",
     "follow",
+    "governance",
     "http",
     "inspect",
     "names",
