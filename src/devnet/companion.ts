@@ -1,6 +1,5 @@
 /** The program of `cairn dev --run`. It starts when the node is first ready, outlives the node's restarts, and ends with `cairn dev`. */
 import { type ChildProcess, spawn } from "node:child_process";
-import { resolve } from "node:path";
 
 /** Time that the program gets to end by itself. */
 const STOP_MS = 5_000;

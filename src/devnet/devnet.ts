@@ -8,7 +8,7 @@ import type { NetworkNode, NetworkPlan } from "../directory/network.ts";
 import { issueOf } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
 import { readJson } from "../system/textFile.ts";
-import { NodeProcess } from "./nodeProcess.ts";
+import type { NodeProcess } from "./nodeProcess.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
 /** Time after which nodes are killed; longer than a node takes to stop itself. */

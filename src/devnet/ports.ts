@@ -1,6 +1,5 @@
 /** Finds free ports on loopback for the nodes of a new network. */
 import { createServer } from "node:net";
-import { resolve } from "node:path";
 import { isPortRangeValid, nodePorts } from "../directory/network.ts";
 import { Failure } from "../system/failure.ts";
 

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { InvalidArgumentError } from "@commander-js/extra-typings";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
-import { NetworkProcesses, type NodeProcess } from "../../network/processes.ts";
+import type { NetworkProcesses, NodeProcess } from "../../network/processes.ts";
 import { type Usage, usageOf, usageText } from "../../network/usage.ts";
 import { note } from "../../script.ts";
 import { processorSeconds, withCluster } from "../cluster.ts";
