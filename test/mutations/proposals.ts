@@ -7,6 +7,10 @@ const IN_CHAIN = {
 };
 const tests = ["test/consensus/replica/gossip/openProposals.test.ts"];
 const ON_BOARD = { tag: "change", file: "consensus/replica/gossip/proposalBoard.ts", tests };
+const GOSSIP = "consensus/replica/gossip";
+/** The oracles of the simulator must find these faults. Runs have gossip only if their producers change. */
+const SWEPT = { tag: "gossip", changes: "on" } as const;
+const SCENARIOS = { tag: "gossip", tests: ["test/sim/scenarios/network/gossip.test.ts"] };
 
 export const PROPOSALS: readonly MutationSpec[] = [
   {
@@ -50,5 +54,100 @@ export const PROPOSALS: readonly MutationSpec[] = [
     find: " && host.canCommit()",
     replace: "",
     tests,
+  },
+  {
+    ...SWEPT,
+    name: "only the node that is handed the last approval submits a proposal",
+    file: `${GOSSIP}/openProposals.ts`,
+    find: "this.#host.now() >= this.#dueSince + this.#turn() * TURN_MS",
+    replace: "false",
+  },
+  {
+    ...SWEPT,
+    name: "a node submits a proposal that its proposer has withdrawn",
+    file: `${GOSSIP}/proposalBoard.ts`,
+    find: "withdrawnBy.some(({ key }) => key === signed.proposer)",
+    replace: "false",
+  },
+  {
+    ...SWEPT,
+    name: "an approval counts although it was withdrawn",
+    file: `${GOSSIP}/signedProposal.ts`,
+    find: "!withdrawals.some((each) => each.producer === producer)",
+    replace: "true",
+  },
+  {
+    ...SWEPT,
+    name: "a restarted node has forgotten its proposals and their withdrawals",
+    faults: "crashing",
+    file: `${GOSSIP}/gossip.ts`,
+    find: "start.proposals ?? []",
+    replace: "[]",
+  },
+  {
+    ...SWEPT,
+    name: "the transaction of a proposal outlives the proposal",
+    file: `${GOSSIP}/changeSubmitter.ts`,
+    find: "Math.min(latest, Math.floor(time() + lifetimeMs))",
+    replace: "Math.floor(time() + lifetimeMs)",
+  },
+  {
+    ...SWEPT,
+    name: "all producers share the places for proposals",
+    file: `${GOSSIP}/proposalBoard.ts`,
+    find: " && each.signed.proposer === signed.proposer",
+    replace: "",
+  },
+  {
+    ...SWEPT,
+    name: "the oldest proposals cross a link first, whoever has opened them",
+    file: `${GOSSIP}/proposalExchange.ts`,
+    find: "lacking.toSorted((one, other) => turnOf(other) - turnOf(one)).at(-1)",
+    replace: "lacking[0]",
+  },
+  {
+    ...SWEPT,
+    name: "a node stores any answer to its request for code",
+    file: `${GOSSIP}/codeExchange.ts`,
+    find: "sha256Hex(file) !== code",
+    replace: "file.length === 0",
+    engine: "bft",
+    producers: "4..4",
+  },
+  {
+    ...SWEPT,
+    name: "a node reports on itself to nobody",
+    file: `${GOSSIP}/reports.ts`,
+    find: "this.#spread(this.#frame);",
+    replace: "",
+  },
+  {
+    tag: "gossip",
+    name: "a lost proposal is never sent again",
+    file: `${GOSSIP}/proposalExchange.ts`,
+    find: "now >= neighbour.repeatAt",
+    replace: "false",
+    tests,
+  },
+  {
+    ...SCENARIOS,
+    name: "a command that links with a node gets gossip",
+    file: `${GOSSIP}/gossip.ts`,
+    find: "GOSSIP_FEATURES.filter((feature) => features.includes(feature))",
+    replace: "GOSSIP_FEATURES",
+  },
+  {
+    ...SCENARIOS,
+    name: "a halted node takes no part in gossip",
+    file: "consensus/replica/replica.ts",
+    find: "return this.#stepHalted(input);",
+    replace: "return [];",
+  },
+  {
+    ...SCENARIOS,
+    name: "a node submits a stored approval without checking it",
+    file: `${GOSSIP}/changeSubmitter.ts`,
+    find: "!transactionClaims(chainId, bytes).every(start.verify)",
+    replace: "false",
   },
 ];

@@ -103,6 +103,7 @@ const TAGS = [
   "accounts",
   "sandbox",
   "health",
+  "gossip",
   "report",
   "proof",
   "disk",

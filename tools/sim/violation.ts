@@ -27,6 +27,7 @@ export type OracleName =
   | "bounds"
   | "routes"
   | "admission"
+  | "gossip"
   | "liveness"
   | "exception";
 

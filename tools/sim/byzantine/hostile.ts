@@ -24,6 +24,7 @@ import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.
 import { decodeRouting, encodeRouteUpdates } from "../../../net/transport/routeMessages.ts";
 import type { Lane } from "../../../net/types.ts";
 import type { Dice } from "../world/dice.ts";
+import { featureOf } from "../../../consensus/replica/gossip/messages.ts";
 
 type Parts = readonly Uint8Array[];
 
@@ -248,7 +249,8 @@ export class GarblingFollower implements HostileNode {
     // Transactions stay as they are: one with a flipped bit is just another transaction, which any client may submit.
     if (lane === "bulk" || !this.#dice.chance(this.#rate)) return [parts];
     const frame = concatBytes(...parts);
-    switch (this.#dice.below(lane === "chain" ? 3 : 4)) {
+    const hasEnvelope = lane === "urgent" && featureOf(lane, frame) === undefined;
+    switch (this.#dice.below(hasEnvelope ? 4 : 3)) {
       case 0:
         return [[frame.subarray(0, this.#dice.below(frame.length))]];
       case 1: {

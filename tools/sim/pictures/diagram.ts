@@ -259,6 +259,7 @@ function votesLabel(votes: readonly WireVote[]): string {
 export function isRoutine(message: WireMessage): boolean {
   return (
     message.kind === "notice" ||
+    message.kind === "gossip" ||
     message.kind === "routes" ||
     message.kind === "announcement" ||
     message.kind === "summary" ||

@@ -63,6 +63,7 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
     expiryAheadMs,
     settings,
     syncLimits: syncLimits === "default" ? drawSyncLimits(new Dice(~seed), scarce || prunes !== false) : syncLimits,
+    hasGossip: options.gossip === true,
     floods: options.floods === true,
     maxPeers: options.maxPeers,
     scarcity,

@@ -19,6 +19,8 @@ export interface DrawnWorld {
   readonly settings: ConsensusSettings;
   readonly syncLimits: SyncLimits;
   readonly floods: boolean;
+  /** True when nodes exchange reports, proposals and code. */
+  readonly hasGossip: boolean;
   /** Largest number of links of a node. Undefined: any number. */
   readonly maxPeers: number | undefined;
   /** Limits of storage when no node has to keep all blocks. Undefined: nodes keep them. */

@@ -1,0 +1,100 @@
+/**
+ * A producer that opens valid proposals without end, to crowd out those of the others. That harms no vote, so it happens
+ * under every engine. A producer that is Byzantine anyway also forges proposals and reports, and gives false code.
+ */
+import { utf8 } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import { PRODUCERS_MAX } from "../../../chain/constants.ts";
+import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
+import { TERMS_RULES } from "../../../chain/versions.ts";
+import { encodeGossip, type GossipMessage, type SignedProposal } from "../../../consensus/replica/gossip/messages.ts";
+import { LIFETIME_MAX_MS, opened } from "../../../consensus/replica/gossip/signedProposal.ts";
+import type { Simulation } from "../simulation.ts";
+import type { Dice } from "../world/dice.ts";
+import type { SimulatedNode } from "../world/simulatedNode.ts";
+
+/** Interval of the proposals, ms. Large ones then take more bytes than a link allows. */
+const FLOOD_EVERY_MS = 400;
+/** Share of a Byzantine producer's frames that are forged. Each costs it the attention of a link. */
+const FORGED_SHARE = 0.02;
+
+export class ProposalFlood {
+  readonly node: SimulatedNode;
+  /** True: each proposal takes all the bytes that a link allows in a second. */
+  isLarge = false;
+  readonly #simulation: Simulation;
+  readonly #dice: Dice;
+  /** Date of the last proposal: before all others, or after them. */
+  #openedAt: number;
+  #isOver = false;
+
+  constructor(simulation: Simulation, node: SimulatedNode, dice: Dice) {
+    this.#simulation = simulation;
+    this.node = node;
+    this.#dice = dice;
+    this.#openedAt = dice.chance(0.5) ? 0 : 2 ** 50;
+    this.#later();
+  }
+
+  end(): void {
+    this.#isOver = true;
+  }
+
+  #later(): void {
+    const { queue } = this.#simulation;
+    queue.schedule(queue.now + 1_000 * FLOOD_EVERY_MS, () => {
+      if (this.#isOver) return;
+      if (this.node.isUp) this.#flood();
+      this.#later();
+    });
+  }
+
+  #flood(): void {
+    const { node } = this;
+    const { nodes, byzantineNodes } = this.#simulation;
+    const isByzantine = byzantineNodes.includes(node);
+    node.gossipFiles.givesFalseCode = isByzantine;
+    if (!node.replica.ledger.irreversible.setsAfter.current.producers.includes(node.key)) return;
+    const signed = this.#next();
+    const valid = encodeGossip({ kind: "proposal", signed });
+    for (const { index } of nodes) {
+      const isForged = isByzantine && this.#dice.chance(FORGED_SHARE);
+      const { lane, frame } = isForged ? encodeGossip(this.#forged(signed)) : valid;
+      node.say(index, lane, [frame]);
+    }
+  }
+
+  #next(): SignedProposal {
+    const { genesis, keys } = this.#simulation;
+    const { key, replica } = this.node;
+    const { ledger } = replica;
+    const openedAt = this.#openedAt++;
+    const producers = Array.from({ length: this.isLarge ? PRODUCERS_MAX : 1 }, (_, index) => ({
+      key: (index + 1).toString(16).padStart(64, "0"),
+      name: "",
+      address: this.isLarge ? "a".repeat(256) : "",
+    }));
+    const proposal = {
+      base: ledger.irreversible.setsAfter.current.hash,
+      changesBefore: readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible")).changes,
+      producers,
+      // Nobody has this code, so all nodes ask for it in vain.
+      ...(ledger.versionsAt("irreversible").rules >= TERMS_RULES && { code: sha256Hex(utf8(`${openedAt}`)) }),
+    };
+    const signer = { publicKey: key, sign: (digest: Uint8Array) => keys.sign(key, digest) };
+    return opened(genesis.chainId, proposal, { openedAt, expiresAt: openedAt + LIFETIME_MAX_MS }, signer);
+  }
+
+  /** Draws a message in the name of another node. */
+  #forged(signed: SignedProposal): GossipMessage {
+    const { key } = this.#dice.pick(this.#simulation.nodes);
+    const forged = [{ producer: key, signature: signed.signature }];
+    const report = { at: this.node.timeMs + 2_000, name: "", version: "", height: 2 ** 40, problems: [] };
+    return this.#dice.pick<GossipMessage>([
+      { kind: "proposal", signed: { ...signed, proposer: key } },
+      { kind: "proposal", signed: { ...signed, approvals: forged } },
+      { kind: "proposal", signed: { ...signed, withdrawals: forged } },
+      { kind: "report", signer: key, content: utf8(JSON.stringify(report)), signature: new Uint8Array(64) },
+    ]);
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Oracle 11: a withdrawn or expired proposal never reaches the chain, no producer crowds out the proposals of others, nodes
+ * store only the code that was named, and reports arrive. `proposers.ts` checks that an approved proposal takes effect.
+ */
+import { toHex } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import type { Block } from "../../../chain/block/block.ts";
+import { elementAt } from "../../../chain/block/byteList.ts";
+import { decodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import {
+  decodeProducerChange,
+  PRODUCER_SET_KEY,
+  readProducerSetRecord,
+} from "../../../chain/producers/producerChange.ts";
+import type { Board } from "../../../consensus/replica/gossip/proposalBoard.ts";
+import type { Effect, Input } from "../../../consensus/replica/types.ts";
+import { RuleBroken } from "../violation.ts";
+import type { SimulatedNode } from "../world/simulatedNode.ts";
+import type { Listener } from "./oracles.ts";
+import type { TransactionOracle } from "./transactions.ts";
+
+/** A proposal of an honest operator. */
+export interface Opened {
+  readonly id: string;
+  /** The name that it gives every producer, by which it is known in the chain. */
+  readonly tag: string;
+  readonly expiresAt: number;
+  /** True if its last approval goes only to a node that has stored a withdrawal, which leaves too few approvals. */
+  readonly isWithdrawn: boolean;
+}
+
+export class GossipOracle implements Listener {
+  readonly #transactions: TransactionOracle;
+  readonly #opened = new Map<string, Opened>();
+
+  constructor(transactions: TransactionOracle) {
+    this.#transactions = transactions;
+  }
+
+  opened(proposal: Opened): void {
+    this.#opened.set(proposal.tag, proposal);
+  }
+
+  committed({ transactions, header }: Block, node: number): void {
+    for (let i = 0; i < transactions.count; i++) {
+      const bytes = elementAt(transactions, i);
+      const decoded = decodeTransaction(bytes);
+      const change = decoded.ok ? decodeProducerChange(decoded.value.payload) : undefined;
+      const opened = this.#opened.get(change?.proposal.producers[0]?.name ?? "");
+      if (opened === undefined) continue;
+      // Nodes submit approved proposals themselves.
+      this.#transactions.submitted(toHex(transactionId(bytes)));
+      const where = `${opened.tag} at height ${header.height}`;
+      if (opened.isWithdrawn) fail("a withdrawn proposal never takes effect", where, node);
+      const lateMs = header.time - opened.expiresAt;
+      if (lateMs > 0) fail("an expired proposal never takes effect", `${where}, ${lateMs} ms late`, node);
+    }
+  }
+
+  stepped(node: SimulatedNode, _: Input, effects: readonly Effect[]): void {
+    for (const effect of effects) {
+      if (effect.kind === "keepProposals") this.#storing(node, effect.board);
+      else if (effect.kind === "keepCode" && sha256Hex(effect.file) !== effect.code)
+        fail("a node stores only a file that has the hash which it asked for", effect.code, node.index);
+    }
+  }
+
+  /** Checks a board that is to replace the stored one. Honest operators never open more proposals than they have places. */
+  #storing(node: SimulatedNode, board: Board): void {
+    const ids = new Set(board.map(({ id }) => id));
+    const position = positionAt(node);
+    const gone = node.gossipFiles.board.filter(
+      (held) => held.position === position && !held.isPast && !ids.has(held.id),
+    );
+    const lost = [...this.#opened.values()].find(({ id }) => gone.some((held) => held.id === id));
+    if (lost !== undefined) fail("no producer crowds out the proposals of others", `${lost.tag} is gone`, node.index);
+  }
+}
+
+/** The set in force and the number of changes, after a node's irreversible block. */
+export function positionAt({ replica: { ledger } }: SimulatedNode): string {
+  const { changes } = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
+  return `${ledger.irreversible.setsAfter.current.hash}/${changes}`;
+}
+
+/** Says which report or code one of these nodes lacks. They hold one chain, which is at rest. */
+export function lackingGossip(nodes: readonly SimulatedNode[]): string | undefined {
+  for (const { index, key, replica, gossipFiles } of nodes) {
+    const { height, setsAfter } = replica.ledger.irreversible;
+    const { code } = setsAfter.current;
+    if (code !== undefined && !gossipFiles.has(code)) return `node ${index} lacks the code in force`;
+    const reports = new Map(replica.reports.current);
+    const others = nodes.filter((each) => each.key !== key && setsAfter.members.includes(each.key));
+    const unheard = others.find((each) => reports.get(each.key)?.height !== height);
+    if (unheard !== undefined) return `node ${index} has no current report of node ${unheard.index}`;
+  }
+  return undefined;
+}
+
+function fail(rule: string, detail: string, node: number): never {
+  throw new RuleBroken("gossip", rule, detail, [node]);
+}

@@ -1,0 +1,30 @@
+/** What a simulated node keeps for gossip, beside its databases: the proposals that it holds, and packed applications. */
+import { utf8 } from "../../../base/bytes.ts";
+import type { TellEffect } from "../../../consensus/replica/driver.ts";
+import type { CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
+import type { Board } from "../../../consensus/replica/gossip/proposalBoard.ts";
+
+export class GossipFiles implements CodeStore {
+  board: Board = [];
+  readonly code = new Map<string, Uint8Array>();
+  /** True for a Byzantine node that answers every request for code with another file. */
+  givesFalseCode = false;
+
+  has(code: string): boolean {
+    return this.givesFalseCode || this.code.has(code);
+  }
+
+  read(code: string): Uint8Array | undefined {
+    return this.givesFalseCode ? utf8("another file") : this.code.get(code);
+  }
+
+  /** A simulated node needs no code to execute old blocks, so none is asked for. */
+  wasNamed(): boolean {
+    return false;
+  }
+
+  follow(effect: TellEffect): void {
+    if (effect.kind === "keepProposals") this.board = effect.board;
+    else if (effect.kind === "keepCode") this.code.set(effect.code, effect.file.slice());
+  }
+}
