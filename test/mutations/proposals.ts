@@ -99,11 +99,12 @@ export const PROPOSALS: readonly MutationSpec[] = [
     replace: "",
   },
   {
-    ...SWEPT,
+    tag: "gossip",
     name: "the oldest proposals cross a link first, whoever has opened them",
     file: `${GOSSIP}/proposalExchange.ts`,
     find: "lacking.toSorted((one, other) => turnOf(other) - turnOf(one)).at(-1)",
     replace: "lacking[0]",
+    tests,
   },
   {
     ...SWEPT,
