@@ -86,6 +86,8 @@ export const GAP_BLOCKS = 16;
  */
 export const OUTSTANDING_PERSISTS_MAX = 2_048;
 export const OUTSTANDING_BYTES_MAX = 256 * 1024 * 1024;
+/** Time after which a write that has not ended counts as stuck, ms. */
+export const DISK_STUCK_MS = 30_000;
 
 /** Score of faults at which a peer that is not a producer loses its link, and at which any peer is slowed. */
 export const SCORE_BOUND = 100;

@@ -15,6 +15,7 @@ import { takeWhile } from "../../base/takeWhile.ts";
 import {
   AWAITED_RECORD_DELAY_MS,
   DISK_KNOWN_MS,
+  DISK_STUCK_MS,
   IRREVERSIBLE_DELAY_MS,
   OUTSTANDING_BYTES_MAX,
   OUTSTANDING_PERSISTS_MAX,
@@ -89,6 +90,12 @@ export class StepEffects {
   /** True if so much is outstanding that the disk must be full or broken. */
   get isDiskBehind(): boolean {
     return this.outstanding > OUTSTANDING_PERSISTS_MAX || this.#outstandingBytes > OUTSTANDING_BYTES_MAX;
+  }
+
+  /** True if a write has been under way for so long that the disk must be full or broken. */
+  get isDiskStuck(): boolean {
+    const [oldest] = this.#writes;
+    return oldest !== undefined && this.#now() > oldest.begunAt + DISK_STUCK_MS;
   }
 
   add(effect: Effect): void {

@@ -3,8 +3,8 @@
  * wait tells all producers: soon if no block comes, and every view timeout otherwise (docs/design/protocol.md, section 4,
  * "Transactions").
  *
- * A producer sends one transaction, because it includes the rest in its own turn. A follower sends a batch, and after a view
- * timeout also to the followers next to it, because its routes may lead through a Byzantine node.
+ * One transaction is enough for that, and a batch after each block would fill a slow link. Only a follower's overdue
+ * transactions go as a batch, and also to the followers next to it, because its routes may lead through a Byzantine node.
  */
 import { encodeList } from "../../../chain/block/byteList.ts";
 import { membersAround } from "../../../chain/producers/producerSets.ts";
@@ -73,8 +73,9 @@ export class Reminders {
     const { ledger, mempool, start } = this.#core;
     const producers = membersAround(ledger.head);
     const isProducer = producers.includes(start.self);
+    const isBatch = isOverdue && !isProducer;
     const due = (isOwn: boolean): Batch | undefined =>
-      batchOf(mempool.work(ledger.head.block.header.time, isOwn), arrivedBy, isProducer ? 0 : FORWARD_BYTES);
+      batchOf(mempool.work(ledger.head.block.header.time, isOwn), arrivedBy, isBatch ? FORWARD_BYTES : 0);
     const [own, relayed] = [due(true), due(false)];
     for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
       if (batch === undefined) continue;
@@ -83,7 +84,7 @@ export class Reminders {
       const source = (isProducer ? undefined : batch.source) ?? start.self;
       const onward = producers.filter((key) => key !== source);
       this.#transport.forward({ source, payload, onward, ttl: HOPS_MAX }, "bulk");
-      if (isProducer || !isOverdue) continue;
+      if (!isBatch) continue;
       for (const peer of this.#sync.connections().keys())
         if (!producers.includes(peer) && peer !== source) this.#transport.toNeighbour(peer, "bulk", payload);
     }

@@ -2,8 +2,10 @@
 import { describe, expect, it } from "vitest";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
+import { DISK_STUCK_MS } from "../../../../consensus/replica/constants.ts";
 import { baitFor, type Base, forge, inventProducers } from "../../../../tools/sim/byzantine/forgery.ts";
 import { assertLinksKept, judgeDamage } from "../../../../tools/sim/oracles/guarantees/damage.ts";
+import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { payloadOfSize } from "../../../../tools/sim/workload.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
@@ -50,6 +52,19 @@ describe("resources under BFT", () => {
     show(forge(toolkit, cluster.head(honest[0]), { time }, { transactions: [encodeTransaction(content)] }).block);
     cluster.advance(200);
     expect(cluster.node(honest[0]).replica.mempool.suspected).toBe(disputed);
+  });
+
+  it("A leader whose disk is stuck adds no more uncommitted blocks, and goes on when the disk does", () => {
+    const cluster = openBftCluster(1);
+    cluster.commit(0);
+    cluster.node(0).fillDisk(DISK_STUCK_MS + 10_000);
+    cluster.write(0, "first");
+    cluster.advance(DISK_STUCK_MS + 1_000);
+    const { height } = cluster.head(0);
+    const id = cluster.write(0, "second");
+    cluster.advance(1_000);
+    expect(cluster.head(0).height).toBe(height);
+    cluster.until("the write commits", () => cluster.placeOf(id) !== undefined, 20_000);
   });
 
   it("Keys that only unexecuted blocks propose are no producers, and evidence against them parts no honest nodes", () => {
