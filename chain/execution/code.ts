@@ -42,8 +42,8 @@ export function lackUnder(application: Application, sets: Sets, first: First): L
 }
 
 /**
- * What a producer lacks to vote on the blocks under these sets: the code that the chain names, and no later code in its
- * place [U5].
+ * What a node lacks to vote on the blocks under these sets, or to answer as of today: the code that the chain names, and no
+ * later code in its place [U5].
  */
 export function lackToVote(application: Application, sets: Sets, first: First): Lack | undefined {
   const found = applicationUnder(application, sets, first);
@@ -53,10 +53,17 @@ export function lackToVote(application: Application, sets: Sets, first: First): 
   return isNamed ? undefined : { code: "CODE_MISSING", hash, detail: undefined };
 }
 
+/** A likely reason why a block under these sets has another result than its header; empty if its own code has executed it. */
+export function otherCodeText(application: Application, sets: Sets, first: First): string {
+  const [found, hash] = [applicationUnder(application, sets, first), codeOf(sets, first)];
+  if (!found.ok || hash === undefined || found.value.code === hash) return "";
+  return `; the chain names the application code ${hash} for this block, and other code has executed it`;
+}
+
 /** @param who name of the program */
 export function lackText(who: string, lack: Lack): string {
   if (lack.code === "VERSION_MISSING") return missingVersionText(who, lack);
   return (
-    lack.detail ?? `the chain names the application code ${lack.hash}, and a producer does not vote with other code`
+    lack.detail ?? `the chain names the application code ${lack.hash}, and later code stands in only for past blocks`
   );
 }

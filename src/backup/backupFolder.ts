@@ -7,7 +7,6 @@ import { createReadStream, existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { BLOCK_MAX_BYTES, decodeBlock } from "../../chain/block/block.ts";
-import { codeFile } from "../directory/codeFiles.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { issueOf } from "../directory/zodIssue.ts";
@@ -112,15 +111,6 @@ export function openBackup(folder: string): Backup {
     if (size !== bytes) throw damaged(part, `it has ${size} bytes instead of ${bytes}`);
   }
   return { folder, manifest, genesis: genesis.value };
-}
-
-/** The newest packed application, which contains all earlier versions; undefined if the chain names none. */
-export function newestCode(
-  folder: string,
-  { code }: Manifest,
-): { readonly code: string; readonly file: string } | undefined {
-  const newest = code.at(-1);
-  return newest === undefined ? undefined : { code: newest, file: codeFile(folder, "installed", newest) };
 }
 
 export function partFile(folder: string, index: number): string {

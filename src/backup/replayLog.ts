@@ -74,16 +74,18 @@ export async function replayLog(
     const tolerate = (height: number) => (): void => {
       spoiled = { blocks: (spoiled?.blocks ?? 0) + 1, firstHeight: Math.min(spoiled?.firstHeight ?? height, height) };
     };
-    const check = (block: Block, certificate?: Uint8Array, onSpoiled?: () => void): void => {
+    const check = async (block: Block, certificate?: Uint8Array, onSpoiled?: () => void): Promise<void> => {
       verifier.add(block, onSpoiled);
       if (certificate !== undefined) verifier.addCertificate(certificate);
       verifier.execute();
       refuseUntrusted(log, block);
+      // The code that a block names runs only when the signatures of its approvals have been checked.
+      if (block.nextConfiguration?.code !== undefined) await verifier.signaturesChecked();
     };
     refuseUntrusted(log, verifier.block);
     const uncommitted: Block[] = [];
     for await (const { block, certificate } of committedBlocks(log, uncommitted)) {
-      check(block, certificate, log.mayBeSpoiled === true ? tolerate(block.header.height) : undefined);
+      await check(block, certificate, log.mayBeSpoiled === true ? tolerate(block.header.height) : undefined);
       chain?.irreversible(verifier, certificate);
       if (verifier.isBusy) await verifier.pause();
       onProgress(verifier.counts);
@@ -91,7 +93,7 @@ export async function replayLog(
     const irreversibleHeight = verifier.block.header.height;
     // The state is written before the uncommitted blocks are executed, because state.db has only irreversible blocks.
     await verifier.reexecution.settled();
-    for (const block of uncommitted) check(block);
+    for (const block of uncommitted) await check(block);
     await verifier.signaturesChecked();
     const { id, header } = verifier.block;
     if (log.trusted !== undefined && log.trusted.height > header.height)

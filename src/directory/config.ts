@@ -28,6 +28,8 @@ import {
 } from "./settings.ts";
 import { issueOf } from "./zodIssue.ts";
 
+export const CONFIG_FILE = "config.toml";
+
 export interface Config {
   readonly name: string;
   /** File or package of the application, as seen from the directory; absent for a built-in one. */
@@ -116,7 +118,7 @@ const OTHER_VARIABLES = new Set(["CAIRN_URL", "CAIRN_TOKEN", "CAIRN_KEY", "CAIRN
 
 /** Reads `DIR/config.toml`, which must exist, and puts environment and flags above it. */
 export function loadConfig(dir: string, sources: ConfigSources = {}): Result<LoadedConfig, ConfigError> {
-  const file = join(dir, "config.toml");
+  const file = join(dir, CONFIG_FILE);
   let text: string;
   try {
     text = readText(file);

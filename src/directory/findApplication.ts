@@ -2,12 +2,16 @@
  * Finds the application of a chain. The genesis has its name. Unless it is built in, the node's settings say where it
  * is.
  */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../application/loading/applicationByName.ts";
-import { loadConfig } from "./config.ts";
+import { codesIn } from "./codeFiles.ts";
+import { CONFIG_FILE, loadConfig } from "./config.ts";
 import { loadApplication } from "../application/loading/loadApplication.ts";
-import { InstalledCode, standInOf } from "./installedCode.ts";
+import { InstalledCode, facadeOf } from "./installedCode.ts";
+import { shelfOfNode } from "./shelves.ts";
 
 /**
  * @param module the setting `application.module`
@@ -37,10 +41,25 @@ export function findApplicationOf(name: string, dir: string): Result<Application
   const loaded = loadConfig(dir, {});
   const module = loaded.ok ? loaded.value.config.applicationModule : undefined;
   const installed = installedCodeOf(name, module, dir);
-  return installed.codes.length === 0 ? findApplication(name, module, dir) : standInOf(installed);
+  return installed.codes.length === 0 ? findApplication(name, module, dir) : facadeOf(installed);
+}
+
+/** Whether a path leads to the directory of a node, or to a backup with packed files. */
+export function holdsCode(path: string): boolean {
+  return existsSync(join(path, CONFIG_FILE)) || codesIn(path, "installed").length > 0;
+}
+
+/**
+ * Finds the application that a user has named for a command. A file or a package executes all blocks, so that it can be tried
+ * on them. A node's directory or a backup executes each block with the file that the chain names for it.
+ */
+export function findGivenApplication(name: string, given: string | undefined): Result<Application, string> {
+  return given !== undefined && holdsCode(given)
+    ? findApplicationOf(name, given)
+    : findApplication(name, given, process.cwd());
 }
 
 /** The code that the operator has given the node of a directory. Nothing of it is evaluated yet. */
 export function installedCodeOf(name: string, module: string | undefined, dir: string): InstalledCode {
-  return new InstalledCode(name, dir, module, () => findApplication(name, module, dir));
+  return new InstalledCode(name, shelfOfNode(dir, module), () => findApplication(name, module, dir));
 }

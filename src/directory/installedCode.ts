@@ -1,13 +1,12 @@
 /**
- * The code that an operator has given a node: the packed files in `code/`, and the application of the setting
- * `application.module`. A file is evaluated when a block needs it, so a node goes on with approved code without a restart.
+ * Chooses the code for each block among the packed files that may run, by the hash that the chain names. A file is evaluated
+ * when a block needs it, so a node goes on with approved code without a restart.
  */
-import { resolve } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application, ApplicationDescription, ApplicationRefusal } from "../../chain/execution/application.ts";
 import { loadPacked } from "../application/loading/loadApplication.ts";
-import { isPackedFile, type Packed, readPacked } from "../application/loading/packedFile.ts";
-import { codesIn, readCode } from "./codeFiles.ts";
+import type { Packed } from "../application/loading/packedFile.ts";
+import type { Shelf } from "./shelves.ts";
 
 type Found = Result<Application, string>;
 type Answer = Result<unknown, ApplicationRefusal>;
@@ -15,12 +14,10 @@ type Answer = Result<unknown, ApplicationRefusal>;
 export class InstalledCode {
   /** Stands for all of this code. Blocks choose theirs by `withCode`; anything else goes to {@link current}. */
   readonly application: Application;
-  /** Chooses the application that checks transactions and answers queries. Default: that of the highest version. */
+  /** Chooses the application that checks transactions and answers queries. Default: {@link newest}. */
   current: () => Found = () => this.newest();
   readonly #name: string;
-  readonly #dir: string;
-  /** Hash of the packed file that the setting names. */
-  readonly #moduleCode: string | undefined;
+  readonly #shelf: Shelf;
   readonly #loadModule: () => Found;
   #module: Found | undefined;
   /** Installed files by hash, the oldest first. A damaged file is here with its fault. */
@@ -34,21 +31,22 @@ export class InstalledCode {
    * @param name name of the chain's application
    * @param loadModule loads the application of the setting, for blocks for which the chain names no code
    */
-  constructor(name: string, dir: string, module: string | undefined, loadModule: () => Found) {
+  constructor(name: string, shelf: Shelf, loadModule: () => Found) {
     this.#name = name;
-    this.#dir = dir;
+    this.#shelf = shelf;
     this.#loadModule = loadModule;
-    this.application = this.#standIn();
-    const file = module === undefined ? undefined : resolve(dir, module);
-    const ofSetting = file !== undefined && isPackedFile(file) ? readPacked(file) : undefined;
-    this.#moduleCode = ofSetting?.ok === true ? ofSetting.value.code : undefined;
-    if (ofSetting?.ok === true) this.#files.set(ofSetting.value.code, ofSetting);
+    this.application = this.#facade();
     this.refresh();
   }
 
   /** Hashes of the intact files, the oldest first. */
   get codes(): string[] {
     return this.#packed().map(({ code }) => code);
+  }
+
+  /** The files that have been evaluated. */
+  get evaluated(): Packed[] {
+    return this.#packed().filter(({ code }) => this.#loaded.has(code));
   }
 
   /** An intact installed file. */
@@ -59,11 +57,10 @@ export class InstalledCode {
 
   /** Reads the folder again. Code that has run stays, so that a deleted file does not interrupt a block. */
   refresh(): void {
-    const codes = codesIn(this.#dir, "installed");
+    const codes = this.#shelf.codes();
     for (const code of this.#files.keys())
-      if (!codes.includes(code) && code !== this.#moduleCode && !this.#loaded.has(code)) this.#files.delete(code);
-    for (const code of codes)
-      if (this.file(code) === undefined) this.#files.set(code, readCode(this.#dir, "installed", code));
+      if (!codes.includes(code) && !this.#loaded.has(code)) this.#files.delete(code);
+    for (const code of codes) if (this.file(code) === undefined) this.#files.set(code, this.#shelf.read(code));
   }
 
   /** Calls a listener with each application that is loaded, and with each that will be. */
@@ -79,24 +76,30 @@ export class InstalledCode {
     if (loaded !== undefined) return loaded;
     if (!this.#sought.has(code)) this.refresh();
     this.#sought.add(code);
-    // A file contains all earlier versions, so a node that joins after upgrades needs only the newest file.
-    const file = this.file(code) ?? this.#packed().find((each) => each.version > version);
+    const file = this.file(code) ?? this.#standIns().find((each) => each.version > version);
     if (file !== undefined) return this.#load(file);
     const damaged = this.#files.get(code);
-    const why = damaged?.ok === false ? damaged.error : "the code that is installed on this node is different";
-    return err(`the chain names the application code ${code}, and ${why}. ${installAdvice(this.#dir, code)}`);
+    const why = damaged?.ok === false ? damaged.error : "there is no such file here";
+    return err(`the chain names the application code ${code}, and ${why}. ${this.#shelf.advice(code)}`);
   }
 
-  /** The application of the highest version. */
+  /** The application of the highest version, among the files that may stand in for others. */
   newest(): Found {
-    const file = this.#packed().reduce<Packed | undefined>((a, b) => (a && a.version > b.version ? a : b), undefined);
+    const file = this.#standIns().at(-1);
     return file === undefined ? this.#unnamed(1) : this.#load(file);
   }
 
   #unnamed(version: number): Found {
     this.#module ??= this.#announced(this.#loadModule());
-    const file = this.#module.ok ? undefined : this.#packed().find((each) => each.version >= version);
+    const file = this.#module.ok ? undefined : this.#standIns().find((each) => each.version >= version);
     return file === undefined ? this.#module : this.#load(file);
+  }
+
+  /** The files that may stand in for others, the lowest version first. */
+  #standIns(): Packed[] {
+    return this.#packed()
+      .filter(({ code }) => this.#shelf.mayStandIn(code))
+      .sort((a, b) => a.version - b.version);
   }
 
   #packed(): Packed[] {
@@ -126,7 +129,7 @@ export class InstalledCode {
     return err({ ...answer.error, message: `${answer.error.message}. ${hint}` });
   }
 
-  #standIn(): Application {
+  #facade(): Application {
     let last: Application | undefined;
     // A node that has halted for lack of code still answers queries.
     const now = (): Application => {
@@ -170,13 +173,8 @@ export class InstalledCode {
   }
 }
 
-/** The commands by which an operator reads and installs code. */
-export function installAdvice(dir: string, code: string): string {
-  return `Read it (cairn code fetch ${code}), then install it: cairn code install ${dir} ${code}`;
-}
-
-/** The stand-in for the code of a directory, if its newest application can be loaded. */
-export function standInOf(installed: InstalledCode): Found {
+/** The application that stands for all of this code, if its newest file can be loaded. */
+export function facadeOf(installed: InstalledCode): Found {
   const newest = installed.newest();
   return newest.ok ? ok(installed.application) : newest;
 }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
-import { isPackedFile, type Packed, readPacked } from "../application/loading/packedFile.ts";
+import { isPackedFile, type Packed, packedAs, readPacked } from "../application/loading/packedFile.ts";
 import { codeFile, findCode, readCode, removeCode, writeCode } from "../directory/codeFiles.ts";
 import { isLive } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure, orFail } from "../system/failure.ts";
@@ -79,7 +79,8 @@ function takeConsentBack(dir: string, code: string): void {
 async function proposedFile(code: string, dirs: readonly string[], application: string | undefined): Promise<Packed> {
   if (application !== undefined) {
     const given = readPackedFile(application);
-    if (given.code === code) return given;
+    const named = packedAs(given, code);
+    if (named !== undefined) return named;
     throw new Failure(
       "refused",
       `--application ${application} has the hash ${given.code}, and the proposal names ${code}`,

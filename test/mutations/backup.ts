@@ -34,8 +34,8 @@ export const BACKUPS: readonly MutationSpec[] = [
     tag,
     name: "code in a backup runs although nobody has named it",
     file: "src/cli/backup/restore.ts",
-    find: "if (flags.genesis !== undefined && genesis.terms.code === newest.code)",
-    replace: "if (flags.genesis !== undefined || genesis.terms.code === newest.code)",
+    find: "isTrusted: flags.genesis !== undefined",
+    replace: "isTrusted: true",
     tests: BACKUP,
   },
   {
@@ -50,8 +50,8 @@ export const BACKUPS: readonly MutationSpec[] = [
     tag,
     name: "an import ends before its signatures are checked",
     file: "src/backup/replayLog.ts",
-    find: "await verifier.signaturesChecked();",
-    replace: "",
+    find: "await verifier.signaturesChecked();\n    const { id, header }",
+    replace: "const { id, header }",
     tests: IMPORT,
   },
 ];

@@ -2,14 +2,15 @@
 import type { MutationSpec } from "./runner.ts";
 
 const CONSENT = ["test/node/code/consent.test.ts"];
+const RESULTS = ["test/e2e/applications/changedResults.test.ts"];
 
 export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "a producer votes with later code",
     file: "consensus/replica/replica.ts",
-    find: "if (mayVote || ledger.lackingAbove",
-    replace: "if (ledger.lackingAbove",
+    find: "if (mayVote || this.#isSynced() ||",
+    replace: "if (",
     tests: CONSENT,
   },
   {
@@ -18,6 +19,22 @@ export const CODE: readonly MutationSpec[] = [
     file: "src/directory/installedCode.ts",
     find: "each.version > version",
     replace: "each.version >= version",
+    tests: CONSENT,
+  },
+  {
+    tag: "U5",
+    name: "a synced follower goes on with a file that its chain does not name",
+    file: "consensus/replica/replica.ts",
+    find: "if (mayVote || this.#isSynced() ||",
+    replace: "if (mayVote ||",
+    tests: RESULTS,
+  },
+  {
+    tag: "U5",
+    name: "the file of a withdrawn proposal stands in for the approved one",
+    file: "src/directory/shelves.ts",
+    find: "(named?.includes(code) ?? true)",
+    replace: "named !== null",
     tests: CONSENT,
   },
   {

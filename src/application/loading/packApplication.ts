@@ -17,6 +17,8 @@ export interface PackedApplication {
   readonly packed: Packed;
   /** Names and versions of the packages in the file. */
   readonly packages: readonly string[];
+  /** Files outside the project that its own files import by path. They are bundled like packages, so no sandbox holds them. */
+  readonly outside: readonly string[];
 }
 
 /** @param application an application that `loadApplication` has loaded from unpacked files */
@@ -32,7 +34,11 @@ export async function packApplication(application: Application): Promise<Result<
     if (!entries.has(file)) entries.set(file, `${entries.size + 1}-${name}`);
     return `${PACKAGES}/${entries.get(file)}.js`;
   };
-  const own = filesFrom(place.file, isOwn).map(({ file, imports }): PackedModule => {
+  const files = filesFrom(place.file, isOwn);
+  const outside = files.flatMap(({ imports }) =>
+    imports.flatMap(([specifier, to]) => (/^\.{0,2}\//.test(specifier) && !isOwn(to) ? pathOf(to) : [])),
+  );
+  const own = files.map(({ file, imports }): PackedModule => {
     const path = pathOf(file);
     const targets = imports
       .map(([specifier, to]) => [specifier, isOwn(to) ? pathOf(to) : entryOf(specifier, to)] as const)
@@ -45,7 +51,7 @@ export async function packApplication(application: Application): Promise<Result<
     const { modules, packages } = await bundle(entries, place.folder, isOwn);
     const { name, version } = application;
     const packed = encodePacked({ name, version, entry: pathOf(place.file), modules: [...own, ...modules] });
-    return packed.ok ? { ok: true, value: { packed: packed.value, packages } } : packed;
+    return packed.ok ? { ok: true, value: { packed: packed.value, packages, outside: [...new Set(outside)] } } : packed;
   } catch (error) {
     return err(`its packages cannot be bundled: ${messageOf(error)}`);
   }

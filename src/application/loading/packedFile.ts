@@ -25,6 +25,7 @@ import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
 const MARK = "//// cairn ";
 const FIRST_LINE = `${MARK}packed `;
 const FORMAT = 1;
+export const PACKED_SUFFIX = ".cairn";
 
 export interface PackedModule {
   /** Path within the packed file, with `/`. */
@@ -97,20 +98,39 @@ export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
   }
 }
 
-/** Reads a packed file. The error names the file. */
+/** Reads a packed file, also with a byte order mark, in UTF-16 or with CRLF. The error names the file. */
 export function readPacked(file: string): Result<Packed, string> {
   try {
     const { size } = statSync(file);
-    const packed = size > PACKED_MAX_BYTES ? err(tooLarge(size)) : decodePacked(readFileSync(file));
+    // UTF-16 with CRLF takes up to four bytes for one.
+    const packed = size > 4 * PACKED_MAX_BYTES ? err(tooLarge(size)) : decodePacked(asWritten(readFileSync(file)));
     return packed.ok ? packed : err(`${file}: ${packed.error}`);
   } catch (error) {
     return err(whyNotRead(file, error));
   }
 }
 
-/** Whether a path leads to a file that begins like a packed file. */
+/** The bytes of a packed file before git, an editor or a shell has saved it in its own way. */
+function asWritten(bytes: Buffer): Uint8Array {
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
+  if (!isUtf16 && !isUtf8(bytes)) return bytes;
+  const text = bytes.toString(isUtf16 ? "utf16le" : "utf8");
+  return Buffer.from(text.replace(/^\ufeff/, "").replaceAll("\r\n", "\n"));
+}
+
+/** The file with this hash, if `packed` is that file, perhaps with a last line end more or fewer. */
+export function packedAs(packed: Packed, code: string): Packed | undefined {
+  const { bytes } = packed;
+  if (packed.code === code) return packed;
+  const others = [Buffer.concat([bytes, Buffer.from("\n")]), ...(bytes.at(-1) === 0x0a ? [bytes.subarray(0, -1)] : [])];
+  const found = others.find((each) => sha256Hex(each) === code);
+  const decoded = found && decodePacked(found);
+  return decoded?.ok === true ? decoded.value : undefined;
+}
+
+/** Whether a path leads to a file that is named or begins like a packed file. Such a file is never loaded as a module. */
 export function isPackedFile(file: string): boolean {
-  const first = Buffer.alloc(FIRST_LINE.length);
+  const first = Buffer.alloc(2 * FIRST_LINE.length + 2);
   try {
     if (!statSync(file).isFile()) return false;
     const descriptor = openSync(file, "r");
@@ -119,7 +139,10 @@ export function isPackedFile(file: string): boolean {
   } catch {
     return false;
   }
-  return first.toString() === FIRST_LINE;
+  return (
+    file.endsWith(PACKED_SUFFIX) ||
+    /^(?:\xef\xbb\xbf|\xff\xfe)?\/{4} cairn packed /.test(first.toString("latin1").replaceAll("\0", ""))
+  );
 }
 
 function tooLarge(bytes: number): string {

@@ -1,6 +1,6 @@
 /** `cairn backup create`. */
 import { join } from "node:path";
-import { BackupError, evidenceSchema, newestCode } from "../../backup/backupFolder.ts";
+import { BackupError, evidenceSchema } from "../../backup/backupFolder.ts";
 import { type BackupSource, directorySource } from "../../backup/backupSource.ts";
 import { type BackupProgress, createBackup } from "../../backup/createBackup.ts";
 import { readCode } from "../../directory/codeFiles.ts";
@@ -45,10 +45,11 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
           "again",
       );
     }
-    const { code } = newestCode(folder, manifest) ?? {};
-    if (code !== undefined && !readCode(folder, "installed", code).ok) {
+    for (const code of manifest.code.filter((each) => !readCode(folder, "installed", each).ok)) {
       const what = `${folder} has the blocks up to ${height}, but not the application code ${code}, which ${where} lacks`;
-      throw new BackupError(`${what}; run this command with a node that has the code`);
+      const remedy = "run this command with a node that has the code";
+      if (code === manifest.code.at(-1)) throw new BackupError(`${what}; ${remedy}`);
+      printError(`warning: ${what}. A restore fails if later code gives other results for its blocks; ${remedy}`);
     }
     const made = { folder, chainId: manifest.chainId, height, id, time, certifiedHeight, added };
     return printResult(flags, made, () => {

@@ -1,15 +1,13 @@
 /** `cairn backup verify`, `cairn backup restore` and `cairn import`. All three check blocks in the same way. */
 import { createReadStream, existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import type { Application } from "../../../chain/execution/application.ts";
-import { type Backup, BackupError, blocksOf, newestCode, openBackup } from "../../backup/backupFolder.ts";
+import { join } from "node:path";
+import { type Backup, BackupError, blocksOf, openBackup } from "../../backup/backupFolder.ts";
 import { type Log, type Replayed, replayLog } from "../../backup/replayLog.ts";
-import { readCode } from "../../directory/codeFiles.ts";
-import { NODE_FILES } from "../../directory/directory.ts";
-import { findApplicationOf } from "../../directory/findApplication.ts";
+import { writeCode } from "../../directory/codeFiles.ts";
+import { holdsCode } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE, firstStateBeside } from "../../directory/firstStateFile.ts";
-import { type GenesisFile, readGenesisFile } from "../../directory/genesisFile.ts";
+import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { makeRestoredNode } from "../../directory/restoredNode.ts";
 import { ExportError, readExport } from "../../inspect/exportChain.ts";
@@ -20,8 +18,9 @@ import { whyNotRead, whyNotWritten } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { nameOfInput } from "../input.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
-import { applicationOfChain, chosenApplication } from "../setup/project.ts";
+import { chosenApplication } from "../setup/project.ts";
 import { colour, fields, printError, printJson, printResult } from "../terminal.ts";
+import { codeOfLog, type LogCode } from "./logCode.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 
 type VerifyFlags = Pick<InitFlags, "genesis" | "trust" | "application" | "json">;
@@ -29,9 +28,7 @@ type RestoreFlags = VerifyFlags & Pick<InitFlags, "listen" | "peer" | "http" | "
 type ImportFlags = RestoreFlags & { readonly genesis: string };
 
 /** A log, and how much of it has been read: `done` of `total`; a total of 0 is unknown. */
-interface OpenLog extends Log {
-  /** The file or package of the application; undefined: that of the project, or the built-in application. */
-  readonly module: string | undefined;
+interface OpenLog extends Log, LogCode {
   readonly share: (counts: Counts) => readonly [done: number, total: number];
 }
 
@@ -67,12 +64,10 @@ function backupLog(folder: string, flags: VerifyFlags): OpenLog {
       `${folder} is a backup of chain ${genesis.chainId}, but ${flags.genesis} is the genesis of ${chainId}`,
     );
   const height = manifest.parts.at(-1)?.height ?? 0;
-  const module = flags.application ?? packedModuleOf(backup, flags);
   return {
     name: folder,
     genesis,
-    module,
-    application: applicationOf(genesis, module),
+    ...codeOfLog(genesis, flags.application, { ...backup, isTrusted: flags.genesis !== undefined }),
     firstState: join(folder, FIRST_STATE_FILE),
     blocks: reading(folder, blocksOf(backup)),
     evidence: manifest.evidence.map(({ evidence, ...rest }) => ({
@@ -83,31 +78,6 @@ function backupLog(folder: string, flags: VerifyFlags): OpenLog {
     mayBeSpoiled: true,
     share: ({ blocks }) => [blocks, height],
   };
-}
-
-/**
- * The packed application in a backup, if the trusted genesis names it. Other code runs only with the operator's consent,
- * because nothing proves who has put it there before it has executed the blocks. Throws CliError or BackupError.
- */
-function packedModuleOf({ folder, manifest, genesis }: Backup, flags: VerifyFlags): string | undefined {
-  const newest = newestCode(folder, manifest);
-  if (newest === undefined) return undefined;
-  const packed = readCode(folder, "installed", newest.code);
-  if (!packed.ok) throw new BackupError(`${packed.error}; name the chain's packed application with --application`);
-  const file = resolve(newest.file);
-  if (flags.genesis !== undefined && genesis.terms.code === newest.code) return file;
-  const what = `the backup says that its chain runs the application code ${newest.code}`;
-  throw new CliError(EXIT.usage, `${what}. If you trust that code, let it run with --application ${file}`);
-}
-
-/** @param module a file, a package, or the directory of a node whose application is taken */
-function applicationOf(genesis: GenesisFile, module: string | undefined): Application {
-  if (module === undefined || !isNode(module)) return applicationOfChain(genesis, module);
-  return orThrow(findApplicationOf(genesis.application.name, module), EXIT.usage);
-}
-
-function isNode(path: string): boolean {
-  return existsSync(join(path, NODE_FILES.config));
 }
 
 function exportLog(file: string, flags: ImportFlags): OpenLog {
@@ -125,8 +95,7 @@ function exportLog(file: string, flags: ImportFlags): OpenLog {
   return {
     name,
     genesis,
-    module: flags.application,
-    application: applicationOf(genesis, flags.application),
+    ...codeOfLog(genesis, flags.application),
     firstState: firstStateBeside(flags.genesis),
     blocks: reading(name, readExport(chunks())),
     evidence: [],
@@ -168,12 +137,17 @@ function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> {
 }
 
 async function restore(log: OpenLog, dir: string, flags: RestoreFlags): Promise<ExitStatus> {
-  if (log.module !== undefined && isNode(log.module))
+  if (log.module !== undefined && holdsCode(log.module))
     throw new CliError(EXIT.usage, `--application ${log.module}: a new node needs the application's file or package`);
   const settings = settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosenApplication(log.module));
   const firstState = existsSync(log.firstState) ? log.firstState : undefined;
   const node = { genesis: log.genesis, key: generateNodeKey(), settings, firstState };
-  const replayed = orThrow(await makeRestoredNode(dir, node, (unfinished) => replay(log, unfinished)));
+  const fill = async (unfinished: string): Promise<Replayed> => {
+    const result = await replay(log, unfinished);
+    for (const packed of log.files()) writeCode(unfinished, "installed", packed);
+    return result;
+  };
+  const replayed = orThrow(await makeRestoredNode(dir, node, fill));
   return report(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
 }
 

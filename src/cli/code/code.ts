@@ -3,19 +3,21 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { loadPacked } from "../../application/loading/loadApplication.ts";
 import { codeRoute } from "../../api/upgrade.ts";
-import { packApplication } from "../../application/loading/packApplication.ts";
+import { packApplication, type PackedApplication } from "../../application/loading/packApplication.ts";
 import { decodePacked, isPackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
 import { call } from "../../client/call.ts";
+import { producersRoute } from "../../api/node.ts";
 import { ClientError } from "../../client/index.ts";
 import { codeFile, findCode } from "../../directory/codeFiles.ts";
 import { installCode, onceArrived } from "../../governance/consent.ts";
+import { proposalsAt } from "../../governance/published.ts";
 import { asHex } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { chosenApplication } from "../setup/project.ts";
-import { fields, printResult } from "../terminal.ts";
+import { fields, printError, printResult } from "../terminal.ts";
 
 const HASH = /^[0-9a-f]{64}$/;
 
@@ -25,6 +27,34 @@ interface OutFlags {
 }
 
 export async function packCommand(module: string | undefined, flags: OutFlags): Promise<ExitStatus> {
+  const { packed, packages, outside } = await withoutEnvironment(() => pack(module));
+  for (const path of outside) {
+    const harm = "A call such as Date.now() there goes unnoticed, and halts nodes. Move the file into the project";
+    printError(`warning: ${path} lies outside the project, so it runs like a package, without the sandbox. ${harm}`);
+  }
+  const file = writePacked(flags.out ?? `${packed.name}-${packed.version}.cairn`, packed);
+  return printResult(flags, { ...factsOf(file, packed), packages }, () =>
+    fields([...linesOf(file, packed), ["packages", packages.join(", ") || "none"]]),
+  );
+}
+
+/** Runs the work without environment variables, because a package may choose its exports by one, such as NODE_ENV. */
+async function withoutEnvironment<T>(work: () => Promise<T>): Promise<T> {
+  const { TZ: _, ...saved } = process.env;
+  if (/(?:^|\s)(?:-C|--conditions|--preserve-symlinks)\b/.test(saved["NODE_OPTIONS"] ?? ""))
+    throw new CliError(
+      EXIT.usage,
+      "NODE_OPTIONS changes how imports are resolved, and thus the hash; unset it for cairn pack",
+    );
+  for (const name of Object.keys(saved)) delete process.env[name];
+  try {
+    return await work();
+  } finally {
+    Object.assign(process.env, saved);
+  }
+}
+
+async function pack(module: string | undefined): Promise<PackedApplication> {
   // A path such as src/application.ts would be taken for the name of a package.
   const isFile = module !== undefined && /\.m?[jt]s$/.test(module) && existsSync(module);
   const chosen = chosenApplication(isFile ? resolve(module) : module);
@@ -35,17 +65,15 @@ export async function packCommand(module: string | undefined, flags: OutFlags): 
     );
   const { unfit } = chosen.application;
   if (unfit !== undefined) throw new CliError(EXIT.usage, unfit);
-  const { packed, packages } = orThrow(await packApplication(chosen.application), EXIT.usage);
-  orThrow(loadPacked(packed), EXIT.usage); // a package may need a file that it does not import
-  const file = writePacked(flags.out ?? `${packed.name}-${packed.version}.cairn`, packed);
-  return printResult(flags, { ...factsOf(file, packed), packages }, () =>
-    fields([...linesOf(file, packed), ["packages", packages.join(", ") || "none"]]),
-  );
+  const made = orThrow(await packApplication(chosen.application), EXIT.usage);
+  orThrow(loadPacked(made.packed), EXIT.usage); // a package may need a file that it does not import
+  return made;
 }
 
 export async function codeFetchCommand(hash: string, flags: ClientFlags & OutFlags): Promise<ExitStatus> {
-  const code = asHex(hash);
-  if (!HASH.test(code)) throw new CliError(EXIT.usage, `${hash}: the hash of a packed application has 64 hex digits`);
+  if (!/^[0-9a-f]{12,64}$/.test(asHex(hash)))
+    throw new CliError(EXIT.usage, `${hash}: the hash of a packed application has 64 hex digits; give at least 12`);
+  const code = await wholeHash(asHex(hash), flags);
   const packed = await fetchCode(code, flags);
   const file = writePacked(flags.out ?? `${packed.name}-${packed.version}-${code.slice(0, 12)}.cairn`, packed);
   return printResult(flags, factsOf(file, packed), () => fields(linesOf(file, packed)));
@@ -67,6 +95,22 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
   const file = codeFile(dir, "installed", packed.code);
   const text = `${fields(linesOf(file, packed))}\n\nThe node runs this code once the chain names it. It needs no restart.`;
   return printResult(flags, factsOf(file, packed), () => text);
+}
+
+/** Completes the beginning of a hash by the code that a node's chain and proposals name. Throws CliError. */
+async function wholeHash(start: string, flags: ClientFlags): Promise<string> {
+  if (HASH.test(start)) return start;
+  const client = clientOf(flags);
+  const now = await answerOf(call(client, producersRoute, {}));
+  const { proposals = [] } = (await proposalsAt(client)) ?? {};
+  const named = [
+    ...[now, now.waiting, now.change].map((each) => each?.terms?.code),
+    ...proposals.flatMap(({ difference: { code } }) => [code?.from, code?.to]),
+  ];
+  const [code, other] = new Set(named.filter((each) => each?.startsWith(start)));
+  if (typeof code === "string" && other === undefined) return code;
+  const what = other === undefined ? "no code that is in force or proposed" : "more than one file";
+  throw new CliError(EXIT.no, `${what} has a hash that begins with ${start}; give all 64 digits`);
 }
 
 /** Fetches a file from a node, and checks its hash. Throws CliError. */

@@ -3,14 +3,14 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { loadConfig } from "../../directory/config.ts";
-import { checkFree, checkPrepared, createNodeDirectory, NODE_FILES } from "../../directory/directory.ts";
+import { checkFree, checkPrepared, createNodeDirectory, packedOf, NODE_FILES } from "../../directory/directory.ts";
 import type { GenesisFile, GenesisProducer } from "../../directory/genesisFile.ts";
 import { generateNodeKey, readNodeKey } from "../../directory/keys.ts";
 import { memberFileName, readUnusedKey, type UnusedKey } from "../../directory/memberDirectory.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { firstStateOf, isRecordLost, LOST_RECORD, nameOf, readGenesis, settingsOfFlags } from "../setup/init.ts";
-import { chosenApplication } from "../setup/project.ts";
+import { applicationToJoin } from "../setup/project.ts";
 import { print, printError, printResult } from "../terminal.ts";
 import { FINGERPRINT_DIGITS, fingerprintOf, genesisFacts, genesisText } from "./genesisSummary.ts";
 
@@ -56,7 +56,9 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
   const config = savedConfig(dir);
   const name = flags.name ?? config?.name ?? own?.name ?? nameOf(dir);
   const keepsModule = flags.application === undefined && config?.applicationModule !== undefined;
-  const settings = settingsOfFlags(dir, name, flags, keepsModule ? undefined : chosenApplication(flags.application));
+  const chosen = keepsModule ? undefined : applicationToJoin(flags.application, genesis);
+  const settings = settingsOfFlags(dir, name, flags, chosen);
+  if (chosen?.packed !== undefined) orThrow(packedOf(dir, chosen.module, genesis), EXIT.usage);
   const firstState = firstStateOf(genesisFile, genesis);
   const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...genesisFacts(genesis) };
   const summary = `${genesisText(genesis, key.publicKey)}\n`;

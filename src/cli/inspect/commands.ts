@@ -21,7 +21,10 @@ export function addCommands(program: Command, runs: Runs): void {
       .argument("<where>", "a node's directory or URL")
       .option("--out <file>", "write the output to this new file (default: standard output)")
       .option("--genesis <file>", "the genesis to trust: a node of another chain is refused")
-      .option("--application <module>", "file or package of the application (default: from the node's settings)")
+      .option(
+        "--application <module>",
+        "file or package that executes all blocks, or a node's directory or a backup with the chain's code (default: the node's)",
+      )
       .option("--token <token>", "bearer token of the node at a URL (default: CAIRN_TOKEN)")
       .option("--json", "print JSON")
       .addHelpText(...examples(...lines.map((line) => `cairn inspect ${line}`)));

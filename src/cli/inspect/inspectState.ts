@@ -12,7 +12,7 @@ import { jsonFormOf } from "../../application/loading/applicationByName.ts";
 import { parseJson } from "../../application/parseJson.ts";
 import { ClientError } from "../../client/errors.ts";
 import { type KeyRange, rangeOf, rangeOfEntry } from "../../client/light/state.ts";
-import { findApplication } from "../../directory/findApplication.ts";
+import { findGivenApplication } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE, firstStateBeside } from "../../directory/firstStateFile.ts";
 import { parseGenesis, toGenesis } from "../../directory/genesisFile.ts";
 import { transactionContentJson } from "../../http/json/blockJson.ts";
@@ -123,7 +123,7 @@ async function changesOf(
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
   const { name } = genesis.value.application;
   const { directory } = source;
-  const application = directory ? ok(directory.application) : findApplication(name, flags.application, process.cwd());
+  const application = directory ? ok(directory.application) : findGivenApplication(name, flags.application);
   if (!application.ok && flags.application !== undefined) throw new CliError(EXIT.unreachable, application.error);
   if (!application.ok)
     return err("the application's code is needed: name it with --application, or inspect a node's directory");

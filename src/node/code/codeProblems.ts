@@ -1,5 +1,5 @@
 /** Problems with the application's code: the chain names code that this node lacks, or producers run different code. */
-import { installAdvice } from "../../directory/installedCode.ts";
+import { installAdvice } from "../../directory/codeFiles.ts";
 
 interface Code {
   readonly version: number;

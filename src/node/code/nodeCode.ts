@@ -5,8 +5,16 @@ import type { Genesis } from "../../../chain/genesis.ts";
 import type { Configuration } from "../../../chain/producers/configuration.ts";
 import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
 import { decodePacked, type Packed } from "../../application/loading/packedFile.ts";
-import { codesIn, findCode, removeCode, writeCode } from "../../directory/codeFiles.ts";
-import { installAdvice, type InstalledCode } from "../../directory/installedCode.ts";
+import {
+  codesIn,
+  findCode,
+  installAdvice,
+  namedIn,
+  removeCode,
+  writeCode,
+  writeNamed,
+} from "../../directory/codeFiles.ts";
+import type { InstalledCode } from "../../directory/installedCode.ts";
 import { messageOf } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";
 import type { Halt } from "../../../consensus/reasons.ts";
@@ -20,6 +28,8 @@ export interface CodeHost {
   sets(): ProducerSets;
   /** Configurations of the irreversible chain. */
   earlier(): readonly Configuration[];
+  /** Hashes of the code that so many producers say they run that one of them is honest. */
+  reported(): readonly string[];
   /** Opens the node again within the process. */
   startAgain(): void;
 }
@@ -40,6 +50,8 @@ export class NodeCode implements CodeStore {
   readonly #host: CodeHost;
   /** Hash of the code for lack of which the node has halted. */
   #awaited: string | undefined;
+  /** True if the node has halted because no file at all could execute the next block. */
+  #awaitsAnyFile = false;
   /** Hashes of received files, and of those that proved not to be packed applications. */
   #received: Set<string>;
   #earlier: { readonly sets: ProducerSets; readonly codes: readonly (string | undefined)[] } | undefined;
@@ -56,8 +68,9 @@ export class NodeCode implements CodeStore {
   /** Lets the chain choose among the installed files. To be called when the host has producer sets. */
   begin(): void {
     const installed = this.#installed;
-    if (installed !== undefined)
-      installed.current = () => applicationUnder(installed.application, this.#host.sets(), this.#genesis);
+    if (installed === undefined) return;
+    installed.current = () => applicationUnder(installed.application, this.#host.sets(), this.#genesis);
+    this.refresh();
   }
 
   /** Hash of the code that the chain names for the next block. */
@@ -86,20 +99,42 @@ export class NodeCode implements CodeStore {
     return this.#installed?.file(code) ?? findCode(this.#options.dir, code);
   }
 
-  /** Looks for files that the operator has installed. */
+  /** Looks for files that the operator has installed, and notes those that the chain names. */
   refresh(): void {
     try {
       this.#installed?.refresh();
+      if (this.#noteNamed()) this.#installed?.refresh();
     } catch (error) {
       this.#options.log.write("warn", "application", `the installed code cannot be read: ${messageOf(error)}`);
     }
+  }
+
+  /** Writes down the installed files that the chain names, because no others may stand in. @returns whether that is news */
+  #noteNamed(): boolean {
+    const codes = this.#installed?.codes ?? [];
+    if (codes.length === 0) return false;
+    const { dir } = this.#options;
+    const [known, reported] = [namedIn(dir), this.#host.reported()];
+    const named = codes.filter((code) => this.wasNamed(code) || reported.includes(code));
+    const added = named.filter((code) => known?.includes(code) !== true);
+    if (added.length === 0 && (known !== undefined || !this.#beganUnpacked)) return false;
+    writeNamed(dir, [...(known ?? []), ...added]);
+    return true;
+  }
+
+  /** Whether the chain's first blocks run with unpacked code here. */
+  get #beganUnpacked(): boolean {
+    const { terms, versions } = this.#genesis;
+    const first = this.#installed?.withCode(terms?.code, versions.application);
+    return first?.ok === true && !this.isInstalled(first.value.code ?? "");
   }
 
   /** To be called every second. */
   tick(): void {
     if (this.#installed === undefined) return;
     this.refresh();
-    if (this.#awaited === undefined || !this.isInstalled(this.#awaited)) return;
+    if (this.#awaited === undefined) return;
+    if (!this.isInstalled(this.#awaited) && !(this.#awaitsAnyFile && this.#installed.current().ok)) return;
     this.#options.log.write("info", "application", "continues with the installed code", { code: this.#awaited });
     this.#awaited = undefined;
     this.#host.startAgain();
@@ -108,9 +143,11 @@ export class NodeCode implements CodeStore {
   /** Takes note of a halt. @returns the words for the log if the node goes on once its operator installs code */
   halted(reason: Halt): string | undefined {
     const code = this.inForce;
-    const isAwaited = reason.code === "CODE_MISSING" && code !== undefined && reason.hash === code;
-    if (!isAwaited || this.isInstalled(code)) return undefined;
+    // A later file that stands in may give another result for an old block.
+    const isAwaited = reason.code === "CODE_MISSING" ? reason.hash === code : reason.code === "EXECUTION_DIFFERS";
+    if (!isAwaited || code === undefined || this.isInstalled(code)) return undefined;
     this.#awaited = code;
+    this.#awaitsAnyFile = this.#installed?.current().ok === false;
     const advice = installAdvice(this.#options.dir, code);
     return (
       `HALTED until the application code that the chain names is installed. ${advice}. The node then continues ` +

@@ -55,8 +55,8 @@ function project(files: Readonly<Record<string, string>>, lineEnd = "\n"): strin
 }
 const FLAT = { ...SOURCES, ...common("node_modules/common"), ...spinner("node_modules/spinner") };
 
-async function pack(root: string): Promise<{ code: string; packages: string[] }> {
-  const { out, err } = await answerOf(["pack", "--json"], root);
+async function pack(root: string, environment = {}): Promise<{ code: string; packages: string[] }> {
+  const { out, err } = await answerOf(["pack", "--json"], root, environment);
   expect(err).toBe("");
   return JSON.parse(out) as never;
 }
@@ -82,6 +82,28 @@ test("hash and digest depend on the code, and not on folder, line endings or the
     expect(other?.code).toBe(flat?.code);
     expect(changed?.code).not.toBe(flat?.code);
   }
+});
+
+test("the hash does not depend on NODE_ENV, by which a package may choose its exports", async () => {
+  const index = "node_modules/common/index.js";
+  const files = {
+    ...FLAT,
+    [index]: `${FLAT[index]}if (process.env.NODE_ENV !== "production") exports.debug = true;\n`,
+  };
+  const codes = [];
+  for (const NODE_ENV of ["production", "development"]) codes.push((await pack(project(files), { NODE_ENV })).code);
+  expect(codes[0]).toBe(codes[1]);
+});
+
+test("pack warns of a file outside the project, which runs without the sandbox", async () => {
+  const inside = Object.entries(FLAT).map(([path, text]) => [path.startsWith("node_") ? path : `ledger/${path}`, text]);
+  const root = project({
+    ...Object.fromEntries(inside),
+    "ledger/src/count.ts": 'export { count } from "../../stamp.mjs";\n',
+    "stamp.mjs": "export const count = () => Date.now();\n",
+  });
+  const { status, err } = await answerOf(["pack"], join(root, "ledger"));
+  expect([status, err]).toEqual([0, expect.stringContaining("../stamp.mjs lies outside the project")]);
 });
 
 test("the packed file needs no packages, and runs out of steps exactly where the unpacked application does", async () => {

@@ -2,13 +2,11 @@
 import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { expect, onTestFinished, test, vi } from "vitest";
-import { CairnClient } from "../../../src/client/index.ts";
+import { expect, test, vi } from "vitest";
 import { codesIn } from "../../../src/directory/codeFiles.ts";
-import { readNodeDirectory } from "../../../src/directory/directory.ts";
-import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { start } from "./startedNode.ts";
 
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
 const HEAD = `import { application, collection } from "cairn-ledger/application";
@@ -25,17 +23,6 @@ const SOURCES = {
       .operation("tag", any, (id, { tags }) => tags.set(id, true));`,
 };
 
-async function start(dir: string) {
-  const read = readNodeDirectory(dir, {});
-  if (!read.ok) throw new Error(read.error.messages.join());
-  const { config } = read.value;
-  const node = await startNode({ ...read.value, log: SILENT, onFatal: (error) => expect.unreachable(error.message) });
-  const http = await startHttp(node.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
-  let stopped: Promise<void> | undefined;
-  const stop = () => (stopped ??= http.close().then(() => node.stop()));
-  onTestFinished(stop);
-  return { api: node.api, url: http.url, client: new CairnClient(http.url), stop };
-}
 type Started = Awaited<ReturnType<typeof start>>;
 
 const until = (isSo: () => boolean) => vi.waitUntil(isSo, 60_000);

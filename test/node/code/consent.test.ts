@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import type { Result } from "../../../base/result.ts";
 import { decodePacked, type Packed } from "../../../src/application/loading/packedFile.ts";
 import { wordsFor } from "../../../src/cli/producers/concernWords.ts";
-import { codeFile, removeCode, writeCode } from "../../../src/directory/codeFiles.ts";
+import { codeFile, codesIn, removeCode, writeCode } from "../../../src/directory/codeFiles.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { installedCodeOf } from "../../../src/directory/findApplication.ts";
 import { codeConcerns } from "../../../src/governance/code.ts";
@@ -83,6 +83,41 @@ test("a producer does not vote with later code, and goes on when the named code 
   expect(api.tryUpgrade(undefined, OTHER.code)).toMatchObject({
     because: expect.stringContaining("has not installed"),
   });
+});
+
+test("once the chain has named an installed file, a file that it has not named stands in for no other", async () => {
+  const { dir } = await founded();
+  const draft = packedToy(3, 0, 'throw new Error("it was evaluated");');
+  writeCode(dir, "installed", draft);
+  await start(dir);
+  const installed = installedCodeOf("toy", undefined, dir);
+  expect(errorOf(installed.withCode(SECOND.code, 2))).toContain(`cairn code install ${dir} ${SECOND.code}`);
+  expect(installed.newest()).toMatchObject({ value: { code: FIRST.code } });
+});
+
+test.for<[string, (text: string) => string | Buffer]>([
+  ["CRLF", (text) => text.replaceAll("\n", "\r\n")],
+  ["a byte order mark", (text) => `\ufeff${text}`],
+  ["UTF-16", (text) => Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le")],
+  ["one more line end", (text) => `${text}\n`],
+  ["no last line end", (text) => text.slice(0, -1)],
+])("join accepts the named file with %s, and refuses another such file without evaluating it", async ([, saved]) => {
+  const { root, cairn } = await founded();
+  for (const [name, { bytes }] of Object.entries({ FIRST, OTHER }))
+    writeFileSync(join(root, name), saved(Buffer.from(bytes).toString()));
+  for (const flags of ["", " --dry-run"]) {
+    const refused = await cairn(`join b a/genesis.json --application ./OTHER${flags}`);
+    expect(refused).toMatchObject({ status: 2, err: expect.stringContaining(`the genesis names (${FIRST.code})`) });
+  }
+  expect(await cairn("join b a/genesis.json --application ./FIRST")).toMatchObject({ status: 0 });
+  expect(codesIn(join(root, "b"), "installed")).toEqual([FIRST.code]);
+});
+
+test("join and init load no unpacked code for a genesis that names a packed file", async () => {
+  const { root, cairn } = await founded();
+  writeFileSync(join(root, "toy.mjs"), `// sent by a member\n${Buffer.from(OTHER.bytes).toString()}`);
+  for (const command of ["join b a/genesis.json", "init b --genesis a/genesis.json"])
+    expect((await cairn(`${command} --application ./toy.mjs`)).err).toContain("is not the packed file");
 });
 
 test("a running node forgets code whose consent was taken back, also beside a packed file in its settings", () => {

@@ -1,0 +1,66 @@
+/** The places from which a node or a command takes packed applications, and which of them it trusts how far. */
+import { existsSync, readdirSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { err, ok, type Result } from "../../base/result.ts";
+import { isPackedFile, type Packed, PACKED_SUFFIX, readPacked } from "../application/loading/packedFile.ts";
+import { codesIn, installAdvice, namedIn, readCode } from "./codeFiles.ts";
+
+/** Packed files, each of which may run for the blocks for which the chain names it. */
+export interface Shelf {
+  /** Their hashes, the oldest file first. */
+  codes(): readonly string[];
+  read(code: string): Result<Packed, string>;
+  /** Whether a file may run in the place of a missing earlier one. A file contains all earlier versions. */
+  mayStandIn(code: string): boolean;
+  /** Tells the user how to supply a missing file. */
+  advice(code: string): string;
+}
+
+/**
+ * The files that the operator has given a node: those in `code/`, and a packed file in the setting `application.module`. A node
+ * that joins after upgrades cannot know yet that its chain names its file, so any file may stand in at first. From then on only
+ * named ones do, because the proposal of another one may have been withdrawn.
+ */
+export function shelfOfNode(dir: string, module: string | undefined): Shelf {
+  const file = module === undefined ? undefined : resolve(dir, module);
+  const read = file !== undefined && isPackedFile(file) ? readPacked(file) : undefined;
+  const ofSetting = read?.ok === true ? read.value : undefined;
+  let named: readonly string[] | undefined;
+  return {
+    codes() {
+      named = namedIn(dir);
+      return [...(ofSetting ? [ofSetting.code] : []), ...codesIn(dir, "installed")];
+    },
+    read: (code) => (ofSetting?.code === code ? ok(ofSetting) : readCode(dir, "installed", code)),
+    mayStandIn: (code) => code === ofSetting?.code || (named?.includes(code) ?? true),
+    advice: (code) => installAdvice(dir, code),
+  };
+}
+
+/** A packed file and its path. */
+export interface PackedAt {
+  readonly path: string;
+  readonly packed: Packed;
+}
+
+/** The intact packed files in some folders. */
+export function packedIn(folders: readonly string[]): PackedAt[] {
+  const paths = folders.flatMap((folder) =>
+    existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [],
+  );
+  return paths.flatMap((path) => {
+    const read = path.endsWith(PACKED_SUFFIX) ? readPacked(path) : undefined;
+    return read?.ok === true ? { path, packed: read.value } : [];
+  });
+}
+
+/** Files for a command. Only the one that the user has named may stand in for others. */
+export function shelfOfFiles(files: readonly Packed[], given: Packed | undefined, advice: Shelf["advice"]): Shelf {
+  const byCode = new Map([...files, ...(given ? [given] : [])].map((packed) => [packed.code, ok(packed)]));
+  return {
+    codes: () => [...byCode.keys()],
+    read: (code) => byCode.get(code) ?? err(`there is no file with the hash ${code}`),
+    mayStandIn: (code) => code === given?.code,
+    advice,
+  };
+}

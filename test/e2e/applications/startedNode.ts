@@ -1,0 +1,17 @@
+/** Starts the node of a directory in this process, with its HTTP server, until the test ends. */
+import { expect, onTestFinished } from "vitest";
+import { CairnClient } from "../../../src/client/index.ts";
+import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { SILENT, startHttp, startNode } from "../../../src/index.ts";
+
+export async function start(dir: string) {
+  const read = readNodeDirectory(dir, {});
+  if (!read.ok) throw new Error(read.error.messages.join());
+  const { config } = read.value;
+  const node = await startNode({ ...read.value, log: SILENT, onFatal: (error) => expect.unreachable(error.message) });
+  const http = await startHttp(node.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
+  let stopped: Promise<void> | undefined;
+  const stop = () => (stopped ??= http.close().then(() => node.stop()));
+  onTestFinished(stop);
+  return { api: node.api, url: http.url, client: new CairnClient(http.url), stop };
+}
