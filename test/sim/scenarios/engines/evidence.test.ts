@@ -99,7 +99,7 @@ describe("true evidence", () => {
   it("A peer that sends it again and again loses its link, and harms no other node", () => {
     const { cluster, teller } = scene();
     const known = piece(cluster);
-    for (let told = 0; told < MOST && tell(teller, known); told++) if (told % 100 === 0) cluster.advance(1);
+    for (let told = 0; told < MOST && tell(teller, known); told++) if (told % 50 === 0) cluster.advance(1);
     expect(teller.closed).toMatchObject([{ by: 0, reason: "misbehaviour" }]);
     assertAttackerPays(teller.takeCost(), { signatures: 2 });
     cluster.commit(0, 3);
@@ -141,7 +141,7 @@ describe("false evidence", () => {
     expect(teller.closed).toEqual([]);
     expect(HONEST.map((index) => namedAt(cluster, index))).toEqual([[], [], []]);
     expect(teller.takeCost()).toMatchObject({ signatureChecks: 0, bytesPersisted: 0 });
-    for (let told = 0; told < MOST && tell(teller, evidence); told++) if (told % 100 === 0) cluster.advance(1);
+    for (let told = 0; told < MOST && tell(teller, evidence); told++) if (told % 50 === 0) cluster.advance(1);
     expect(teller.closed).toMatchObject([{ by: 0, reason: "misbehaviour" }]);
     cluster.commit(0, 3);
   });
