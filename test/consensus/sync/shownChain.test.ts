@@ -4,13 +4,15 @@ import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { conflictOf, type SetEnd, type ShownChain } from "../../../consensus/sync/shownChain.ts";
 import { KEYS } from "../../fixtures/naiveChain.ts";
 
+const FIRST = makeConfiguration(KEYS.slice(0, 3));
 const SECOND = makeConfiguration(KEYS.slice(1, 4));
 const THIRD = makeConfiguration(KEYS.slice(2, 5));
 const FALSE = makeConfiguration(KEYS.slice(0, 1));
 
-const end = (height: number, next = SECOND, { isJoint = false, id = `${height}` } = {}): SetEnd => ({
+const end = (height: number, next = SECOND, { isJoint = false, id = `${height}`, of = FIRST } = {}): SetEnd => ({
   height,
   id,
+  of: of.hash,
   next,
   isJoint,
   signers: [],
@@ -53,4 +55,20 @@ it("Two different changes signed by one set are a conflict, regardless of their 
   expect(found(chain(129, end(10)), chain(500, end(17, FALSE)))).toBe("changes");
   expect(found(chain(129, end(10)), chain(500, end(5, FALSE)))).toBe("changes");
   expect(found(chain(129, end(10), end(40, THIRD)), chain(500, end(10), end(41, FALSE)))).toBe("changes");
+});
+
+it("A proof may omit the change that is under way at the node that asks", () => {
+  const later = end(42, THIRD, { of: SECOND });
+  expect(found(chain(39, end(39)), chain(42, later))).toBe("fits");
+  expect(found(chain(50, end(39), end(41, FALSE, { of: SECOND })), chain(42, later))).toBe("changes");
+  expect(found(chain(50, end(39)), chain(42, later))).toBe("first");
+});
+
+it("A proof may omit changes that lead back to the same set, and the ends after them are still compared", () => {
+  const loop = [end(10), end(20, FIRST, { of: SECOND }), end(30, THIRD)];
+  expect(found(chain(90, ...loop), chain(90, end(30, THIRD)))).toBe("fits");
+  expect(found(chain(90, ...loop), chain(90, end(31, FALSE)))).toBe("changes");
+  expect(found(chain(90, ...loop), chain(90, end(15, THIRD)))).toBe("changes");
+  const after = (next) => end(40, next, { of: THIRD });
+  expect(found(chain(90, ...loop, after(SECOND)), chain(90, end(30, THIRD), after(FALSE)))).toBe("changes");
 });

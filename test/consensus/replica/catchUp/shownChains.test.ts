@@ -215,3 +215,22 @@ it("A chain in which the first producers end later is forgotten once this node h
   chains.producersChanged({ height: 8, setsAfter: { current: SECOND } });
   expect(chains.highest).toBe(0);
 });
+
+it.each([
+  ["halts", [], 1],
+  ["does not halt if a third neighbour shows that the set came back between them", ["honest"], 0],
+])("Two neighbours show different ends of one set: the node %s", (_, honest, halts) => {
+  const [first, third] = [makeConfiguration(KEYS.slice(0, 3)), makeConfiguration(KEYS.slice(2, 5))];
+  const [away, back, last] = chainOf(0, 10, 20, 30).ends;
+  const ends = [
+    { ...away, of: first.hash },
+    { ...back, of: SECOND.hash, next: first },
+    { ...last, of: first.hash, next: third },
+  ];
+  const bench = new Bench("short", "omitting", ...honest);
+  bench.chains.received("short", { ...chainOf(15), ends: ends.slice(0, 1) });
+  bench.chains.received("omitting", { ...chainOf(900), ends: ends.slice(2) });
+  for (const peer of honest) bench.chains.received(peer, { ...chainOf(900), ends });
+  bench.pass(CHAINS_HEARD_MS);
+  expect(bench.halted).toHaveLength(halts);
+});
