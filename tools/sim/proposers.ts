@@ -157,7 +157,7 @@ export class Proposers {
   /** Hands a node the last approval about when the proposal expires, so that a block may come too late for it. */
   #approveAtExpiry(pending: Pending, node: SimulatedNode): void {
     const { queue, faults } = this.#simulation;
-    for (let left = pending.left.length; left > 1; left--) this.#publishNext(pending, [node]);
+    for (let left = pending.left.length; left > 1; left--) this.#publishNext(pending, this.#awake([node]));
     const afterMs = BRIEF_MS + this.#dice.between(...AROUND_EXPIRY_MS);
     queue.schedule(queue.now + 1_000 * afterMs, () => faults.isOver || this.#publishNext(pending, this.#awake([node])));
   }
