@@ -18,6 +18,9 @@ import { encodeTransactionForward } from "../../messages.ts";
 import type { Sync } from "../../sync/sync.ts";
 import type { Core } from "../core.ts";
 
+/** Size above which a reminder is not repeated before the next one for overdue transactions. */
+const LARGE_BYTES = FORWARD_BYTES / 16;
+
 export class Reminders {
   readonly #core: Core;
   readonly #transport: Transport;
@@ -29,6 +32,7 @@ export class Reminders {
   /** Times of the next reminder for that silence, and of the next one for overdue transactions, ms. */
   #silenceAt = Number.POSITIVE_INFINITY;
   #overdueAt = Number.POSITIVE_INFINITY;
+  #wasLarge = false;
 
   constructor(core: Core, transport: Transport, sync: Sync, engine: () => Engine) {
     this.#core = core;
@@ -48,6 +52,7 @@ export class Reminders {
     const networkMs = this.#engine().bft?.networkMs;
     if (networkMs === undefined || !mempool.hasWork(head.block.header.time)) {
       this.#silentSince = undefined;
+      this.#wasLarge = false;
       this.#silenceAt = this.#overdueAt = Number.POSITIVE_INFINITY;
       return;
     }
@@ -65,7 +70,7 @@ export class Reminders {
     // The pauses double, until the reminders for overdue transactions take over.
     const silentMs = now - this.#silentSince;
     if (isSilent) this.#silenceAt = 2 * silentMs < networkMs ? now + silentMs : Number.POSITIVE_INFINITY;
-    this.#remind(isSilent ? now : now - networkMs, isOverdue);
+    if (isOverdue || !this.#wasLarge) this.#remind(isSilent ? now : now - networkMs, isOverdue);
   }
 
   /** Sends transactions that had arrived by a certain time, ms. */
@@ -77,6 +82,7 @@ export class Reminders {
     const due = (isOwn: boolean): Batch | undefined =>
       batchOf(mempool.work(ledger.head.block.header.time, isOwn), arrivedBy, isBatch ? FORWARD_BYTES : 0);
     const [own, relayed] = [due(true), due(false)];
+    this.#wasLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BYTES;
     for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
       if (batch === undefined) continue;
       const { payload } = batch;

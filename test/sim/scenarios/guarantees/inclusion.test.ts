@@ -76,24 +76,30 @@ describe("inclusion under BFT", () => {
     expect(cluster.head(next).view).toBe(top.view + 1);
   });
 
-  it("A follower that sees no block sends its waiting transactions once in the first second, and then one at a time", () => {
-    const cluster = openBftCluster(4, { followers: 1, rules: RULES_VERSION });
-    const { workload } = cluster.simulation;
-    const follower = cluster.node(4);
-    cluster.commit(4);
-    cluster.settle();
-    let sentBytes = 0;
-    cluster.intercept(4, (lane, parts) => {
-      if (lane !== "bulk") return [parts];
-      for (const { length } of parts) sentBytes += length;
-      return [];
-    });
-    const waiting = Array.from({ length: 200 }, () => workload.ofSize(follower, 1_000));
-    workload.submit(follower, waiting);
-    cluster.advance(900);
-    expect(sentBytes).toBeGreaterThan(200_000);
-    expect(sentBytes).toBeLessThan(250_000);
-  });
+  it.each([
+    [200, 1_000, 250_000],
+    [1, 200_000, 1_100_000],
+  ])(
+    "A follower with %i waiting transactions of %i bytes sends less than %i bytes in a second without blocks",
+    (count, bytes, most) => {
+      const cluster = openBftCluster(4, { followers: 1, rules: RULES_VERSION, limits: HARD_LIMITS });
+      const { workload } = cluster.simulation;
+      const follower = cluster.node(4);
+      cluster.commit(4);
+      cluster.settle();
+      let sentBytes = 0;
+      cluster.intercept(4, (lane, parts) => {
+        if (lane !== "bulk") return [parts];
+        for (const { length } of parts) sentBytes += length;
+        return [];
+      });
+      const waiting = Array.from({ length: count }, () => workload.ofSize(follower, bytes));
+      workload.submit(follower, waiting);
+      cluster.advance(900);
+      expect(sentBytes).toBeGreaterThan(200_000);
+      expect(sentBytes).toBeLessThan(most);
+    },
+  );
 
   it.each([300_000, HARD_LIMITS.transactionBytes])(
     "A write of %i bytes commits after the leader of a quiet chain has died, and a small one after it",
