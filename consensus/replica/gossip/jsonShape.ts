@@ -20,10 +20,10 @@ export function integer(min = Number.MIN_SAFE_INTEGER): Shape<number> {
   return { read: (value) => (Number.isSafeInteger(value) && (value as number) >= min ? (value as number) : undefined) };
 }
 
+/** @param maxLength in code points */
 export function text(maxLength: number, isValid: (text: string) => boolean = () => true): Shape<string> {
-  return {
-    read: (value) => (typeof value === "string" && value.length <= maxLength && isValid(value) ? value : undefined),
-  };
+  const fits = (value: string): boolean => value.length <= maxLength || Array.from(value).length <= maxLength;
+  return { read: (value) => (typeof value === "string" && fits(value) && isValid(value) ? value : undefined) };
 }
 
 export function list<T>(element: Shape<T>, maxCount: number): Shape<readonly T[]> {

@@ -36,6 +36,8 @@ const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
 
 /** Maximum size of a frame with a report. */
 const REPORT_BYTES = 4 * 1024;
+/** Maximum size of a frame with a position. */
+export const POSITION_BYTES = 256;
 /** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
 export const PROPOSAL_MAX_CHARACTERS = 100_000;
 /** Second byte of the frames about code. */
@@ -131,5 +133,5 @@ function decodeCode(bytes: Uint8Array): GossipMessage | undefined {
 function decodeProposals(bytes: Uint8Array): GossipMessage | undefined {
   const { position, signed } = readJson(proposalsShape, bytes) ?? {};
   if (position === undefined) return signed && { kind: "proposal", signed };
-  return signed === undefined ? { kind: "position", position } : undefined;
+  return signed === undefined && bytes.length < POSITION_BYTES ? { kind: "position", position } : undefined;
 }

@@ -131,6 +131,11 @@ export class OpenProposals {
     this.#exchange.positionTold(from, position);
   }
 
+  /** Whether a proposal of this neighbour is worth decoding at this moment. */
+  reads(from: PeerKey): boolean {
+    return this.#exchange.reads(from);
+  }
+
   /** Takes a proposal of a neighbour. @param bytes size of its frame */
   receive(from: PeerKey, signed: SignedProposal, bytes: number): void {
     const before = this.#board;

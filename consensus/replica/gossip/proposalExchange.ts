@@ -24,6 +24,8 @@ interface Neighbour {
   readonly has: Map<string, number>;
   /** Proposers whose proposals were sent on this link, the one that has waited longest first. */
   readonly served: Set<PeerKey>;
+  /** Ids of the proposals that were sent on this link, in the same order. */
+  readonly sent: Set<string>;
   sentBytes: number;
   readBytes: number;
   repeatAt: number;
@@ -46,7 +48,14 @@ export class ProposalExchange {
 
   peerUp(peer: PeerKey): void {
     const repeats = { repeatAt: this.#host.now() + REPEAT_MS, repeatMs: REPEAT_MS };
-    this.#neighbours.set(peer, { has: new Map(), served: new Set(), sentBytes: 0, readBytes: 0, ...repeats });
+    this.#neighbours.set(peer, {
+      has: new Map(),
+      served: new Set(),
+      sent: new Set(),
+      sentBytes: 0,
+      readBytes: 0,
+      ...repeats,
+    });
   }
 
   peerDown(peer: PeerKey): void {
@@ -88,18 +97,20 @@ export class ProposalExchange {
   }
 
   /**
-   * Proposers take turns, each with its newest proposal. Otherwise a Byzantine producer could use up the bytes of every
+   * Proposers take turns, and so do the proposals of each, the newest first. Otherwise a Byzantine producer could use up the bytes of every
    * tick with large proposals, and no other proposal would cross the link.
    */
   #sendLacking(key: PeerKey, neighbour: Neighbour, current: Board): void {
-    const { has, served } = neighbour;
-    for (const id of has.keys()) if (!current.some((held) => held.id === id)) has.delete(id);
+    const { has, served, sent } = neighbour;
+    for (const ids of [has, sent])
+      for (const id of ids.keys()) if (!current.some((held) => held.id === id)) ids.delete(id);
     for (const proposer of served)
       if (!current.some(({ signed }) => signed.proposer === proposer)) served.delete(proposer);
     while (neighbour.sentBytes < BYTES_PER_TICK) {
       const lacking = current.filter(({ id, signed }) => has.get(id) !== signatureCount(signed));
-      const order = [...served];
-      const turnOf = ({ signed }: Held): number => order.indexOf(signed.proposer);
+      const [proposers, ids] = [[...served], [...sent]];
+      const turnOf = ({ id, signed }: Held): number =>
+        proposers.indexOf(signed.proposer) * (ids.length + 1) + ids.indexOf(id);
       const next = lacking.toSorted((one, other) => turnOf(other) - turnOf(one)).at(-1);
       if (next === undefined) return;
       const { id, signed } = next;
@@ -108,6 +119,8 @@ export class ProposalExchange {
       has.set(id, signatureCount(signed));
       served.delete(signed.proposer);
       served.add(signed.proposer);
+      sent.delete(id);
+      sent.add(id);
       this.#host.send(key, encoded);
     }
   }
@@ -119,6 +132,15 @@ export class ProposalExchange {
     neighbour.has.clear();
   }
 
+  /** Whether a proposal of this neighbour is read at this moment. If its bytes are used up, it is asked again later. */
+  reads(from: PeerKey): boolean {
+    const neighbour = this.#neighbours.get(from);
+    if (neighbour === undefined || neighbour.isMuted === true) return false;
+    const hasRoom = neighbour.readBytes < READ_BYTES_PER_TICK;
+    neighbour.hasLost ||= !hasRoom;
+    return hasRoom;
+  }
+
   /**
    * Reads a proposal of a neighbour.
    * @param bytes size of its frame
@@ -126,11 +148,7 @@ export class ProposalExchange {
    */
   receive(from: PeerKey, signed: SignedProposal, bytes: number, take: () => Held | "forged" | undefined): void {
     const neighbour = this.#neighbours.get(from);
-    if (neighbour === undefined || neighbour.isMuted === true) return;
-    if (neighbour.readBytes >= READ_BYTES_PER_TICK) {
-      neighbour.hasLost = true;
-      return;
-    }
+    if (neighbour === undefined || !this.reads(from)) return;
     neighbour.readBytes += bytes;
     const held = take();
     if (held === "forged") neighbour.isMuted = true;

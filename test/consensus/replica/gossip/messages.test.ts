@@ -80,3 +80,14 @@ describe("JSON in gossip", () => {
     expect(readJson(reportShape, utf8(JSON.stringify(later)))).toEqual(report);
   });
 });
+
+test("Texts in a report are measured in code points, as release 0.3.0 measures them", () => {
+  const named = (name) =>
+    readJson(reportShape, utf8(JSON.stringify({ at: 1, name, version: "1", height: 0, problems: [] })));
+  expect([64, 65].map((count) => named("🙂".repeat(count)) !== undefined)).toEqual([true, false]);
+});
+
+test("A position with padding does not decode, because no budget covers it", () => {
+  const padded = concatBytes(Uint8Array.of(0xf0), utf8(`{"position":"${"x".repeat(1_000)}","position":"p"}`));
+  expect(decodeGossip("proposals/1", padded)).toBeUndefined();
+});
