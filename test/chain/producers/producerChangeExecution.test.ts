@@ -335,7 +335,7 @@ describe("versions that producers decide on", () => {
     settle(old);
     expect([old.head.height, old.lackingAbove(old.head)]).toEqual([
       2,
-      "this node lacks version 2 of the application, which is in force: install a newer release of the application",
+      { code: "VERSION_MISSING", of: "application", version: 2 },
     ]);
   });
 });
