@@ -7,7 +7,6 @@ import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../application/loading/applicationByName.ts";
-import { codesIn } from "./codeFiles.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
 import { loadApplication } from "../application/loading/loadApplication.ts";
 import { InstalledCode, facadeOf } from "./installedCode.ts";
@@ -44,17 +43,16 @@ export function findApplicationOf(name: string, dir: string): Result<Application
   return installed.codes.length === 0 ? findApplication(name, module, dir) : facadeOf(installed);
 }
 
-/** Whether a path leads to the directory of a node, or to a backup with packed files. */
-export function holdsCode(path: string): boolean {
-  return existsSync(join(path, CONFIG_FILE)) || codesIn(path, "installed").length > 0;
+export function isNodeDirectory(path: string): boolean {
+  return existsSync(join(path, CONFIG_FILE));
 }
 
 /**
  * Finds the application that a user has named for a command. A file or a package executes all blocks, so that it can be tried
- * on them. A node's directory or a backup executes each block with the file that the chain names for it.
+ * on them. A node's directory executes each block with the file that the chain names for it.
  */
 export function findGivenApplication(name: string, given: string | undefined): Result<Application, string> {
-  return given !== undefined && holdsCode(given)
+  return given !== undefined && isNodeDirectory(given)
     ? findApplicationOf(name, given)
     : findApplication(name, given, process.cwd());
 }

@@ -32,7 +32,7 @@ export function shelfOfNode(dir: string, module: string | undefined): Shelf {
       return [...(ofSetting ? [ofSetting.code] : []), ...codesIn(dir, "installed")];
     },
     read: (code) => (ofSetting?.code === code ? ok(ofSetting) : readCode(dir, "installed", code)),
-    mayStandIn: (code) => code === ofSetting?.code || (named?.includes(code) ?? true),
+    mayStandIn: (code) => named?.includes(code) ?? true,
     advice: (code) => installAdvice(dir, code),
   };
 }

@@ -116,6 +116,15 @@ export class Gossip {
     this.#features.delete(peer);
   }
 
+  /** Hashes of the code that more than a third of the producers say they run. One of them is honest, so the chain names it. */
+  get reportedCode(): string[] {
+    const { members } = this.#core.ledger.head.setsAfter;
+    const codes = this.reports.current.flatMap(
+      ([key, { application }]) => (members.includes(key) && application?.code) || [],
+    );
+    return [...new Set(codes)].filter((code) => 3 * codes.filter((each) => each === code).length > members.length);
+  }
+
   speaks(peer: PeerKey, feature: Feature): boolean {
     return this.#features.get(peer)?.includes(feature) === true;
   }

@@ -49,7 +49,9 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
       const what = `${folder} has the blocks up to ${height}, but not the application code ${code}, which ${where} lacks`;
       const remedy = "run this command with a node that has the code";
       if (code === manifest.code.at(-1)) throw new BackupError(`${what}; ${remedy}`);
-      printError(`warning: ${what}. A restore fails if later code gives other results for its blocks; ${remedy}`);
+      printError(
+        `warning: ${what}. A restore then needs a later file as --application, and fails if that gives other results; ${remedy}`,
+      );
     }
     const made = { folder, chainId: manifest.chainId, height, id, time, certifiedHeight, added };
     return printResult(flags, made, () => {

@@ -4,8 +4,8 @@ import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 import type { Backup } from "../../backup/backupFolder.ts";
-import { CODE_FOLDER, codeFile } from "../../directory/codeFiles.ts";
-import { findApplicationOf, holdsCode } from "../../directory/findApplication.ts";
+import { CODE_FOLDER, codeFile, readCode } from "../../directory/codeFiles.ts";
+import { findApplicationOf, isNodeDirectory } from "../../directory/findApplication.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
 import { packedIn, shelfOfFiles } from "../../directory/shelves.ts";
@@ -31,13 +31,16 @@ export function codeOfLog(
   backup?: Backup & { readonly isTrusted: boolean },
 ): LogCode {
   const { name, version } = genesis.application;
-  if (given !== undefined && holdsCode(given))
+  if (given !== undefined && isNodeDirectory(given))
     return { application: orThrow(findApplicationOf(name, given), EXIT.usage), module: given, files: () => [] };
   const { code } = genesis.terms;
   const [firstPacked] = backup?.manifest.code ?? [];
   const isPacked = firstPacked !== undefined;
   const chosen = given === undefined && isPacked ? undefined : chosenApplication(given, isPacked ? undefined : genesis);
-  if (chosen?.packed === undefined && (!isPacked || (given !== undefined && !backup?.isTrusted)))
+  const hasAllFiles =
+    backup?.isTrusted === true && backup.manifest.code.every((each) => readCode(backup.folder, "installed", each).ok);
+  // Unpacked code executes all blocks, unless the files for the later ones are here.
+  if (chosen?.packed === undefined && (!isPacked || (given !== undefined && !hasAllFiles)))
     return { application: applicationOfChain(genesis, given), module: given, files: () => [] };
   const found = packedIn([
     ...(backup?.isTrusted === true ? [resolve(backup.folder, CODE_FOLDER)] : []),

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { type Backup, BackupError, blocksOf, openBackup } from "../../backup/backupFolder.ts";
 import { type Log, type Replayed, replayLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
-import { holdsCode } from "../../directory/findApplication.ts";
+import { isNodeDirectory } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE, firstStateBeside } from "../../directory/firstStateFile.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
@@ -137,7 +137,7 @@ function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> {
 }
 
 async function restore(log: OpenLog, dir: string, flags: RestoreFlags): Promise<ExitStatus> {
-  if (log.module !== undefined && holdsCode(log.module))
+  if (log.module !== undefined && isNodeDirectory(log.module))
     throw new CliError(EXIT.usage, `--application ${log.module}: a new node needs the application's file or package`);
   const settings = settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosenApplication(log.module));
   const firstState = existsSync(log.firstState) ? log.firstState : undefined;

@@ -58,7 +58,11 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
   const keepsModule = flags.application === undefined && config?.applicationModule !== undefined;
   const chosen = keepsModule ? undefined : applicationToJoin(flags.application, genesis);
   const settings = settingsOfFlags(dir, name, flags, chosen);
-  if (chosen?.packed !== undefined) orThrow(packedOf(dir, chosen.module, genesis), EXIT.usage);
+  const { code } = (chosen?.packed && orThrow(packedOf(dir, chosen.module, genesis), EXIT.usage)) ?? {};
+  if (code !== undefined && genesis.terms.code !== undefined && code !== genesis.terms.code) {
+    const what = `${chosen?.module} says that it is a later version, and it runs before the chain can confirm that`;
+    printError(`warning: ${what}. Compare its hash with the code in cairn producers at a member: ${code}`);
+  }
   const firstState = firstStateOf(genesisFile, genesis);
   const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...genesisFacts(genesis) };
   const summary = `${genesisText(genesis, key.publicKey)}\n`;

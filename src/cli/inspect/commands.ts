@@ -23,7 +23,7 @@ export function addCommands(program: Command, runs: Runs): void {
       .option("--genesis <file>", "the genesis to trust: a node of another chain is refused")
       .option(
         "--application <module>",
-        "file or package that executes all blocks, or a node's directory or a backup with the chain's code (default: the node's)",
+        "file or package that executes all blocks, or a node's directory with the chain's code (default: the node's)",
       )
       .option("--token <token>", "bearer token of the node at a URL (default: CAIRN_TOKEN)")
       .option("--json", "print JSON")

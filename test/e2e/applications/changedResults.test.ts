@@ -10,6 +10,7 @@ import { start } from "./startedNode.ts";
 
 const FILES = { one: packedToy(1, 1), two: packedToy(2, 2), three: packedToy(3, 2), draft: packedToy(4, 2) };
 const { one, two, three, draft } = FILES;
+const PLANTED = packedToy(9, 0, 'throw new Error("it was evaluated");');
 const until = (isSo: () => boolean) => vi.waitUntil(isSo, 60_000);
 
 test("backups, exports and followers execute each block with its own file", { timeout: 300_000 }, async () => {
@@ -46,7 +47,10 @@ test("backups, exports and followers execute each block with its own file", { ti
     expect(codesIn(join(root, dir), "installed").sort(), command).toEqual(all);
   }
   await cairn("inspect trusted verify --against a");
-  await cairn(`inspect ${producer.url} verify ${GENESIS} --application backup`);
+  await cairn(`inspect ${producer.url} verify ${GENESIS} --application trusted`);
+  writeFileSync(join(root, "backup", "code", `${PLANTED.code}.cairn`), PLANTED.bytes);
+  for (const command of ["inspect backup", "inspect backup verify"])
+    expect((await run(command)).err, command).toContain("chain.db does not exist");
   // Without the genesis, the backup's own files do not run.
   for (const command of ["backup verify backup", "inspect a verify"]) {
     const { status, out, err } = await run(`${command} --application alone/three.cairn`);
@@ -72,14 +76,21 @@ test("backups, exports and followers execute each block with its own file", { ti
   expect(drafted.api.code?.(draft.code)?.isInstalled).toBe(true);
 });
 
-test("a follower that has joined with a file that its chain never names stops when it is synced", async () => {
+test("a follower that has joined with a file that its chain never names stops when a producer reports its code", async () => {
   const [root, port] = [scratchDirectory(), await reservePorts()];
   for (const [name, { bytes }] of Object.entries({ two, draft })) writeFileSync(join(root, name), bytes);
   const cairn = (words: string) => answerOf(words.split(" "), root);
   await cairn(`init a --application ./two --listen 127.0.0.1:${port} --http 127.0.0.1:0`);
-  await cairn("init b --genesis a/genesis.json --application ./draft --listen 127.0.0.1:0 --http 127.0.0.1:0");
+  await cairn(
+    `init b --genesis a/genesis.json --application ./draft --listen 127.0.0.1:${port + 1} --http 127.0.0.1:0`,
+  );
+  const peer = `--peer 127.0.0.1:${port + 1} --listen 127.0.0.1:0 --http 127.0.0.1:0`;
+  await cairn(`init c --genesis a/genesis.json --application ./draft ${peer}`);
+  const [{ api }] = [await start(join(root, "b")), await start(join(root, "c"))];
+  // Another new follower says nothing about the code in force.
+  await until(() => api.peers().some(({ phase }) => phase === "idle"));
+  expect(api.status().consensus.status).not.toBe("halted");
   await start(join(root, "a"));
-  const { api } = await start(join(root, "b"));
   await until(() => api.status().health?.code === "CODE_MISSING");
   expect(api.status().consensus.status).toBe("halted");
 }, 120_000);
