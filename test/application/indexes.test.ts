@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { describe, expect, expectTypeOf, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import { application, collection } from "../../src/application/index.ts";
 import { testChain } from "../../tools/sim/testing.ts";
@@ -41,7 +41,6 @@ describe("indexes", () => {
     ]);
     expect([...by("weight").values({ from: [2], before: [6] })].map(({ weight }) => weight)).toEqual([5]);
     expect([by("party", "ann").count(), by("party", "eve").count(), state.parcels.count()]).toEqual([2, 0, 3]);
-    expectTypeOf(by("weight").keys()).toEqualTypeOf<IterableIterator<readonly [number, number]>>();
     expect(() => by("size" as never)).toThrow("parcels has no index size");
     expect(() => by("state", undefined as never)).toThrow("not undefined");
   });

@@ -1,4 +1,4 @@
-import { describe, expect, expectTypeOf, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import { application, collection, event, fail } from "../../src/application/index.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
@@ -91,15 +91,13 @@ describe("mistakes in an application", () => {
     expect(() => testChain(odd).as().slip()).toThrow(TypeError);
   });
 
-  it("A code that failures() does not name is reported, and the others are types", () => {
+  it("A code that failures() does not name is reported", () => {
     const named = odd.nextVersion().failures("NO", "NEVER");
     const chain = testChain(
       named.operation("go", z.boolean(), (isNamed) => fail(isNamed ? "NO" : "ON", "it does not go")),
     );
     expect(() => chain.as().go(true)).toThrow(expect.objectContaining({ code: "NO" }));
     expect(() => chain.as().go(false)).toThrow('fail("ON"): failures() does not name this code');
-    expectTypeOf(named.types?.codes).toEqualTypeOf<"NO" | "NEVER">();
-    expectTypeOf(named.name).toEqualTypeOf<"odd">();
   });
 
   it("Results that differ from one execution to the next are reported", () => {

@@ -1,5 +1,5 @@
 /** Events of applications: their places, from which an indexer goes on, and which of them a client asks for. */
-import { expect, expectTypeOf, test } from "vitest";
+import { expect, test } from "vitest";
 import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
 import type { ApplicationEvent, EventOptions } from "../../src/client/index.ts";
@@ -135,18 +135,4 @@ test.each([
 test("An event stream fails at a block without receipts, since its events would be missing", async () => {
   const { nodes, app } = shopClient([{ ...withEvents(1, [pay("a")]), receipts: null }]);
   await expect(nodes.run(app.events({ from: 1 }).next())).rejects.toMatchObject({ code: "RECEIPTS_MISSING" });
-});
-
-test("The types of event names and event data follow from the application", () => {
-  const { app } = shopClient();
-  const paid = app.events({ name: "paid", where: { to: "a" } });
-  type Paid = Awaited<ReturnType<(typeof paid)["next"]>>["value"] & object;
-  expectTypeOf<Paid["name"]>().toEqualTypeOf<"paid">();
-  expectTypeOf<Paid["data"]["amount"]>().toEqualTypeOf<number>();
-  // @ts-expect-error: there is no such event
-  app.events({ name: "payed" });
-  // @ts-expect-error: the amount is a number
-  app.events({ name: "paid", where: { amount: "5" } });
-  // @ts-expect-error: lists are not compared
-  app.events({ name: "paid", where: { notes: [] } });
 });

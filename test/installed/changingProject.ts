@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { ALLOWED_RELEASES, fetchReleases } from "../fixtures/nodeReleases.ts";
 import { reservePorts } from "../fixtures/resources.ts";
+import { INFERRED_TYPES } from "./inferredTypes.ts";
 import { installDirectory, type Shell } from "./user.ts";
 
 /**
@@ -62,6 +63,7 @@ for await (const event of app.events({ from: 1 })) {
 }
 `,
   );
+  writeFileSync(join(project, "types.ts"), INFERRED_TYPES);
   await shell.run("npm run typecheck");
   expect(await shell.run("node program.ts")).toBe("So does this\nopened 0\nopened a\nopened b\n");
 
