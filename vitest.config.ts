@@ -28,6 +28,7 @@ export default defineConfig(({ mode }) => ({
         // `npm test` has this mode; test/fixtures/cases.ts reads the variable.
         env: { FEW_CASES: mode === "quick" ? "1" : "0" },
         sequence: { groupOrder },
+        globalSetup: tier === "built" ? ["test/installed/runDirectory.ts"] : [],
         // Tests with real nodes often wait, so a third worker keeps two cores busy.
         maxWorkers: tier === "io" || tier === "built" ? 3 : 2,
         // A file of the built tier has a process of its own, so what a failed test has started ends with it. Elsewhere a

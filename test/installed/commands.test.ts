@@ -1,36 +1,29 @@
 /**
  * A global install from a tarball, and every command of it. Other tests judge what commands do. These show that all which
- * a command loads or starts is built, packed and installed. To pack and to install is expensive, so the tests share one
- * tarball, one installation and one project, and depend on their order.
+ * a command loads or starts is built, packed and installed. To install is expensive, so the tests share one project,
+ * and depend on their order.
  */
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { reservePorts } from "../fixtures/resources.ts";
 import { expectChangingProject } from "./changingProject.ts";
 import {
   expectWorkingProject,
   installDirectory,
-  installGlobally,
   INSTALLS_WITHIN_MS,
-  makeTarball,
   OLDEST_NODE,
   REPOSITORY,
+  sharedInstallation,
   Shell,
 } from "./user.ts";
 
 const limit = { timeout: INSTALLS_WITHIN_MS };
 const underOldest = `under Node.js ${OLDEST_NODE.major}`;
-let tarball: string;
-let installed: Shell;
+const { tarball, bin } = await sharedInstallation();
+const installed = new Shell(installDirectory(), [bin]);
 /** The same installation under the Node.js of the tests, which saves each command a second process. */
-let direct: Shell;
-
-beforeAll(async () => {
-  tarball = await makeTarball();
-  installed = await installGlobally(tarball);
-  direct = installed.withPath(dirname(process.execPath));
-}, INSTALLS_WITHIN_MS);
+const direct = installed.withPath(dirname(process.execPath));
 
 test("Every relative link in the packed pages leads to a packed file, and so do the paths of the proof tools", async () => {
   const files = (await installed.run(`tar -tzf '${tarball}'`)).split("\n").map((path) => path.replace("package/", ""));
@@ -63,7 +56,6 @@ test(`npx ${underOldest} makes a project that depends on the same tarball`, limi
 });
 
 test(`A global install ${underOldest} makes a project that works without the tarball`, limit, async () => {
-  rmSync(tarball);
   await installed.run("cairn new tickets");
   // The next test changes its project. Hard links spare it an installation of its own.
   await installed.run("mkdir changing; cd tickets; cp -a src test *.json ../changing; cp -al node_modules ../changing");

@@ -4,10 +4,10 @@
  */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { afterAll, expect } from "vitest";
+import { afterAll, expect, inject } from "vitest";
 import { poll, runProgram } from "../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
@@ -129,8 +129,48 @@ export class Shell {
   }
 }
 
+export interface Installation {
+  /** The tarball, at another path than the one from which it was installed. */
+  readonly tarball: string;
+  /** The folder of the command `cairn`, and that of the package. */
+  readonly bin: string;
+  readonly root: string;
+}
+
+/** Returns a global installation of the packed checkout. The first test file that asks makes it for the whole run. */
+export async function sharedInstallation(): Promise<Installation> {
+  const prefix = join(inject("runDirectory"), "global");
+  const [tarball, outcome] = [join(prefix, "cairn-ledger.tgz"), join(prefix, "outcome")];
+  if (claims(prefix)) {
+    let failure = "";
+    try {
+      const packed = await makeTarball();
+      await installGlobally(packed, prefix);
+      renameSync(packed, tarball);
+    } catch (error) {
+      failure = String(error);
+    }
+    writeFileSync(`${outcome}.new`, failure);
+    renameSync(`${outcome}.new`, outcome);
+  }
+  await poll("the shared installation", INSTALLS_WITHIN_MS, async () => existsSync(outcome) || undefined);
+  expect(readFileSync(outcome, "utf8"), "the failure of the shared installation").toBe("");
+  return { tarball, bin: join(prefix, "bin"), root: join(prefix, "lib", "node_modules", "cairn-ledger") };
+}
+
+/** Makes a directory, and returns false if another process has made it first. */
+function claims(dir: string): boolean {
+  try {
+    mkdirSync(dir);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EEXIST") return false;
+    throw error;
+  }
+}
+
 /** Packs the built checkout. Returns the path of the tarball. */
-export async function makeTarball(): Promise<string> {
+async function makeTarball(): Promise<string> {
   const dir = scratchDirectory();
   const said = await new Shell(REPOSITORY).run(
     `npm pack --ignore-scripts --loglevel=error --pack-destination '${dir}'`,
@@ -147,8 +187,7 @@ export async function makeGitAddress(): Promise<string> {
 }
 
 /** Installs with -g into a prefix of its own, and follows the advice on an old Node.js. Returns a shell that has `cairn`. */
-export async function installGlobally(address: string): Promise<Shell> {
-  const prefix = installDirectory();
+export async function installGlobally(address: string, prefix = installDirectory()): Promise<Shell> {
   const shell = new Shell(installDirectory(), [join(prefix, "bin")]);
   await shell.run(`npm install -g --prefix '${prefix}' '${address}'`);
   const advice = /Run `(npm install .*)`/.exec(await shell.run("cairn --version 2>&1 || true"))?.[1];

@@ -1,12 +1,10 @@
-/** A reader who writes programs. The packages of this checkout stand in for `npm install`, which test/installed runs. */
+/** A reader who writes programs. Links stand in for `npm install`, which test/installed runs. */
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { REPOSITORY } from "../../installed/user.ts";
 import type { Reader } from "./guide.ts";
 import { blocksOf, readGuide } from "./page.ts";
-import type { Terminal } from "./terminal.ts";
-
-const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
+import { INSTALLED, type Terminal } from "./terminal.ts";
 
 export class Programmer implements Reader {
   readonly #terminal: Terminal;
@@ -15,13 +13,14 @@ export class Programmer implements Reader {
     this.#terminal = terminal;
     const packages = join(terminal.dir, "node_modules");
     for (const folder of ["@types", ".bin"]) mkdirSync(join(packages, folder), { recursive: true });
-    symlinkSync(REPOSITORY, join(packages, "cairn-ledger"));
-    for (const name of ["zod", "vite", "@types/node", ".bin/tsc", ".bin/vite"])
+    symlinkSync(INSTALLED.root, join(packages, "cairn-ledger"));
+    symlinkSync(join(INSTALLED.root, "node_modules", "zod"), join(packages, "zod"));
+    for (const name of ["vite", "@types/node", ".bin/tsc", ".bin/vite"])
       symlinkSync(join(REPOSITORY, "node_modules", name), join(packages, name));
   }
 
   type(line: string): Promise<string> {
-    return this.#terminal.type(line.replace(/^npx /, "").replace(/^cairn new /, "$&--no-install "));
+    return this.#terminal.type(line.replace(/^npx /, "").replace(/^cairn new /, "$&--no-install --package unused "));
   }
 
   /** Writes a file below the terminal's first folder, with the terminal's ports. */

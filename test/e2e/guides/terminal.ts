@@ -1,12 +1,16 @@
 /** A reader's shell. It keeps its folder, variables and background jobs from one command to the next. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync, symlinkSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { afterAll } from "vitest";
-import { CAIRN, poll } from "../../../tools/network/processes.ts";
+import { poll } from "../../../tools/network/processes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
+import { sharedInstallation } from "../../installed/user.ts";
+
+/** Readers have the installed package, not the checkout. */
+export const INSTALLED = await sharedInstallation();
 
 /** The guides use the ports from this one on. A terminal moves them to its own range. */
 const DEFAULT_PORT = 26600;
@@ -33,7 +37,7 @@ interface Job {
 export class Terminal {
   readonly dir: string;
   readonly #basePort: number;
-  /** This folder has the command `cairn`, and a file with the output of each command. */
+  /** This folder has a file with the output of each command. */
   readonly #files = scratchDirectory();
   readonly #shell;
   readonly #answers: AsyncIterator<string>;
@@ -43,8 +47,7 @@ export class Terminal {
   constructor({ basePort, dir = scratchDirectory(), variables }: TerminalOptions) {
     this.dir = dir;
     this.#basePort = basePort;
-    symlinkSync(CAIRN, join(this.#files, "cairn"));
-    const PATH = [this.#files, dirname(process.execPath), process.env["PATH"]].join(delimiter);
+    const PATH = [INSTALLED.bin, dirname(process.execPath), process.env["PATH"]].join(delimiter);
     const env = { ...process.env, PATH, CAIRN_URL: `http://127.0.0.1:${basePort + 1}`, ...variables };
     this.#shell = spawn("bash", ["-o", "pipefail"], {
       cwd: dir,
