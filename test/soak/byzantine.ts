@@ -17,7 +17,7 @@ const TENURE_BLOCKS = 50;
 /** A Byzantine behaviour is found out within this time, also on a busy machine. */
 const NAMED_WITHIN_MS = 60_000;
 /** Finds the Byzantine behaviour that began last, in lines such as `behaviour: twoBlocks`. */
-const BEHAVIOUR = /behaviours: (\w+)(?![\s\S]*behaviours: )/;
+const BEHAVIOUR = /behaviour: (\w+)(?![\s\S]*behaviour: )/;
 
 const NETWORK = { engine: "bft", producers: 4, followers: 1 } as const;
 
