@@ -22,10 +22,16 @@ const ELSEWHERE = [
   "GET /v1/proofs/state", // the chain under test has the first rules
   "INTERNAL",
   "INVALID_CONTENT_LENGTH",
+  "INVALID_INPUT", // the chain under test has the built-in application
+  "KV_TOO_LARGE", // test/kv
+  "KV_VERSION", // test/kv
   "NOT_ADMITTED",
+  "NOT_AN_OPERATION",
+  "NOT_AWAITED", // it needs the signature of a new producer
   "NOT_KEPT",
   "NOT_LEADER",
   "NOT_READY",
+  "NO_ENGINE", // it needs a proposal of an engine that does not exist
   "NO_KV",
   "POST /v1/lead/pass", // the lone producer has nobody to pass it to
   "NO_PROOF", // seen or not by timing: once its block is certified a transaction has a proof
@@ -33,6 +39,7 @@ const ELSEWHERE = [
   "NO_SNAPSHOT",
   "NO_TOPICS",
   "NO_VERSION",
+  "OPERATION_COUNT", // test/kv
   "POST /v1/proposals", // it needs the signature of a producer
   "PROPOSAL_EXPIRED", // the chain under test has the first rules
   "REQUEST_TIMEOUT",
@@ -42,6 +49,7 @@ const ELSEWHERE = [
   "TOO_MANY_STREAMS",
   "TRANSACTION_FAILED",
   "UNKNOWN_FIELD",
+  "UNKNOWN_OPERATION", // the chain under test has the built-in application
 ];
 
 test("a node answers as its OpenAPI document says, whatever is asked, and serves on", async () => {
