@@ -21,6 +21,8 @@ const ENTRIES = {
   explorer: "src/explorer/main.ts",
 };
 const PAGE = ["index.html", "icon.svg", "icon-attention.svg", "icon-failing.svg"];
+/** Annotations of pure calls serve the tree shaking here. In the output they would take up to a kilobyte. */
+const SMALL = { minify: true, comments: { annotation: false } };
 
 const lightApart = {
   name: "light-apart",
@@ -40,7 +42,7 @@ for (const [name, input] of Object.entries(ENTRIES)) {
     treeshake: { moduleSideEffects: false },
     tsconfig: false,
   });
-  await bundle.write({ file: out, format: "esm", minify: true, sourcemap: true });
+  await bundle.write({ file: out, format: "esm", ...SMALL, sourcemap: true });
   await bundle.close();
   const bytes = readFileSync(out);
   if (!args.includes("--quiet")) console.log(`${out}: ${bytes.length} bytes, ${gzipSync(bytes).length} with gzip`);
@@ -60,7 +62,7 @@ async function buildProofPage() {
     treeshake: { moduleSideEffects: false },
     tsconfig: false,
   });
-  const { output } = await bundle.generate({ format: "iife", minify: true });
+  const { output } = await bundle.generate({ format: "iife", ...SMALL });
   await bundle.close();
   // HTML changes these characters, and ends the script at such a tag.
   const script = output[0].code
