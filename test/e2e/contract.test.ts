@@ -31,7 +31,7 @@ const ELSEWHERE = [
   "NOT_KEPT",
   "NOT_LEADER",
   "NOT_READY",
-  "NO_ENGINE", // it needs a proposal of an engine that does not exist
+  "NO_ENGINE", // test/chain/producers
   "NO_KV",
   "POST /v1/lead/pass", // the lone producer has nobody to pass it to
   "NO_PROOF", // seen or not by timing: once its block is certified a transaction has a proof

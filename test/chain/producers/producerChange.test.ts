@@ -16,7 +16,8 @@ import {
 } from "../../../chain/producers/producerChange.ts";
 import { encodeTransaction } from "../../../chain/block/transaction.ts";
 import { bearsSignatures, transactionClaims } from "../../../chain/producers/transactionClaims.ts";
-import { VERSION_MAX } from "../../../chain/versions.ts";
+import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
+import { ENGINE_RULES, VERSION_MAX } from "../../../chain/versions.ts";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import { CHAIN_ID, fakeSignature, KEYS } from "../../fixtures/naiveChain.ts";
@@ -89,6 +90,14 @@ describe("a change of the producers", () => {
     expect(proposing({ ...entry(key(1)), name: "a\u001b[2J" })).toBe("NO_PRODUCER_SET");
     expect(proposing(...SET.producers.map(entry))).toBe("NO_CHANGE");
     expect(codeOf(concatBytes(payloadOf(THREE), Uint8Array.of(0)))).toBe("CHANGE_UNDECODABLE");
+  });
+
+  it("A change to an engine that does not exist is refused", () => {
+    const proposing = (engine: number): string =>
+      codeOf(payloadOf(THREE, { ...PROPOSAL, engine }), { versions: { rules: ENGINE_RULES, application: 2 } });
+    const keys = PROPOSAL.producers.map((each) => each.key);
+    expect(proposing(ENGINE_NAMES.indexOf("bft"))).toBe(makeConfiguration(keys, {}, "bft").hash);
+    expect(proposing(ENGINE_NAMES.length)).toBe("NO_ENGINE");
   });
 
   it("Versions never fall, and stay if the change does not name them", () => {
