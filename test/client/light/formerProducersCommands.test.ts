@@ -120,6 +120,22 @@ it("check_proof.py refuses a proof signed by former producers, and says what to 
   expect([status, stdout]).toEqual([1, expect.stringContaining("block 3 has replaced; ask a node for a new proof")]);
 });
 
+it("`cairn tx show --proof` prints the proof alone if the node's changes of the producers cannot be read", async () => {
+  const [today] = chains as [ServedChain];
+  const forgery: Forgery = (path, served) => {
+    if (!path.startsWith("/v1/proofs/producers")) return served;
+    const changes = served.body.changes.map((change) => ({ ...change, header: "AAAA" }));
+    return { ...served, body: { ...served.body, changes } };
+  };
+  const server = createServer();
+  const url = await listen(server, today.fetch(forgery));
+  const { status, out, err } = await run("tx", "show", idOf(today), "--proof", "--url", url);
+  server.close();
+  expect([status, err]).toEqual([0, ""]);
+  expect(JSON.parse(out)).toMatchObject({ proof: { id: idOf(today) } });
+  expect(JSON.parse(out)).not.toHaveProperty("producers");
+});
+
 it("The page of a node refuses a proof signed by former producers", async () => {
   const [today, forged] = chains as [ServedChain, ServedChain];
   // The node shows the true chain, and an old transaction that this chain never had.
