@@ -293,6 +293,18 @@ describe("Forwarding to the leader", () => {
     expect(forwarded()).toEqual([]);
   });
 
+  it("A transaction that was on its way when the route broke is forwarded again as soon as there is a route", () => {
+    const { submissions, world, forwarded } = makeNode();
+    submissions.submit([put(1)]);
+    submissions.forward();
+    expect(forwarded()).toEqual([[idOf(put(1))]]);
+    for (const reachable of [false, true]) {
+      world.reachable = reachable;
+      submissions.forward();
+    }
+    expect(forwarded()).toEqual([[idOf(put(1))]]);
+  });
+
   it("Under BFT a node keeps no forwarded transaction that is far too early, and its own is not work", () => {
     const { submissions, mempool, genesis } = makeNode({}, undefined, true);
     const early = START_TIME + genesis.limits.expiryAheadMs + 900;
