@@ -110,6 +110,11 @@ it("A producer that enters BFT in a later view than the others asks for that vie
   cluster.crash(AWAY);
   for (const engine of ["vsr", "raft", "vsr", "raft"] as const) changeEngine(cluster, engine);
   cluster.elect(undefined, 10_000);
+  // One more election: the producer must not lead the view in which it enters BFT, or it would ask for the next one anyway.
+  const { leader } = cluster;
+  cluster.crash(leader);
+  cluster.start(leader);
+  cluster.elect(undefined, 10_000);
   // It hears the present view, and gets no blocks. Each change that it finds later takes it one view further.
   for (const index of cluster.up)
     cluster.intercept(index, (lane, parts, to) => (to === AWAY && lane !== "urgent" ? [] : [parts]));
@@ -121,11 +126,17 @@ it("A producer that enters BFT in a later view than the others asks for that vie
   for (const index of cluster.up) cluster.intercept(index, (_, parts) => [parts]);
   changeEngine(cluster, "bft");
   cluster.commit(0, 1);
+  let entered: number | undefined;
+  cluster.simulation.listeners.push({
+    stepped: ({ index, engine }) => {
+      if (index === AWAY && engine === "bft") entered ??= engineOf(AWAY).view;
+    },
+  });
   cluster.start(AWAY);
   cluster.settle();
   cluster.advance(2_000);
-  expect(engineOf(AWAY).view).toBeGreaterThan(engineOf(0).view);
-  expect(engineOf(AWAY).status).toBe("candidate");
+  expect(entered).toBeGreaterThan(engineOf(0).view);
+  expect(engineOf(AWAY)).toMatchObject({ view: entered, status: "candidate" });
   takesPart(cluster, "bft");
 });
 

@@ -433,16 +433,20 @@ describe("a turn", () => {
     expect([leadersView(cluster), viewChanges()]).toEqual([1, 0]);
   });
 
-  it("The next leader opens its view although a Byzantine producer's vote for the closing block reaches only the others", () => {
-    const [leader, next, byzantine] = [1, 2, 3];
-    const cluster = openBftCluster(4, { settings: { tenureBlocks: 1 } });
+  it("The next leader opens its view although the votes for the closing block reach only the others", () => {
+    const [leader, next] = [1, 2];
+    const cluster = openBftCluster(4, { settings: { tenureBlocks: 4 } });
+    cluster.advance(500);
     const viewChanges = countViewChanges(cluster);
-    cluster.simulation.network.clog(next);
-    cluster.intercept(byzantine, (_, parts, to) => (to === next ? [] : [parts]));
-    cluster.commit(leader);
-    cluster.advance(50);
-    cluster.simulation.network.unclog(next);
-    cluster.until("the next view is open", () => cluster.head(leader).view === 2, 200);
+    for (const index of cluster.others(leader, next))
+      cluster.intercept(index, (lane, parts, to) =>
+        to === next && readWire(lane, parts).kind !== "summary" ? [] : [parts],
+      );
+    while (view(cluster, leader) === 1 && !cluster.head(leader).block.header.closing) {
+      cluster.commit(leader);
+      cluster.advance(20);
+    }
+    cluster.until("the next view is open", () => cluster.head(leader).view === 2, 100);
     expect(viewChanges()).toBe(0);
   });
 
