@@ -27,6 +27,7 @@ import { certificateBy } from "../../../../tools/sim/oracles/lightClient.ts";
 import type { HostileNode } from "../../../../tools/sim/byzantine/hostile.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { CHAINS_HEARD_MS } from "../../../../consensus/replica/constants.ts";
 import { Cluster, type ClusterOptions, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
 import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { SnapshotDisk } from "../../../../tools/sim/world/snapshots.ts";
@@ -314,6 +315,8 @@ it.each([
   cluster.change(0, [0, 1, 2]);
   for (let i = 0; i < 5; i++) cluster.commit(1);
   cluster.settle();
+  // In the first seconds of its links a node believes no long leap of views, whoever asks for it [E3].
+  cluster.advance(2 * CHAINS_HEARD_MS);
   const former = cluster.scriptPeer(3);
   for (const to of [0, 1, 2]) {
     former.connect(to);
@@ -328,9 +331,10 @@ it.each([
       doViewChange: { view, head, incarnations: [], primary: key, config: cluster.head(to).setsAfter.hash },
     };
     former.signed(to, { kind, content: contents[kind] } as never);
-    former.disconnect(to);
   }
+  // A node drops the messages of a closed link whose signatures it has not checked yet.
   cluster.advance(100);
+  for (const to of [0, 1, 2]) former.disconnect(to);
   let error: unknown;
   try {
     for (let i = 0; i < 3; i++) cluster.commit(i);

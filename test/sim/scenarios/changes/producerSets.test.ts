@@ -337,3 +337,17 @@ it("A node proves its state also while the newest block that it has begins a cha
   cluster.until("the block is irreversible", () => cluster.up.some(begins), 5_000);
   assertStates(cluster.simulation);
 });
+
+it("A certificate that overtakes a change of the producers counts as soon as the blocks have come [H5]", () => {
+  const follower = 3;
+  const cluster = Cluster.open(3, { changes: "proposed", followers: 1 });
+  cluster.commit(0);
+  cluster.settle();
+  cluster.simulation.network.clog(follower);
+  cluster.propose(0, [0, 1]);
+  cluster.until("the set has changed", () => cluster.head(0).sets.members.length === 2, 5_000);
+  cluster.commit(0);
+  cluster.advance(300);
+  cluster.simulation.network.unclog(follower);
+  cluster.until("the last block is irreversible", () => cluster.height(follower) === cluster.height(0), 100);
+});

@@ -203,6 +203,22 @@ describe.each([
     expect(status(cluster, loser)).not.toBe("recovering");
   });
 
+  it("The new record is complete only once a later view is certified, so it reports no less than the old one [B7]", () => {
+    const { cluster, loser, leader } = lost(false);
+    const known = view(cluster, leader);
+    cluster.crash(loser);
+    cluster.damageDisk(loser, "confirmed");
+    let completeIn: number | undefined;
+    cluster.simulation.listeners.push({
+      stepped: ({ index, replica }) => {
+        if (index === loser && replica.status().knowsPromises) completeIn ??= replica.ledger.head.view;
+      },
+    });
+    cluster.start(loser);
+    cluster.until("its record is complete", () => completeIn !== undefined, 10_000);
+    expect(completeIn).toBeGreaterThan(known);
+  });
+
   it("The producer names the producers whose answers it lacks", () => {
     const { cluster, loser } = lost(true);
     cluster.crash(loser);
