@@ -234,8 +234,15 @@ it("A new node accepts no block of former producers while it fetches the chosen 
   for (let height = from + 1; height <= fork.height; height++)
     byzantine.say(NEWCOMER, "chain", blockFrame(oracles.block(oracles.finality.idAt(height) as string)));
   byzantine.say(NEWCOMER, "chain", blockFrame(forgery));
+  let hasTakenForgery = false;
+  cluster.simulation.listeners.push({
+    stepped: ({ index, replica }) => {
+      hasTakenForgery ||= index === NEWCOMER && replica.ledger.get(forgery.id) !== undefined;
+    },
+  });
   byzantine.unicast(NEWCOMER, "urgent", encodeCertificatePayload(certificate));
   cluster.advance(5_000);
+  expect(hasTakenForgery).toBe(false);
   cluster.until("it has caught up", () => cluster.height(NEWCOMER) >= oracles.finality.height, 30_000);
 });
 
