@@ -10,7 +10,7 @@ export interface Versions {
 }
 
 /** Newest rules that this program contains. It contains all earlier ones, too; docs/design/protocol.md lists what each brings. */
-export const RULES_VERSION = 5;
+export const RULES_VERSION = 6;
 
 /** First rules by which producers may change the engine. */
 export const ENGINE_RULES = 4;
@@ -29,6 +29,9 @@ export const TERMS_RULES = 5;
 
 /** First rules by which an application has only the built-ins of an allow-list, and its source keeps its meaning. */
 export const SANDBOX_RULES = 5;
+
+/** First rules by which the code that a chain names can be isolated. */
+export const ISOLATION_RULES = 6;
 
 /** Greatest version that producers can decide on. It prevents a jump to a version that no program will ever have. */
 export const VERSION_MAX = 1_000_000;

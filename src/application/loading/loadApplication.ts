@@ -8,6 +8,7 @@ import type { Application } from "../../../chain/execution/application.ts";
 import { toHex } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
+import { isolatedApplication } from "../isolation/isolatedApplication.ts";
 import { APPLICATION_NAMES, applicationByName } from "./applicationByName.ts";
 import { messageOf } from "../../system/systemError.ts";
 import { withoutTypes } from "../../system/typeScript.ts";
@@ -70,8 +71,9 @@ export function loadApplication(name: string, from: string): Result<Application,
   return application.ok ? application : refuse(application.error);
 }
 
-/** Evaluates a packed file. The caller has decided by its hash that it may run. */
+/** Evaluates a packed file. If it is trusted code, the caller has decided by its hash that it may run. */
 export function loadPacked(packed: Packed): Result<Application, string> {
+  if (packed.isIsolated) return loadIsolated(packed);
   const { code, name, version } = packed;
   const refuse = (why: string): Result<never, string> => err(`application code ${code}: ${why}`);
   const { file, folder } = mount(packed);
@@ -82,11 +84,34 @@ export function loadPacked(packed: Packed): Result<Application, string> {
   return refuse(`it has version ${value.version} of ${value.name}, and its first line says ${version} of ${name}`);
 }
 
-/** The entry and the folder of an application that was loaded from unpacked files. */
-export function placeOfApplication(application: Application): { file: string; folder: string } | undefined {
+function loadIsolated(packed: Packed): Result<Application, string> {
+  try {
+    return ok(isolatedApplication(packed, (line) => console.log(`${packed.name}: ${line}`)));
+  } catch (error) {
+    return err(`application code ${packed.code}: ${messageOf(error)}`);
+  }
+}
+
+/** The source files of an application. */
+export interface Source {
+  readonly name: string;
+  readonly version: number;
+  /** The module that exports the application, and the name of that export. */
+  readonly file: string;
+  readonly exported: string;
+  /** Folder of its project, with a separator at the end. */
+  readonly folder: string;
+}
+
+export function sourceAt(file: string, exported: string, { name, version }: Pick<Source, "name" | "version">): Source {
+  return { name, version, file, exported, folder: join(packageOf(file), sep) };
+}
+
+/** Undefined unless the application was loaded from unpacked files. */
+export function sourceOf(application: Application): Source | undefined {
   const [file] = [...loaded].find(([, each]) => each === application) ?? [];
   if (file === undefined || packedText(pathToFileURL(file).href) !== undefined) return undefined;
-  return { file, folder: join(packageOf(file), sep) };
+  return sourceAt(file, "default", application);
 }
 
 /** Whether a file belongs to a loaded application, and neither to a package nor to this program. */

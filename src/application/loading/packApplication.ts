@@ -1,14 +1,15 @@
 /** Packs an application: its own files as they are, and its packages through a bundler (see packedFile.ts). */
 import { readFileSync } from "node:fs";
 import { createRequire, isBuiltin } from "node:module";
-import { isAbsolute, posix, relative, sep } from "node:path";
+import { posix, relative, sep } from "node:path";
 import { types } from "node:util";
 import type { Plugin } from "rolldown";
 import { err, type Result } from "../../../base/result.ts";
-import type { Application } from "../../../chain/execution/application.ts";
-import { filesFrom, releaseOf } from "./importGraph.ts";
-import { isOfNode, isOwnFile, placeOfApplication } from "./loadApplication.ts";
+import { isolate } from "./guestLibrary.ts";
+import { filesFrom } from "./importGraph.ts";
+import { isOfNode, isOwnFile, type Source } from "./loadApplication.ts";
 import { encodePacked, type Packed, type PackedModule, plainText } from "./packedFile.ts";
+import { placeless } from "./placeless.ts";
 import { messageOf } from "../../system/systemError.ts";
 
 const PACKAGES = "node_modules";
@@ -21,10 +22,8 @@ export interface PackedApplication {
   readonly outside: readonly string[];
 }
 
-/** @param application an application that `loadApplication` has loaded from unpacked files */
-export async function packApplication(application: Application): Promise<Result<PackedApplication, string>> {
-  const place = placeOfApplication(application);
-  if (place === undefined) return err(`${application.name} is built in or packed already; name its source file`);
+/** @param place source files that this process has loaded */
+export async function packApplication(place: Source, isIsolated: boolean): Promise<Result<PackedApplication, string>> {
   const pathOf = (file: string): string => relative(place.folder, file).split(sep).join("/");
   const isOwn = (file: string): boolean => file.startsWith(place.folder) && isOwnFile(file);
   /** Names of the bundler's entries, by the files of packages that the application imports. */
@@ -48,9 +47,10 @@ export async function packApplication(application: Application): Promise<Result<
   const commonJs = own.find(({ path }) => !/\.(?:m?[jt]s|json)$/.test(path));
   if (commonJs !== undefined) return err(`${commonJs.path}: an application's own files are ES modules or JSON`);
   try {
-    const { modules, packages } = await bundle(entries, place.folder, isOwn);
-    const { name, version } = application;
-    const packed = encodePacked({ name, version, entry: pathOf(place.file), modules: [...own, ...modules] });
+    const { modules, packages } = await bundle(entries, place.folder, isOwn, isIsolated);
+    const { name, version, exported } = place;
+    const trusted = { name, version, isIsolated: false, entry: pathOf(place.file), modules: [...own, ...modules] };
+    const packed = encodePacked(isIsolated ? await isolate(trusted, exported) : trusted);
     return packed.ok ? { ok: true, value: { packed: packed.value, packages, outside: [...new Set(outside)] } } : packed;
   } catch (error) {
     return err(`its packages cannot be bundled: ${messageOf(error)}`);
@@ -61,6 +61,7 @@ async function bundle(
   entries: ReadonlyMap<string, string>,
   folder: string,
   isOwn: (file: string) => boolean,
+  isIsolated: boolean,
 ): Promise<{ readonly modules: PackedModule[]; readonly packages: string[] }> {
   if (entries.size === 0) return { modules: [], packages: [] };
   const { rolldown } = await import("rolldown");
@@ -85,6 +86,8 @@ async function bundle(
     resolve: { mainFields: ["main"] },
     treeshake: false,
     optimization: { inlineConst: false },
+    // Many packages look for a variable that turns on their checks for development.
+    ...(isIsolated && { transform: { define: { "process.env": "({})" } } }),
     tsconfig: false,
     external: (specifier) => isBuiltin(specifier) || isOfNode(specifier),
     plugins: [ofStubs, placeless(folder, isOwn, packages)],
@@ -126,31 +129,4 @@ function stubOf(file: string): string | undefined {
     ...Object.keys(Object(exported) as object).filter((name) => /^[A-Za-z_$][\w$]*$/.test(name)),
   ]);
   return `export { ${[...names].join(", ")} } from ${JSON.stringify(file)};`;
-}
-
-/**
- * Names each module by its package and version, such as `zod@4.1.0/index.js`, so that nothing in the bundle shows where
- * and how often a package manager has put it.
- */
-function placeless(folder: string, isOwn: (file: string) => boolean, packages: Set<string>): Plugin {
-  const modules = new Map<string, { readonly file: string; readonly text: string }>();
-  return {
-    name: "placeless",
-    async resolveId(specifier, importer, { kind }) {
-      const found = await this.resolve(specifier, importer && modules.get(importer)?.file, { kind });
-      if (found === null || found.external !== false || !isAbsolute(found.id)) return found;
-      const file = found.id;
-      if (isOwn(file)) throw new Error(`${importer} imports ${file}, which is a file of the application`);
-      if (file.endsWith(".node")) throw new Error(`${importer} imports ${specifier}, which is native code`);
-      const { release = "files", folder: root = folder } = releaseOf(file) ?? {};
-      packages.add(release);
-      const id = `${release}/${relative(root, file).split(sep).join("/")}`;
-      const text = plainText(readFileSync(file, "utf8"));
-      const known = modules.get(id) ?? { file, text };
-      if (known.text !== text) throw new Error(`${file} and ${known.file} differ, and both are ${id}`);
-      modules.set(id, known);
-      return { ...found, id };
-    },
-    load: (id) => modules.get(id)?.text,
-  };
 }

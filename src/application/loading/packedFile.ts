@@ -8,9 +8,11 @@
  *     //// cairn file "node_modules/zod.js" {}
  *     ...
  *
- * The application's own files are there as they were written, so a node rewrites them as it rewrites unpacked files, and
- * counts the same steps. Only the packages below `node_modules/` have gone through a bundler. The line before each file
- * says where its imports lead, unless they are relative paths within the packed file.
+ * Only the packages below `node_modules/` have gone through a bundler. The line before each file says where its imports lead,
+ * unless they are relative paths within the packed file.
+ *
+ * Format 1 is trusted code. The application's own files are there as they were written, so a node rewrites them as it rewrites
+ * unpacked files, and counts the same steps. Format 2 is isolated code: the engine runs its modules as they are (guestLibrary.ts).
  */
 import { isUtf8 } from "node:buffer";
 import { closeSync, openSync, readFileSync, readSync, statSync } from "node:fs";
@@ -24,7 +26,7 @@ import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
 /** Beginning of the lines that divide the file. */
 const MARK = "//// cairn ";
 const FIRST_LINE = `${MARK}packed `;
-const FORMAT = 1;
+const [TRUSTED_FORMAT, ISOLATED_FORMAT] = ["1 ", "2 "];
 export const PACKED_SUFFIX = ".cairn";
 
 export interface PackedModule {
@@ -38,7 +40,9 @@ export interface PackedModule {
 export interface PackedContent {
   readonly name: string;
   readonly version: number;
-  /** Path of the module that exports the application. */
+  /** Whether it runs in the engine. Otherwise it is trusted code, which can do whatever the node can. */
+  readonly isIsolated: boolean;
+  /** Path of the module that is evaluated. */
   readonly entry: string;
   readonly modules: readonly PackedModule[];
 }
@@ -64,13 +68,13 @@ export function plainText(text: string): string {
   return plain.endsWith("\n") ? plain : `${plain}\n`;
 }
 
-export function encodePacked({ name, version, entry, modules }: PackedContent): Result<Packed, string> {
+export function encodePacked({ name, version, isIsolated, entry, modules }: PackedContent): Result<Packed, string> {
   const marked = modules.find(({ text }) => `\n${text}`.includes(`\n${MARK}`));
   if (marked !== undefined) return err(`${marked.path} has a line that begins with "${MARK}"; change that line`);
   const sections = modules.map(
     ({ path, imports, text }) => `${MARK}file ${JSON.stringify(path)} ${JSON.stringify(imports)}\n${plainText(text)}`,
   );
-  const head = `${FIRST_LINE}${FORMAT} ${JSON.stringify({ name, version, entry })}\n`;
+  const head = `${FIRST_LINE}${isIsolated ? ISOLATED_FORMAT : TRUSTED_FORMAT}${JSON.stringify({ name, version, entry })}\n`;
   return decodePacked(Buffer.from(head + sections.join("")));
 }
 
@@ -81,7 +85,9 @@ export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
   if (!isUtf8(bytes)) return err("it is damaged: it has bytes that are not UTF-8");
   if (whole.includes("\r")) return err("its line endings were changed; copy it as a binary file");
   const [head = "", ...sections] = whole.slice(FIRST_LINE.length).split(`\n${MARK}file `);
-  if (!head.startsWith(`${FORMAT} `)) return err("a later release has packed it; install that release");
+  const isIsolated = head.startsWith(ISOLATED_FORMAT);
+  if (!isIsolated && !head.startsWith(TRUSTED_FORMAT))
+    return err("a later release has packed it; install that release");
   try {
     const modules = sections.map((section) => {
       const end = section.indexOf("\n") < 0 ? section.length : section.indexOf("\n");
@@ -91,8 +97,8 @@ export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
     });
     // A reader who has found a file must not have to look for a second file with the same path.
     if (new Set(modules.map(({ path }) => path)).size < modules.length) return err("it has two files with one path");
-    const content = headSchema.parse(JSON.parse(head.slice(`${FORMAT} `.length)));
-    return ok({ ...content, modules, code: sha256Hex(bytes), bytes });
+    const content = headSchema.parse(JSON.parse(head.slice(TRUSTED_FORMAT.length)));
+    return ok({ ...content, isIsolated, modules, code: sha256Hex(bytes), bytes });
   } catch {
     return err(`it is damaged: a line that begins with "${MARK}" cannot be read`);
   }

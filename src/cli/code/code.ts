@@ -1,7 +1,7 @@
 /** `cairn pack` and `cairn code`: make a packed application, fetch it from a node, and install it in a node's directory. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { loadPacked } from "../../application/loading/loadApplication.ts";
+import { loadPacked, sourceOf } from "../../application/loading/loadApplication.ts";
 import { codeRoute } from "../../api/upgrade.ts";
 import { packApplication, type PackedApplication } from "../../application/loading/packApplication.ts";
 import { decodePacked, isPackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
@@ -26,9 +26,12 @@ interface OutFlags {
   readonly json?: boolean;
 }
 
-export async function packCommand(module: string | undefined, flags: OutFlags): Promise<ExitStatus> {
-  const { packed, packages, outside } = await withoutEnvironment(() => pack(module));
-  for (const path of outside) {
+export async function packCommand(
+  module: string | undefined,
+  flags: OutFlags & { readonly trusted?: boolean },
+): Promise<ExitStatus> {
+  const { packed, packages, outside } = await withoutEnvironment(() => pack(module, flags.trusted !== true));
+  for (const path of packed.isIsolated ? [] : outside) {
     const harm = "A call such as Date.now() there goes unnoticed, and halts nodes. Move the file into the project";
     printError(`warning: ${path} lies outside the project, so it runs like a package, without the sandbox. ${harm}`);
   }
@@ -54,7 +57,7 @@ async function withoutEnvironment<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-async function pack(module: string | undefined): Promise<PackedApplication> {
+async function pack(module: string | undefined, isIsolated: boolean): Promise<PackedApplication> {
   // A path such as src/application.ts would be taken for the name of a package.
   const isFile = module !== undefined && /\.m?[jt]s$/.test(module) && existsSync(module);
   const chosen = chosenApplication(isFile ? resolve(module) : module);
@@ -65,8 +68,17 @@ async function pack(module: string | undefined): Promise<PackedApplication> {
     );
   const { unfit } = chosen.application;
   if (unfit !== undefined) throw new CliError(EXIT.usage, unfit);
-  const made = orThrow(await packApplication(chosen.application), EXIT.usage);
-  orThrow(loadPacked(made.packed), EXIT.usage); // a package may need a file that it does not import
+  const source = sourceOf(chosen.application);
+  if (source === undefined)
+    throw new CliError(EXIT.usage, `${chosen.application.name} is built in or packed already; name its source file`);
+  const made = orThrow(await packApplication(source, isIsolated), EXIT.usage);
+  // A package may need a file that it does not import, or a module of Node.js.
+  const loaded = orThrow(loadPacked(made.packed), EXIT.usage);
+  if (isIsolated && loaded.unfit !== undefined) {
+    const remedy =
+      "Do without it, or pack the application with --trusted: each operator then has to consent to its code";
+    throw new CliError(EXIT.usage, `${loaded.unfit}\n${remedy}`);
+  }
   return made;
 }
 
@@ -146,14 +158,15 @@ function writePacked(file: string, { bytes }: Packed): string {
   }
 }
 
-function factsOf(file: string, { name, version, code, bytes }: Packed) {
-  return { file, name, version, code, bytes: bytes.length };
+function factsOf(file: string, { name, version, isIsolated, code, bytes }: Packed) {
+  return { file, name, version, isolated: isIsolated, code, bytes: bytes.length };
 }
 
-function linesOf(file: string, { name, version, code, bytes }: Packed): [string, string][] {
+function linesOf(file: string, { name, version, isIsolated, code, bytes }: Packed): [string, string][] {
   return [
     ["file", `${file}, ${Math.ceil(bytes.length / 1000)} kB`],
     ["application", `${name}, version ${version}`],
+    ["runs", isIsolated ? "isolated" : "as trusted code, with all rights of the node"],
     ["code", code],
   ];
 }

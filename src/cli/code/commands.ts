@@ -12,6 +12,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .description("bundle an application into one file, and print the hash that identifies it on a chain")
     .argument("[module]", "file or package of the application (default: from package.json)")
     .option("--out <file>", "output file (default: NAME-VERSION.cairn)")
+    .option("--trusted", "write code that runs faster, without isolation; each operator has to consent to it")
     .option("--json", "print JSON")
     .addHelpText(...examples("cairn pack", "cairn pack ./src/application.ts --out tickets.cairn"))
     .action(runs(commands, "packCommand"));

@@ -1,0 +1,31 @@
+/** Conversions between text, bytes and binary strings, by built-in functions: loops are slow in the engine. */
+
+/** Bytes that one call of `String.fromCharCode` gets. */
+const CHUNK = 4_096;
+
+/** The UTF-8 of a text, as a binary string. */
+export function binaryOfText(text: string): string {
+  return unescape(encodeURIComponent(text.toWellFormed()));
+}
+
+/** Undefined if the binary string is not UTF-8. */
+export function textOfBinary(binary: string): string | undefined {
+  try {
+    return decodeURIComponent(escape(binary));
+  } catch {
+    return undefined;
+  }
+}
+
+export function binaryOfBytes(bytes: Uint8Array): string {
+  let binary = "";
+  for (let at = 0; at < bytes.length; at += CHUNK)
+    binary += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + CHUNK)) as string;
+  return binary;
+}
+
+export function bytesOfBinary(binary: string): Uint8Array {
+  const bytes = new Uint8Array(binary.length);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i);
+  return bytes;
+}

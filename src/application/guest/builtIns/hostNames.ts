@@ -1,0 +1,19 @@
+/**
+ * Takes the place of the package tr46 for `URL`. The tables of that package would double the size of most packed files, so
+ * international host names are only normalized, and not checked for characters that IDNA forbids.
+ */
+import punycode from "punycode/punycode.js";
+
+/** Characters that IDNA drops from a name. */
+const IGNORED = /\u00ad|\u200b|\u2060|\ufeff|[\ufe00-\ufe0f]/g;
+
+/** Null for an invalid name. */
+export function toASCII(name: string): string | null {
+  try {
+    const normalized = name.replace(IGNORED, "").normalize("NFKC").toLowerCase();
+    punycode.toUnicode(normalized); // throws if a label that begins with xn-- is not Punycode
+    return punycode.toASCII(normalized);
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,23 @@
+/**
+ * The functions of the node, as code in the engine sees them (`../isolation/border.ts`). This folder is packed with each isolated
+ * application. It runs only in the engine, where a value of the state is its JSON text.
+ */
+interface Host {
+  readonly get: (key: string) => string | undefined;
+  readonly put: (key: string, value: string) => void;
+  readonly delete: (key: string) => void;
+  readonly range: (asked: string) => string;
+  readonly fact: (name: "time" | "now" | "producers") => string;
+  readonly propose: (keys: string) => string;
+  readonly hash: (data: string, salt: string) => string;
+  readonly log: (text: string) => void;
+  readonly random: () => never;
+}
+
+export const host = Reflect.get(globalThis, "cairnHost") as Host;
+
+/** Adds global names that cannot be enumerated, like those of Node.js. */
+export function defineGlobals(values: Readonly<Record<string, unknown>>): void {
+  for (const [name, value] of Object.entries(values))
+    Object.defineProperty(globalThis, name, { value, writable: true, configurable: true });
+}

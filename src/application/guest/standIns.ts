@@ -1,0 +1,62 @@
+/**
+ * Takes the place of the library's functions that handle bytes, or that need Node.js. In the engine, UTF-8 bytes are their
+ * text. `../loading/guestLibrary.ts` lists the modules that this one replaces.
+ */
+import { err, ok, type Result } from "../../../base/result.ts";
+import { binaryOfBytes, binaryOfText, textOfBinary } from "./binaryText.ts";
+import { host } from "./host.ts";
+
+const same = <T>(value: T): T => value;
+
+export const utf8 = same;
+export const exactText = same;
+export const toBinaryString = binaryOfText;
+export const fromBinaryString = textOfBinary;
+export const noteDefinition = same;
+
+export function fromUtf8(text: string): string {
+  return text[0] === "\ufeff" ? text.slice(1) : text;
+}
+
+export class Slabs {
+  readonly utf8 = same;
+}
+
+// oxlint-disable-next-line no-control-regex -- a zero byte is escaped in keys
+const NOT_PLAIN = /[^\x01-\x7f]/;
+
+export function isPlain(text: string): boolean {
+  // For hashes and public keys the first test is enough, and takes less than half the steps.
+  return (text.length > 16 && escape(text).length === text.length) || !NOT_PLAIN.test(text);
+}
+
+export function byteLength(text: string): number {
+  return isPlain(text) ? text.length : binaryOfText(text).length;
+}
+
+export const NOT_JSON = "is not JSON";
+
+/** The node has looked at numbers and nesting already. */
+export function parseJson(text: string): Result<unknown, string> {
+  try {
+    return ok(JSON.parse(text) as unknown);
+  } catch {
+    return err(NOT_JSON);
+  }
+}
+
+export function sha256(data: string | Uint8Array): string {
+  return host.hash(hashed(data), "");
+}
+
+export function saltedHash(salt: string, data: string | Uint8Array): string {
+  if (typeof salt !== "string" || !/^(?:[0-9a-f]{2}){16,}$/.test(salt))
+    throw new TypeError("the salt comes first, and has at least 32 lower-case hex digits; newSalt() makes a salt");
+  return host.hash(hashed(data), salt);
+}
+
+function hashed(data: string | Uint8Array): string {
+  if (typeof data === "string") return `t${data.toWellFormed()}`;
+  if (!(data instanceof Uint8Array)) throw new TypeError("data to hash is a string or a Uint8Array");
+  return `b${binaryOfBytes(data)}`;
+}

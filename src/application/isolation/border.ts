@@ -1,0 +1,120 @@
+/**
+ * The functions that an isolated application can call. They are all that it can reach. The application may be hostile, and
+ * need not use the library that was packed with it, so every argument is checked here.
+ */
+import { createHash, createHmac } from "node:crypto";
+import { fromBinaryString, fromHex, fromUtf8 } from "../../../base/bytes.ts";
+import { PRODUCERS_MAX } from "../../../chain/constants.ts";
+import type { ExecutionContext, QueryContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { printable } from "../../system/shownText.ts";
+import { written } from "../indexes.ts";
+import { findNonJson } from "../json.ts";
+import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
+import { drawsRandom, engineFault } from "./stops.ts";
+
+/** Most entries of one call of `range`. */
+const RANGE_MAX = 100;
+/** Most lines that one call of an application prints, and their length. More is dropped. */
+const LINES_MAX = 20;
+const LINE_MAX = 1_000;
+
+/** The things that one call of an application may use. Whatever is absent fails the call when it is used. */
+export interface Reach {
+  readonly read?: StateView;
+  readonly write?: StateAccess;
+  readonly block?: Pick<ExecutionContext, "producers" | "proposeProducers">;
+  readonly query?: QueryContext;
+  /** Takes the lines of `console`. */
+  readonly print?: ((line: string) => void) | undefined;
+}
+
+/** Parses JSON from an application. It is nested at most 100 deep, and its numbers are finite. Throws Stopped. */
+export function jsonFrom(text: string): unknown {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw engineFault("the application has given text that is not JSON");
+  }
+  if (findNonJson(value) !== undefined) throw engineFault("the application has given JSON that cannot be kept");
+  return value;
+}
+
+/** @param charge takes steps for work of the host */
+export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
+  let lines = 0;
+  const need = <N extends keyof Reach>(name: N, by: HostFunction): NonNullable<Reach[N]> => {
+    const found = reach[name];
+    if (found === undefined) throw engineFault(`the application may not call ${by} here`);
+    return found;
+  };
+  return (name, first, second) => {
+    switch (name) {
+      case "get":
+        return need("read", name).get(keyFrom(first));
+      case "put":
+        jsonFrom(second);
+        need("write", name).put(keyFrom(first), written.utf8(second));
+        return undefined;
+      case "delete":
+        need("write", name).delete(keyFrom(first));
+        return undefined;
+      case "range":
+        return range(need("read", name), jsonFrom(first), charge);
+      case "fact":
+        if (first === "time" || first === "now") return String(need("query", name)[first]);
+        return producersText(need("block", name));
+      case "propose":
+        return JSON.stringify(need("block", name).proposeProducers(keysFrom(jsonFrom(first))));
+      case "hash":
+        charge(HOST_CALL_STEPS + first.length + second.length);
+        return hash(first, second);
+      case "log":
+        for (const line of first.split("\n", LINES_MAX))
+          if (lines++ < LINES_MAX) reach.print?.(printable(line.slice(0, LINE_MAX)));
+        return undefined;
+      case "random":
+        throw drawsRandom();
+    }
+  };
+}
+
+/** Keys of the state are binary strings. */
+function keyFrom(value: unknown): string {
+  if (typeof value !== "string") throw engineFault("a key of the state is text");
+  for (let i = 0; i < value.length; i++)
+    if (value.charCodeAt(i) > 0xff) throw engineFault("a key of the state consists of bytes");
+  return value;
+}
+
+/** @param asked `[start, end, limit, reverse]` @returns JSON of a list in which keys and values alternate */
+function range(state: StateView, asked: unknown, charge: (steps: number) => void): string {
+  const [start, end, limit, reverse] = Array.isArray(asked) ? (asked as unknown[]) : [];
+  if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > RANGE_MAX)
+    throw engineFault(`a range has 1 to ${RANGE_MAX} entries`);
+  const rows = state.range(keyFrom(start), end === null ? undefined : keyFrom(end), limit, reverse === true);
+  charge(rows.reduce((steps, { key, value }) => steps + HOST_CALL_STEPS + key.length + value.length, 0));
+  return JSON.stringify(rows.flatMap(({ key, value }) => [key, fromUtf8(value) ?? ""]));
+}
+
+/** The members are named one by one, in a fixed order, because the steps of parsing depend on the text. */
+function producersText({ producers: set }: NonNullable<Reach["block"]>): string {
+  const { producers, versions, engine, code, hash } = set;
+  const { rules, application } = versions;
+  return JSON.stringify({ producers, versions: { rules, application }, engine, private: set.private, code, hash });
+}
+
+function keysFrom(value: unknown): string[] {
+  const isKey = (key: unknown): key is string => typeof key === "string" && key.length === 64 && !!fromHex(key);
+  if (Array.isArray(value) && value.length <= 2 * PRODUCERS_MAX && value.every(isKey)) return value;
+  throw engineFault("producers are a list of public keys, each of 64 hex digits");
+}
+
+/** @param data `t` and text, or `b` and a binary string @param salt hex; empty for a plain SHA-256 */
+function hash(data: string, salt: string): string {
+  const key = fromHex(salt);
+  if (key === undefined) throw engineFault("a salt consists of hex digits");
+  const content = data.startsWith("b") ? fromBinaryString(keyFrom(data.slice(1))) : data.slice(1);
+  return (salt === "" ? createHash("sha256") : createHmac("sha256", key)).update(content).digest("hex");
+}

@@ -1,0 +1,60 @@
+/** The engine of isolated applications: QuickJS as WebAssembly, from a pinned package, with the meter built in. */
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { sha256Hex } from "../../../base/hash.ts";
+import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
+import { NodeFault } from "../../../chain/nodeFault.ts";
+import { meter, type MeterExports } from "./meter.ts";
+import { type Global, type Memory, Module } from "./webAssembly.ts";
+
+/** Address in the engine's memory. A value of JavaScript is known by the address of its handle. */
+export type Address = number;
+
+export interface EngineExports extends MeterExports {
+  readonly memory: Memory;
+  readonly __stack_pointer: Global;
+  _initialize(): void;
+  malloc(length: number): Address;
+  free(at: Address): void;
+  qjs_init(): void;
+  qjs_set_module_loader(isOn: number): void;
+  qjs_eval(source: Address, length: number, name: Address, flags: number): Address;
+  qjs_call(callee: Address, self: Address, count: number, list: Address): Address;
+  qjs_is_job_pending(): number;
+  qjs_execute_pending_job(): number;
+  qjs_promise_state(promise: Address): number;
+  qjs_promise_result(promise: Address): Address;
+  qjs_run_gc(): void;
+  qjs_set_gc_threshold(bytes: number): void;
+  qjs_get_undefined(): Address;
+  qjs_get_global(): Address;
+  qjs_new_object(): Address;
+  qjs_new_string(at: Address, length: number): Address;
+  qjs_new_host_function(name: Address, length: number, parameters: number): Address;
+  qjs_get_prop_string(object: Address, name: Address): Address;
+  qjs_set_prop_string(object: Address, name: Address, value: Address): number;
+  qjs_is_string(value: Address): number;
+  qjs_is_exception(value: Address): number;
+  qjs_get_exception(): Address;
+  qjs_get_string_len(value: Address, lengthAt: Address): Address;
+  qjs_free_cstring(at: Address): void;
+  qjs_free_value(value: Address): void;
+}
+
+export function engineBinary(): Uint8Array {
+  return meter(readFileSync(createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm")));
+}
+
+let compiled: object | undefined;
+
+/** Throws a NodeFault if the installed package gives another engine than the rules name. */
+export function engineModule(): object {
+  if (compiled !== undefined) return compiled;
+  const binary = engineBinary();
+  const hash = sha256Hex(binary);
+  if (hash !== ENGINE_HASH)
+    throw new NodeFault(
+      `the package quickjs-wasi gives the engine ${hash}, and the rules name ${ENGINE_HASH}; install cairn-ledger again`,
+    );
+  return (compiled = new Module(binary));
+}

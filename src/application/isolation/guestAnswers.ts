@@ -1,0 +1,59 @@
+/** The answers of an isolated application, which are checked like its calls. An answer is `+` and a result, or `-` and an error. */
+import { z } from "zod";
+import { TransactionFailed } from "../../../chain/execution/application.ts";
+import { RECEIPT_MAX_BYTES, readNamed } from "../json.ts";
+import { jsonFrom } from "./border.ts";
+import { engineFault } from "./stops.ts";
+
+/** Length to which codes, messages and stacks are cut. */
+const TEXT_MAX = 10_000;
+/** Most operations, queries or collections of an application, and most bytes of their description. */
+const NAMES_MAX = 1_000;
+const DESCRIPTION_MAX = 1024 * 1024;
+
+const text = z.string().transform((whole) => whole.slice(0, TEXT_MAX));
+const name = z.string().regex(/^[A-Za-z]\w{0,63}$/);
+const refusal = z.object({
+  ok: z.literal(false),
+  error: z.object({ code: z.string().regex(/^\w{1,64}$/), message: text }),
+});
+
+const ANSWERS = {
+  error: z.object({ name: text, message: text, stack: text, code: text.optional() }),
+  outline: z.object({ name: text, version: z.int(), screens: z.boolean(), migrates: z.boolean() }),
+  checked: z.union([z.object({ ok: z.literal(true), value: text.optional() }), refusal]),
+  trimmed: z.object({ payload: z.string(), warning: text }).nullable(),
+  answered: z.union([z.object({ ok: z.literal(true), value: z.unknown().optional() }), refusal]),
+  described: z.object({
+    operations: z.record(name, z.looseObject({})).refine((all) => Object.keys(all).length <= NAMES_MAX),
+    queries: z.record(name, z.looseObject({})).refine((all) => Object.keys(all).length <= NAMES_MAX),
+    collections: z.array(name).max(NAMES_MAX),
+    keyNames: z.record(name, z.array(text).max(NAMES_MAX)),
+  }),
+};
+
+/** Throws Stopped if the result has another shape. */
+export function readAnswer<K extends keyof typeof ANSWERS>(kind: K, result: string): z.output<(typeof ANSWERS)[K]> {
+  const read =
+    kind === "described" && result.length > DESCRIPTION_MAX ? undefined : ANSWERS[kind].safeParse(jsonFrom(result));
+  if (read?.success !== true) throw engineFault("the answer of the application has a wrong shape");
+  return read.data as z.output<(typeof ANSWERS)[K]>;
+}
+
+/** The result in an answer. Throws the application's error. */
+export function resultOf(answer: string): string {
+  if (answer.startsWith("+")) return answer.slice(1);
+  const { name, message, stack, code } = readAnswer("error", answer.slice(1));
+  const isFailure = name === "TransactionFailed" && code !== undefined;
+  const error = isFailure ? new TransactionFailed(code, message) : Object.assign(new Error(message), { name });
+  error.stack = `${name}: ${message}\n${stack}`.trimEnd();
+  throw error;
+}
+
+/** Throws Stopped unless a text is the receipt of a successful transaction. */
+export function requireReceipt(receipt: string): void {
+  if (Buffer.byteLength(receipt) > RECEIPT_MAX_BYTES) throw engineFault("the receipt is too large");
+  const { ok, result: _, events = [], ...others } = Object(jsonFrom(receipt)) as Readonly<Record<string, unknown>>;
+  if (ok !== true || Object.keys(others).length > 0 || !Array.isArray(events) || !events.every(readNamed))
+    throw engineFault("the receipt has a wrong shape");
+}

@@ -1,0 +1,38 @@
+/** The modules of an isolated application, as its engine finds them. No import leads out of the packed file. */
+import { posix } from "node:path";
+import type { Modules } from "./machine.ts";
+import { engineFault } from "./stops.ts";
+
+export interface GuestModule {
+  readonly path: string;
+  /** Paths of other modules by the specifiers that import them. */
+  readonly imports: Readonly<Record<string, string>>;
+  readonly text: string;
+}
+
+/** Path of the module that a specifier such as `cairn-ledger/application` names. */
+export function pathOfPackage(specifier: string): string {
+  return `node_modules/${specifier.replace(/^node:/, "")}.js`;
+}
+
+export function modulesOf(entry: string, modules: readonly GuestModule[]): Modules {
+  const byPath = new Map(modules.map((each) => [each.path, each]));
+  return {
+    entry,
+    resolve(specifier, importer) {
+      const { imports = {} } = byPath.get(importer) ?? {};
+      const path = Object.hasOwn(imports, specifier)
+        ? (imports[specifier] as string)
+        : specifier.startsWith(".")
+          ? posix.join(posix.dirname(importer), specifier)
+          : pathOfPackage(specifier);
+      if (byPath.has(path)) return path;
+      throw engineFault(`${importer} imports ${specifier}, which isolated code does not have`);
+    },
+    text(path) {
+      const found = byPath.get(path);
+      if (found === undefined) throw engineFault(`the packed file lacks ${path}`);
+      return found.text;
+    },
+  };
+}

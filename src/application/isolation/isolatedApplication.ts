@@ -1,0 +1,227 @@
+/** Puts an application that runs in the engine behind the chain's interface. `src/application/guest/serve.ts` is the other side. */
+import { exactText, fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { err, ok, type Result } from "../../../base/result.ts";
+import {
+  type Application,
+  type ApplicationDescription,
+  type Checked,
+  type OperationWatcher,
+  type StateAccess,
+  type StateView,
+  TransactionFailed,
+} from "../../../chain/execution/application.ts";
+import { CALL_STEPS_MAX, LOAD_STEPS_MAX, MIGRATION_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { NodeFault } from "../../../chain/nodeFault.ts";
+import { written } from "../indexes.ts";
+import { decodeJson, readOperations } from "../json.ts";
+import { NOT_JSON, parseJson } from "../parseJson.ts";
+import { hostOf, type Reach } from "./border.ts";
+import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
+import { type GuestModule, modulesOf } from "./guestModules.ts";
+import { Machine } from "./machine.ts";
+import { engineFault, Stopped, tooManySteps } from "./stops.ts";
+
+export interface IsolatedCode {
+  readonly name: string;
+  readonly version: number;
+  readonly code: string;
+  readonly entry: string;
+  readonly modules: readonly GuestModule[];
+}
+
+/** Most machines that stay in memory. A node that replays many upgrades loads an earlier one again if it needs it. */
+const MACHINES_MAX = 4;
+/** Machines by the hashes of their code, the one that was used last at the end. */
+const machines = new Map<string, Machine>();
+
+/** Throws Stopped if the code cannot be loaded. */
+export function machineOf({ code, entry, modules }: IsolatedCode): Machine {
+  let machine = machines.get(code);
+  if (machine === undefined) {
+    const host = hostOf({}, () => undefined);
+    machine = Machine.load(modulesOf(entry, modules), host);
+    try {
+      machine.call(["warmUp", "", "[]"], LOAD_STEPS_MAX / 2, host);
+      machine.keep();
+    } catch (error) {
+      // The application then is only slower.
+      if (!(error instanceof Stopped)) throw error;
+      machine.reset();
+    }
+  }
+  machines.delete(code);
+  machines.set(code, machine);
+  for (const old of machines.keys()) if (machines.size > MACHINES_MAX) machines.delete(old);
+  return machine;
+}
+
+/**
+ * Code that cannot be loaded fails on every node alike. It is `unfit`, and fails each transaction, so that the chain goes on
+ * and its producers can approve other code. Throws a NodeFault.
+ * @param print takes the lines that the application writes to `console`
+ */
+export function isolatedApplication(isolated: IsolatedCode, print?: (line: string) => void): Application {
+  const { name, version, code } = isolated;
+  try {
+    return new Isolated(isolated, print).application();
+  } catch (error) {
+    if (error instanceof NodeFault) throw error;
+    const unfit = `the isolated application cannot be loaded: ${(error as Error).message}`;
+    const refusal = engineFault("the application cannot be loaded");
+    const fail = (): never => {
+      throw refusal;
+    };
+    const initialize = (): never => {
+      throw new Error(unfit);
+    };
+    const refuse = () => err({ code: refusal.code, message: unfit });
+    return { name, version, code, unfit, initialize, check: refuse, ask: refuse, execute: fail, prepare: fail };
+  }
+}
+
+class Isolated {
+  readonly #isolated: IsolatedCode;
+  readonly #print: Reach["print"];
+  readonly #descriptions = new Map<number, ApplicationDescription>();
+  #watcher: OperationWatcher | undefined;
+  #usedSteps = 0;
+
+  constructor(isolated: IsolatedCode, print: Reach["print"]) {
+    this.#isolated = isolated;
+    this.#print = print;
+  }
+
+  application(): Application {
+    const { name, version, code } = this.#isolated;
+    const outline = readAnswer("outline", this.#call("outline", "", [], {}));
+    if (outline.name !== name || outline.version !== version)
+      throw engineFault(`it has another name or version than its first line, which says ${version} of ${name}`);
+    return {
+      name,
+      version,
+      code,
+      usedSteps: () => this.#usedSteps,
+      initialize: (initialState, state, inForce) => {
+        const input = JSON.stringify({ initialState });
+        this.#call("initialize", input, [inForce], { read: state, write: state }, LOAD_STEPS_MAX);
+      },
+      ...(outline.migrates && { prepare: (state, inForce, rules) => this.#prepare(state, [inForce, rules]) }),
+      check: (payload, read, inForce) => this.#check("check", payload, [inForce], read),
+      ...(outline.screens && {
+        screen: (payload, read, { version: inForce, height, time, author }) =>
+          this.#check("screen", payload, [inForce, height, time, author], read),
+      }),
+      trim: (payload, inForce) => {
+        const trimmed = this.#trim(payload, inForce);
+        return trimmed.ok ? trimmed.value : undefined;
+      },
+      execute: (payload, state, context) => this.#execute(payload, state, context),
+      ask: (query, input, read, context) => {
+        const given = JSON.stringify({ query, input });
+        const facts = [context.version, context.height, context.rules];
+        const answer = readAnswer("answered", this.#call("ask", given, facts, { read, query: context }));
+        return answer.ok ? ok(answer.value) : answer;
+      },
+      describe: (inForce = version) => this.#describe(inForce),
+      watch: (watcher) => (this.#watcher = watcher),
+    };
+  }
+
+  #call(kind: string, input: string, facts: readonly unknown[], reach: Reach, steps = CALL_STEPS_MAX): string {
+    const machine = machineOf(this.#isolated);
+    try {
+      return this.#callIn(machine, [kind, input, JSON.stringify(facts)], reach, steps);
+    } finally {
+      machine.reset();
+    }
+  }
+
+  #callIn(machine: Machine, texts: Parameters<Machine["call"]>[0], reach: Reach, steps: number): string {
+    const host = hostOf({ ...reach, print: this.#print }, (more) => machine.charge(more));
+    try {
+      return resultOf(machine.call(texts, steps, host));
+    } finally {
+      this.#usedSteps = machine.usedSteps;
+    }
+  }
+
+  #execute(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
+    const { version, height, time, author, view, rules } = context;
+    const operations = this.#watcher && readOperations(decodeJson(payload));
+    const watcher = operations?.ok === true ? this.#watcher : undefined;
+    let isDone = false;
+    if (operations?.ok === true) watcher?.begins(operations.value);
+    try {
+      const facts = [version, height, time, author, view, rules];
+      const reach = { read: state, write: state, block: context };
+      const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach);
+      requireReceipt(receipt);
+      isDone = true;
+      return written.utf8(receipt);
+    } finally {
+      watcher?.ends(isDone);
+    }
+  }
+
+  #check(kind: "check" | "screen", payload: Uint8Array, facts: readonly unknown[], read: StateView): Checked {
+    return refusing(() => {
+      const checked = readAnswer("checked", this.#call(kind, submittedText(payload), facts, { read }));
+      return checked.ok ? ok(checked.value) : checked;
+    });
+  }
+
+  #trim(payload: Uint8Array, version: number) {
+    return refusing(() => {
+      const trimmed = readAnswer("trimmed", this.#call("trim", submittedText(payload), [version], {}));
+      const shorter = trimmed === null ? payload : utf8(trimmed.payload);
+      return ok(trimmed !== null && shorter.length < payload.length ? { ...trimmed, payload: shorter } : undefined);
+    });
+  }
+
+  /** A migration keeps its variables from one step to the next, and queries come in between. So it has a machine of its own. */
+  #prepare(state: StateAccess, facts: readonly unknown[]): Iterator<unknown> | undefined {
+    if (this.#call("isPrepared", "", facts, { read: state }) === "true") return undefined;
+    const machine = machineOf(this.#isolated).copy();
+    const texts = ["migrate", "", JSON.stringify(facts)] as const;
+    let steps = 0;
+    return {
+      next: () => {
+        const isDone = this.#callIn(machine, texts, { read: state, write: state }, CALL_STEPS_MAX) === "true";
+        steps += machine.usedSteps;
+        if (steps > MIGRATION_STEPS_MAX) throw tooManySteps(MIGRATION_STEPS_MAX);
+        return { done: isDone, value: undefined };
+      },
+    };
+  }
+
+  /** An application that cannot describe itself has no description. No result depends on it. */
+  #describe(version: number): ApplicationDescription {
+    const known = this.#descriptions.get(version);
+    if (known !== undefined) return known;
+    const read = refusing(() => ok(readAnswer("described", this.#call("describe", "", [version], {}, LOAD_STEPS_MAX))));
+    const description = read.ok ? read.value : { operations: {}, queries: {} };
+    this.#descriptions.set(version, description);
+    return description;
+  }
+}
+
+/** The host looks for numbers and nesting that JSON would lose, because that takes long in the engine. */
+function submittedText(payload: Uint8Array): string {
+  const parsed = parseJson(fromUtf8(payload) ?? "");
+  if (parsed.ok || parsed.error === NOT_JSON) return exactText(payload) ?? "";
+  throw new TransactionFailed("NOT_AN_OPERATION", `the transaction's JSON ${parsed.error}`);
+}
+
+/** Turns whatever an application throws into a refusal. */
+function refusing<T>(
+  run: () => Result<T, { readonly code: string; readonly message: string }>,
+): ReturnType<typeof run> {
+  try {
+    return run();
+  } catch (error) {
+    if (error instanceof NodeFault) throw error;
+    const { name, message } = error as Error;
+    if (error instanceof TransactionFailed && /^\w{1,64}$/.test(error.code)) return err({ code: error.code, message });
+    return err({ code: "INVALID_INPUT", message: `checking it threw ${name}: ${message}` });
+  }
+}

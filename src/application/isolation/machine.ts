@@ -1,0 +1,315 @@
+/**
+ * An instance of the engine with an application in it. Every call begins with the same memory, the image, so its result and its
+ * steps depend only on its input and on the answers of the host. Only text crosses the border. The engine's memory may be
+ * corrupt, so each address from it is checked. Each call into the engine counts as steps: their order is part of the rules.
+ */
+import { isUtf8 } from "node:buffer";
+import { NodeFault } from "../../../chain/nodeFault.ts";
+import { LOAD_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { type Address, type EngineExports, engineModule } from "./engine.ts";
+import { IMAGE_AT, LIMIT, MEMORY_BYTES, PAGE_BYTES } from "./meter.ts";
+import { engineFault, readsClock, type Stopped, tooDeep, tooManySteps, tooMuchMemory } from "./stops.ts";
+import { type Imports, Instance, Module, RuntimeError } from "./webAssembly.ts";
+
+/** Functions that an application finds in the global object `cairnHost`. Each takes up to two texts. */
+const HOST_FUNCTIONS = ["get", "put", "delete", "range", "fact", "propose", "hash", "log", "random"] as const;
+export type HostFunction = (typeof HOST_FUNCTIONS)[number];
+
+/** Answers the calls of an application. Bytes arrive there as text. An exception ends the whole call. */
+export type Host = (name: HostFunction, first: string, second: string) => string | Uint8Array | undefined;
+
+/** The ES modules of an application. */
+export interface Modules {
+  readonly entry: string;
+  /** Path of the module that an import leads to. Throws Stopped if there is none. */
+  resolve(specifier: string, importer: string): string;
+  text(path: string): string;
+}
+
+/** Room for frames. V8's own stack holds twice as much, under each of its compilers. */
+const STACK_MAX = 40_000;
+/** Steps for a call of the host, and for each byte that crosses the border. */
+export const HOST_CALL_STEPS = 500;
+const BYTE_STEPS = 2;
+/** Memory that a call may allocate before the engine looks for unreachable cycles. */
+const GARBAGE_BYTES = 4 * 1024 * 1024;
+const EVALUATE_MODULE = 1;
+const FULFILLED = 1;
+const ADDRESS_BYTES = 4;
+/** Longest name of a module. */
+const NAME_MAX_BYTES = 1_024;
+
+/** Places in the memory that the host needs. */
+interface Places {
+  /** The global function `cairnGuest`, and the value `undefined`. */
+  readonly guest: Address;
+  readonly nothing: Address;
+  /** Room for a length that the engine writes, and for the arguments of a call. */
+  readonly length: Address;
+  readonly list: Address;
+}
+
+export class Machine {
+  /** Steps of the last call. */
+  usedSteps = 0;
+  readonly #engine: EngineExports;
+  readonly #memory: Buffer;
+  readonly #image: Buffer;
+  #places: Places = { guest: 0, nothing: 0, length: 0, list: 0 };
+  #imagePages = 0;
+  #imageStackPointer = 0;
+  /** Defined while the application is loaded. */
+  #modules: Modules | undefined;
+  /** Undefined while the host itself runs, so that nothing can nest calls on a stack that the meter does not see. */
+  #host: Host | undefined;
+  #stepsMax = 0;
+
+  private constructor() {
+    const refused = (name: string) => (): never => {
+      throw engineFault(`the engine has called ${name}`);
+    };
+    const imports: Imports = {};
+    for (const { module, name } of Module.imports(engineModule())) (imports[module] ??= {})[name] = refused(name);
+    Object.assign(imports["env"] as object, {
+      host_get_timezone_offset: () => 0,
+      host_call: (name: Address, _: number, __: Address, count: number, list: Address) =>
+        this.#asHost((host) => this.#answer(host, name, count, list)),
+      host_module_normalize: (importer: Address, specifier: Address) =>
+        this.#asHost(() => this.#write(this.#loading().resolve(this.#nameAt(specifier), this.#nameAt(importer))).at),
+      host_module_load: (path: Address, lengthAt: Address) =>
+        this.#asHost(() => {
+          const { at, length } = this.#write(this.#loading().text(this.#nameAt(path)));
+          this.#setNumber(lengthAt, length);
+          return at;
+        }),
+    });
+    // The engine seeds its hash tables when it starts, and packages may do the same.
+    Object.assign(imports["wasi_snapshot_preview1"] as object, {
+      clock_time_get: (_: number, __: bigint, at: Address) => {
+        if (this.#modules === undefined) throw readsClock();
+        this.#setNumber(at, 1);
+        this.#setNumber(at + ADDRESS_BYTES, 0);
+        return 0;
+      },
+      random_get: () => (this.#modules === undefined ? refused("random_get")() : 0),
+    });
+    this.#engine = new Instance(engineModule(), imports).exports as EngineExports;
+    this.#memory = Buffer.from(this.#engine.memory.buffer);
+    this.#image = Buffer.from(this.#engine.shadow.buffer, IMAGE_AT);
+  }
+
+  /** Evaluates the modules of an application. Throws Stopped if they throw or reach a limit. */
+  static load(modules: Modules, host: Host): Machine {
+    const machine = new Machine();
+    machine.#modules = modules;
+    machine.#limited(LOAD_STEPS_MAX, host, () => machine.#start(modules));
+    machine.#modules = undefined;
+    machine.keep();
+    return machine;
+  }
+
+  /** Another machine with the same image. */
+  copy(): Machine {
+    const copy = new Machine();
+    copy.#places = this.#places;
+    this.#image.copy(copy.#memory, 0, 0, this.#imagePages * PAGE_BYTES);
+    copy.#engine.pages.value = this.#imagePages;
+    copy.#engine.__stack_pointer.value = this.#imageStackPointer;
+    return copy;
+  }
+
+  /**
+   * Calls the application, and leaves the memory as the call has left it. Throws Stopped, what the host throws, or a NodeFault.
+   * After an exception only {@link reset} may follow.
+   */
+  call(texts: readonly [kind: string, input: string, context: string], steps: number, host: Host): string {
+    const engine = this.#engine;
+    const { guest, nothing, list } = this.#places;
+    return this.#limited(steps, host, () => {
+      for (const [index, text] of texts.entries()) this.#setNumber(list + ADDRESS_BYTES * index, this.#valueOf(text));
+      const answer = engine.qjs_call(guest, nothing, texts.length, list);
+      const text = this.#textOf(answer);
+      engine.qjs_free_value(answer);
+      for (const index of texts.keys()) engine.qjs_free_value(this.#numberAt(list + ADDRESS_BYTES * index));
+      return text;
+    });
+  }
+
+  /** Puts the memory back to the image. */
+  reset(): void {
+    const engine = this.#engine;
+    // Some CPUs write a part of a store that crosses the end of the memory, before they trap.
+    engine.mark(MEMORY_BYTES - 1, 1);
+    engine.reset();
+    engine.pages.value = this.#imagePages;
+    engine.__stack_pointer.value = this.#imageStackPointer;
+  }
+
+  /** Makes the present memory the image. Throws Stopped. */
+  keep(): void {
+    const engine = this.#engine;
+    this.#limited(LOAD_STEPS_MAX, undefined, () => {
+      engine.qjs_run_gc();
+      engine.qjs_set_gc_threshold(engine.pages.value * PAGE_BYTES + GARBAGE_BYTES);
+    });
+    this.#imagePages = engine.pages.value;
+    this.#imageStackPointer = engine.__stack_pointer.value;
+    this.#memory.copy(this.#image, 0, 0, this.#imagePages * PAGE_BYTES);
+    this.reset();
+  }
+
+  /** Whether every byte of the memory equals the image. */
+  get isReset(): boolean {
+    return this.#memory.equals(this.#image);
+  }
+
+  #start(modules: Modules): void {
+    const engine = this.#engine;
+    engine._initialize();
+    engine.qjs_init();
+    engine.qjs_set_module_loader(1);
+    const [nothing, length, list] = [engine.qjs_get_undefined(), engine.malloc(4), engine.malloc(3 * ADDRESS_BYTES)];
+    this.#places = { guest: nothing, nothing, length, list };
+    const [global, host] = [engine.qjs_get_global(), engine.qjs_new_object()];
+    for (const [index, name] of HOST_FUNCTIONS.entries()) {
+      const hostFunction = engine.qjs_new_host_function(this.#write(String(index)).at, 1, 2);
+      engine.qjs_set_prop_string(host, this.#write(name).at, hostFunction);
+    }
+    engine.qjs_set_prop_string(global, this.#write("cairnHost").at, host);
+    const source = this.#write(modules.text(modules.entry));
+    const evaluated = engine.qjs_eval(source.at, source.length, this.#write(modules.entry).at, EVALUATE_MODULE);
+    if (engine.qjs_is_exception(evaluated)) throw this.#notLoaded(engine.qjs_get_exception());
+    while (engine.qjs_is_job_pending()) engine.qjs_execute_pending_job();
+    if (engine.qjs_promise_state(evaluated) !== FULFILLED) throw this.#notLoaded(engine.qjs_promise_result(evaluated));
+    this.#places = { ...this.#places, guest: engine.qjs_get_prop_string(global, this.#write("cairnGuest").at) };
+  }
+
+  #notLoaded(error: Address): Stopped {
+    const engine = this.#engine;
+    const [name, message, stack] = ["name", "message", "stack"].map((member) => {
+      const value = engine.qjs_get_prop_string(error, this.#write(member).at);
+      return engine.qjs_is_string(value) ? this.#textOf(value).slice(0, NAME_MAX_BYTES) : "";
+    });
+    const place = /at .*/.exec(stack ?? "")?.[0] ?? "";
+    return engineFault(name === "" ? "it does not finish loading" : `${name}: ${message} ${place}`.trimEnd());
+  }
+
+  #limited<T>(steps: number, host: Host | undefined, run: () => T): T {
+    const engine = this.#engine;
+    engine.steps.value = this.#stepsMax = steps;
+    engine.stack.value = STACK_MAX;
+    engine.limit.value = LIMIT.none;
+    this.#host = host;
+    try {
+      return run();
+    } catch (error) {
+      if (error instanceof RuntimeError) throw this.#causeOfTrap();
+      // V8 has run out of stack or memory. That concerns only this node, so it must not become a receipt.
+      if (error instanceof RangeError) throw new NodeFault(`the engine cannot run: ${error.message}`, { cause: error });
+      throw error;
+    } finally {
+      this.usedSteps = steps - Math.max(0, engine.steps.value);
+      this.#host = undefined;
+    }
+  }
+
+  #causeOfTrap(): Stopped {
+    const { limit, __stack_pointer: stackPointer } = this.#engine;
+    if (limit.value === LIMIT.steps) return tooManySteps(this.#stepsMax);
+    if (limit.value === LIMIT.memory) return tooMuchMemory();
+    // The stack of the engine's C code ends at address 0.
+    return limit.value === LIMIT.stack || stackPointer.value < 0 ? tooDeep() : engineFault("the engine has crashed");
+  }
+
+  /** Takes steps for work of the host. */
+  charge(steps: number): void {
+    const left = this.#engine.steps.value - steps;
+    this.#engine.steps.value = Math.max(0, left);
+    if (left < 0) throw tooManySteps(this.#stepsMax);
+  }
+
+  #asHost<T>(run: (host: Host) => T): T {
+    const host = this.#host;
+    if (host === undefined) throw engineFault("the host is called at the wrong time");
+    this.#host = undefined;
+    this.charge(HOST_CALL_STEPS);
+    const result = run(host);
+    this.#host = host;
+    return result;
+  }
+
+  #answer(host: Host, nameAt: Address, count: number, list: Address): Address {
+    const name = HOST_FUNCTIONS[(this.#memory[nameAt] ?? 0) - 0x30];
+    if (name === undefined) throw engineFault("the host has no such function");
+    const first = count > 0 ? this.#textOf(this.#numberAt(list)) : "";
+    const second = count > 1 ? this.#textOf(this.#numberAt(list + ADDRESS_BYTES)) : "";
+    const answer = host(name, first, second);
+    return answer === undefined ? this.#engine.qjs_get_undefined() : this.#valueOf(answer);
+  }
+
+  #loading(): Modules {
+    if (this.#modules === undefined) throw engineFault("modules are imported only while the application is loaded");
+    return this.#modules;
+  }
+
+  /** Returns the address if so many bytes from there lie within the memory. */
+  #within(at: Address, length: number): Address {
+    if (at <= 0 || at + length > MEMORY_BYTES) throw engineFault("the engine has given a wrong address");
+    return at;
+  }
+
+  #numberAt(at: Address): number {
+    return this.#memory.readInt32LE(this.#within(at, ADDRESS_BYTES));
+  }
+
+  #setNumber(at: Address, value: number): void {
+    this.#memory.writeInt32LE(value, this.#within(at, ADDRESS_BYTES));
+    this.#engine.mark(at, ADDRESS_BYTES);
+  }
+
+  /** Reads a string that ends with a zero byte. */
+  #nameAt(at: Address): string {
+    const length = this.#memory.subarray(this.#within(at, 1), at + NAME_MAX_BYTES).indexOf(0);
+    if (length < 0) throw engineFault("the name of a module is too long");
+    return this.#decode(at, length);
+  }
+
+  /** Writes UTF-8 and a zero byte into newly allocated memory. */
+  #write(data: string | Uint8Array): { readonly at: Address; readonly length: number } {
+    const length = typeof data === "string" ? Buffer.byteLength(data) : data.length;
+    if (length >= MEMORY_BYTES) throw tooMuchMemory();
+    this.charge(BYTE_STEPS * length);
+    const at = this.#within(this.#engine.malloc(length + 1), length + 1);
+    this.#engine.mark(at, length + 1);
+    if (typeof data === "string") this.#memory.write(data, at, length);
+    else this.#memory.set(data, at);
+    this.#memory[at + length] = 0;
+    return { at, length };
+  }
+
+  #valueOf(data: string | Uint8Array): Address {
+    const { at, length } = this.#write(data);
+    const value = this.#engine.qjs_new_string(at, length);
+    this.#engine.free(at);
+    return value;
+  }
+
+  /** Anything but a string is refused, because converting it would run code of the application. */
+  #textOf(value: Address): string {
+    const engine = this.#engine;
+    if (!engine.qjs_is_string(value)) throw engineFault("the application has given something else than text");
+    const at = engine.qjs_get_string_len(value, this.#places.length);
+    const length = this.#numberAt(this.#places.length) >>> 0;
+    this.charge(BYTE_STEPS * length);
+    const text = this.#decode(this.#within(at, length), length);
+    engine.qjs_free_cstring(at);
+    return text;
+  }
+
+  #decode(at: Address, length: number): string {
+    const text = this.#memory.toString("utf8", at, at + length);
+    if (text.includes("\ufffd") && !isUtf8(this.#memory.subarray(at, at + length)))
+      throw engineFault("the application has given text that is not well-formed Unicode");
+    return text;
+  }
+}

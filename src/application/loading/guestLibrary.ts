@@ -1,0 +1,114 @@
+/**
+ * Makes the modules of an isolated application from those of a trusted one. Steps depend on every byte of the code, so the file
+ * brings this package's library and all stand-ins for Node.js with it, and a node adds nothing that a release could change.
+ */
+import { extname, posix } from "node:path";
+import { fileURLToPath } from "node:url";
+import { withoutTypes } from "../../system/typeScript.ts";
+import { pathOfPackage } from "../isolation/guestModules.ts";
+import { releaseOf } from "./importGraph.ts";
+import type { PackedContent, PackedModule } from "./packedFile.ts";
+import { placeless } from "./placeless.ts";
+
+/** A file of this package, by its path from `src/application` without the extension. */
+function fileOf(path: string): string {
+  return fileURLToPath(new URL(`../${path}${extname(import.meta.url)}`, import.meta.url));
+}
+
+/** Modules that `guest/standIns.ts` replaces. */
+const REPLACED = ["../../base/bytes", "../../base/memory", "callSites", "encoding", "parseJson", "saltedHash"];
+
+interface Part {
+  /** Specifier by which code imports it. */
+  readonly name: string;
+  readonly path: string;
+  /** Text that shows that the code needs it; absent: it is always there. */
+  readonly usedBy?: RegExp;
+  /** Whether it defines global names, so that it has to run before the application. */
+  readonly isGlobal?: true;
+}
+
+const builtIn = (name: string, file: string, usedBy?: RegExp): Part => ({
+  name,
+  path: `guest/builtIns/${file}`,
+  ...(usedBy && { usedBy }),
+  isGlobal: true,
+});
+
+const SERVE = "cairn-ledger/serve";
+const PARTS: readonly Part[] = [
+  builtIn("cairn-ledger/console", "console"),
+  builtIn("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
+  builtIn("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
+  builtIn("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),
+  builtIn("buffer", "buffer", /\bBuffer\s*[.)]|["'](?:node:)?buffer["']/),
+  builtIn("url", "url", /\bnew URL\b|\bURL\.\w+\(|\bURLSearchParams\b|["']node:url["']|(?:from |require\()["']url["']/),
+  { name: "module", path: "guest/builtIns/module", usedBy: /["'](?:node:)?module["']/ },
+  { name: "cairn-ledger/application", path: "index" },
+  { name: "cairn-ledger/accounts/v1", path: "../accounts/v1/index", usedBy: /["']cairn-ledger\/accounts\/v1["']/ },
+  { name: SERVE, path: "guest/serve" },
+];
+
+/** @param exported name under which the entry exports the application */
+export async function isolate(content: PackedContent, exported: string): Promise<PackedContent> {
+  const parts = PARTS.filter(({ usedBy }) => content.modules.some(({ text }) => usedBy?.test(text) ?? true));
+  const lines = [
+    ...parts.flatMap(({ name, isGlobal }) => (isGlobal ? `import "${name}";` : [])),
+    `import { serve } from "${SERVE}";`,
+    `import { ${JSON.stringify(exported)} as application } from "application";`,
+    "serve(application);",
+  ];
+  const main = {
+    path: pathOfPackage("cairn-ledger/main"),
+    imports: { application: content.entry },
+    text: lines.join("\n"),
+  };
+  const modules = [...content.modules.map(asJavaScript), main, ...(await bundled(parts))];
+  return { ...content, isIsolated: true, entry: main.path, modules };
+}
+
+/** Types become spaces, so errors name the lines of the source. */
+function asJavaScript(module: PackedModule): PackedModule {
+  const { path, text } = module;
+  if (path.endsWith("ts")) return { ...module, text: withoutTypes(text) };
+  if (!path.endsWith(".json")) return module;
+  // In a literal, that key would set the prototype.
+  return {
+    ...module,
+    text: `export default ${text.includes("__proto__") ? `JSON.parse(${JSON.stringify(text)})` : text}`,
+  };
+}
+
+async function bundled(parts: readonly Part[]): Promise<PackedModule[]> {
+  const { rolldown } = await import("rolldown");
+  const replaced = new Set(REPLACED.map(fileOf));
+  const replacement = (file: string): string => {
+    if (replaced.has(file)) return fileOf("guest/standIns");
+    return releaseOf(file)?.release.startsWith("tr46@") === true ? fileOf("guest/builtIns/hostNames") : file;
+  };
+  const build = await rolldown({
+    input: Object.fromEntries(parts.map(({ name, path }) => [name, fileOf(path)])),
+    platform: "neutral",
+    resolve: { mainFields: ["main"] },
+    tsconfig: false,
+    plugins: [placeless("", () => false, new Set(), replacement)],
+    onLog: (_, { code, message }) => {
+      if (code === "UNRESOLVED_IMPORT") throw new Error(message);
+    },
+  });
+  try {
+    const { output } = await build.generate({
+      format: "esm",
+      comments: { legal: true, annotation: false, jsdoc: false },
+      entryFileNames: "[name].js",
+      chunkFileNames: "cairn-ledger/shared-[hash].js",
+    });
+    return output
+      .flatMap((each) =>
+        each.type === "chunk" ? { path: posix.join("node_modules", each.fileName), imports: {}, text: each.code } : [],
+      )
+      .sort((a, b) => (a.path < b.path ? -1 : 1));
+  } finally {
+    await build.close();
+  }
+}

@@ -1,0 +1,40 @@
+/** A plug-in of the bundler that makes its output the same in every folder. */
+import { readFileSync } from "node:fs";
+import { isAbsolute, relative, sep } from "node:path";
+import type { Plugin } from "rolldown";
+import { releaseOf } from "./importGraph.ts";
+import { plainText } from "./packedFile.ts";
+
+/**
+ * Names each module by its package and version, such as `zod@4.1.0/index.js`, so that nothing in the bundle shows where
+ * and how often a package manager has put it.
+ * @param packages collects the names and versions
+ * @param replacement gives the file that is bundled in the place of another one
+ */
+export function placeless(
+  folder: string,
+  isOwn: (file: string) => boolean,
+  packages: Set<string>,
+  replacement = (file: string) => file,
+): Plugin {
+  const modules = new Map<string, { readonly file: string; readonly text: string }>();
+  return {
+    name: "placeless",
+    async resolveId(specifier, importer, { kind }) {
+      const found = await this.resolve(specifier, importer && modules.get(importer)?.file, { kind });
+      if (found === null || found.external !== false || !isAbsolute(found.id)) return found;
+      const file = replacement(found.id);
+      if (isOwn(file)) throw new Error(`${importer} imports ${file}, which is a file of the application`);
+      if (file.endsWith(".node")) throw new Error(`${importer} imports ${specifier}, which is native code`);
+      const { release = "files", folder: root = folder } = releaseOf(file) ?? {};
+      packages.add(release);
+      const id = `${release}/${relative(root, file).split(sep).join("/")}`;
+      const text = plainText(readFileSync(file, "utf8"));
+      const known = modules.get(id) ?? { file, text };
+      if (known.text !== text) throw new Error(`${file} and ${known.file} differ, and both are ${id}`);
+      modules.set(id, known);
+      return { ...found, id };
+    },
+    load: (id) => modules.get(id)?.text,
+  };
+}
