@@ -45,6 +45,8 @@ export interface NodeProcessOptions {
   readonly onLine?: (line: string) => void;
   /** Flags of Node.js. */
   readonly nodeFlags?: readonly string[];
+  /** More flags of `cairn start`. */
+  readonly flags?: readonly string[];
 }
 
 export class NodeProcess {
@@ -58,12 +60,12 @@ export class NodeProcess {
   /** How the process ended; undefined while it runs. */
   ending: string | undefined;
 
-  constructor(node: NetworkNode, { env, onLine, nodeFlags = [] }: NodeProcessOptions) {
+  constructor(node: NetworkNode, { env, onLine, nodeFlags = [], flags = [] }: NodeProcessOptions) {
     this.node = node;
     this.logFile = `${node.dir}.log`;
     const log = openLog(this.logFile);
     // The closing of the channel tells the node that this process is gone, even if it was killed.
-    const child = spawn(process.execPath, [...nodeFlags, ...cairnArguments(["start", node.dir, "--with-parent"])], {
+    const child = spawn(process.execPath, [...nodeFlags, ...cairnArguments(["start", node.dir, "--with-parent", ...flags])], {
       stdio: ["ignore", "pipe", log, "ipc"],
       env,
     });

@@ -11,7 +11,7 @@ interface Host {
   readonly propose: (keys: string) => string;
   readonly hash: (data: string, salt: string) => string;
   readonly log: (text: string) => void;
-  readonly random: () => never;
+  readonly refuse: (what: "Date.now()" | "Math.random()") => never;
 }
 
 export const host = Reflect.get(globalThis, "cairnHost") as Host;

@@ -10,7 +10,7 @@ import { printable } from "../../system/shownText.ts";
 import { written } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
 import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
-import { drawsRandom, engineFault } from "./stops.ts";
+import { engineFault, notDeterministic } from "./stops.ts";
 
 /** Most entries of one call of `range`. */
 const RANGE_MAX = 100;
@@ -74,8 +74,8 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
         for (const line of first.split("\n", LINES_MAX))
           if (lines++ < LINES_MAX) reach.print?.(printable(line.slice(0, LINE_MAX)));
         return undefined;
-      case "random":
-        throw drawsRandom();
+      case "refuse":
+        throw notDeterministic(first === "Date.now()" ? first : "Math.random()");
     }
   };
 }

@@ -29,6 +29,7 @@ export interface EngineExports extends MeterExports {
   qjs_get_undefined(): Address;
   qjs_get_global(): Address;
   qjs_new_object(): Address;
+  qjs_new_error(): Address;
   qjs_new_string(at: Address, length: number): Address;
   qjs_new_host_function(name: Address, length: number, parameters: number): Address;
   qjs_get_prop_string(object: Address, name: Address): Address;

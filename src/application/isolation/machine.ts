@@ -8,11 +8,11 @@ import { NodeFault } from "../../../chain/nodeFault.ts";
 import { LOAD_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { type Address, type EngineExports, engineModule } from "./engine.ts";
 import { IMAGE_AT, LIMIT, MEMORY_BYTES, PAGE_BYTES } from "./meter.ts";
-import { engineFault, readsClock, type Stopped, tooDeep, tooManySteps, tooMuchMemory } from "./stops.ts";
+import { engineFault, notDeterministic, Stopped, tooDeep, tooManySteps, tooMuchMemory } from "./stops.ts";
 import { type Imports, Instance, Module, RuntimeError } from "./webAssembly.ts";
 
 /** Functions that an application finds in the global object `cairnHost`. Each takes up to two texts. */
-const HOST_FUNCTIONS = ["get", "put", "delete", "range", "fact", "propose", "hash", "log", "random"] as const;
+const HOST_FUNCTIONS = ["get", "put", "delete", "range", "fact", "propose", "hash", "log", "refuse"] as const;
 export type HostFunction = (typeof HOST_FUNCTIONS)[number];
 
 /** Answers the calls of an application. Bytes arrive there as text. An exception ends the whole call. */
@@ -36,8 +36,9 @@ const GARBAGE_BYTES = 4 * 1024 * 1024;
 const EVALUATE_MODULE = 1;
 const FULFILLED = 1;
 const ADDRESS_BYTES = 4;
-/** Longest name of a module. */
-const NAME_MAX_BYTES = 1_024;
+/** Longest name of a module, message or stack. */
+const TEXT_MAX = 1_024;
+const STACK_TRACE_STEPS = 500_000;
 
 /** Places in the memory that the host needs. */
 interface Places {
@@ -86,7 +87,7 @@ export class Machine {
     // The engine seeds its hash tables when it starts, and packages may do the same.
     Object.assign(imports["wasi_snapshot_preview1"] as object, {
       clock_time_get: (_: number, __: bigint, at: Address) => {
-        if (this.#modules === undefined) throw readsClock();
+        if (this.#modules === undefined) throw notDeterministic("new Date()");
         this.#setNumber(at, 1);
         this.#setNumber(at + ADDRESS_BYTES, 0);
         return 0;
@@ -123,16 +124,43 @@ export class Machine {
    * After an exception only {@link reset} may follow.
    */
   call(texts: readonly [kind: string, input: string, context: string], steps: number, host: Host): string {
+    try {
+      return this.#limited(steps, host, () => this.#callGuest(texts));
+    } catch (error) {
+      if (error instanceof Stopped) error.stack = `${error.code}: ${error.message}\n${this.#stoppedAt()}`.trimEnd();
+      throw error;
+    }
+  }
+
+  #callGuest(texts: readonly string[]): string {
     const engine = this.#engine;
     const { guest, nothing, list } = this.#places;
-    return this.#limited(steps, host, () => {
-      for (const [index, text] of texts.entries()) this.#setNumber(list + ADDRESS_BYTES * index, this.#valueOf(text));
-      const answer = engine.qjs_call(guest, nothing, texts.length, list);
-      const text = this.#textOf(answer);
-      engine.qjs_free_value(answer);
-      for (const index of texts.keys()) engine.qjs_free_value(this.#numberAt(list + ADDRESS_BYTES * index));
-      return text;
-    });
+    const values = texts.map((text) => this.#valueOf(text));
+    for (const [index, value] of values.entries()) this.#setNumber(list + ADDRESS_BYTES * index, value);
+    const answer = engine.qjs_call(guest, nothing, values.length, list);
+    const text = this.#textOf(answer);
+    // A migration goes on in this memory.
+    for (const value of [answer, ...values]) engine.qjs_free_value(value);
+    return text;
+  }
+
+  /** The stack of the application after a stop, if the interrupted engine can still tell it. No result depends on it. */
+  #stoppedAt(): string {
+    const [engine, { usedSteps }] = [this.#engine, this];
+    try {
+      return this.#limited(STACK_TRACE_STEPS, undefined, () => this.#memberOf(engine.qjs_new_error(), "stack"));
+    } catch (error) {
+      if (!(error instanceof Stopped)) throw error;
+      return "";
+    } finally {
+      this.usedSteps = usedSteps;
+    }
+  }
+
+  /** The beginning of a text in an object; empty if the member is no text. */
+  #memberOf(object: Address, name: string): string {
+    const value = this.#engine.qjs_get_prop_string(object, this.#write(name).at);
+    return this.#engine.qjs_is_string(value) ? this.#textOf(value).slice(0, TEXT_MAX) : "";
   }
 
   /** Puts the memory back to the image. */
@@ -185,11 +213,7 @@ export class Machine {
   }
 
   #notLoaded(error: Address): Stopped {
-    const engine = this.#engine;
-    const [name, message, stack] = ["name", "message", "stack"].map((member) => {
-      const value = engine.qjs_get_prop_string(error, this.#write(member).at);
-      return engine.qjs_is_string(value) ? this.#textOf(value).slice(0, NAME_MAX_BYTES) : "";
-    });
+    const [name, message, stack] = ["name", "message", "stack"].map((member) => this.#memberOf(error, member));
     const place = /at .*/.exec(stack ?? "")?.[0] ?? "";
     return engineFault(name === "" ? "it does not finish loading" : `${name}: ${message} ${place}`.trimEnd());
   }
@@ -269,7 +293,7 @@ export class Machine {
 
   /** Reads a string that ends with a zero byte. */
   #nameAt(at: Address): string {
-    const length = this.#memory.subarray(this.#within(at, 1), at + NAME_MAX_BYTES).indexOf(0);
+    const length = this.#memory.subarray(this.#within(at, 1), at + TEXT_MAX).indexOf(0);
     if (length < 0) throw engineFault("the name of a module is too long");
     return this.#decode(at, length);
   }

@@ -2,8 +2,18 @@
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { MEMORY_BYTES } from "./meter.ts";
 
+export const STOP_CODES = [
+  "TOO_MANY_STEPS",
+  "TOO_DEEP",
+  "TOO_MUCH_MEMORY",
+  "NOT_DETERMINISTIC",
+  "ENGINE_FAULT",
+] as const;
+
 /** Ends a call at once. The application cannot catch it. */
-export class Stopped extends TransactionFailed {}
+export class Stopped extends TransactionFailed {
+  declare readonly code: (typeof STOP_CODES)[number];
+}
 
 export const tooManySteps = (steps: number): Stopped => new Stopped("TOO_MANY_STEPS", `more than ${steps} steps`);
 
@@ -11,11 +21,15 @@ export const tooDeep = (): Stopped => new Stopped("TOO_DEEP", "too many function
 
 export const tooMuchMemory = (): Stopped => new Stopped("TOO_MUCH_MEMORY", `more than ${MEMORY_BYTES} bytes of memory`);
 
-export const readsClock = (): Stopped =>
-  new Stopped("NOT_DETERMINISTIC", "the clock differs among nodes; context.time is the time of the block");
+const BLOCK_TIME = "context.time is the time of the block";
+const REMEDIES = {
+  "new Date()": BLOCK_TIME,
+  "Date.now()": BLOCK_TIME,
+  "Math.random()": "put a random number into the input",
+};
 
-export const drawsRandom = (): Stopped =>
-  new Stopped("NOT_DETERMINISTIC", "Math.random() differs among nodes; put a random number into the input");
+export const notDeterministic = (what: keyof typeof REMEDIES): Stopped =>
+  new Stopped("NOT_DETERMINISTIC", `${what} differs among nodes; ${REMEDIES[what]}`);
 
 /** The engine has crashed, or the application has given the node something that the interface does not allow. */
 export const engineFault = (what: string): Stopped => new Stopped("ENGINE_FAULT", what);

@@ -19,8 +19,9 @@ import { installGlobals } from "./globals.ts";
 import { inEdition, runningEdition, sandboxedModules } from "./hiding.ts";
 import { instrument, type NewerUse } from "./instrument.ts";
 import { makeDeterministic } from "./deterministic.ts";
+import { type Reports, withEngineResults } from "./engineResults.ts";
 import { digestOf, filesFrom, noteImport } from "./importGraph.ts";
-import { isPackedFile, type Packed, readPacked } from "./packedFile.ts";
+import { isPackedFile, type Packed, readPacked, type Source } from "./packedFile.ts";
 import { shallow } from "./steps.ts";
 import { mount, packedText, packedUrl } from "./packedModules.ts";
 
@@ -68,7 +69,19 @@ export function loadApplication(name: string, from: string): Result<Application,
     return refuse(`there is no such file or package, seen from ${from}${remedy}`);
   }
   const application = evaluate(file, join(packageOf(file), sep), () => digestOf(file, isOwnFile));
-  return application.ok ? application : refuse(application.error);
+  if (!application.ok) return refuse(application.error);
+  if (inEngine === undefined || application.value.unfit !== undefined) return application;
+  const { reports, pairs } = inEngine;
+  if (!pairs.has(file))
+    pairs.set(file, withEngineResults(application.value, sourceAt(file, "default", application.value), reports));
+  return ok(pairs.get(file) as Application);
+}
+
+let inEngine: { readonly reports: Reports; readonly pairs: Map<string, Application> } | undefined;
+
+/** Makes {@link loadApplication} give source files the results of isolated code, in this process. */
+export function useEngineResults(reports: Reports): void {
+  inEngine = { reports, pairs: new Map() };
 }
 
 /** Evaluates a packed file. If it is trusted code, the caller has decided by its hash that it may run. */
@@ -90,17 +103,6 @@ function loadIsolated(packed: Packed): Result<Application, string> {
   } catch (error) {
     return err(`application code ${packed.code}: ${messageOf(error)}`);
   }
-}
-
-/** The source files of an application. */
-export interface Source {
-  readonly name: string;
-  readonly version: number;
-  /** The module that exports the application, and the name of that export. */
-  readonly file: string;
-  readonly exported: string;
-  /** Folder of its project, with a separator at the end. */
-  readonly folder: string;
 }
 
 export function sourceAt(file: string, exported: string, { name, version }: Pick<Source, "name" | "version">): Source {

@@ -7,8 +7,8 @@ import type { Plugin } from "rolldown";
 import { err, type Result } from "../../../base/result.ts";
 import { isolate } from "./guestLibrary.ts";
 import { filesFrom } from "./importGraph.ts";
-import { isOfNode, isOwnFile, type Source } from "./loadApplication.ts";
-import { encodePacked, type Packed, type PackedModule, plainText } from "./packedFile.ts";
+import { isOfNode, isOwnFile } from "./loadApplication.ts";
+import { encodePacked, type Packed, type PackedModule, plainText, type Source } from "./packedFile.ts";
 import { placeless } from "./placeless.ts";
 import { messageOf } from "../../system/systemError.ts";
 

@@ -11,6 +11,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--base-port <port>", `peer port; HTTP uses the next port (default: ${BASE_PORT})`)
     .option("--inspect [port]", "accept a debugger from this machine (default port: 9229)")
     .option("--run <command>", "also start this program, without a shell; it gets CAIRN_URL and CAIRN_GENESIS")
+    .option("--trusted", "give the results of trusted code, and not those of isolated code")
     .addOption(new Option("--replay").hideHelp())
     .addHelpText(...examples("cairn dev --application ./src/application.ts", "cairn dev --run vite"))
     .action(runs(() => import("./dev.ts"), "devCommand"));
@@ -35,6 +36,9 @@ export function addCommands(program: Command, runs: Runs): void {
     )
     .argument("<dir>", "a node's directory")
     .addOption(new Option("--with-parent", "stop when the parent process exits").hideHelp())
+    .addOption(
+      new Option("--engine-results", "for cairn dev: give source files the results of isolated code").hideHelp(),
+    )
     .addHelpText(
       ...examples("cairn start devnet/node0", "cairn start me --log-format json --set consensus.heartbeatMs=50"),
     )

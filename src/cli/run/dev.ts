@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { RULES_VERSION } from "../../../chain/versions.ts";
-import { filesOfApplications } from "../../application/loading/loadApplication.ts";
+import { filesOfApplications, useEngineResults } from "../../application/loading/loadApplication.ts";
 import { type Activity, activityOf } from "../../devnet/activity.ts";
 import { Changes } from "../../devnet/changes.ts";
 import { Companion } from "../../devnet/companion.ts";
@@ -37,6 +37,7 @@ export interface DevFlags {
   readonly inspect?: string | true;
   /** Command that runs beside the node, such as the server of a web page. */
   readonly run?: string;
+  readonly trusted?: boolean;
   /** Set by this program itself: make the chain, or make it anew with the changed code, and end. */
   readonly replay?: boolean;
 }
@@ -88,6 +89,8 @@ interface Prepared {
 
 async function prepareHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
   let isEmpty = true;
+  // The node tells of faults when it executes the blocks again.
+  if (flags.trusted !== true) useEngineResults({ warn: () => undefined });
   try {
     if (existsSync(dir)) isEmpty = (await replayHere(dir, flags)) === 0;
     else await makeNode(flags);
@@ -146,6 +149,7 @@ async function runOnce(
     env: environmentForPages(),
     onLine: (line) => print(printable(line)),
     nodeFlags: debuggerFlags(flags),
+    flags: flags.trusted === true ? [] : ["--engine-results"],
   });
   if (!(await child.serving)) {
     printError(child.logTail());
@@ -166,13 +170,20 @@ async function runOnce(
 }
 
 /** Makes the chain in another process, since this one would keep the code that it has once loaded. */
-async function prepare({ application, dir, basePort }: DevFlags, changes: Changes): Promise<Prepared | undefined> {
+async function prepare(
+  { application, dir, basePort, trusted }: DevFlags,
+  changes: Changes,
+): Promise<Prepared | undefined> {
   const given = Object.entries({ application, dir, "base-port": basePort });
   const flags = given.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]));
   const startedAt = Date.now();
-  const child = spawn(process.execPath, cairnArguments(["dev", "--replay", ...flags]), {
-    stdio: ["inherit", "inherit", "inherit", "ipc"],
-  });
+  const child = spawn(
+    process.execPath,
+    cairnArguments(["dev", "--replay", ...flags, ...(trusted ? ["--trusted"] : [])]),
+    {
+      stdio: ["inherit", "inherit", "inherit", "ipc"],
+    },
+  );
   let prepared: Prepared | undefined;
   child.on("message", (message) => {
     prepared = message as Prepared;

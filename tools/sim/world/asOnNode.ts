@@ -7,30 +7,40 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Application } from "../../../chain/execution/application.ts";
 import { definitionSites, type Site } from "../../../src/application/callSites.ts";
 import { ApplicationFailed } from "../../../src/application/define.ts";
+import { withEngineResults } from "../../../src/application/loading/engineResults.ts";
 import { withGuardedGlobals } from "../../../src/application/loading/globals.ts";
-import { installHooks, isOfProgram, loadForTest } from "../../../src/application/loading/loadApplication.ts";
+import { installHooks, isOfProgram, loadForTest, sourceAt } from "../../../src/application/loading/loadApplication.ts";
+import type { Source } from "../../../src/application/loading/packedFile.ts";
 import { withStepLimit } from "../../../src/application/loading/sandbox.ts";
 
 type Defined = Application & { readonly codes: ReadonlySet<string> | undefined };
 
+export interface RunOptions {
+  /** True gives the results of trusted code: unpacked files, or `cairn pack --trusted`. Default: those of isolated code. */
+  readonly trusted?: boolean;
+}
+
 /** Sandboxed applications, by the last change of their definitions. */
-const known = new WeakMap<object, Application>();
+const known = { trusted: new WeakMap<object, Application>(), isolated: new WeakMap<object, Application>() };
 
 /** Returns the application as a node runs it. Throws if a node would not begin a chain with it. */
-export function asOnNode(application: Defined): Application {
+export function asOnNode(application: Defined, { trusted = false }: RunOptions): Application {
   const key = definitionSites.get(application) ?? application;
-  let sandboxed = known.get(key);
+  const cache = trusted ? known.trusted : known.isolated;
+  let sandboxed = cache.get(key);
   if (sandboxed === undefined) {
     installHooks();
-    const copy = sandboxedCopy(application);
-    sandboxed = withNamedCodes(withStepLimit(copy ?? withoutClocks(application)), application.codes);
-    known.set(key, sandboxed);
+    const { copy, source } = sandboxedCopy(application) ?? {};
+    sandboxed = withStepLimit(copy ?? withoutClocks(application));
+    if (source !== undefined && !trusted)
+      sandboxed = withEngineResults(sandboxed, source, { warn: (text) => process.emitWarning(text) });
+    cache.set(key, (sandboxed = withNamedCodes(sandboxed, application.codes)));
   }
   return sandboxed;
 }
 
 /** Undefined for an application that a test defines or changes itself, since a test cannot be evaluated once more. */
-function sandboxedCopy(application: Defined): Application | undefined {
+function sandboxedCopy(application: Defined): { readonly copy: Application; readonly source: Source } | undefined {
   const site = moduleOf(application);
   if (site === undefined || /\.(?:test|spec)\.\w+$/.test(site.file)) return undefined;
   if (/["'](?:cairn-ledger\/testing|[^"'\n]*\/sim\/test(?:ing|Chain)\.[jt]s)["']/.test(readFileSync(site.file, "utf8")))
@@ -41,7 +51,10 @@ function sandboxedCopy(application: Defined): Application | undefined {
     const { name, version } = Object(each) as Partial<Application>;
     return name === application.name && version === application.version && definitionSites.has(each as object);
   });
-  return copies.find((each) => moduleOf(each)?.line === site.line) ?? (copies.length === 1 ? copies[0] : undefined);
+  const copy =
+    copies.find((each) => moduleOf(each)?.line === site.line) ?? (copies.length === 1 ? copies[0] : undefined);
+  const [exported = ""] = Object.entries(exports.value).find(([, each]) => each === copy) ?? [];
+  return copy && { copy, source: sourceAt(site.file, exported, copy) };
 }
 
 /** The top-level statement that has last changed the definition of an application. */

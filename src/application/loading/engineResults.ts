@@ -1,0 +1,159 @@
+/**
+ * Gives source files the results that they have as isolated code, for `testChain`, `simulate` and `cairn dev`. The engine has no
+ * debugger. So each call runs in the engine, which decides, and then in Node.js, where breakpoints and coverage work.
+ */
+import { spawnSync } from "node:child_process";
+import inspector from "node:inspector";
+import { extname } from "node:path";
+import { fileURLToPath } from "node:url";
+import { fromUtf8 } from "../../../base/bytes.ts";
+import { err, type Result } from "../../../base/result.ts";
+import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
+import type { Application, ExecutionContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { placedText } from "../faultMessages.ts";
+import { isolatedApplication } from "../isolation/isolatedApplication.ts";
+import { STOP_CODES, Stopped } from "../isolation/stops.ts";
+import { decodePacked, type Packed, type Source } from "./packedFile.ts";
+import { Tape } from "./tape.ts";
+
+/** Longest result that a warning shows. */
+const SHOWN = 200;
+
+export interface Reports {
+  /** Is told once that the application cannot be isolated, or that it has another result as trusted code. */
+  readonly warn: (text: string) => void;
+  /** Is told where the engine has stopped a call. */
+  readonly stopped?: (text: string) => void;
+}
+
+/** @param trusted the application that Node.js has loaded from the source */
+export function withEngineResults(trusted: Application, source: Source, reports: Reports): Application {
+  const packed = packInOtherProcess(source);
+  const isolated = packed.ok ? isolatedApplication(packed.value) : undefined;
+  const unfit = packed.ok ? isolated?.unfit : packed.error;
+  if (isolated !== undefined && unfit === undefined) return new Pair(isolated, trusted, reports).application();
+  reports.warn(`${trusted.name} runs as trusted code, because ${unfit}`);
+  return trusted;
+}
+
+/** The bundler is asynchronous, and tests are not. As in `cairn pack`, no environment variable has an influence. */
+function packInOtherProcess(source: Source): Result<Packed, string> {
+  const program = fileURLToPath(new URL(`packProcess${extname(import.meta.url)}`, import.meta.url));
+  const { status, output, error } = spawnSync(process.execPath, [program, JSON.stringify(source)], {
+    env: {},
+    stdio: ["ignore", "ignore", "pipe", "pipe"],
+    maxBuffer: 2 * PACKED_MAX_BYTES,
+  });
+  const [, , errors, written] = output ?? [];
+  if (status === 0 && written) return decodePacked(written);
+  return err(`it cannot be packed: ${error?.message ?? (String(written) || String(errors))}`);
+}
+
+type Outcome<T> = { readonly value: T } | { readonly error: unknown };
+
+function outcomeOf<T>(run: () => T): Outcome<T> {
+  try {
+    return { value: run() };
+  } catch (error) {
+    return { error };
+  }
+}
+
+/** The part of an outcome that is the same in every engine. The messages of JavaScript's own errors are not. */
+function textOf(outcome: Outcome<unknown>): string {
+  if ("value" in outcome)
+    return (outcome.value instanceof Uint8Array ? fromUtf8(outcome.value) : JSON.stringify(outcome.value)) ?? "";
+  const { name, code, message } = Object(outcome.error) as Readonly<Record<string, string | undefined>>;
+  return name === "TransactionFailed" ? `${code}: ${message}` : (name ?? "");
+}
+
+/** Whether the engine has ended a call. A check gives that as a refusal. */
+function wasStopped(outcome: Outcome<unknown>): boolean {
+  if ("error" in outcome) return outcome.error instanceof Stopped;
+  const { error } = Object(outcome.value) as { readonly error?: { readonly code: string } };
+  return STOP_CODES.some((code) => code === error?.code);
+}
+
+class Pair {
+  readonly #isolated: Application;
+  readonly #trusted: Application;
+  readonly #reports: Reports;
+  #hasWarned = false;
+
+  constructor(isolated: Application, trusted: Application, reports: Reports) {
+    this.#isolated = isolated;
+    this.#trusted = trusted;
+    this.#reports = reports;
+  }
+
+  application(): Application {
+    const [isolated, trusted] = [this.#isolated, this.#trusted];
+    return {
+      ...isolated,
+      code: trusted.code,
+      initialize: (initialState, state, version, rules) =>
+        this.#both(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
+      ...(isolated.prepare && { prepare: (state, version, rules) => this.#prepare(state, version, rules) }),
+      check: (payload, state, version, rules) =>
+        this.#both(state, (each, taped) => each.check(payload, taped, version, rules)),
+      screen:
+        isolated.screen &&
+        ((payload, state, context) =>
+          this.#both(state, (each, taped) =>
+            (each.screen as NonNullable<Application["screen"]>)(payload, taped, context),
+          )),
+      execute: (payload, state, context) =>
+        this.#both(state, (each, taped, tape) => {
+          const proposeProducers: ExecutionContext["proposeProducers"] = (keys) =>
+            each === isolated ? tape.record([keys], () => context.proposeProducers(keys)) : tape.replay([keys]);
+          return each.execute(payload, taped, { ...context, proposeProducers });
+        }),
+      ask: (name, input, state, context) =>
+        this.#both(state, (each, taped) => (each.ask as NonNullable<Application["ask"]>)(name, input, taped, context)),
+    };
+  }
+
+  #both<T>(state: StateView, run: (application: Application, state: StateAccess, tape: Tape) => T): T {
+    const tape = new Tape();
+    return this.#compared(
+      tape,
+      () => run(this.#isolated, tape.recording(state), tape),
+      () => run(this.#trusted, tape.replaying, tape),
+    );
+  }
+
+  #prepare(state: StateAccess, version: number, rules: number): Iterator<unknown> | undefined {
+    const tape = new Tape();
+    const first = this.#isolated.prepare?.(tape.recording(state), version, rules);
+    let second: Iterator<unknown> | undefined;
+    const inNode = () => (second ??= this.#trusted.prepare?.(tape.replaying, version, rules))?.next().done !== false;
+    return (
+      first && {
+        next: () => ({ done: this.#compared(tape, () => first.next().done === true, inNode), value: undefined }),
+      }
+    );
+  }
+
+  #compared<T>(tape: Tape, inEngine: () => T, inNode: () => T): T {
+    const first = outcomeOf(inEngine);
+    if ("error" in first && first.error instanceof Stopped) this.#reports.stopped?.(placedText(first.error));
+    // Node.js may never end what the engine or a budget has stopped.
+    const isStopped = tape.hasThrown || wasStopped(first);
+    const second = isStopped && inspector.url() === undefined ? first : outcomeOf(inNode);
+    const isSame = tape.finish() && textOf(first) === textOf(second);
+    if (!isSame && !isStopped) this.#warn(textOf(first), textOf(second));
+    if ("value" in first) return first.value;
+    // The error of Node.js has its class, and the whole paths of the files.
+    throw isSame && "error" in second ? second.error : first.error;
+  }
+
+  #warn(isolated: string, trusted: string): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    const what =
+      isolated === trusted
+        ? "writes other values"
+        : `gives ${trusted.slice(0, SHOWN)}, and not ${isolated.slice(0, SHOWN)}`;
+    this.#reports.warn(`as trusted code, ${this.#trusted.name} ${what}. The results of isolated code count here`);
+  }
+}

@@ -1,0 +1,64 @@
+/** Records what a call of an application does with the state, so that the same call can run again without the state. */
+import { toBinaryString } from "../../../base/bytes.ts";
+import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
+
+export class Tape {
+  /** Answers by their questions, in order. The last one stays, because the second run may repeat a question. */
+  readonly #answers = new Map<string, unknown[]>();
+  /** Whether the state has thrown, as it does beyond a budget. */
+  hasThrown = false;
+  #recorded: string[] = [];
+  #replayed: string[] = [];
+
+  /** Passes each call on to the state. */
+  recording(state: StateView & Partial<StateAccess>): StateAccess {
+    return {
+      get: (key) => this.record([key], () => state.get(key)),
+      range: (start, end, limit, reverse = false) =>
+        this.record([start, end, limit, reverse], () => state.range(start, end, limit, reverse)),
+      put: (key, value) => {
+        this.#passOn(() => state.put?.(key, value));
+        this.#recorded.push(key, toBinaryString(value));
+      },
+      delete: (key) => {
+        this.#passOn(() => state.delete?.(key));
+        this.#recorded.push(key, "");
+      },
+    };
+  }
+
+  /** Gives the recorded answers, and keeps no write. A question that was not recorded throws. */
+  readonly replaying: StateAccess = {
+    get: (key) => this.replay([key]),
+    range: (start, end, limit, reverse = false) => this.replay([start, end, Math.ceil(limit), reverse]),
+    put: (key, value) => void this.#replayed.push(key, toBinaryString(value)),
+    delete: (key) => void this.#replayed.push(key, ""),
+  };
+
+  record<T>(question: readonly unknown[], ask: () => T): T {
+    const [key, answer] = [JSON.stringify(question), this.#passOn(ask)];
+    if (this.#answers.get(key)?.push(answer) === undefined) this.#answers.set(key, [answer]);
+    return answer;
+  }
+
+  #passOn<T>(call: () => T): T {
+    this.hasThrown = true;
+    const answer = call();
+    this.hasThrown = false;
+    return answer;
+  }
+
+  replay<T>(question: readonly unknown[]): T {
+    const answers = this.#answers.get(JSON.stringify(question));
+    if (answers === undefined) throw new Error("it reads other entries");
+    return (answers.length > 1 ? answers.shift() : answers[0]) as T;
+  }
+
+  /** Empties the tape. @returns whether both runs have written the same */
+  finish(): boolean {
+    const isSame = JSON.stringify(this.#recorded) === JSON.stringify(this.#replayed);
+    [this.#recorded, this.#replayed] = [[], []];
+    this.#answers.clear();
+    return isSame;
+  }
+}
