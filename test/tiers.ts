@@ -23,6 +23,7 @@ export const TIERS = {
   sim: ["fuzz", "model", "playground", "sim", "sweeps"],
   /** Files, sockets, threads and child processes, from the sources. */
   io: [
+    "application/isolation",
     "backup",
     "cli",
     "client/light",

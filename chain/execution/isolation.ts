@@ -10,7 +10,7 @@ export const ENGINE_HASH = "69bb0449e10c112dcbe562f03ad080d921ff9abea7d347ba2d3c
 export const CALL_STEPS_MAX = 100_000_000;
 
 /** Steps after which no further transaction may begin in a block [U6]. */
-export const BLOCK_STEPS_MAX = CALL_STEPS_MAX;
+export const BLOCK_STEPS_MAX = CALL_STEPS_MAX / 2;
 
 /** Steps of a whole migration. */
 export const MIGRATION_STEPS_MAX = 1_000 * CALL_STEPS_MAX;

@@ -23,7 +23,7 @@ it.each([
   ["for (let i = 0; i < 2e6; i++);", /more than 1000000 steps/],
   ["return it(input)", /more than 500 functions/],
 ])("`%s` fails in an operation and in a query", async (body, why) => {
-  const chain = testChain(await imported({ "main.js": sourceWith(body) }));
+  const chain = testChain(await imported({ "main.js": sourceWith(body) }), { trusted: true });
   expect(() => chain.as("ann").it()).toThrow(why);
   expect(() => chain.query.it()).toThrow(why);
 });

@@ -3,6 +3,7 @@ import { decodeFailure, type TransactionFailure } from "../../../chain/execution
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { encodeChangeReceipt } from "../../../chain/producers/producerChange.ts";
 import { BlockExecution, type ExecutionSetting } from "../../../chain/execution/execution.ts";
+import { BLOCK_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
 import { elementAt } from "../../../chain/block/byteList.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
@@ -151,6 +152,25 @@ describe("the limit of the duplicate window", () => {
     });
     const late = (n: number): Uint8Array => makeTransaction("put k 1", n, TIME + 2 * AHEAD);
     expect([5, 6, 7].map((n) => codeOf(third, late(n)))).toEqual(["ok", "ok", "DUPLICATE_WINDOW_FULL"]);
+  });
+});
+
+describe("the limit of steps in a block", () => {
+  /** Codes of four transactions, each of which takes a little more than a third of the limit. */
+  function codesUnder(named: string | undefined): string[] {
+    const { setting } = makeSetting(testGenesis());
+    const application = { ...setting.application, code: "a".repeat(64), usedSteps: () => BLOCK_STEPS_MAX / 3 + 1 };
+    const place = { height: 1, time: TIME, view: 1, sets: SETS, setsBefore: SETS };
+    const execution = new BlockExecution({ ...setting, application, terms: { code: named } }, place);
+    return [1, 2, 3, 4].map((n) => codeOf(execution, makeTransaction("put k 1", n)));
+  }
+
+  it("No transaction begins after isolated code has reached the limit", () => {
+    expect(codesUnder("a".repeat(64))).toEqual(["ok", "ok", "ok", "BLOCK_FULL"]);
+  });
+
+  it("The limit does not hold for code that stands in for the named code", () => {
+    expect(codesUnder("b".repeat(64))).toEqual(["ok", "ok", "ok", "ok"]);
   });
 });
 

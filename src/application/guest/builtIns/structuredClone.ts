@@ -2,4 +2,12 @@
 import { deserialize, serialize } from "@ungap/structured-clone";
 import { defineGlobals } from "../host.ts";
 
-defineGlobals({ structuredClone: (value: unknown): unknown => deserialize(serialize(value)) });
+function structuredClone(value: unknown): unknown {
+  try {
+    return deserialize(serialize(value));
+  } catch (error) {
+    throw error instanceof TypeError ? Object.assign(error, { name: "DataCloneError" }) : error;
+  }
+}
+
+defineGlobals({ structuredClone });

@@ -1,0 +1,97 @@
+/** The node checks everything that isolated code gives it, since such code need not use the library. */
+import { expect, it } from "vitest";
+import { utf8 } from "../../../base/bytes.ts";
+import { StateReadError } from "../../../chain/state/tree/stateLeaves.ts";
+import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
+
+/** It evaluates its input. */
+const evaluating = hostile(`(kind, input) => { const json = JSON.parse(input); return eval(json.input ?? json); }`);
+const DONE = `'+{"ok":true}'`;
+const NESTED = "'['.repeat(200) + ']'.repeat(200)";
+
+it.each([
+  ["host.put('a', 'no JSON')", "not JSON"],
+  ["host.put('a', '1e999')", "JSON that cannot be kept"],
+  [`host.put('a', ${NESTED})`, "JSON that cannot be kept"],
+  ["host.put('a', '\"\\ud800\"')", "not well-formed Unicode"],
+  ["host.put('\\u0100', '1')", "consists of bytes"],
+  ["host.get({ toString: () => host.get('a') })", "something else than text"],
+  ["host.range('[\"\",null,1e9]')", "1 to 100 entries"],
+  ["host.range('[\"\",null,1.5]')", "1 to 100 entries"],
+  ["host.range('[1,null,1]')", "a key of the state is text"],
+  ["host.range('{}')", "1 to 100 entries"],
+  ["host.propose('[\"a\"]')", "a list of public keys"],
+  ["host.propose('{\"length\":1}')", "a list of public keys"],
+  ["host.hash('ta', 'salt')", "hex digits"],
+  ["host.fact('now')", "may not call fact here"],
+])("`%s` fails the transaction, and cannot be caught", (call, why) => {
+  const state = newState();
+  const outcome = outcomeOf(evaluating, `try { ${call} } catch {} ${DONE}`, state);
+  expect([outcome, state.entries.size]).toEqual([expect.stringMatching(`^ENGINE_FAULT: .*${why}`), 0]);
+});
+
+it.each([
+  ["5", "something else than text"],
+  ["throw 5", "something else than text"],
+  ["'+\\0cairn/failure/1\\0'", "not JSON"],
+  [`'+{"ok":false}'`, "wrong shape"],
+  [`'+{"ok":true,"code":"FORGED"}'`, "wrong shape"],
+  [`'+{"ok":true,"events":[1]}'`, "wrong shape"],
+  [`'+{"ok":true,"result":' + ${NESTED} + '}'`, "cannot be kept"],
+  [`'+{"ok":true,"result":"' + 'ä'.repeat(40000) + '"}'`, "too large"],
+  [`'-{"name":5}'`, "wrong shape"],
+])("The answer `%s` fails the transaction", (answer, why) => {
+  expect(outcomeOf(evaluating, answer)).toMatch(new RegExp(`^ENGINE_FAULT: .*${why}`));
+});
+
+it.each(["host.put('a', '1')", "host.delete('a')", "host.propose('[]')"])(
+  "A query or a check cannot call `%s`",
+  (call) => {
+    const state = newState();
+    expect(() => evaluating.ask?.("it", call, state, QUERY)).toThrow("may not call");
+    const checked = evaluating.screen?.(utf8(JSON.stringify(call)), state, BLOCK);
+    expect([checked, state.entries.size]).toMatchObject([{ error: { code: "ENGINE_FAULT" } }, 0]);
+  },
+);
+
+it("A disk error reaches the node, and isolated code cannot pretend one", () => {
+  const broken = {
+    ...newState(),
+    range: () => [],
+    get: (): never => {
+      throw new StateReadError("disk");
+    },
+  };
+  const reading = utf8(JSON.stringify(`try { host.get('a') } catch {} ${DONE}`));
+  expect(() => evaluating.execute(reading, broken, BLOCK)).toThrow(StateReadError);
+  expect(() => evaluating.check(reading, broken, 1)).toThrow(StateReadError);
+  const pretending = utf8(JSON.stringify(`'-{"name":"StateReadError","message":"","stack":""}'`));
+  expect(() => evaluating.execute(pretending, newState(), BLOCK)).toThrow(
+    expect.toSatisfy((error) => !(error instanceof StateReadError)),
+  );
+  expect(evaluating.check(pretending, newState(), 1)).toMatchObject({ error: { code: "INVALID_INPUT" } });
+});
+
+it("A description with a name that no collection can have is dropped", () => {
+  const described = (name: string) => {
+    const answer = JSON.stringify({ operations: {}, queries: {}, collections: [name], keyNames: {} });
+    return hostile(`() => ${JSON.stringify(`+${answer}`)}`).describe?.().collections;
+  };
+  expect([described("rows"), described('"; DROP')]).toEqual([["rows"], undefined]);
+});
+
+it("Code with another version than its first line is unfit", () => {
+  const outline = JSON.stringify({ name: "odd", version: 2, screens: false, migrates: false });
+  expect(fromScript(`globalThis.cairnGuest = () => '+${outline}'`).unfit).toContain("another name or version");
+});
+
+it("A call prints at most 20 short lines, without control characters", async () => {
+  const lines: string[] = [];
+  const body = "console.log('a', { b: 1n }); for (let i = 0; i < 99; i++) console.warn('\\x1b[2J' + 'x'.repeat(5000))";
+  outcomeOf(
+    isolatedApplication(await packSource(sourceOfBodies([body])), (line) => lines.push(line)),
+    { run: 0 },
+  );
+  expect(lines).toEqual(['a {"b":"1n"}', ...Array<string>(19).fill(`\ufffd[2J${"x".repeat(996)}`)]);
+});

@@ -1,0 +1,158 @@
+/** The engine gives the receipts, states and answers of plain Node.js. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { utf8 } from "../../../base/bytes.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+import { BLOCK, HEAD, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
+
+const LIBRARY = new URL("../../../src/application/index.ts", import.meta.url).href;
+const dir = scratchDirectory();
+let files = 0;
+
+/** The application in the engine, and in Node.js. */
+async function both(source: string): Promise<readonly [Application, Application]> {
+  const file = join(dir, `${++files}.mjs`);
+  writeFileSync(file, HEAD.replace("cairn-ledger/application", LIBRARY) + source);
+  const isolated = isolatedApplication(await packSource(source));
+  expect(isolated.unfit).toBeUndefined();
+  return [isolated, (await import(pathToFileURL(file).href)).default];
+}
+
+function run(application: Application, transactions: readonly unknown[]) {
+  const state = newState();
+  const receipts = transactions.map((each) => outcomeOf(application, each, state));
+  return { receipts, state: [...state.entries].map(([key, value]) => [key, Buffer.from(value).toString()]) };
+}
+
+async function expectSame(bodies: readonly string[]): Promise<readonly string[]> {
+  const transactions = bodies.map((_, index) => ({ run: index }));
+  const [inEngine, inNode] = (await both(sourceOfBodies(bodies))).map((each) => run(each, transactions));
+  for (const [index, body] of bodies.entries())
+    expect.soft(inEngine?.receipts[index], body).toBe(inNode?.receipts[index]);
+  expect(inEngine?.state).toEqual(inNode?.state);
+  return inNode?.receipts ?? [];
+}
+
+it("The built-ins that come from Node.js give its results", async () => {
+  const receipts = await expectSame(
+    [
+      "['hex', 'base64', 'base64url', 'latin1', 'utf16le', 'utf8'].map((to) => Buffer.from('Käse ~?> 🧀').toString(to))",
+      "[Buffer.from('_-8', 'base64url'), Buffer.concat([Buffer.alloc(2, 7), Buffer.from('ff', 'hex')])].map((b) => [...b])",
+      "[Buffer.byteLength('ä🧀'), Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]).readBigUInt64BE().toString(), Buffer.isBuffer('')]",
+      "[Buffer.from('abcdef').toString('utf8', 1, 3), Buffer.from('abc').subarray(1).toString(), `${Buffer.from('ä')}`]",
+      "[...new TextEncoder().encode('ä\\ud800🧀')]",
+      "new TextEncoder().encodeInto('aä🧀', new Uint8Array(5))",
+      "new TextDecoder().decode(Uint8Array.of(0xef, 0xbb, 0xbf, 0x61, 0xe2, 0x82, 0x62, 0xff, 0xed, 0xa0, 0x80))",
+      "new TextDecoder('utf-16le').decode(Uint8Array.of(0xe4, 0, 0x3e, 0xd8, 0xc0, 0xdd).buffer)",
+      "((decoder) => [0xe2, 0x82, 0xac].map((b) => decoder.decode(Uint8Array.of(b), { stream: true })))(new TextDecoder())",
+      "['HTTPS://a:b@Käse.Example:443/x/../ä b?q=ü#f', 'http://0x7f.1/', 'mailto:a@b.c', 'http://[::1]:80'].map((u) => new URL(u).href)",
+      "['a b', 'http://a b/', 'http://xn--/', '//a', 'http://a.b'].map((text) => URL.canParse(text))",
+      "[String(new URLSearchParams({ a: 'ä b', c: '&' })), new URL('../c?d=1', 'http://a/b/').searchParams.get('d')]",
+      "((c) => [c.map.get(1), +c.date, [...c.set], String(c.n), c.self === c, [...c.bytes]])(structuredClone(" +
+        "((o) => (o.self = o))({ map: new Map([[1, [2]]]), date: new Date(5), set: new Set('ab'), n: 1n, bytes: Uint8Array.of(3) })))",
+      "[btoa('ä'), atob('5A=='), typeof global.Object]",
+      "/(b+)(c)?/.test('abb') && [state.rows.has('ä'), RegExp.$1, RegExp.$2]",
+      "[sha256('ä\\ud800'), sha256(Uint8Array.of(0, 255)), saltedHash('00'.repeat(16), 'a')]",
+      "[new Date('2026-03-01T12:00:00+01:00').toISOString(), Date.UTC(2026, 1, 29), 'ǅİß'.toUpperCase().normalize('NFD')]",
+      "[context.height, context.time, context.view, context.author, context.isSigned, context.producers]",
+      "context.proposeProducers(['cd'.repeat(32)])",
+    ].map((expression) => `return ${expression}`),
+  );
+  expect(receipts.filter((each) => !each.startsWith('{"ok":true,"result"'))).toEqual([]);
+});
+
+it("Failures have the same receipts", async () => {
+  const receipts = await expectSame([
+    "fail('NO', 'because ä')",
+    "null.x",
+    "throw 'text'",
+    "throw new (class extends Error { name = 'Own' })()",
+    "saltedHash('00', 'a')",
+    "new TextDecoder('utf-8', { fatal: true }).decode(Uint8Array.of(255))",
+    "structuredClone(() => 1)",
+    ...["NaN", "new Map()", "{ a: [1n] }", "{ toJSON() {} }", "undefined", "new Date(0)"].map(
+      (value) => `state.rows.set('a', ${value})`,
+    ),
+    ...["[]", "['a']", "'\\ud800'", "NaN", "null", "[['a'], 'b']", "'ä'.repeat(600)"].map(
+      (key) => `state.rows.get(${key})`,
+    ),
+    "let deep = []; for (let i = 0; i < 100; i++) deep = [deep]; state.rows.set('a', deep)",
+    "return 'ä'.repeat(40000)",
+    "return Promise.resolve()",
+  ]);
+  expect(receipts.filter((each) => each.startsWith("{"))).toEqual([]);
+});
+
+it("Checks and queries give the same answers", async () => {
+  const [inEngine, inNode] = (
+    await both(`export default application("odd", { rows: collection() })
+      .operation("put", { "~standard": { version: 1, vendor: "none", validate: ({ key }) => (key ? { value: { key } } : { issues: [{ message: "no key" }] }) } }, () => {})
+      .query("times", any, (input, _, { time, now, height }) => [input, time, now, height])
+      .query("nothing", any, () => {})
+      .admit((_, __, { author }) => author[0] === "a" || fail("WHO", author));`)
+  ).map((application) => {
+    const state = newState();
+    const payloads = [
+      '{"put":{"key":1}}',
+      '\ufeff{"put":{"key":1,"more":2}}',
+      '{"put":{}}',
+      '{"get":0}',
+      "{",
+      '{"put":9007199254740993}',
+    ];
+    return [
+      ...[...payloads.map(utf8), Uint8Array.of(255)].flatMap((payload) => [
+        application.check(payload, state, 1),
+        application.screen?.(payload, state, { ...BLOCK, author: "cd" }),
+        application.trim?.(payload, 1),
+      ]),
+      ...["times", "nothing", "other"].map((name) => application.ask?.(name, { a: "ä" }, state, QUERY)),
+      application.describe?.(),
+    ];
+  });
+  expect(inEngine).toEqual(inNode);
+});
+
+const text = fc.oneof(
+  fc.string({ maxLength: 3 }),
+  fc.string({ unit: "binary", maxLength: 3 }),
+  fc.constantFrom("\0", "\ufeffa", "a".repeat(20)),
+);
+const number = fc.oneof(fc.integer({ min: -3, max: 3 }), fc.double({ noNaN: true, noDefaultInfinity: true }));
+const literal = (values: fc.Arbitrary<unknown>) => values.map((value) => `(${JSON.stringify(value)})`);
+
+/** Expressions whose results ECMAScript defines exactly. Their errors are compared by name. */
+const { expression } = fc.letrec<{ expression: string }>((tie) => {
+  const inner = tie("expression");
+  const fill = (forms: readonly string[]) =>
+    fc
+      .tuple(fc.constantFrom(...forms), inner, inner)
+      .map(([form, a, b]) => `(${form.replace(/\b[AB]\b/g, (name) => (name === "A" ? a : b))})`);
+  const operators = "+ - * / % & | ^ << >>> < == ?? && ||".split(" ").map((operator) => `A ${operator} B`);
+  const forms = `[A, B]; {a: A, 1: B}; String(A).split(B); String(A).slice(B); String(A).indexOf(B); String(A).replaceAll(B, "$&$&");
+    Number(A).toFixed(3); parseInt(A); Math.round(A); Math.sqrt(A); Math.max(A, B); [A, B].flat().sort(); Object.entries(A);
+    JSON.stringify(A); [...new Set([A, B])]; String(BigInt(A) * 3n); new Date(Number(A)).toJSON(); String(A).match(/\\w+|\\s/gu);
+    encodeURIComponent(A); Buffer.from(String(A)).toString("base64"); new TextDecoder().decode(Buffer.from(String(A), "latin1"));
+    sha256(String(A)); state.rows.get(A) ?? B; state.rows.has(A); state.rows.set(A, B); state.rows.set([A, B], 1);
+    state.rows.delete(A); [...state.rows.entries({ from: A, limit: 20 })]; [...state.rows.keys({ before: A, reverse: true, limit: 3 })];
+    state.rows.count({ prefix: String(A) }); state.happened(A)`;
+  return {
+    expression: fc.oneof(
+      { maxDepth: 4 },
+      literal(fc.oneof(text, number, fc.boolean())),
+      fill(operators),
+      fill(forms.split(/;\s+/)),
+    ),
+  };
+});
+
+it("Generated programs give the same receipts and the same state", async () => {
+  const seed = Number(process.env["PROPERTY_SEED"] ?? 1);
+  const receipts = await expectSame(fc.sample(expression, { numRuns: 2_000, seed }).map((each) => `return ${each}`));
+  expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(1_000);
+});

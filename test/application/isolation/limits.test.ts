@@ -1,0 +1,159 @@
+/** The engine ends whatever goes on for too long, and nothing of a call stays. */
+import { describe, expect, it } from "vitest";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { NodeFault } from "../../../chain/nodeFault.ts";
+import { placedText } from "../../../src/application/faultMessages.ts";
+import { isolatedApplication, machineOf } from "../../../src/application/isolation/isolatedApplication.ts";
+import { encodePayload } from "../../../src/application/json.ts";
+import { BLOCK, fromScript, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
+
+const RECURSIONS = [
+  "const down = () => { try { return down() + 1; } catch { return 0; } }; return down()",
+  "const down = () => [1].map(down); return down()",
+  "return JSON.parse('['.repeat(1e5))",
+  "let list = []; for (let i = 0; i < 2e4; i++) list = [list]; return JSON.stringify(list)",
+  "return Function('return ' + '('.repeat(1e5) + '1' + ')'.repeat(1e5))()",
+  "return new RegExp('(?:'.repeat(1e5) + ')'.repeat(1e5)).test('')",
+  "let proxy = {}; for (let i = 0; i < 2e4; i++) proxy = new Proxy(proxy, {}); return Object.keys(proxy)",
+  "return Function(`let ${Array.from({ length: 2e3 }, (_, i) => `v${i}`)}; arguments.callee()`)()",
+];
+const STOPPED: readonly (readonly [body: string, code: string])[] = [
+  ["for (;;) try { for (;;); } catch {}", "TOO_MANY_STEPS"],
+  ["return /^(a+)+$/.test('a'.repeat(64) + '!')", "TOO_MANY_STEPS"],
+  ["return 'a'.repeat(4e6).indexOf('a'.repeat(2e6) + 'b')", "TOO_MANY_STEPS"],
+  ["const large = 3n ** 200000n; for (;;) large.toString()", "TOO_MANY_STEPS"],
+  ["const bytes = new Uint8Array(8e6); for (let i = 0; i < 500; i++) bytes.copyWithin(1, 0)", "TOO_MANY_STEPS"],
+  ["for (let i = 0; i < 2e5; i++) cairnHost.get('')", "TOO_MANY_STEPS"],
+  ["const all = []; for (;;) try { all.push(new ArrayBuffer(1e5)); } catch {}", "TOO_MUCH_MEMORY"],
+  ...RECURSIONS.map((body) => [body, "TOO_DEEP"] as const),
+  ["try { return Date.now(); } catch {}", "NOT_DETERMINISTIC"],
+  ["try { return +new Date(); } catch {}", "NOT_DETERMINISTIC"],
+  ["try { return performance.now(); } catch {}", "NOT_DETERMINISTIC"],
+  ["try { return Math.random(); } catch {}", "NOT_DETERMINISTIC"],
+];
+const ENDING: readonly (readonly [body: string, result: unknown])[] = [
+  ["return ++calls", 1],
+  ["return (Array.prototype.seen = (Array.prototype.seen ?? 0) + 1)", 1],
+  ["Promise.resolve().then(() => calls++); return calls", 0],
+  ["const down = (n) => (n === 0 ? 0 : down(n - 1) + 1); return down(500)", 500],
+  ["let sum = 0; for (let i = 0; i < 1e6; i++) sum += i; return sum", 499_999_500_000],
+  [
+    "const all = Function('return this')(); return [typeof all.process, typeof all.require, typeof all.fetch].join()",
+    "undefined,undefined,undefined",
+  ],
+  [
+    "const zero = Number('0.0'); return [...new Uint8Array(Float32Array.of(zero / zero, Math.sqrt(-1 - zero)).buffer)].join()",
+    "0,0,192,127,0,0,192,127",
+  ],
+];
+const BODIES = [...[...STOPPED, ...ENDING].map(([body]) => body), "const nothing: any = null; return nothing.x"];
+const packed = await packSource(sourceOfBodies(BODIES));
+const application = isolatedApplication(packed);
+
+function twice(body: string): string {
+  const [first, second] = [1, 2].map(() => {
+    const outcome = outcomeOf(application, { run: BODIES.indexOf(body) });
+    expect(machineOf(packed).isReset).toBe(true);
+    return { outcome, steps: application.usedSteps?.() };
+  });
+  expect(second).toEqual(first);
+  expect(first?.steps).toBeLessThanOrEqual(CALL_STEPS_MAX);
+  return first?.outcome ?? "";
+}
+
+describe("a transaction of isolated code", () => {
+  it.each(STOPPED)("`%s` fails with %s, twice at the same step", (body, code) => {
+    expect(twice(body)).toMatch(new RegExp(`^${code}: `));
+  });
+
+  it.each(ENDING)("`%s` gives %j each time", (body, result) => {
+    expect(JSON.parse(twice(body))).toEqual({ ok: true, result });
+  });
+
+  it.each([
+    ["an exception", BODIES.length - 1],
+    ["a limit", 1],
+  ])("The error of %s names the line of the source", (_, index) => {
+    const line = new RegExp(`main\\.ts:${index + 5}:`);
+    expect(() => application.execute(encodePayload({ run: index }), newState(), BLOCK)).toThrow(
+      expect.toSatisfy((error) => line.test(placedText(error))),
+    );
+  });
+});
+
+describe("the stack of V8", () => {
+  function below<T>(depth: number, run: () => T): T {
+    return depth === 0 ? run() : ([below(depth - 1, run)][0] as T);
+  }
+  /** Depth that fills the stack. */
+  function fullDepth(): number {
+    let depth = 1_000;
+    try {
+      for (; ; depth += 200) below(depth, () => 0);
+    } catch {
+      return depth;
+    }
+  }
+  const recur = (body: string) => () =>
+    application.execute(encodePayload({ run: BODIES.indexOf(body) }), newState(), BLOCK);
+
+  it("Every recursion reaches the engine's limit, even if a third of the stack is in use", () => {
+    const depth = Math.floor(fullDepth() / 3);
+    for (const body of RECURSIONS)
+      expect(() => below(depth, recur(body)), body).toThrow(expect.objectContaining({ code: "TOO_DEEP" }));
+  });
+
+  it("An overflow is a fault of the node, and gives no receipt", () => {
+    expect(() => below(Math.floor(0.93 * fullDepth()), recur(RECURSIONS[2] as string))).toThrow(NodeFault);
+    expect(twice("return ++calls")).toContain('"result":1');
+  });
+});
+
+describe("the other calls of isolated code", () => {
+  const LOOP = "() => { for (;;); }";
+  const tooMany = expect.objectContaining({ code: "TOO_MANY_STEPS" });
+
+  it("A query has the limit of a transaction", () => {
+    expect(() => application.ask?.("run", 0, newState(), QUERY)).toThrow(tooMany);
+  });
+
+  it("A schema, `admit` or a guard that never ends refuses the transaction, and the application still loads", async () => {
+    const looping = isolatedApplication(
+      await packSource(`export default application("odd", {})
+        .operation("bySchema", { "~standard": { version: 1, vendor: "none", validate: ${LOOP} } }, () => 1)
+        .operation("byGuard", any, { admit: ${LOOP}, run: ${LOOP} }, () => 1)
+        .operation("byAdmit", any, () => 1)
+        .admit(([name]) => { while (name === "byAdmit"); });`),
+    );
+    for (const name of ["bySchema", "byGuard", "byAdmit"])
+      expect(looping.screen?.(encodePayload({ [name]: 0 }), newState(), BLOCK)).toEqual({ ok: false, error: tooMany });
+    expect(outcomeOf(looping, { byAdmit: 0 })).toBe('{"ok":true,"result":1}');
+  });
+
+  it("A migration keeps its variables while queries run, and each of its steps has the limit", async () => {
+    const source = `let moved = 0;
+      export default application("odd", { rows: collection() }).query("moved", any, () => moved)
+        .nextVersion({}, function* ({ rows }) { while (moved < 2) { rows.set(++moved, true); yield; } for (;;); });`;
+    const next = isolatedApplication(await packSource(source, 2));
+    const state = newState();
+    const steps = next.prepare?.(state, 2, 6);
+    for (const rows of [1, 2]) {
+      expect(steps?.next().done).toBe(false);
+      expect([state.entries.size, next.ask?.("moved", 0, state, QUERY)]).toEqual([rows, { ok: true, value: 0 }]);
+    }
+    expect(() => steps?.next()).toThrow(tooMany);
+  });
+
+  it.each([
+    ["for (const text = 'a'.repeat(1e6); ; ) cairnHost.log(text);", "more than 1000000000 steps"],
+    ['import "node:fs";', "main.ts imports node:fs, which isolated code does not have"],
+    ['import "../../../../etc/passwd";', "which isolated code does not have"],
+    ["\nthrow new RangeError('no');", "RangeError: no at <anonymous> (main.ts:2"],
+    ["await new Promise(() => {});", "it does not finish loading"],
+    ["", "something else than text"],
+  ])("Code that cannot be loaded (`%s`) is unfit, and fails each transaction", (source, why) => {
+    const unfit = fromScript(source);
+    expect(unfit.unfit).toContain(why);
+    expect(outcomeOf(unfit, { run: 0 })).toBe("ENGINE_FAULT: the application cannot be loaded");
+  });
+});
