@@ -1,6 +1,8 @@
 # Followers of a chain in Kubernetes. docs/guides/follower.md, "Run in Kubernetes", explains it. They need the genesis and a token:
 #   kubectl create configmap cairn --from-file=genesis.json
 #   kubectl create secret generic cairn --from-literal=token="$(openssl rand -hex 16)"
+# The nodes fetch isolated code from their peers. The image is the one that the guide builds, so load it into the cluster, or
+# name your registry in both places.
 apiVersion: v1
 kind: Service
 metadata:
@@ -47,6 +49,7 @@ spec:
       initContainers:
         - name: init
           image: cairn
+          imagePullPolicy: IfNotPresent
           command:
             - sh
             - -ec
@@ -60,6 +63,7 @@ spec:
       containers:
         - name: node
           image: cairn
+          imagePullPolicy: IfNotPresent
           args: [start, /data]
           env:
             - { name: CAIRN_P2P_LISTEN, value: "0.0.0.0:26600" }

@@ -59,7 +59,9 @@ const notice = (meaning: string) => ({ severity: "notice", meaning }) as const;
 
 /** A status lists problems of one severity in this order. */
 export const PROBLEMS = {
-  CODE_MISSING: critical("The node waits until its operator installs the application code that the chain names."),
+  CODE_MISSING: critical(
+    "The node waits for the code that the chain names: it fetches the file, and trusted code needs consent.",
+  ),
   HALTED: critical("The node has [halted](#halts)."),
   DISK_FAULT: critical(`A database cannot be written. ${DISK}`),
   LOCKED_OUT: critical("The node has no link, and its peers refuse it."),

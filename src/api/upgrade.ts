@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { VERSION_MAX } from "../../chain/versions.ts";
 import { route } from "./route.ts";
-import { type AnswerOf, count, height, hex, wholeNumber } from "./schemas.ts";
+import { addedLater, type AnswerOf, count, height, hex, wholeNumber } from "./schemas.ts";
 
 export type UpgradeTrial = AnswerOf<typeof trialSchema>;
 
@@ -18,16 +18,24 @@ export const codeRoute = route({
   tag: "application",
   summary: "A packed application that this node has installed or received",
   description:
-    "A node fetches the files that the chain or an open proposal names from its peers. Only installed files run.",
+    "A node fetches the files that the chain or an open proposal names from its peers. Trusted code runs only if it is installed.",
   params: z.object({ hash: codeHash.meta({ description: "SHA-256 of the file", example: EXAMPLE_HASH }) }),
   answer: z.object({
     code: hex,
     name: z.string().describe("of the application"),
     version: count,
-    installed: z.boolean().describe("whether the operator of this node allows it to run"),
+    isolated: addedLater(z.boolean().describe("whether it runs isolated, so that it needs no consent")),
+    installed: z.boolean().describe("whether the operator has consented to it, or the chain has named isolated code"),
     text: z.string().describe("the file; code is the SHA-256 of its UTF-8"),
   }),
-  example: { code: EXAMPLE_HASH, name: "tickets", version: 2, installed: false, text: "//// cairn packed 1 ..." },
+  example: {
+    code: EXAMPLE_HASH,
+    name: "tickets",
+    version: 2,
+    isolated: true,
+    installed: false,
+    text: "//// cairn packed 2 ...",
+  },
   errors: ["NO_CODE"],
 });
 
@@ -60,7 +68,7 @@ export const tryUpgradeRoute = route({
       .optional()
       .meta({ description: "the version; by default the newest one that this node has", example: "2" }),
     code: codeHash.optional().meta({
-      description: "hash of an installed packed file; by default the code in force",
+      description: "hash of an isolated or installed file; by default the code in force",
       example: EXAMPLE_HASH,
     }),
     only: z.enum(["rules"]).optional().meta({

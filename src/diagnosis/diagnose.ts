@@ -6,7 +6,7 @@ import { statSync } from "node:fs";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { termsOf } from "../../chain/producers/terms.ts";
 import type { ConfigSources } from "../directory/config.ts";
-import { type NodeDirectory, readNodeDirectory } from "../directory/directory.ts";
+import { awaitsFirstCode, type NodeDirectory, readNodeDirectory } from "../directory/directory.ts";
 import { knownVersions } from "../../chain/versions.ts";
 import { installedCodeOf } from "../directory/findApplication.ts";
 import { otherNodes, ownAddresses } from "./addresses.ts";
@@ -57,11 +57,17 @@ export async function* findingsOf(dir: string, sources: ConfigSources = {}): Asy
   const first = toGenesis(read.value.genesis);
   const installed = installedCodeOf(read.value.genesis.application.name, config.applicationModule, dir);
   const application = applicationUnder(installed.application, chain.sets ?? singleSet(first.configuration), first);
-  if (!application.ok) yield { check: "application", severity: "critical", message: application.error };
+  if (!application.ok && !awaitsFirstCode(dir))
+    yield { check: "application", severity: "critical", message: application.error };
   const others = producers.filter((each) => each !== own).map(({ address }) => address);
   yield* otherNodes(config, others, async (addresses) =>
-    holder === undefined && application.ok
-      ? tryLinks(read.value, knownVersions(application.value), producers, addresses)
+    holder === undefined && (application.ok || awaitsFirstCode(dir))
+      ? tryLinks(
+          read.value,
+          knownVersions(application.ok ? application.value : read.value.genesis.application),
+          producers,
+          addresses,
+        )
       : undefined,
   );
 }
@@ -112,6 +118,15 @@ interface ChainFacts {
 }
 
 function chainOf({ dir, genesis }: NodeDirectory): ChainFacts & { readonly finding?: Finding } {
+  if (awaitsFirstCode(dir)) {
+    const message = "the node makes them at its first start, once a peer has sent the application's code";
+    return {
+      producers: genesis.producers,
+      time: 0,
+      hasRecord: true,
+      finding: { check: "databases", severity: "notice", message },
+    };
+  }
   let chain: ChainDirectory | undefined;
   try {
     chain = ChainDirectory.open(dir);

@@ -1,20 +1,28 @@
 /**
  * Packed applications in a node's directory, each named by its hash. `code/` holds those that the operator has installed or
- * approved, and only those may run. `code/received/` holds those that came from other nodes, which are data.
+ * approved, and the isolated ones that the irreversible chain names. `code/received/` holds the others, which came from other
+ * nodes. Trusted code never runs from there.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
+import { ISOLATION_RULES } from "../../chain/versions.ts";
 import { type Packed, PACKED_SUFFIX, packedAs, readPacked } from "../application/loading/packedFile.ts";
 import { writeWhole } from "../system/wholeFile.ts";
+import { firstVersions, type GenesisFile } from "./genesisFile.ts";
 
 export const CODE_FOLDER = "code";
 const FOLDERS = { installed: CODE_FOLDER, received: join(CODE_FOLDER, "received") } as const;
-const NAMED_FILE = join(CODE_FOLDER, "named.txt");
+/** Lists of installed files: those that the chain is known to name, and those that an open proposal has named. */
+const LISTS = { named: join(CODE_FOLDER, "named.txt"), proposed: join(CODE_FOLDER, "proposed.txt") } as const;
 export type CodeState = keyof typeof FOLDERS;
 
 export function codeFile(dir: string, state: CodeState, code: string): string {
   return join(dir, FOLDERS[state], code + PACKED_SUFFIX);
+}
+
+export function codeFoldersIn(dir: string): string[] {
+  return Object.values(FOLDERS).map((folder) => join(dir, folder));
 }
 
 /** Hashes of the files, the oldest file first. */
@@ -45,30 +53,54 @@ export function findCode(dir: string, code: string): Packed | undefined {
 }
 
 /** Writes a file, which is on disk when this returns. Throws the system's error. */
-export function writeCode(dir: string, state: CodeState, { code, bytes }: Packed): void {
-  mkdirSync(join(dir, FOLDERS[state]), { recursive: true });
-  writeWhole(codeFile(dir, state, code), bytes);
+export function writeCode(dir: string, state: CodeState, packed: Packed): void {
+  writeCodeTo(join(dir, FOLDERS[state]), packed);
+}
+
+/** Like {@link writeCode}, for any folder. */
+export function writeCodeTo(folder: string, { code, bytes }: Packed): void {
+  mkdirSync(folder, { recursive: true });
+  writeWhole(join(folder, code + PACKED_SUFFIX), bytes);
 }
 
 export function removeCode(dir: string, state: CodeState, code: string): void {
   rmSync(codeFile(dir, state, code), { force: true });
 }
 
-/** Hashes of the installed files that the chain is known to name; undefined until the node has found that it names any. */
-export function namedIn(dir: string): string[] | undefined {
-  const file = join(dir, NAMED_FILE);
+/** Moves an intact file to the other folder. Throws the system's error. */
+export function moveCode(dir: string, to: CodeState, code: string): void {
+  const from = to === "installed" ? "received" : "installed";
+  const packed = readCode(dir, from, code);
+  if (!packed.ok) return;
+  writeCode(dir, to, packed.value);
+  removeCode(dir, from, code);
+}
+
+/** Hashes in a list; undefined until the node has written it. */
+export function listedIn(dir: string, list: keyof typeof LISTS): string[] | undefined {
+  const file = join(dir, LISTS[list]);
   return existsSync(file) ? (readFileSync(file, "latin1").match(/[0-9a-f]{64}/g) ?? []) : undefined;
 }
 
 /** Throws the system's error. */
-export function writeNamed(dir: string, codes: readonly string[]): void {
+export function writeList(dir: string, list: keyof typeof LISTS, codes: readonly string[]): void {
   mkdirSync(join(dir, CODE_FOLDER), { recursive: true });
-  writeWhole(join(dir, NAMED_FILE), codes.map((code) => `${code}\n`).join(""));
+  writeWhole(join(dir, LISTS[list]), codes.map((code) => `${code}\n`).join(""));
+}
+
+/** Hash of the code that a genesis names, if its rules allow that code to be isolated. Only the file shows whether it is. */
+export function fetchableCode(genesis: GenesisFile): string | undefined {
+  return firstVersions(genesis).rules >= ISOLATION_RULES ? genesis.terms.code : undefined;
 }
 
 /** The commands by which an operator reads and installs code. */
 export function installAdvice(dir: string, code: string): string {
   return `Read it (cairn code fetch ${code}), then install it: cairn code install ${dir} ${code}`;
+}
+
+/** The command by which an operator supplies a file that no peer gives. */
+export function supplyAdvice(dir: string, code: string): string {
+  return `Get the file with the hash ${code} from a member or a backup, then install it: cairn code install ${dir} FILE`;
 }
 
 /** Reads the packed file with which a node of this genesis is to begin. The file is not evaluated. */

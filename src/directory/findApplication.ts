@@ -7,6 +7,7 @@ import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../application/loading/applicationByName.ts";
+import { codesIn } from "./codeFiles.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
 import { loadApplication } from "../application/loading/loadApplication.ts";
 import { InstalledCode, facadeOf } from "./installedCode.ts";
@@ -23,7 +24,8 @@ export function findApplication(name: string, module: string | undefined, dir: s
     const known = APPLICATION_NAMES.join(", ");
     return err(
       `genesis.json asks for the application ${JSON.stringify(name)}; this version has ${known}. ` +
-        "For another one set application.module in config.toml to its file or package",
+        "For another one set application.module in config.toml to its file or package. " +
+        "A chain that began with unpacked code needs that code for its first blocks, also after it has moved to isolated code",
     );
   }
   const application = loadApplication(module, dir);
@@ -40,7 +42,8 @@ export function findApplicationOf(name: string, dir: string): Result<Application
   const loaded = loadConfig(dir, {});
   const module = loaded.ok ? loaded.value.config.applicationModule : undefined;
   const installed = installedCodeOf(name, module, dir);
-  return installed.codes.length === 0 ? findApplication(name, module, dir) : facadeOf(installed);
+  const hasFiles = installed.codes.length > 0 || codesIn(dir, "received").length > 0;
+  return hasFiles ? facadeOf(installed) : findApplication(name, module, dir);
 }
 
 export function isNodeDirectory(path: string): boolean {
@@ -57,7 +60,7 @@ export function findGivenApplication(name: string, given: string | undefined): R
     : findApplication(name, given, process.cwd());
 }
 
-/** The code that the operator has given the node of a directory. Nothing of it is evaluated yet. */
+/** The code that the node of a directory may run. Nothing of it is evaluated yet. */
 export function installedCodeOf(name: string, module: string | undefined, dir: string): InstalledCode {
   return new InstalledCode(name, shelfOfNode(dir, module), () => findApplication(name, module, dir));
 }

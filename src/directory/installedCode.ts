@@ -23,6 +23,10 @@ export class InstalledCode {
   /** Installed files by hash, the oldest first. A damaged file is here with its fault. */
   readonly #files = new Map<string, Result<Packed, string>>();
   readonly #loaded = new Map<string, Found>();
+  /** The shelf's answers about other isolated files since the folder was last read. */
+  readonly #isolated = new Map<string, Packed | undefined>();
+  /** Hashes that a block has named while their files could not run. */
+  readonly #missed = new Set<string>();
   /** Hashes for which the folder was read once more, because the file might have been installed a moment ago. */
   readonly #sought = new Set<string | undefined>();
   readonly #listeners: ((application: Application) => void)[] = [];
@@ -55,9 +59,23 @@ export class InstalledCode {
     return file?.ok === true ? file.value : undefined;
   }
 
+  /** The file that may run where this hash is named: an installed one, or an isolated one, which needs no consent. */
+  runnable(code: string): Packed | undefined {
+    const installed = this.file(code);
+    if (installed !== undefined) return installed;
+    if (!this.#isolated.has(code)) this.#isolated.set(code, this.#shelf.isolated?.(code));
+    return this.#isolated.get(code);
+  }
+
+  /** Whether this code was ever needed in vain. */
+  wasMissed(code: string): boolean {
+    return this.#missed.has(code);
+  }
+
   /** Reads the folder again. Code that has run stays, so that a deleted file does not interrupt a block. */
   refresh(): void {
     const codes = this.#shelf.codes();
+    this.#isolated.clear();
     for (const code of this.#files.keys())
       if (!codes.includes(code) && !this.#loaded.has(code)) this.#files.delete(code);
     for (const code of codes) if (this.file(code) === undefined) this.#files.set(code, this.#shelf.read(code));
@@ -76,7 +94,9 @@ export class InstalledCode {
     if (loaded !== undefined) return loaded;
     if (!this.#sought.has(code)) this.refresh();
     this.#sought.add(code);
-    const file = this.file(code) ?? this.#standIns().find((each) => each.version > version);
+    const named = this.runnable(code);
+    if (named === undefined) this.#missed.add(code);
+    const file = named ?? this.#standIns().find((each) => each.version > version);
     if (file !== undefined) return this.#load(file);
     const damaged = this.#files.get(code);
     const why = damaged?.ok === false ? damaged.error : "there is no such file here";

@@ -1,6 +1,7 @@
 /** The genesis of a new chain, as `found`, `init`, `testnet` and `devnet` write it. */
-import type { Result } from "../../base/result.ts";
+import { err, type Result } from "../../base/result.ts";
 import type { EngineName } from "../../chain/genesis.ts";
+import { ISOLATION_RULES } from "../../chain/versions.ts";
 import { type ChosenApplication, genesisApplication } from "./chosenApplication.ts";
 import {
   DEFAULT_LIMITS,
@@ -30,6 +31,11 @@ export interface ChainPlan {
 /** The genesis names all limits, so that other defaults of a later release do not change the chain. */
 export function newGenesis(plan: ChainPlan): Result<GenesisFile, GenesisError> {
   const { name, time, engine, producers, initialState, rules } = plan;
+  if (plan.application?.packed?.isIsolated === true && (rules ?? 1) < ISOLATION_RULES) {
+    const why = `${plan.application.module} is isolated code, which needs version ${ISOLATION_RULES} of the rules`;
+    const message = `${why}; leave --rules out, or pack the application with: cairn pack --trusted`;
+    return err({ code: "GENESIS_INVALID", path: "rules", message });
+  }
   return parseGenesis({
     name,
     time,

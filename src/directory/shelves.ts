@@ -1,9 +1,9 @@
 /** The places from which a node or a command takes packed applications, and which of them it trusts how far. */
-import { existsSync, readdirSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { readdirSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
-import { isPackedFile, type Packed, PACKED_SUFFIX, readPacked } from "../application/loading/packedFile.ts";
-import { codesIn, installAdvice, namedIn, readCode } from "./codeFiles.ts";
+import { isPackedFile, type Packed, PACKED_SUFFIX, packedAs, readPacked } from "../application/loading/packedFile.ts";
+import { CODE_FOLDER, codeFoldersIn, codesIn, installAdvice, listedIn, readCode } from "./codeFiles.ts";
 
 /** Packed files, each of which may run for the blocks for which the chain names it. */
 export interface Shelf {
@@ -12,6 +12,8 @@ export interface Shelf {
   read(code: string): Result<Packed, string>;
   /** Whether a file may run in the place of a missing earlier one. A file contains all earlier versions. */
   mayStandIn(code: string): boolean;
+  /** An isolated file that is not among {@link codes}. It runs only where its own hash is named. */
+  isolated?(code: string): Packed | undefined;
   /** Tells the user how to supply a missing file. */
   advice(code: string): string;
 }
@@ -28,11 +30,15 @@ export function shelfOfNode(dir: string, module: string | undefined): Shelf {
   let named: readonly string[] | undefined;
   return {
     codes() {
-      named = namedIn(dir);
+      named = listedIn(dir, "named");
       return [...(ofSetting ? [ofSetting.code] : []), ...codesIn(dir, "installed")];
     },
     read: (code) => (ofSetting?.code === code ? ok(ofSetting) : readCode(dir, "installed", code)),
     mayStandIn: (code) => named?.includes(code) ?? true,
+    isolated(code) {
+      const received = readCode(dir, "received", code);
+      return received.ok && received.value.isIsolated ? received.value : undefined;
+    },
     advice: (code) => installAdvice(dir, code),
   };
 }
@@ -45,13 +51,41 @@ export interface PackedAt {
 
 /** The intact packed files in some folders. */
 export function packedIn(folders: readonly string[]): PackedAt[] {
-  const paths = folders.flatMap((folder) =>
-    existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : [],
-  );
+  const paths = folders.flatMap((folder) => namesIn(folder).map((name) => join(folder, name)));
   return paths.flatMap((path) => {
     const read = path.endsWith(PACKED_SUFFIX) ? readPacked(path) : undefined;
     return read?.ok === true ? { path, packed: read.value } : [];
   });
+}
+
+/** A folder that is missing or cannot be listed has no names. */
+function namesIn(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch {
+    return [];
+  }
+}
+
+/** The folder that holds the isolated code of an export or a snapshot. */
+export function codeFolderOf(file: string): string {
+  return `${file}.${CODE_FOLDER}`;
+}
+
+/** The packed files that come with some files: beside them, in the node's directory that holds them, or in their own folders. */
+export function packedBeside(files: readonly (string | undefined)[]): PackedAt[] {
+  const folders = files.flatMap((file) =>
+    file === undefined ? [] : [dirname(file), ...codeFoldersIn(dirname(file)), codeFolderOf(file)],
+  );
+  return packedIn([...new Set(folders.map((folder) => resolve(folder)))]);
+}
+
+/** The file with this hash among those that come with some files. */
+export function findBeside(files: readonly (string | undefined)[], code: string): PackedAt | undefined {
+  return packedBeside(files).flatMap(({ path, packed }) => {
+    const named = packedAs(packed, code);
+    return named === undefined ? [] : { path, packed: named };
+  })[0];
 }
 
 /** Files for a command. Only the one that the user has named may stand in for others. */

@@ -3,9 +3,11 @@ import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { quorumSize } from "../../chain/producers/producerSets.ts";
 import type { EngineName } from "../../chain/genesis.ts";
+import { ISOLATION_RULES } from "../../chain/versions.ts";
 import type { Producers } from "../client/answers.ts";
-import type { CairnClient } from "../client/index.ts";
+import { type CairnClient, ClientError } from "../client/index.ts";
 import { nodesRoute } from "../api/node.ts";
+import { codeRoute } from "../api/upgrade.ts";
 import { call } from "../client/call.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import type { Concern } from "./concern.ts";
@@ -24,14 +26,18 @@ interface Standing {
 }
 
 export async function* codeConcerns(
-  { code, producers }: ProducerProposal,
+  { code, producers, rulesVersion }: ProducerProposal,
   signers: readonly Signer[],
   { client, engine, now }: Standing,
 ): AsyncGenerator<Concern> {
   if (code === undefined) return;
   const [file] = signers.flatMap(({ dir }) => findCode(dir, code) ?? []);
-  const { application: inForce = 1 } = now.versions ?? {};
+  const { application: inForce = 1, rules = 1 } = now.versions ?? {};
   if (file !== undefined && file.version < inForce) yield { code: "CODE_OUTDATED", version: file.version, inForce };
+  const mayIsolate = (rulesVersion ?? rules) >= ISOLATION_RULES;
+  if (file?.isIsolated === true && !mayIsolate) yield { code: "ISOLATION_NEEDS_RULES", rules };
+  // Every node fetches isolated code, and runs it without consent.
+  if (file?.isIsolated ?? (mayIsolate && (await isIsolatedAt(client, code)))) return;
   const { nodes } = await call(client, nodesRoute, {});
   const consenting = new Set([
     ...signers.map(({ key }) => key),
@@ -45,4 +51,14 @@ export async function* codeConcerns(
   // Each approval that is still missing brings one more producer that has the code.
   const coming = Math.max(0, now.approval.needed - now.producers.filter(({ key }) => consenting.has(key)).length);
   if (have + coming < needed) yield { code: "CODE_LACKS_QUORUM", needed, have };
+}
+
+/** Takes a node's word for it, which only decides about a warning. */
+async function isIsolatedAt(client: CairnClient, hash: string): Promise<boolean> {
+  try {
+    return (await call(client, codeRoute, { params: { hash } })).isolated === true;
+  } catch (error) {
+    if (error instanceof ClientError) return false;
+    throw error;
+  }
 }

@@ -13,6 +13,7 @@ export type Concern =
   | { readonly code: "BYZANTINE_TRUSTED"; readonly engine: EngineName; readonly accused: readonly ProducerEntry[] }
   | { readonly code: "VERSIONS_LACKING"; readonly lacking: readonly LackingVersion[] }
   | { readonly code: "CODE_OUTDATED"; readonly version: number; readonly inForce: number }
+  | { readonly code: "ISOLATION_NEEDS_RULES"; readonly rules: number }
   | { readonly code: "CODE_NOT_INSTALLED"; readonly producers: readonly ProducerEntry[] }
   /** Even after the missing approvals, fewer producers than a quorum have the code. */
   | { readonly code: "CODE_LACKS_QUORUM"; readonly needed: number; readonly have: number }
@@ -35,6 +36,7 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   BYZANTINE_TRUSTED: "unsafe",
   VERSIONS_LACKING: "unsafe",
   CODE_OUTDATED: "fatal",
+  ISOLATION_NEEDS_RULES: "fatal",
   CODE_NOT_INSTALLED: "notice",
   CODE_LACKS_QUORUM: "notice",
   NOT_TRIED: "notice",

@@ -1,13 +1,15 @@
-/** An operator's consent to the code that a proposal names. Without it, the node does not run that code. */
+/** The code that a proposal names, as its approver gets it. Trusted code does not run without the operator's consent. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
 import { isPackedFile, type Packed, packedAs, readPacked } from "../application/loading/packedFile.ts";
-import { codeFile, findCode, readCode, removeCode, writeCode } from "../directory/codeFiles.ts";
+import { codeFile, findCode, moveCode, readCode, writeCode } from "../directory/codeFiles.ts";
 import { isLive } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure, orFail } from "../system/failure.ts";
 import { whyNotWritten } from "../system/systemError.ts";
 import type { Asked } from "./checks.ts";
+import { type CodeChange, codeChangeOf } from "./codeChange.ts";
 import { proposalsAt } from "./published.ts";
 import { genesisIn } from "./signer.ts";
 
@@ -21,7 +23,7 @@ export function readPackedFile(file: string): Packed {
   throw new Failure("invalid", `--application ${file} is not a packed application; cairn pack makes such a file`);
 }
 
-/** Code that is about to be installed, and the directories that get it. */
+/** Trusted code that is about to be installed, and the directories that get it. */
 export interface NewConsent {
   readonly dirs: readonly string[];
   readonly file: string;
@@ -30,7 +32,11 @@ export interface NewConsent {
 export interface ConsentSteps<T> {
   /** A packed file with the proposed code. Default: the file that a node has received. */
   readonly application?: string | undefined;
+  /** Absent if nothing here knows the code in force. */
+  readonly difference?: ProducerDifference | undefined;
   readonly check: () => Promise<T>;
+  /** Gets the names in the code: those of isolated code before the confirmation, and those of trusted code after it. */
+  readonly show: (change: CodeChange) => void;
   /** Rejects if the operator declines. */
   readonly confirm: (consent: NewConsent | undefined) => Promise<void>;
 }
@@ -39,11 +45,11 @@ export interface ConsentSteps<T> {
  * Runs the checks of a proposal and asks for confirmation. Proposed code is installed in between: the operator confirms
  * first, because a trial runs the code. If a check fails, the code is not installed any more.
  */
-export async function withConsent<T>(
+export async function withConsent<T extends object>(
   proposal: ProducerProposal,
   dirs: readonly string[],
-  { application, check, confirm }: ConsentSteps<T>,
-): Promise<T> {
+  { application, difference, check, show, confirm }: ConsentSteps<T>,
+): Promise<T & { readonly codeChange?: CodeChange }> {
   const { code } = proposal;
   if (dirs.length === 0 && application !== undefined)
     throw new Failure("invalid", "--application: name the directory of your node, which gives the file to the others");
@@ -56,24 +62,26 @@ export async function withConsent<T>(
   requireFitting(packed, proposal, dirs);
   const added = dirs.filter((dir) => !readCode(dir, "installed", code).ok);
   const [first] = added;
-  await confirm(
-    first === undefined ? undefined : { dirs: added, file: application ?? codeFile(first, "received", code) },
-  );
+  const shown = (): CodeChange => {
+    const change = codeChangeOf(dirs[0] as string, packed, difference);
+    show(change);
+    return change;
+  };
+  const isolated = packed.isIsolated ? shown() : undefined;
+  const isNew = first !== undefined && !packed.isIsolated;
+  await confirm(isNew ? { dirs: added, file: application ?? codeFile(first, "received", code) } : undefined);
   try {
     for (const dir of added) installCode(dir, packed);
-    return await check();
+    return { codeChange: isolated ?? shown(), ...(await check()) };
   } catch (error) {
     for (const dir of added) takeConsentBack(dir, code);
     throw error;
   }
 }
 
-/** Makes an installed file a received one, which does not run. */
+/** Makes an installed file a received one. */
 function takeConsentBack(dir: string, code: string): void {
-  const installed = readCode(dir, "installed", code);
-  if (!installed.ok || genesisIn(dir).terms.code === code) return;
-  writeCode(dir, "received", installed.value);
-  removeCode(dir, "installed", code);
+  if (genesisIn(dir).terms.code !== code) moveCode(dir, "received", code);
 }
 
 async function proposedFile(code: string, dirs: readonly string[], application: string | undefined): Promise<Packed> {

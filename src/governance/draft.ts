@@ -2,7 +2,7 @@
 import { ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { termsOf } from "../../chain/producers/terms.ts";
-import { EXPIRY_RULES, NEWCOMER_RULES, TERMS_RULES } from "../../chain/versions.ts";
+import { EXPIRY_RULES, ISOLATION_RULES, NEWCOMER_RULES, TERMS_RULES } from "../../chain/versions.ts";
 import { nextAttempt } from "../application/faultMessages.ts";
 import type { NodeStatus, Producers } from "../client/answers.ts";
 import { Failure } from "../system/failure.ts";
@@ -61,6 +61,7 @@ export function draftOf({ now, status }: Asked, wanted: Wanted, expiresAt: numbe
     producers,
     ...newer,
     ...codeFields(now, wanted),
+    ...(newer.rulesVersion !== undefined && { rulesVersion: newer.rulesVersion }),
     ...(isOtherEngine && { engine: ENGINE_NAMES.indexOf(engine) }),
     ...accessOf(now, wanted),
     ...(wanted.force === true && hasNewcomers && rules >= NEWCOMER_RULES && { force: true }),
@@ -121,9 +122,12 @@ export function requireChange(proposal: ProducerProposal, now: Producers, wanted
 }
 
 /** The fields of a proposal that bring the code of `--application` into force. Throws a Failure. */
-function codeFields(now: Producers, wanted: Wanted): Pick<ProducerProposal, "code" | "applicationVersion"> {
+function codeFields(
+  now: Producers,
+  wanted: Wanted,
+): Pick<ProducerProposal, "code" | "applicationVersion" | "rulesVersion"> {
   if (wanted.application === undefined) return {};
-  const { code, version } = readPackedFile(wanted.application);
+  const { code, version, isIsolated } = readPackedFile(wanted.application);
   const refuse = (...lines: string[]): never => {
     throw new Failure("refused", `--application ${wanted.application}: ${lines.join("\n")}`);
   };
@@ -135,15 +139,16 @@ function codeFields(now: Producers, wanted: Wanted): Pick<ProducerProposal, "cod
     );
   if (code === terms?.code) refuse("this code is in force already");
   if (version < application) refuse(`it has version ${version}, and version ${application} is in force`);
-  if (version > Math.max(application, skippedVersion)) return { code, applicationVersion: version };
+  const fields = { code, ...(isIsolated && rules < ISOLATION_RULES && { rulesVersion: ISOLATION_RULES }) };
+  if (version > Math.max(application, skippedVersion)) return { ...fields, applicationVersion: version };
   if (skippedVersion > application)
     refuse(`the chain has skipped version ${skippedVersion}`, nextAttempt(skippedVersion, application));
-  if (terms?.code !== undefined && wanted.force !== true)
+  if (terms?.code !== undefined && !isIsolated && wanted.force !== true)
     refuse(
       `it is different code with the same version ${version}, so new nodes would need both files`,
       "Make the change with .nextVersion(), or override with --force",
     );
-  return { code };
+  return fields;
 }
 
 export function skippedText(version: number): string {

@@ -57,7 +57,7 @@ export const CODE: readonly MutationSpec[] = [
     tag: "U5",
     name: "a trial begins for code that is not installed",
     file: "src/node/nodeApi.ts",
-    find: "code !== undefined && !parts.code.isInstalled(code)",
+    find: "code !== undefined && !parts.code.mayRun(code)",
     replace: "false",
     tests: CONSENT,
   },

@@ -22,6 +22,8 @@ export interface CodeStore {
   read(code: string): Uint8Array | undefined;
   /** Whether the genesis or an irreversible configuration names a file. */
   wasNamed(code: string): boolean;
+  /** Hashes of the files of earlier blocks that the node wants, too, the newest first. */
+  earlier?(): readonly string[];
 }
 
 export interface CodeHost extends GossipHost {
@@ -103,7 +105,9 @@ export class CodeExchange {
 
   #wanted(): string[] {
     const { store } = this.#host;
-    return store === undefined ? [] : this.#host.named().filter((code) => !store.has(code));
+    if (store === undefined) return [];
+    const codes = new Set([...this.#host.named(), ...(store.earlier?.() ?? [])]);
+    return [...codes].filter((code) => !store.has(code)).slice(0, CODE_FILES_MAX);
   }
 
   #offered(code: string): Uint8Array | undefined {

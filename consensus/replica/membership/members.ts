@@ -31,7 +31,10 @@ export interface MembersHost {
   readonly verify: (claim: SignatureClaim) => boolean;
   /** The second key of a node that rotates its key. */
   readonly otherKey?: () => OtherKey | undefined;
-  readonly replica: { readonly ledger: Ledger; readonly newestCertificate: KnownCertificate | undefined };
+  readonly replica: {
+    readonly ledger: Pick<Ledger, "oldest" | "irreversible" | "head" | "isProducer" | "read">;
+    readonly newestCertificate: KnownCertificate | undefined;
+  };
   /** Finds the first change of the producers on the disk whose end proves a block above a height. */
   readonly changeProving: (height: number) => HeldProof | undefined;
 }

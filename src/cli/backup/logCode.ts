@@ -1,15 +1,19 @@
-/** The code with which `backup verify`, `backup restore` and `import` execute blocks. */
+/** The code with which `backup verify`, `backup restore` and `import` execute blocks, and how it gets to them. */
 import { dirname, resolve } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 import type { Backup } from "../../backup/backupFolder.ts";
-import { CODE_FOLDER, codeFile, readCode } from "../../directory/codeFiles.ts";
+import { CODE_FOLDER, codeFile, fetchableCode } from "../../directory/codeFiles.ts";
 import { findApplicationOf, isNodeDirectory } from "../../directory/findApplication.ts";
-import type { GenesisFile } from "../../directory/genesisFile.ts";
+import { type GenesisFile, parseGenesis } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
-import { packedIn, shelfOfFiles } from "../../directory/shelves.ts";
-import { EXIT, orThrow } from "../error.ts";
+import { codeFolderOf, type PackedAt, packedBeside, packedIn, shelfOfFiles } from "../../directory/shelves.ts";
+import type { Source } from "../../inspect/source/source.ts";
+import { copyIsolated } from "../../inspect/source/sourceCode.ts";
+import { whyNotWritten } from "../../system/systemError.ts";
+import { CliError, EXIT, orThrow } from "../error.ts";
+import { printError } from "../terminal.ts";
 import { applicationOfChain, chosenApplication } from "../setup/project.ts";
 
 export interface LogCode {
@@ -20,37 +24,43 @@ export interface LogCode {
   readonly files: () => readonly Packed[];
 }
 
+/** A place from which a log comes. */
+interface Origin {
+  /** Files with which isolated code may have come: the genesis, and an export. */
+  readonly beside: readonly (string | undefined)[];
+  readonly backup?: Backup & { readonly isTrusted: boolean };
+}
+
 /**
- * Each block runs with the packed file that the chain names for it. Files come from the folder of `--application`, and from a
- * backup if the user has named its genesis: anybody can make a backup of a chain of their own, with any code. Throws CliError.
+ * Each block runs with the packed file that the chain names for it. Isolated files come from anywhere. Trusted files come from the
+ * folder of `--application`, and from a backup if the user has named its genesis: anybody can make a backup of a chain of their
+ * own, with any code. Throws CliError.
  * @param given `--application`
  */
-export function codeOfLog(
-  genesis: GenesisFile,
-  given: string | undefined,
-  backup?: Backup & { readonly isTrusted: boolean },
-): LogCode {
+export function codeOfLog(genesis: GenesisFile, given: string | undefined, { beside, backup }: Origin): LogCode {
   const { name, version } = genesis.application;
   if (given !== undefined && isNodeDirectory(given))
     return { application: orThrow(findApplicationOf(name, given), EXIT.usage), module: given, files: () => [] };
   const { code } = genesis.terms;
+  const inBackup = packedIn(backup ? [resolve(backup.folder, CODE_FOLDER)] : []);
+  const allowed = [
+    ...inBackup.filter(({ packed }) => packed.isIsolated || backup?.isTrusted === true),
+    ...packedBeside(beside).filter(({ packed }) => packed.isIsolated),
+  ];
+  const isAllowed = (hash: string | undefined): boolean => allowed.some(({ packed }) => packed.code === hash);
   const [firstPacked] = backup?.manifest.code ?? [];
   const isPacked = firstPacked !== undefined;
-  const chosen = given === undefined && isPacked ? undefined : chosenApplication(given, isPacked ? undefined : genesis);
-  const hasAllFiles =
-    backup?.isTrusted === true && backup.manifest.code.every((each) => readCode(backup.folder, "installed", each).ok);
-  // Unpacked code executes all blocks, unless the files for the later ones are here.
-  if (chosen?.packed === undefined && (!isPacked || (given !== undefined && !hasAllFiles)))
-    return { application: applicationOfChain(genesis, given), module: given, files: () => [] };
-  const found = packedIn([
-    ...(backup?.isTrusted === true ? [resolve(backup.folder, CODE_FOLDER)] : []),
-    ...(chosen?.packed === undefined ? [] : [dirname(chosen.module)]),
-  ]);
+  const needsNone = given === undefined && (isPacked || isAllowed(code));
+  const chosen = needsNone ? undefined : chosenApplication(given, isPacked ? undefined : genesis);
+  // Unpacked code executes the blocks whose files are not here.
+  if (!needsNone && chosen?.packed === undefined && !(isPacked && backup?.manifest.code.every(isAllowed) === true))
+    return withUnpacked(applicationOfChain(genesis, given), given, allowed);
+  const found = [...allowed, ...packedIn(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
   const advice = (hash: string): string => {
     const fetch = `Get it from a member (cairn code fetch ${hash} --url URL), and name it or a file beside it with --application`;
     if (backup?.isTrusted !== false || !backup.manifest.code.includes(hash)) return fetch;
     const file = codeFile(resolve(backup.folder), "installed", hash);
-    return `Name the chain's genesis with --genesis FILE. If you trust that code and the files beside it, --application ${file} lets them run, too`;
+    return `Trusted code does not run from a backup alone. Name the chain's genesis with --genesis FILE. If you trust that code and the files beside it, --application ${file} lets them run, too`;
   };
   const files = found.map(({ packed }) => packed);
   const unpacked = (): Result<Application, string> => {
@@ -58,7 +68,7 @@ export function codeOfLog(
       return ok(applicationOfChain(genesis, given));
     const file = codeFile(resolve(backup.folder), "installed", firstPacked);
     const remedy = `Name that code with --application. If you trust the code that came after it, --application ${file} stands in`;
-    return err(`the chain began with unpacked code, which no backup holds. ${remedy}`);
+    return err(`the chain began with unpacked code, which its first blocks need, and which no backup holds. ${remedy}`);
   };
   const installed = new InstalledCode(name, shelfOfFiles(files, chosen?.packed, advice), unpacked);
   const first = orThrow(installed.withCode(code, version), EXIT.usage);
@@ -69,4 +79,38 @@ export function codeOfLog(
     module,
     files: () => [...(chosen?.packed?.name === name ? [chosen.packed] : []), ...installed.evaluated],
   };
+}
+
+/** Unpacked or built-in code, which leaves to isolated files the blocks for which the chain names them. */
+function withUnpacked(unpacked: Application, module: string | undefined, found: readonly PackedAt[]): LogCode {
+  const files = found.flatMap(({ packed }) => (packed.isIsolated && packed.name === unpacked.name ? packed : []));
+  if (files.length === 0) return { application: unpacked, module, files: () => [] };
+  const installed = new InstalledCode(
+    unpacked.name,
+    shelfOfFiles(files, undefined, () => ""),
+    () => ok(unpacked),
+  );
+  const withCode: Application["withCode"] = (code, version) =>
+    installed.withCode(files.some((each) => each.code === code) ? code : undefined, version);
+  return { application: { ...unpacked, withCode }, module, files: () => installed.evaluated };
+}
+
+/** Writes the isolated code of the genesis, and these files, beside an export or a snapshot. Throws CliError. */
+export async function bringCode(
+  source: Pick<Source, "code" | "genesis">,
+  later: Iterable<string>,
+  file: string,
+): Promise<void> {
+  const genesis = parseGenesis(await source.genesis());
+  const first = genesis.ok ? fetchableCode(genesis.value) : undefined;
+  const codes = new Set([...(first === undefined ? [] : [first]), ...later]);
+  const { folder, lacking } = await copyIsolated(source, codes, file).catch((error: unknown) => {
+    const isSystemError = error instanceof Error && "syscall" in error;
+    throw isSystemError ? new CliError(EXIT.unreachable, whyNotWritten(codeFolderOf(file), error)) : error;
+  });
+  if (folder !== undefined) printError(`${folder} has the application's isolated code; keep it beside ${file}`);
+  for (const code of lacking)
+    printError(
+      `warning: the node lacks the application code ${code}; get it from another: cairn code fetch ${code} --url URL`,
+    );
 }

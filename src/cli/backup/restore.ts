@@ -67,7 +67,10 @@ function backupLog(folder: string, flags: VerifyFlags): OpenLog {
   return {
     name: folder,
     genesis,
-    ...codeOfLog(genesis, flags.application, { ...backup, isTrusted: flags.genesis !== undefined }),
+    ...codeOfLog(genesis, flags.application, {
+      beside: [flags.genesis],
+      backup: { ...backup, isTrusted: flags.genesis !== undefined },
+    }),
     firstState: join(folder, FIRST_STATE_FILE),
     blocks: reading(folder, blocksOf(backup)),
     evidence: manifest.evidence.map(({ evidence, ...rest }) => ({
@@ -95,7 +98,7 @@ function exportLog(file: string, flags: ImportFlags): OpenLog {
   return {
     name,
     genesis,
-    ...codeOfLog(genesis, flags.application),
+    ...codeOfLog(genesis, flags.application, { beside: [flags.genesis, file === "-" ? undefined : file] }),
     firstState: firstStateBeside(flags.genesis),
     blocks: reading(name, readExport(chunks())),
     evidence: [],

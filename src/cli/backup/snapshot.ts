@@ -4,8 +4,15 @@ import { createReadStream } from "node:fs";
 import { Readable } from "node:stream";
 import { decodeBlock } from "../../../chain/block/block.ts";
 import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import { loadPacked } from "../../application/loading/loadApplication.ts";
+import type { ChosenApplication } from "../../directory/chosenApplication.ts";
+import { fetchableCode, findCode } from "../../directory/codeFiles.ts";
+import { findBeside } from "../../directory/shelves.ts";
+import { nodeSource, type Source } from "../../inspect/source/source.ts";
+import { bringCode } from "./logCode.ts";
 import { baseUrl } from "../../client/request/nodes.ts";
-import { type GenesisFile, readGenesisFile } from "../../directory/genesisFile.ts";
+import { type GenesisFile, parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { inChunks } from "../../inspect/exportChain.ts";
 import { type AnyCheck, beginCheck, installSnapshot } from "../../snapshot/installSnapshot.ts";
@@ -35,11 +42,26 @@ export async function snapshotCreateCommand(where: string, flags: CreateFlags): 
   return withErrors(where, async () => {
     if (isUrlOf(where)) {
       const { bytes, newest } = await fetchSnapshot(where, flags);
-      return write(readSnapshot(bytes), flags, newest);
+      return write(readSnapshot(bytes), codeAt(where, flags), flags, newest);
     }
     replayJournalIfPossible(where);
-    return write(flags.signed === true ? bestSnapshot(where) : completeSnapshot(where), flags);
+    return write(
+      flags.signed === true ? bestSnapshot(where) : completeSnapshot(where),
+      async (hash) => findCode(where, hash),
+      flags,
+    );
   });
+}
+
+function codeAt(url: string, { token }: SnapshotFlags): Source["code"] {
+  const source = nodeSource(clientOf({ url, token }));
+  return (hash) => answerOf(source.code(hash));
+}
+
+/** The genesis in the first record, unchecked. */
+function genesisIn(first: SnapshotRecord): unknown {
+  if (first.kind === "head") return first.head.genesis;
+  return first.kind === "offer" ? first.offer.genesis : undefined;
 }
 
 /** `CHAIN-HEIGHT.snapshot`, from the first record. */
@@ -87,6 +109,7 @@ async function* orThrowing(
 /** @param known height of the newest irreversible block that the source is known to have */
 async function write(
   records: AsyncIterableIterator<SnapshotRecord>,
+  code: Source["code"],
   flags: CreateFlags,
   known = 0,
 ): Promise<ExitStatus> {
@@ -116,6 +139,7 @@ async function write(
     const isSystemError = error instanceof Error && "syscall" in error;
     throw isSystemError ? new CliError(EXIT.unreachable, whyNotWritten(out, error)) : error;
   });
+  await bringCode({ code, genesis: async () => genesisIn(first.value) }, [], out);
   const signed = first.value.kind === "offer";
   const made = { file: out, bytes: written, signed, ...placeOf(newest) };
   if (made.height < known) {
@@ -141,15 +165,15 @@ function placeOf(encoded: Uint8Array | undefined): { readonly height: number; re
 
 export async function snapshotVerifyCommand(file: string, flags: VerifyFlags): Promise<ExitStatus> {
   return withErrors(file, async () => {
-    const records = await recordsOf(file, flags);
-    const check = await beginCheck(records, (genesis) => applicationOfChain(genesis, flags.application));
+    const { records, applicationOf } = await openSnapshot(file, flags);
+    const check = await beginCheck(records, applicationOf);
     refuseOtherChain(check.genesis, flags);
     for await (const record of records) check.take(record);
     if (check instanceof ProvenCheck) {
       check.end();
       return report(check, flags, "ok: a quorum has signed for all of it");
     }
-    check.end(applicationOfChain(check.genesis, flags.application));
+    check.end(applicationOf(check.genesis));
     const state = check.isStateCertified ? "which name its state" : "and nobody for its state";
     return report(check, flags, `ok: a quorum has signed for its blocks up to ${check.certified?.height}, ${state}`);
   });
@@ -157,14 +181,17 @@ export async function snapshotVerifyCommand(file: string, flags: VerifyFlags): P
 
 export async function snapshotRestoreCommand(from: string, dir: string, flags: RestoreFlags): Promise<ExitStatus> {
   return withErrors(from, async () => {
-    const settings = settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosenApplication(flags.application));
-    const records = await recordsOf(from, flags);
+    const settingsWith = (chosen: ChosenApplication | undefined) =>
+      settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosen);
+    const plain = settingsWith(undefined);
+    const { records, firstCode, applicationOf } = await openSnapshot(from, flags);
+    const settings = firstCode === undefined ? settingsWith(chosenApplication(flags.application)) : plain;
     const installed = await withProgress((show) =>
       installSnapshot(dir, records, {
-        node: { key: generateNodeKey(), settings },
+        node: { key: generateNodeKey(), settings, firstCode },
         applicationOf: (genesis) => {
           refuseOtherChain(genesis, flags);
-          return applicationOfChain(genesis, flags.application);
+          return applicationOf(genesis);
         },
         onProgress: ({ entries, stateBytes, blocks }) =>
           show(() => `${entries} entries, ${Math.round(stateBytes / 1e6)} MB, ${blocks} blocks`),
@@ -208,6 +235,28 @@ function refuseOtherChain({ chainId }: GenesisFile, { genesis: file }: VerifyFla
   const trusted = file === undefined ? chainId : orThrow(readGenesisFile(file)).chainId;
   if (trusted !== chainId)
     throw new SnapshotError(`it belongs to chain ${chainId}, but ${file} is the genesis of ${trusted}`);
+}
+
+/** Opens a snapshot, and finds the code of its genesis: isolated code comes from the node, or from beside the files. */
+async function openSnapshot(from: string, flags: VerifyFlags) {
+  const rest = await recordsOf(from, flags);
+  const first = await rest.next();
+  const genesis = first.done === true ? undefined : parseGenesis(genesisIn(first.value));
+  const code = genesis?.ok === true && flags.application === undefined ? fetchableCode(genesis.value) : undefined;
+  const isFile = from !== "-" && !isUrlOf(from);
+  const found =
+    code === undefined
+      ? undefined
+      : (findBeside([flags.genesis, isFile ? from : undefined], code)?.packed ??
+        (isUrlOf(from) ? await codeAt(from, flags)(code) : undefined));
+  const firstCode = found?.isIsolated === true ? found : undefined;
+  const records = (async function* (): AsyncGenerator<SnapshotRecord, void, undefined> {
+    if (first.done !== true) yield first.value;
+    yield* rest;
+  })();
+  const applicationOf = (chain: GenesisFile): Application =>
+    firstCode ? orThrow(loadPacked(firstCode)) : applicationOfChain(chain, flags.application);
+  return { records, firstCode, applicationOf };
 }
 
 async function recordsOf(from: string, flags: SnapshotFlags): Promise<AsyncIterableIterator<SnapshotRecord>> {

@@ -29,7 +29,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .action(runs(commands, "codeFetchCommand"));
   code
     .command("install")
-    .description("allow a node to run a packed application once the chain names it; the node may be running")
+    .description("consent to trusted code, or supply a file that no peer has; the node may be running")
     .argument("<dir>", "a node's directory")
     .argument("<code>", "a packed file, or the hash of a file that the node has received")
     .option("--url <url>", "a node from which to fetch the file, if the directory lacks it")

@@ -47,11 +47,13 @@ export function foundCommand(files: readonly string[], flags: FoundFlags): ExitS
   const genesis = orThrow(newGenesis(plan), EXIT.usage);
   const code = application?.application ?? orThrow(findApplication(genesis.application.name, undefined, "."));
   const started = initialRecord(genesis, code);
-  if (!started.ok)
+  if (!started.ok && started.error.code === "INITIAL_STATE_INVALID")
     orThrow(err({ ...started.error, messages: [...started.error.messages, "--initial-state sets the initial state"] }));
+  orThrow(started);
   writeGenesis(out, genesis);
   const packedFile = application?.packed && basename(application.module);
-  const flag = application === undefined ? "" : ` --application ${packedFile ?? "FILE"}`;
+  const needsFlag = application !== undefined && application.packed?.isIsolated !== true;
+  const flag = needsFlag ? ` --application ${packedFile ?? "FILE"}` : "";
   return printResult(flags, { file: out, ...genesisFacts(genesis) }, () =>
     [
       genesisText(genesis),

@@ -3,13 +3,28 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { loadConfig } from "../../directory/config.ts";
-import { checkFree, checkPrepared, createNodeDirectory, packedOf, NODE_FILES } from "../../directory/directory.ts";
+import {
+  awaitsFirstCode,
+  checkFree,
+  checkPrepared,
+  createNodeDirectory,
+  packedOf,
+  NODE_FILES,
+} from "../../directory/directory.ts";
 import type { GenesisFile, GenesisProducer } from "../../directory/genesisFile.ts";
 import { generateNodeKey, readNodeKey } from "../../directory/keys.ts";
 import { memberFileName, readUnusedKey, type UnusedKey } from "../../directory/memberDirectory.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { firstStateOf, isRecordLost, LOST_RECORD, nameOf, readGenesis, settingsOfFlags } from "../setup/init.ts";
+import {
+  FETCHES_CODE,
+  firstStateOf,
+  isRecordLost,
+  LOST_RECORD,
+  nameOf,
+  readGenesis,
+  settingsOfFlags,
+} from "../setup/init.ts";
 import { applicationToJoin } from "../setup/project.ts";
 import { print, printError, printResult } from "../terminal.ts";
 import { FINGERPRINT_DIGITS, fingerprintOf, genesisFacts, genesisText } from "./genesisSummary.ts";
@@ -56,7 +71,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
   const config = savedConfig(dir);
   const name = flags.name ?? config?.name ?? own?.name ?? nameOf(dir);
   const keepsModule = flags.application === undefined && config?.applicationModule !== undefined;
-  const chosen = keepsModule ? undefined : applicationToJoin(flags.application, genesis);
+  const { chosen, fetchesCode = false } = keepsModule ? {} : applicationToJoin(flags.application, genesis, genesisFile);
   const settings = settingsOfFlags(dir, name, flags, chosen);
   const { code } = (chosen?.packed && orThrow(packedOf(dir, chosen.module, genesis), EXIT.usage)) ?? {};
   if (code !== undefined && genesis.terms.code !== undefined && code !== genesis.terms.code) {
@@ -72,7 +87,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
   if (flags.dryRun) return printResult(flags, facts, () => `${dir} would be a ${role}; nothing was changed`);
   if (isAsked) await confirm(`Do the other members see the same fingerprint, and shall ${dir} join as a ${role}?`);
 
-  const node = { genesis, key, settings, isRecordLost: isLost, firstState, isPrepared };
+  const node = { genesis, key, settings, isRecordLost: isLost, firstState, isPrepared, fetchesCode };
   const made = createNodeDirectory(dir, node, config?.applicationModule);
   if (!made.ok && made.error.code === "APPLICATION_UNKNOWN")
     throw new CliError(EXIT.usage, [...made.error.messages, "--application FILE names the application"].join("\n"));
@@ -82,6 +97,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
       `${dir} is a ${role} of chain ${JSON.stringify(genesis.name)}`,
       `key  ${key.publicKey}`,
       ...(isLost ? [LOST_RECORD] : []),
+      ...(awaitsFirstCode(dir) ? [FETCHES_CODE] : []),
       ...(isAsked || flags.fingerprint !== undefined ? [] : ["Compare the fingerprint with the other members first."]),
       ...(own === undefined && !isLost ? whatToAskFor(genesis, key.publicKey, unused?.member) : []),
       `next: cairn start ${dir}`,

@@ -8,6 +8,7 @@ import { shareText, type ShowProgress, withProgress } from "../backup/progressLi
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { heightIn, wholeNumber } from "../input.ts";
 import { printError, printJson } from "../terminal.ts";
+import { bringCode } from "../backup/logCode.ts";
 import type { RangeFlags } from "./inspectFlags.ts";
 import type { Source } from "../../inspect/source/source.ts";
 
@@ -29,8 +30,11 @@ export async function inspectExport(source: Source, flags: ExportFlags): Promise
   const out = flags.out === "-" ? undefined : flags.out;
   const range = await rangeOf(source, flags);
   const { from, to, committed } = range;
+  const codes = new Set<string>();
   const write = (sink: Sink, show: ShowProgress = () => undefined): Promise<number> => {
-    const blocks = wholeRange(source, range, async ({ lacksReceipts }, height) => {
+    const blocks = wholeRange(source, range, async ({ lacksReceipts, read }, height) => {
+      const named = read().block.nextConfiguration?.code;
+      if (named !== undefined) codes.add(named);
       if (format === "jsonl" && height <= committed && lacksReceipts()) {
         const otherwise = "Or export later blocks with --from, or all blocks without receipts with --format protobuf";
         throw new CliError(EXIT.no, `the export is incomplete: ${await missingReceipts(source, height)}\n${otherwise}`);
@@ -48,6 +52,8 @@ export async function inspectExport(source: Source, flags: ExportFlags): Promise
           : error;
       },
     );
+    // Only an export from the first block on can be imported.
+    if (from <= 1) await bringCode(source, codes, out);
     if (json) printJson({ file: out, format, blocks, from, to: blocks === 0 ? null : to });
     else printError(`${blocks} blocks in ${out}`);
   }
@@ -106,8 +112,9 @@ async function* wholeRange(
         EXIT.no,
         `the export is incomplete: block ${next} does not follow block ${next - 1}; try again`,
       );
-    await onBlock(each, next);
-    yield { ...each, read: () => read };
+    const block = { ...each, read: () => read };
+    await onBlock(block, next);
+    yield block;
     if (++next > to) return;
     parent = id;
   }

@@ -20,6 +20,7 @@ import { type EntryChange, followEntry } from "../../inspect/entryHistory.ts";
 import { missingHistory } from "../../inspect/source/gaps.ts";
 import { type Range, searchRange } from "../../inspect/source/search.ts";
 import type { Source } from "../../inspect/source/source.ts";
+import { codeOfSource } from "../../inspect/source/sourceCode.ts";
 import { bytesJson } from "../../kv/kvJson.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
@@ -123,7 +124,9 @@ async function changesOf(
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
   const { name } = genesis.value.application;
   const { directory } = source;
-  const application = directory ? ok(directory.application) : findGivenApplication(name, flags.application);
+  const served = (directory ?? flags.application) === undefined ? await codeOfSource(source, genesis.value) : undefined;
+  const own = (directory ?? served)?.application;
+  const application = own ? ok(own) : findGivenApplication(name, flags.application);
   if (!application.ok && flags.application !== undefined) throw new CliError(EXIT.unreachable, application.error);
   if (!application.ok)
     return err("the application's code is needed: name it with --application, or inspect a node's directory");
@@ -140,6 +143,7 @@ async function changesOf(
       const { block } = read();
       if (process.stderr.isTTY && block.header.height % 500 === 0)
         process.stderr.write(`\rexecuting block ${block.header.height} of ${to}\x1b[K`);
+      await served?.follow(block);
       yield block;
     }
   };

@@ -77,10 +77,10 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   const { client, status, now } = asked;
   const { json } = flags;
   if (json !== true && (isLive(view) || view.state === "accepted")) print(headline(view));
-  const steps = consentSteps([dir], flags);
+  const steps = consentSteps([dir], flags, view.difference);
   if (view.state === "approved" || view.state === "accepted") {
     // The chain needs no further approval, but this node still needs its operator's consent to the code.
-    if (proposal.code !== undefined) await withConsent(proposal, [dir], { ...steps, check: () => Promise.resolve() });
+    if (proposal.code !== undefined) await withConsent(proposal, [dir], { ...steps, check: () => Promise.resolve({}) });
     return awaitSubmitted({ asked, proposal, told: { difference: view.difference }, json }, view);
   }
   requireSay(found, dir);
@@ -91,7 +91,7 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   const difference = differenceAt(now, status.consensus.engine, proposal);
   showBeforeSigning(differenceText(difference, proposal.expiresAt, view.expiresAt), flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);
-  const told = { ...(await withConsent(proposal, [dir], { ...steps, check })), difference };
+  const told = { ...(await withConsent(proposal, [dir], { ...steps, difference, check })), difference };
   const { approvals } = approved({ chainId: status.chainId, proposal, approvals: [] }, key);
   const after = await answerOf(publish(client, withApprovals(view.signed, approvals)));
   if (after.state !== "open") return awaitSubmitted({ asked, proposal, told, json }, after);
@@ -114,7 +114,7 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   const engine = engineOf(proposal);
   if (engine !== undefined) printError(`cairn: ${toleranceText(proposal.producers, engine)}`);
   const tried = await withConsent(proposal, [dir], {
-    ...consentSteps([dir], flags),
+    ...consentSteps([dir], flags, difference),
     check: () => tryUpgrade(proposal, dir, flags),
   });
   const signed = approved(read, key);

@@ -3,6 +3,7 @@ import type { EngineName } from "../../../chain/genesis.ts";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { Producers } from "../../client/answers.ts";
 import { type Asked, concernsOf } from "../../governance/checks.ts";
+import type { CodeChange } from "../../governance/codeChange.ts";
 import { closingConcerns } from "../../governance/closing.ts";
 import { type Concern, type CutOff, forbids, type Tried } from "../../governance/concern.ts";
 import { type EngineFacts, factsOf } from "../../governance/engine.ts";
@@ -16,6 +17,7 @@ import { interfaceOf } from "./ownNode.ts";
 
 /** Facts about a proposal, as fields of the printed JSON. */
 export interface Told extends EngineFacts {
+  readonly codeChange?: CodeChange;
   readonly trials?: readonly Tried[];
   /** Nodes that lose their links, if the proposal closes the chain. */
   readonly cutOff?: readonly CutOff[];

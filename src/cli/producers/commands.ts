@@ -33,7 +33,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--upgrade", "upgrade to the newest versions of the rules and the application that the node has")
     .option(
       "--application <file>",
-      "upgrade to the application in this file from cairn pack; also installs it in the directories",
+      "upgrade to the application in this file from cairn pack; for trusted code, also consent to it",
     )
     .addOption(
       new Option(

@@ -1,6 +1,6 @@
 /** The words in which commands tell the concerns of a proposal. */
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { ENGINE_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
+import { ENGINE_RULES, ISOLATION_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import type { Concern, Tried } from "../../governance/concern.ts";
 import { factsOf, toleranceText } from "../../governance/engine.ts";
 import { nameOrKey, printable, shortId } from "../../system/shownText.ts";
@@ -64,6 +64,10 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
       return {
         refusal: `the proposed code has version ${concern.version}, and version ${concern.inForce} is in force`,
       };
+    case "ISOLATION_NEEDS_RULES": {
+      const why = `isolated code needs version ${ISOLATION_RULES} of the rules, and the proposal keeps version ${concern.rules}`;
+      return { refusal: `${why}\nPropose the file again: cairn producers propose DIR --application FILE` };
+    }
     case "CODE_NOT_INSTALLED": {
       const names = concern.producers.map(nameOrKey).join(", ");
       return warning(

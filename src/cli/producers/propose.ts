@@ -77,7 +77,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const asking = { ...flags, yes: flags.yes === true || namesChange(flags) || keys.length === 0 };
   showBeforeSigning(differenceText(difference, proposal.expiresAt), asking);
   const checked = await withConsent(proposal, dirs, {
-    ...consentSteps(dirs, asking),
+    ...consentSteps(dirs, asking, difference),
     check: () => checkProposal(proposal, asked, dirs, flags),
   });
   const told = { ...checked, difference };

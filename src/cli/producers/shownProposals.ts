@@ -11,6 +11,7 @@ import {
   shortName,
 } from "../../../chain/producers/producerDifference.ts";
 import type { Producers } from "../../client/answers.ts";
+import { type CodeChange, NAME_KINDS } from "../../governance/codeChange.ts";
 import type { ConsentSteps, NewConsent } from "../../governance/consent.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { CliError, EXIT } from "../error.ts";
@@ -18,6 +19,8 @@ import { fields, print, printError } from "../terminal.ts";
 
 /** Number of ended proposals that the list names. */
 const ENDED_SHOWN = 5;
+
+const TRUSTED = "trusted code: it runs with all rights of the node";
 
 export interface AskFlags {
   readonly yes?: boolean;
@@ -141,15 +144,35 @@ export function summaryText({ id, summary, approvedBy, missing }: ProposalSummar
   return printable(`${shortId(id)}: ${summary}; approved by ${namesText(approvedBy)}; ${needs}`);
 }
 
-/** The steps of `withConsent` that ask the user: it says which code the directories may run, and confirms the signing. */
+function codeChangeText(change: CodeChange): string {
+  const kind = change.isolated ? "is isolated: it reaches only the chain's state" : `is ${TRUSTED}`;
+  const lines = NAME_KINDS.flatMap((name): [string, string][] => {
+    const { added = [], removed = [] } = change[name] ?? {};
+    return [
+      [`new ${name}`, added.join(", ")],
+      [`removed ${name}`, removed.join(", ")],
+    ];
+  }).filter(([, names]) => names !== "");
+  const otherwise =
+    change.operations === undefined
+      ? "  its operations, queries and collections cannot be compared with those in force"
+      : "  it has the same operations, queries and collections";
+  return `The proposed code ${kind}\n${lines.length > 0 ? indented(lines) : otherwise}\n`;
+}
+
+/** The steps of `withConsent` that address the user: they say which code the directories may run, and confirm the signing. */
 export function consentSteps(
   dirs: readonly string[],
   flags: Parameters<typeof confirmSigning>[1] & { readonly application?: string; readonly json?: boolean },
+  difference: ProducerDifference | undefined,
 ): Omit<ConsentSteps<unknown>, "check"> {
   const confirm = (consent: NewConsent | undefined): Promise<void> => {
     if (consent !== undefined && flags.json !== true)
-      printError(`cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}`);
+      printError(
+        `cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}, which is ${TRUSTED}`,
+      );
     return confirmSigning(dirs, flags);
   };
-  return { application: flags.application, confirm };
+  const show = (change: CodeChange): void => showBeforeSigning(codeChangeText(change), flags);
+  return { application: flags.application, difference, show, confirm };
 }

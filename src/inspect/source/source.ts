@@ -24,6 +24,9 @@ import {
   type TransactionAnswer,
   transactionRoute,
 } from "../../api/transactions.ts";
+import { codeRoute } from "../../api/upgrade.ts";
+import { decodePacked, type Packed } from "../../application/loading/packedFile.ts";
+import { findCode } from "../../directory/codeFiles.ts";
 import { call } from "../../client/call.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import type { ProducerEvidence } from "../../../consensus/proofs/producerEvidence.ts";
@@ -115,6 +118,8 @@ export interface Source {
   exported(from: number, to: number): AsyncIterable<ExportedBlock>;
   /** The value of genesis.json. */
   genesis(): Promise<unknown>;
+  /** A packed application, checked by its hash; undefined if the node does not have it. */
+  code(hash: string): Promise<Packed | undefined>;
   /** Evidence against producers, unchecked. */
   evidence(): Promise<readonly ProducerEvidence[]>;
   /** Proofs of the changes of the producers, unchecked: as many as there are. */
@@ -222,6 +227,7 @@ export function directorySource(chain: ChainDirectory): Source {
       }
     },
     genesis: async () => chain.genesis.value,
+    code: async (hash) => findCode(chain.dir, hash),
     evidence: async () => chain.evidence(),
     provenChanges: () => chain.provenChanges(),
     wasProducer: (key) => chain.wasProducer(key),
@@ -339,6 +345,13 @@ export function nodeSource(client: CairnClient): Source {
       }
     },
     genesis,
+    async code(hash) {
+      const answer = await call(client, codeRoute, { params: { hash } }).catch((error: unknown) => {
+        if (!(error instanceof ClientError && error.details.nodeCode === "NO_CODE")) throw error;
+      });
+      const packed = answer && decodePacked(Buffer.from(answer.text));
+      return packed?.ok === true && packed.value.code === hash ? packed.value : undefined;
+    },
     evidence: async () => (await call(client, evidenceRoute, {})).evidence,
     provenChanges: () => changesOf(client),
     voteRecord: () => undefined,

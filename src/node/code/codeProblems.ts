@@ -1,9 +1,15 @@
 /** Problems with the application's code: the chain names code that this node lacks, or producers run different code. */
-import { installAdvice } from "../../directory/codeFiles.ts";
+import { installAdvice, supplyAdvice } from "../../directory/codeFiles.ts";
 
 interface Code {
   readonly version: number;
   readonly code: string;
+}
+
+/** Code that the chain names, and why it does not run: it is on its way, no peer has sent it, or it lacks the operator's consent. */
+export interface Wanted {
+  readonly code: string;
+  readonly state: "fetching" | "notGiven" | "notInstalled";
 }
 
 export interface CodeFacts {
@@ -14,10 +20,10 @@ export interface CodeFacts {
   readonly producers: readonly (Code & { readonly name: string })[];
   /** Hash of the code that the chain names for the next block. */
   readonly inForce: string | undefined;
-  /** Hash of the code for lack of which the node has halted. */
-  readonly awaited: string | undefined;
-  /** Hash of code that the producers have decided on, and that is not installed here. */
-  readonly lacking: string | undefined;
+  /** Code for lack of which the node has halted. */
+  readonly awaited: Wanted | undefined;
+  /** Code that the producers have decided on, and that cannot run here. */
+  readonly lacking: Wanted | undefined;
 }
 
 export interface CodeProblem {
@@ -26,21 +32,28 @@ export interface CodeProblem {
   readonly action: string;
 }
 
+const WHY = {
+  fetching: "it fetches from its peers",
+  notGiven: "no peer has sent",
+  notInstalled: "its operator has not installed",
+} as const;
+export const NO_ACTION = "No action is needed: the node continues when the file has arrived.";
+
 /** @param isSynced false while the node executes old blocks, for which later code is as good as their own */
 export function codeProblem(facts: CodeFacts, isSynced: boolean): CodeProblem | undefined {
-  const { dir, own, inForce, awaited } = facts;
+  const { dir, inForce, awaited, lacking } = facts;
+  const adviceFor = ({ code, state }: Wanted): string =>
+    (state === "notGiven" ? supplyAdvice : installAdvice)(dir, code);
   if (awaited !== undefined) {
-    const message = `this node is waiting for the application code ${short(awaited)}, which its operator has not installed`;
-    return {
-      code: "CODE_MISSING",
-      message,
-      action: `${installAdvice(dir, awaited)}. The node then continues automatically.`,
-    };
+    const message = `this node is waiting for the application code ${short(awaited.code)}, which ${WHY[awaited.state]}`;
+    const action =
+      awaited.state === "fetching" ? NO_ACTION : `${adviceFor(awaited)}. The node then continues automatically.`;
+    return { code: "CODE_MISSING", message, action };
   }
-  const lacking = facts.lacking ?? (inForce === own.code ? undefined : inForce);
-  if (lacking !== undefined && isSynced) {
-    const message = `the producers have approved the application code ${short(lacking)}, which is not installed here`;
-    return { code: "CODE_NOT_INSTALLED", message, action: `${installAdvice(dir, lacking)}.` };
+  if (lacking !== undefined && lacking.state !== "fetching" && isSynced) {
+    const why = lacking.state === "notGiven" ? WHY.notGiven : "is not installed here";
+    const message = `the producers have approved the application code ${short(lacking.code)}, which ${why}`;
+    return { code: "CODE_NOT_INSTALLED", message, action: `${adviceFor(lacking)}.` };
   }
   return inForce === undefined ? difference(facts) : undefined;
 }

@@ -3,27 +3,41 @@ import type { Application } from "../../../chain/execution/application.ts";
 import { applicationUnder, codeOf } from "../../../chain/execution/code.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import type { Configuration } from "../../../chain/producers/configuration.ts";
-import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
+import { type ProducerSets, versionsOf } from "../../../chain/producers/producerSets.ts";
+import { ISOLATION_RULES } from "../../../chain/versions.ts";
 import { decodePacked, type Packed } from "../../application/loading/packedFile.ts";
 import {
   codesIn,
   findCode,
   installAdvice,
-  namedIn,
+  listedIn,
+  moveCode,
   removeCode,
+  supplyAdvice,
   writeCode,
-  writeNamed,
+  writeList,
 } from "../../directory/codeFiles.ts";
 import type { InstalledCode } from "../../directory/installedCode.ts";
 import { messageOf } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";
 import type { Halt } from "../../../consensus/reasons.ts";
+import type { CodeFacts, Wanted } from "./codeProblems.ts";
 import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
 
 /** Most hashes of installed files in a report. */
 export const REPORTED_CODES_MAX = 8;
 
+/** Time after which a node says that no peer gives it a file, ms. One silent peer takes half of it. */
+const ARRIVES_WITHIN_MS = 30_000;
+
 export interface CodeHost {
+  /** Time since any moment, ms. */
+  now(): number;
+  isSynced(): boolean;
+  /** Hash of the code of a change that is under way or waits for its new producers. */
+  decided(): string | undefined;
+  /** Hashes of the code that open and approved proposals name. */
+  proposed(): readonly string[];
   /** Producer sets that vote on the next block. */
   sets(): ProducerSets;
   /** Configurations of the irreversible chain. */
@@ -52,9 +66,13 @@ export class NodeCode implements CodeStore {
   #awaited: string | undefined;
   /** True if the node has halted because no file at all could execute the next block. */
   #awaitsAnyFile = false;
-  /** Hashes of received files, and of those that proved not to be packed applications. */
-  #received: Set<string>;
-  #earlier: { readonly sets: ProducerSets; readonly codes: readonly (string | undefined)[] } | undefined;
+  /** Why the log last said that the awaited code cannot run. */
+  #told: Wanted["state"] | undefined;
+  #logHalt: () => void = () => undefined;
+  /** The file that the chain needs next, and since when this node has lacked it. */
+  #sought: { readonly code: string; readonly since: number } | undefined;
+  /** The kinds of the received files, by hash. */
+  readonly #received = new Map<string, "isolated" | "trusted" | "unusable">();
 
   /** @param installed undefined for a built-in application */
   constructor(options: StartOptions, genesis: Genesis, installed: InstalledCode | undefined, host: CodeHost) {
@@ -62,7 +80,10 @@ export class NodeCode implements CodeStore {
     this.#genesis = genesis;
     this.#installed = installed;
     this.#host = host;
-    this.#received = new Set(codesIn(options.dir, "received").filter((code) => this.file(code) !== undefined));
+    for (const code of codesIn(options.dir, "received")) {
+      const file = this.file(code);
+      if (file !== undefined) this.#received.set(code, kindOf(file));
+    }
   }
 
   /** Lets the chain choose among the installed files. To be called when the host has producer sets. */
@@ -78,9 +99,18 @@ export class NodeCode implements CodeStore {
     return codeOf(this.#host.sets(), this.#genesis);
   }
 
-  /** Hash of the code for lack of which the node has halted. */
-  get awaited(): string | undefined {
-    return this.#awaited;
+  /** The code for lack of which the node has halted, and other code that the chain needs and that cannot run here. */
+  get wanted(): Pick<CodeFacts, "awaited" | "lacking"> {
+    const lacking = [this.#host.decided(), this.inForce].find((code) => code !== undefined && !this.mayRun(code));
+    if (this.#awaited !== undefined) return { awaited: this.#wanted(this.#awaited), lacking: undefined };
+    return { awaited: undefined, lacking: lacking === undefined ? undefined : this.#wanted(lacking) };
+  }
+
+  #wanted(code: string): Wanted {
+    if (this.has(code)) return { code, state: this.mayRun(code) ? "fetching" : "notInstalled" };
+    const now = this.#host.now();
+    if (this.#sought?.code !== code) this.#sought = { code, since: now };
+    return { code, state: now < this.#sought.since + ARRIVES_WITHIN_MS ? "fetching" : "notGiven" };
   }
 
   /** Undefined for a built-in application, and for one that the program of an embedded node brings. */
@@ -94,14 +124,21 @@ export class NodeCode implements CodeStore {
     return this.#installed?.file(code) !== undefined;
   }
 
+  /** Whether a file is here, and is installed or isolated. */
+  mayRun(code: string): boolean {
+    return this.#installed?.runnable(code) !== undefined;
+  }
+
   /** A file that this node holds, whether it is installed or not. */
   file(code: string): Packed | undefined {
     return this.#installed?.file(code) ?? findCode(this.#options.dir, code);
   }
 
-  /** Looks for files that the operator has installed, and notes those that the chain names. */
+  /** Looks for files that the operator has installed, and sorts all files by what the chain and the proposals say of them. */
   refresh(): void {
     try {
+      this.#keepNamed();
+      this.#followProposals();
       this.#installed?.refresh();
       if (this.#noteNamed()) this.#installed?.refresh();
     } catch (error) {
@@ -109,16 +146,42 @@ export class NodeCode implements CodeStore {
     }
   }
 
+  /** Installs the received isolated files that the irreversible chain names. */
+  #keepNamed(): void {
+    for (const [code, kind] of this.#received) {
+      if (kind !== "isolated" || !this.wasNamed(code)) continue;
+      moveCode(this.#options.dir, "installed", code);
+      this.#received.delete(code);
+    }
+  }
+
+  /** Ends the consent to a file when its last proposal has ended without effect. A node that is behind cannot know that. */
+  #followProposals(): void {
+    const { dir, log } = this.#options;
+    const [before, proposed] = [listedIn(dir, "proposed") ?? [], this.#host.proposed()];
+    if (before.length + proposed.length === 0) return;
+    const after = codesIn(dir, "installed").filter((code) => {
+      if (this.wasNamed(code)) return false;
+      if (proposed.includes(code)) return true;
+      if (!before.includes(code)) return false;
+      if (code === this.inForce || code === this.#host.decided() || !this.#host.isSynced()) return true;
+      moveCode(dir, "received", code);
+      log.write("info", "application", "has uninstalled code whose proposal has ended", { code });
+      return false;
+    });
+    if (after.join() !== before.join()) writeList(dir, "proposed", after);
+  }
+
   /** Writes down the installed files that the chain names, because no others may stand in. @returns whether that is news */
   #noteNamed(): boolean {
     const codes = this.#installed?.codes ?? [];
     if (codes.length === 0) return false;
     const { dir } = this.#options;
-    const [known, reported] = [namedIn(dir), this.#host.reported()];
+    const [known, reported] = [listedIn(dir, "named"), this.#host.reported()];
     const named = codes.filter((code) => this.wasNamed(code) || reported.includes(code));
     const added = named.filter((code) => known?.includes(code) !== true);
     if (added.length === 0 && (known !== undefined || !this.#beganUnpacked)) return false;
-    writeNamed(dir, [...(known ?? []), ...added]);
+    writeList(dir, "named", [...(known ?? []), ...added]);
     return true;
   }
 
@@ -134,25 +197,44 @@ export class NodeCode implements CodeStore {
     if (this.#installed === undefined) return;
     this.refresh();
     if (this.#awaited === undefined) return;
-    if (!this.isInstalled(this.#awaited) && !(this.#awaitsAnyFile && this.#installed.current().ok)) return;
+    if (!this.mayRun(this.#awaited) && !(this.#awaitsAnyFile && this.#installed.current().ok))
+      return this.#tell(this.#awaited);
     this.#options.log.write("info", "application", "continues with the installed code", { code: this.#awaited });
     this.#awaited = undefined;
     this.#host.startAgain();
   }
 
-  /** Takes note of a halt. @returns the words for the log if the node goes on once its operator installs code */
-  halted(reason: Halt): string | undefined {
+  /**
+   * Takes note of a halt.
+   * @param logHalt is called once the operator has to act
+   * @returns whether the node only waits for code
+   */
+  halted(reason: Halt, logHalt: () => void): boolean {
     const code = this.inForce;
     // A later file that stands in may give another result for an old block.
     const isAwaited = reason.code === "CODE_MISSING" ? reason.hash === code : reason.code === "EXECUTION_DIFFERS";
-    if (!isAwaited || code === undefined || this.isInstalled(code)) return undefined;
+    // The file may have arrived since it was missed.
+    if (!isAwaited || code === undefined || this.#installed?.wasMissed(code) !== true) return false;
     this.#awaited = code;
-    this.#awaitsAnyFile = this.#installed?.current().ok === false;
-    const advice = installAdvice(this.#options.dir, code);
-    return (
-      `HALTED until the application code that the chain names is installed. ${advice}. The node then continues ` +
-      "automatically"
-    );
+    this.#logHalt = logHalt;
+    this.#awaitsAnyFile = !this.#installed.current().ok;
+    this.#tell(code);
+    return true;
+  }
+
+  /** Logs why the node waits, if that is news. */
+  #tell(code: string): void {
+    const { dir, log } = this.#options;
+    const { state } = this.#wanted(code);
+    if (state === this.#told) return;
+    this.#told = state;
+    if (state === "fetching")
+      return log.write("info", "application", "fetches the code that the chain names from its peers", { code });
+    this.#logHalt();
+    const until = "HALTED until the application code that the chain names is installed";
+    const advice =
+      state === "notInstalled" ? installAdvice(dir, code) : `No peer has sent it. ${supplyAdvice(dir, code)}`;
+    log.write("error", "node", `${until}. ${advice}. The node then continues automatically`, { code });
   }
 
   has(code: string): boolean {
@@ -164,26 +246,42 @@ export class NodeCode implements CodeStore {
   }
 
   wasNamed(code: string): boolean {
-    const sets = this.#host.sets();
-    if (this.#earlier?.sets !== sets) this.#earlier = { sets, codes: this.#host.earlier().map((each) => each.code) };
-    return code === this.#genesis.terms?.code || this.#earlier.codes.includes(code);
+    return code === this.#genesis.terms?.code || this.#host.earlier().some((each) => each.code === code);
   }
 
-  /** Stores a received file, and deletes old ones that are not `named`. */
+  /** A node that began with a snapshot, or with a later file, lacks these. Backups and new nodes need them. */
+  earlier(): string[] {
+    const first = this.#genesis;
+    return [first.configuration, ...this.#host.earlier()]
+      .filter((current) => versionsOf({ current }, first.versions).rules >= ISOLATION_RULES)
+      .flatMap((current) => codeOf({ current }, first) ?? [])
+      .reverse();
+  }
+
+  /** Stores a received file, and deletes old ones that nothing names. */
   keep(code: string, bytes: Uint8Array, named: readonly string[]): void {
     const { dir, log } = this.#options;
     const packed = decodePacked(bytes);
+    const isNeeded = (each: string): boolean => named.includes(each) || this.wasNamed(each);
     try {
-      const unnamed = codesIn(dir, "received").filter((each) => !named.includes(each));
+      const unnamed = codesIn(dir, "received").filter((each) => !isNeeded(each));
       for (const old of unnamed.slice(0, -CODE_FILES_MAX)) removeCode(dir, "received", old);
-      const refused = [...this.#received].filter((each) => named.includes(each));
+      const held = codesIn(dir, "received");
+      for (const each of this.#received.keys())
+        if (!held.includes(each) && !isNeeded(each)) this.#received.delete(each);
       if (packed.ok) writeCode(dir, "received", packed.value);
-      this.#received = new Set([...codesIn(dir, "received"), ...refused, code]);
-      if (packed.ok)
-        log.write("info", "application", "has received code, which does not run unless it is installed", { code });
-      else log.write("warn", "application", `the file of code ${code} is unusable: ${packed.error}`);
+      const kind = packed.ok ? kindOf(packed.value) : "unusable";
+      this.#received.set(code, kind);
+      this.#installed?.refresh();
+      if (!packed.ok) log.write("warn", "application", `the file of code ${code} is unusable: ${packed.error}`);
+      else if (kind === "isolated") log.write("info", "application", "has received isolated code", { code });
+      else log.write("info", "application", "has received code, which does not run unless it is installed", { code });
     } catch (error) {
       log.write("warn", "application", `received code cannot be stored: ${messageOf(error)}`, { code });
     }
   }
+}
+
+function kindOf({ isIsolated }: Packed): "isolated" | "trusted" {
+  return isIsolated ? "isolated" : "trusted";
 }

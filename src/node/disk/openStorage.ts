@@ -1,7 +1,9 @@
 /** The first half of a start: opens what a node's directory holds, and restores the chain from it. */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import { setsAt } from "../../../chain/producers/producerSets.ts";
+import { type ProducerSets, setsAt, versionsOf } from "../../../chain/producers/producerSets.ts";
+import { ISOLATION_RULES } from "../../../chain/versions.ts";
+import { findCode } from "../../directory/codeFiles.ts";
 import { installedCodeOf } from "../../directory/findApplication.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";
 import { KnownPeers } from "../../directory/knownPeers.ts";
@@ -13,7 +15,7 @@ import { type DiskEvents, NodeDisk } from "./disk.ts";
 import { rebuildState } from "./firstState.ts";
 import { type Restored, restoreFromDisk, voteRecordWarning } from "./restoreFromDisk.ts";
 import { ok } from "../../../base/result.ts";
-import { applicationUnder } from "../../../chain/execution/code.ts";
+import { applicationUnder, codeOf } from "../../../chain/execution/code.ts";
 import { applicationByName } from "../../application/loading/applicationByName.ts";
 import { shelfOfNode } from "../../directory/shelves.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
@@ -34,11 +36,7 @@ export interface NodeStorage {
 }
 
 /** Rejects with a StorageError, RestoreError or StartError, and leaves nothing open then. */
-export async function openStorage(
-  options: StartOptions,
-  events: DiskEvents,
-  mayLackCode = false,
-): Promise<NodeStorage> {
+export async function openStorage(options: StartOptions, events: DiskEvents, wasRunning = false): Promise<NodeStorage> {
   const { dir, config, log, onProgress = () => undefined } = options;
   onProgress("loads its application");
   const genesis = toGenesis(options.genesis);
@@ -61,7 +59,7 @@ export async function openStorage(
       disk,
       log,
       (doing) => onProgress(doing, true),
-      mayLackCode,
+      (next) => wasRunning || mayFetch(dir, genesis, next),
     );
     const { reader } = disk.chain;
     requireTrusted(reader, options);
@@ -74,6 +72,12 @@ export async function openStorage(
     await disk.close();
     throw error;
   }
+}
+
+/** Whether the code of the next block is missing, and may be isolated. */
+function mayFetch(dir: string, genesis: Genesis, next: ProducerSets): boolean {
+  const code = codeOf(next, genesis);
+  return code !== undefined && versionsOf(next, genesis.versions).rules >= ISOLATION_RULES && !findCode(dir, code);
 }
 
 /** Drops the first vote record of a restored directory if the key is not the one for which the record was made [S12]. */

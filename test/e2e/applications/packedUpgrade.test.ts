@@ -1,4 +1,4 @@
-/** A chain moves from unpacked to packed code and upgrades it, while nodes lack the consent of their operators or are away. */
+/** A chain moves from unpacked to trusted code and upgrades it, while nodes lack the consent of their operators or are away. */
 import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -42,9 +42,9 @@ test(
       return { ...JSON.parse(out), err };
     };
     const [first, faulty, second] = [
-      await cairn("pack ./first.js"),
-      await cairn("pack ./faulty.js --out faulty.cairn"),
-      await cairn("pack ./second.js"),
+      await cairn("pack ./first.js --trusted"),
+      await cairn("pack ./faulty.js --trusted --out faulty.cairn"),
+      await cairn("pack ./second.js --trusted"),
     ];
     await cairn(`testnet net --producers 3 --application ./first.js --base-port ${port}`);
     const dirOf = (i: number): string => join(root, "net", `node${i}`);

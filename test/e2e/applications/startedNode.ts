@@ -4,14 +4,21 @@ import { CairnClient } from "../../../src/client/index.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 
-export async function start(dir: string) {
+export async function start(dir: string, onProgress = (_doing: string): void => undefined) {
   const read = readNodeDirectory(dir, {});
   if (!read.ok) throw new Error(read.error.messages.join());
   const { config } = read.value;
-  const node = await startNode({ ...read.value, log: SILENT, onFatal: (error) => expect.unreachable(error.message) });
+  const lines: string[] = [];
+  const log = { ...SILENT, write: (_level: string, _layer: string, message: string) => void lines.push(message) };
+  const node = await startNode({
+    ...read.value,
+    log,
+    onProgress,
+    onFatal: (error) => expect.unreachable(error.message),
+  });
   const http = await startHttp(node.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
   let stopped: Promise<void> | undefined;
   const stop = () => (stopped ??= http.close().then(() => node.stop()));
   onTestFinished(stop);
-  return { api: node.api, url: http.url, client: new CairnClient(http.url), stop };
+  return { api: node.api, url: http.url, client: new CairnClient(http.url), lines, stop };
 }

@@ -21,9 +21,41 @@ export default {
   const packed = encodePacked({
     name: "toy",
     version,
+    isIsolated: false,
     entry: "toy.js",
     modules: [{ path: "toy.js", imports: {}, text }],
   });
+  if (!packed.ok) throw new Error(packed.error);
+  return packed.value;
+}
+
+/**
+ * An isolated "toy" that answers the node's calls itself, without the library. Each receipt has `mark` as its result.
+ * @param first statements that run when the file is loaded
+ */
+export function isolatedToy(
+  version: number,
+  mark: number,
+  operations: readonly string[] = ["add"],
+  first = "",
+): Packed {
+  const answers = {
+    outline: { name: "toy", version, screens: false, migrates: false },
+    describe: {
+      operations: Object.fromEntries(operations.map((name) => [name, {}])),
+      queries: {},
+      collections: [`notes${version}`],
+      keyNames: {},
+    },
+    check: { ok: true },
+    trim: null,
+    execute: { ok: true, result: mark },
+  };
+  const text = `${first}
+const answers = ${JSON.stringify(answers)};
+globalThis.cairnGuest = (kind) => "+" + (JSON.stringify(answers[kind]) ?? "");`;
+  const modules = [{ path: "toy.js", imports: {}, text }];
+  const packed = encodePacked({ name: "toy", version, isIsolated: true, entry: "toy.js", modules });
   if (!packed.ok) throw new Error(packed.error);
   return packed.value;
 }

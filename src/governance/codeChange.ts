@@ -1,0 +1,56 @@
+/** The operations, queries and collections that proposed code adds and removes. */
+import type { ApplicationDescription } from "../../chain/execution/application.ts";
+import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
+import { loadPacked } from "../application/loading/loadApplication.ts";
+import type { Packed } from "../application/loading/packedFile.ts";
+import { loadConfig } from "../directory/config.ts";
+import { installedCodeOf } from "../directory/findApplication.ts";
+import { Failure } from "../system/failure.ts";
+import { printable } from "../system/shownText.ts";
+
+export const NAME_KINDS = ["operations", "queries", "collections"] as const;
+type NameKind = (typeof NAME_KINDS)[number];
+
+/** The names come from the code, so they are untrusted text. They are absent if either code does not describe itself here. */
+export type CodeChange = { readonly isolated: boolean } & {
+  readonly [Kind in NameKind]?: { readonly added: readonly string[]; readonly removed: readonly string[] };
+};
+
+/**
+ * Compares proposed code with the code in force in a directory. Throws a Failure for isolated code that cannot be loaded.
+ * @param proposed is evaluated, so trusted code must have the operator's consent
+ */
+export function codeChangeOf(dir: string, proposed: Packed, difference: ProducerDifference | undefined): CodeChange {
+  const { isIsolated: isolated, version } = proposed;
+  const loaded = loadPacked(proposed);
+  const unfit = loaded.ok ? loaded.value.unfit : loaded.error;
+  if (isolated && unfit !== undefined)
+    throw new Failure("refused", `${printable(unfit)}\nNo node could run the proposed code. Fix it, and pack it again`);
+  const after = loaded.ok ? loaded.value.describe?.(version) : undefined;
+  const before = after && difference && describedBefore(dir, proposed, difference);
+  if (after === undefined || before === undefined) return { isolated };
+  const changes = NAME_KINDS.map((kind) => {
+    const [old, next] = [namesIn(before, kind), namesIn(after, kind)];
+    return [kind, { added: [...next.difference(old)], removed: [...old.difference(next)] }] as const;
+  });
+  return { isolated, ...Object.fromEntries(changes) };
+}
+
+/** Only code that the directory's node may run is evaluated. */
+function describedBefore(
+  dir: string,
+  proposed: Packed,
+  { code, application }: ProducerDifference,
+): ApplicationDescription | undefined {
+  const config = loadConfig(dir, {});
+  if (code === undefined || !config.ok) return undefined;
+  const [hash, version] = [code.from ?? undefined, application?.from ?? proposed.version];
+  const installed = installedCodeOf(proposed.name, config.value.config.applicationModule, dir);
+  if (hash !== undefined && installed.runnable(hash) === undefined) return undefined;
+  const found = installed.withCode(hash, version);
+  return found.ok ? found.value.describe?.(version) : undefined;
+}
+
+function namesIn(description: ApplicationDescription, kind: NameKind): Set<string> {
+  return new Set(kind === "collections" ? description.collections : Object.keys(description[kind]));
+}

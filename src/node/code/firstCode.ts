@@ -1,0 +1,161 @@
+/**
+ * The code of the genesis, for a node that lacks it. Block 0 depends on that code, so there is no replica yet: the node opens
+ * its links only to fetch the file (docs/design/network.md, "Code").
+ */
+import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Application } from "../../../chain/execution/application.ts";
+import { ForkDatabase } from "../../../chain/forkDatabase.ts";
+import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
+import { isMember, singleSet } from "../../../chain/producers/producerSets.ts";
+import { knownVersions } from "../../../chain/versions.ts";
+import { CodeExchange } from "../../../consensus/replica/gossip/codeExchange.ts";
+import { GOSSIP_TICK_MS } from "../../../consensus/replica/gossip/host.ts";
+import { decodeGossip, featureOf } from "../../../consensus/replica/gossip/messages.ts";
+import { MemberGate } from "../../../consensus/replica/membership/memberGate.ts";
+import { LinkLayer } from "../../../net/link/layer.ts";
+import type { Init } from "../../../net/link/types.ts";
+import { decodePacked } from "../../application/loading/packedFile.ts";
+import { codeFile, fetchableCode, findCode, installAdvice, writeCode } from "../../directory/codeFiles.ts";
+import { awaitsFirstCode, completeDirectory } from "../../directory/directory.ts";
+import { installedCodeOf } from "../../directory/findApplication.ts";
+import { toGenesis } from "../../directory/genesisFile.ts";
+import { OFF_PEERS, OperatorList } from "../../directory/operatorList.ts";
+import { genesisFrontier } from "../../storage/chain/storedBlocks.ts";
+import { verifySignature } from "../../system/signatures.ts";
+import { refusalText, refusedLinkOf } from "../health/refusedLinks.ts";
+import { StartError, type StartOptions } from "../startTypes.ts";
+import { featuresOf, PROTOCOL_VERSION } from "../version.ts";
+
+const FEATURE = "code/1";
+
+/** Fetches the file if it is missing, and completes a directory that was made without it. Rejects like a start. */
+export async function obtainFirstCode(options: StartOptions): Promise<void> {
+  const { dir, genesis, config } = options;
+  const code = fetchableCode(genesis);
+  if (code === undefined) return;
+  const { name, version } = genesis.application;
+  const first = () => installedCodeOf(name, config.applicationModule, dir).withCode(code, version);
+  const isHere = (): boolean => existsSync(codeFile(dir, "installed", code)) || findCode(dir, code) !== undefined;
+  if (!isHere() && !first().ok) await fetchCode(options, code, isHere);
+  if (!awaitsFirstCode(dir)) return;
+  const application = first();
+  if (!application.ok && !existsSync(codeFile(dir, "installed", code))) {
+    const why = "the chain began with trusted code, which executes its first blocks and needs your consent";
+    const where = `The node has fetched it to ${codeFile(dir, "received", code)}`;
+    throw new StartError("UNKNOWN_APPLICATION", `${why}. ${where}. ${installAdvice(dir, code)}`);
+  }
+  const completed = completeDirectory(options, application);
+  if (!completed.ok) throw new StartError("UNKNOWN_APPLICATION", completed.error.messages.join("\n"));
+}
+
+/** Resolves when a peer has sent the file, or the operator has installed it. */
+async function fetchCode(options: StartOptions, code: string, isHere: () => boolean): Promise<void> {
+  const { dir, genesis, config, key, log, onProgress } = options;
+  log.write("info", "application", "fetches the code that the genesis names from its peers", { code });
+  const arrived = Promise.withResolvers<Uint8Array>();
+  const exchange = new CodeExchange({
+    now: () => performance.now(),
+    send: (to, { lane, frame }) => void layer.send(to, lane, [frame]),
+    fault: (peer, _, detail) => layer.close(peer, "misbehaviour", detail),
+    store: { has: () => false, read: () => undefined, wasNamed: () => false },
+    named: () => [code],
+    keep: (_, file) => arrived.resolve(new Uint8Array(file)),
+  });
+  const gate = gateAtGenesis(options);
+  const init = initOf(options);
+  const layer: LinkLayer = await LinkLayer.start(
+    {
+      privateKeySeed: key.seed,
+      listen: config.p2p.listen,
+      init: () => init,
+      maxPeers: config.p2p.maxPeers,
+      gate,
+      off: OperatorList.open(OFF_PEERS, dir).ids,
+      log: log.layer("net"),
+    },
+    {
+      up: (peer, { features }) => void (features.includes(FEATURE) && exchange.peerUp(peer)),
+      down: (peer) => exchange.peerDown(peer),
+      message: (from, lane, frame) => {
+        const message = featureOf(lane, frame) === FEATURE ? decodeGossip(FEATURE, frame) : undefined;
+        if (message?.kind === "codeRequest") exchange.requested(from, message);
+        else if (message?.kind === "codeResponse") exchange.arrived(from, message);
+      },
+      drained: () => undefined,
+      refused: () => undefined,
+    },
+  );
+  try {
+    for (const address of config.p2p.peers) layer.setTarget(address);
+    for (const each of genesis.producers) if (each.key !== key.publicKey) layer.setTarget(each.address, each.key);
+    while (!isHere()) {
+      onProgress?.(
+        `fetches the application code ${code.slice(0, 12)} from its peers${linksText(layer, options)}`,
+        true,
+      );
+      gate.tick();
+      exchange.tick();
+      // The producers may all have rotated their keys since the genesis.
+      for (const { reason, address } of layer.refusals()) if (reason === "otherKey") layer.tryAnyKey(address);
+      const file = await Promise.race([arrived.promise, sleep(GOSSIP_TICK_MS)]);
+      if (file === undefined) continue;
+      const packed = decodePacked(file);
+      if (!packed.ok)
+        throw new StartError("UNKNOWN_APPLICATION", `the file of code ${code} is unusable: ${packed.error}`);
+      writeCode(dir, packed.value.isIsolated ? "installed" : "received", packed.value);
+    }
+  } finally {
+    await layer.stop();
+  }
+}
+
+/** Says what the node waits for. */
+function linksText(layer: LinkLayer, { dir, genesis, config, key }: StartOptions): string {
+  const links = layer.peers().length;
+  if (links > 0)
+    return `, and is linked with ${links}. If none has the file, supply it: cairn code install ${dir} FILE`;
+  const nameOf = (peer: string): string | undefined => genesis.producers.find((each) => each.key === peer)?.name;
+  const refusals = layer.refusals();
+  const refusal = refusals.find(({ reason }) => reason === "notAdmitted") ?? refusals[0];
+  if (refusal === undefined) return ", and has no link yet";
+  const refused = refusedLinkOf(refusal, nameOf, { key: key.publicKey, name: config.name });
+  return `, and has no link: ${refusalText(refused)}. ${refused.action}`;
+}
+
+/** The gate of a node that has only block 0. It goes by the producers alone, so that block needs no state. */
+function gateAtGenesis({ genesis: file, key }: StartOptions): MemberGate {
+  const genesis = toGenesis(file);
+  const { block } = makeGenesisBlock(genesis, { initialize: () => undefined } as unknown as Application);
+  const sets = singleSet(genesis.configuration);
+  const { oldest } = new ForkDatabase({ block, frontier: genesisFrontier(block), producerSets: [{ from: 0, sets }] });
+  const isProducer = (peer: string): boolean => isMember(sets, peer);
+  const ledger = { oldest, irreversible: oldest, head: oldest, isProducer, read: () => undefined };
+  return new MemberGate({
+    genesis,
+    self: key.publicKey,
+    sign: (digest) => key.sign(digest),
+    verify: verifySignature,
+    replica: { ledger, newestCertificate: undefined },
+    changeProving: () => undefined,
+    kept: [],
+    keep: () => undefined,
+  });
+}
+
+function initOf({ genesis, config }: StartOptions): Init {
+  return {
+    versionMajor: PROTOCOL_VERSION.major,
+    versionMinor: PROTOCOL_VERSION.minor,
+    chainId: genesis.chainId,
+    features: [...featuresOf(knownVersions(genesis.application)), FEATURE],
+    name: config.name,
+    role: "follower",
+    listenAddresses: [],
+    firstHeight: 0,
+    irreversibleHeight: 0,
+    startNonce: randomBytes(8).toString("hex"),
+    startedAt: Date.now(),
+  };
+}
