@@ -94,7 +94,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} runs different application code from the chain or a producer"
-          action: cairn status says what to install, and cairn status --all which code each node runs.
+          action: cairn status says what the node waits for, and cairn status --all which code each node runs.
 
       - alert: CairnAccess
         expr: max by (job, instance) (cairn_problem{code=~"PEER_PORT_OPEN|HTTP_OPEN|FOLLOWERS_DIFFER"}) == 1

@@ -77,7 +77,9 @@ export const PROBLEMS = {
   NO_NEWS: warning("This follower cannot tell whether it is behind."),
   NOT_VOTING: warning("This producer [does not vote](#abstentions)."),
   NO_SPARE_PRODUCER: warning("One more failure of a producer stops the chain."),
-  CODE_NOT_INSTALLED: warning("The producers have approved application code that is not installed here."),
+  CODE_NOT_INSTALLED: warning(
+    "The producers have approved trusted code that is not installed here, or code that no peer has sent.",
+  ),
   CODE_DIFFERS: warning("Nodes run different application code under one version number."),
   CODE_VERSIONS_DIFFER: notice("Nodes have different versions of the application."),
   PRODUCER_LIED: warning(`There is evidence that another producer is Byzantine. ${REPLACE}`),
@@ -102,7 +104,7 @@ export type ProblemCode = keyof typeof PROBLEMS;
 
 const HALTS: Meanings<Halt["code"]> = {
   VERSION_MISSING: "The node lacks a version of the rules or of the application. [Upgrade it](../guides/upgrade.md).",
-  CODE_MISSING: "The application code that the chain names is not installed, or cannot be loaded.",
+  CODE_MISSING: "The application code that the chain names is missing, lacks consent, or cannot be loaded.",
   OPERATOR_REJECTED:
     "The producers have certified a block that the operator has [rejected](../guides/operate.md#reject-a-block).",
   EXECUTION_DIFFERS:

@@ -3,6 +3,7 @@ import type { MutationSpec } from "./runner.ts";
 
 const CONSENT = ["test/node/code/consent.test.ts"];
 const RESULTS = ["test/e2e/applications/changedResults.test.ts"];
+const FETCHED = ["test/e2e/applications/fetchedCode.test.ts"];
 
 export const CODE: readonly MutationSpec[] = [
   {
@@ -52,6 +53,30 @@ export const CODE: readonly MutationSpec[] = [
     find: 'received: join(CODE_FOLDER, "received")',
     replace: "received: CODE_FOLDER",
     tests: CONSENT,
+  },
+  {
+    tag: "U5",
+    name: "received trusted code runs like isolated code",
+    file: "src/directory/shelves.ts",
+    find: "received.ok && received.value.isIsolated",
+    replace: "received.ok",
+    tests: CONSENT,
+  },
+  {
+    tag: "U5",
+    name: "a node installs the trusted code of its genesis by itself",
+    file: "src/node/code/firstCode.ts",
+    find: 'packed.value.isIsolated ? "installed" : "received"',
+    replace: '"installed"',
+    tests: FETCHED,
+  },
+  {
+    tag: "U5",
+    name: "consent outlasts its proposal",
+    file: "src/node/code/nodeCode.ts",
+    find: 'moveCode(dir, "received", code);',
+    replace: "",
+    tests: FETCHED,
   },
   {
     tag: "U5",

@@ -109,7 +109,10 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
 }, 300_000);
 
 test("nobody names isolated code to join a private chain, or to restore, import or verify it", async () => {
-  const files = { one: isolatedToy(1, 1), two: isolatedToy(2, 2) };
+  const files = { one: isolatedToy(1, 1), two: isolatedToy(2, 2), three: isolatedToy(3, 3) };
+  const all = Object.values(files)
+    .map(({ code }) => code)
+    .sort();
   const { root, port, run, cairn, places, installedIn } = await folderWith(files);
   const member = (name: string, i: number) =>
     cairn(`member ${name} --name ${name} --address 127.0.0.1:${port + 2 * i} --listen 127.0.0.1:${port + 2 * i}`);
@@ -125,7 +128,7 @@ test("nobody names isolated code to join a private chain, or to restore, import 
   // Both producers must vote, so the second one has got its first vote record, and can never get another.
   await write(a);
   expect(existsSync(join(root, "b", "awaits-code.txt"))).toBe(false);
-  await cairn("producers propose a b --application files/two");
+  for (const name of ["two", "three"]) await cairn(`producers propose a b --application files/${name}`);
   const height = await write(a);
 
   const { key } = JSON.parse((await cairn(`init f --genesis genesis.json ${places(2)} --json`)).out);
@@ -143,17 +146,18 @@ test("nobody names isolated code to join a private chain, or to restore, import 
   await cairn("inspect f verify");
   await cairn(`inspect ${a.url} export --out blocks`);
   await cairn("import blocks imported --genesis genesis.json");
-  for (const dir of ["restored", "imported"])
-    expect(installedIn(dir).sort(), dir).toEqual([files.one.code, files.two.code].sort());
+  for (const dir of ["restored", "imported"]) expect(installedIn(dir).sort(), dir).toEqual(all);
   rmSync(join(root, "blocks.code"), { recursive: true });
   expect((await run("import blocks older --genesis genesis.json")).err).toContain(`code fetch ${files.one.code}`);
   await cairn("import blocks older --genesis f/genesis.json");
 
   await cairn("snapshot create f --out state");
-  const restored = JSON.parse((await cairn(`snapshot restore state s ${places(3)} --json`)).out);
-  expect([restored.height, installedIn("s")]).toEqual([expect.any(Number), [files.one.code]]);
+  await cairn(`snapshot restore state s ${places(3)}`);
+  expect(installedIn("s")).toEqual([files.one.code]);
   await cairn(`followers admit a ${JSON.parse((await cairn("keys show s --json")).out).key}`);
   await reaches(await start(join(root, "s")), await write(a));
+  // It executes no block with the second file, and gets that file all the same.
+  await until(() => installedIn("s").length === all.length);
 }, 300_000);
 
 test("a node fetches the trusted code of its genesis, and does not run it without consent", async () => {

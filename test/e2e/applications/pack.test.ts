@@ -95,20 +95,20 @@ test("the hash does not depend on NODE_ENV, by which a package may choose its ex
   expect(codes[0]).toBe(codes[1]);
 });
 
-test("pack warns of a file outside the project, which runs without the sandbox", async () => {
+test("pack warns of a trusted file outside the project, which runs without the sandbox", async () => {
   const inside = Object.entries(FLAT).map(([path, text]) => [path.startsWith("node_") ? path : `ledger/${path}`, text]);
   const root = project({
     ...Object.fromEntries(inside),
     "ledger/src/count.ts": 'export { count } from "../../stamp.mjs";\n',
     "stamp.mjs": "export const count = () => Date.now();\n",
   });
-  const { status, err } = await answerOf(["pack"], join(root, "ledger"));
+  const { status, err } = await answerOf(["pack", "--trusted"], join(root, "ledger"));
   expect([status, err]).toEqual([0, expect.stringContaining("../stamp.mjs lies outside the project")]);
 });
 
-test("the packed file needs no packages, and runs out of steps exactly where the unpacked application does", async () => {
+test("a trusted file needs no packages, and runs out of steps exactly where the unpacked application does", async () => {
   const root = project({ ...FLAT, "src/rounds.json": '{"factor": 1}' });
-  expect(await answerOf(["pack", "--out", "first.cairn"], root)).toMatchObject({ status: 0 });
+  expect(await answerOf(["pack", "--trusted", "--out", "first.cairn"], root)).toMatchObject({ status: 0 });
   const unpacked = load("./src/application.ts", root);
   rmSync(join(root, "node_modules"), { recursive: true });
   const packed = load("./first.cairn", root);

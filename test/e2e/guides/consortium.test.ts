@@ -49,8 +49,10 @@ test("A fourth producer votes", async () => {
 });
 
 test("All nodes change to the second version of the application", async () => {
-  expect(await guide.follow("Upgrade the application")).toContain("version 2 of the application is in force");
-  expect(readFileSync(join(of("auditor").dir, "changes"), "utf8")).toContain('"suspend"');
+  const said = await guide.follow("Upgrade the application");
+  expect(said).toContain("version 2 of the application is in force");
+  expect(said).toMatch(/new operations +suspend/);
+  expect(readFileSync(join(of("south").dir, "changes"), "utf8")).toContain('"suspend"');
   for (const name of ["north", "west", "east", "auditor"])
     expect(await of(name).type(`cairn query certificate '{"id": "south/1"}' --linearizable`)).toMatch(
       /"status": "suspended"/,

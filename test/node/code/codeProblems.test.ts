@@ -27,10 +27,18 @@ test("other code under the same version is a warning that names the nodes; anoth
 
 test("on a chain that names its code, a node is compared with the chain once it has caught up", () => {
   expect(problemOf({ inForce: A, producers: [{ version: 1, code: B, name: "y" }] })).toBeUndefined();
-  expect(problemOf({ inForce: B }, false)).toBeUndefined();
-  expect(problemOf({ inForce: B })).toMatchObject({
+  const lacking = { code: B, state: "notInstalled" } as const;
+  expect(problemOf({ inForce: B, lacking }, false)).toBeUndefined();
+  expect(problemOf({ inForce: B, lacking })).toMatchObject({
     code: "CODE_NOT_INSTALLED",
     action: expect.stringContaining(`install d ${B}`),
   });
-  expect(problemOf({ inForce: A, lacking: B })?.code).toBe("CODE_NOT_INSTALLED");
+});
+
+test("the operator is asked for a file only when no peer has sent it", () => {
+  const [fetching, notGiven] = [{ code: B, state: "fetching" } as const, { code: B, state: "notGiven" } as const];
+  expect(problemOf({ inForce: A, lacking: fetching })).toBeUndefined();
+  expect(problemOf({ inForce: B, awaited: fetching })?.action).toContain("No action is needed");
+  for (const facts of [{ lacking: notGiven }, { awaited: notGiven }])
+    expect(problemOf({ inForce: B, ...facts })?.action).toContain("cairn code install d FILE");
 });
