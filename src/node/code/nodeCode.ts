@@ -64,6 +64,8 @@ export class NodeCode implements CodeStore {
   readonly #host: CodeHost;
   /** Hash of the code for lack of which the node has halted. */
   #awaited: string | undefined;
+  /** True while the node opens again. It shows its last status meanwhile, so the code still counts as awaited. */
+  #isResuming = false;
   /** True if the node has halted because no file at all could execute the next block. */
   #awaitsAnyFile = false;
   /** Why the log last said that the awaited code cannot run. */
@@ -196,11 +198,11 @@ export class NodeCode implements CodeStore {
   tick(): void {
     if (this.#installed === undefined) return;
     this.refresh();
-    if (this.#awaited === undefined) return;
+    if (this.#awaited === undefined || this.#isResuming) return;
     if (!this.mayRun(this.#awaited) && !(this.#awaitsAnyFile && this.#installed.current().ok))
       return this.#tell(this.#awaited);
     this.#options.log.write("info", "application", "continues with the installed code", { code: this.#awaited });
-    this.#awaited = undefined;
+    this.#isResuming = true;
     this.#host.startAgain();
   }
 
