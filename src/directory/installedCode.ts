@@ -183,6 +183,7 @@ export class InstalledCode {
       code: { get: () => now().code },
       unfit: { get: () => now().unfit },
       json: { get: () => now().json },
+      usedSteps: { get: () => now().usedSteps },
       prepare: bound("prepare"),
       check: hinted("check"),
       ask: hinted("ask"),

@@ -7,6 +7,7 @@ import { decodeTransaction, type Transaction } from "../../../chain/block/transa
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
 import { judgePayload } from "./transactionCheck.ts";
+import type { Workload } from "./workload.ts";
 
 /** Time after which a transaction is checked again on the same head, since a check may read the time, ms. */
 const CHECK_AGAIN_MS = 100;
@@ -15,11 +16,13 @@ const REFUSALS_A_STEP = 250;
 
 export class Screening {
   readonly #core: Core;
+  readonly #workload: Workload;
   /** Id of the head by whose state each transaction was last admitted, and the time of that check, ms. */
   readonly #admittedAt = new WeakMap<PoolEntry, { readonly id: string; readonly now: number }>();
 
-  constructor(core: Core) {
+  constructor(core: Core, workload: Workload) {
     this.#core = core;
+    this.#workload = workload;
   }
 
   refuses(transaction: Transaction): boolean {
@@ -34,7 +37,8 @@ export class Screening {
   review(): boolean {
     const { mempool, start } = this.#core;
     if (mempool.pendingCount === 0 || start.application.screen === undefined) return false;
-    for (let count = 0; count < REFUSALS_A_STEP; count++) {
+    const isLong = this.#workload.beginBatch();
+    for (let count = 0; count < REFUSALS_A_STEP && !isLong(); count++) {
       const first = mempool.firstPending;
       if (first === undefined || this.#isStillAdmitted(first)) return count > 0;
       mempool.refuse(first);

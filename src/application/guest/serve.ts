@@ -77,7 +77,7 @@ function callsOf(application: Defined): Readonly<Record<string, (input: string, 
   return {
     outline: () => {
       const { name, version, screen } = application;
-      return stringify({ name, version, screens: screen !== undefined, migrates: version > 1 });
+      return stringify({ name, version, screens: screen !== undefined });
     },
     warmUp: () => (warmUp(application, state), ""),
     describe: (_, [version]) => stringify(application.describe(version)),
@@ -85,7 +85,6 @@ function callsOf(application: Defined): Readonly<Record<string, (input: string, 
       application.initialize((parse(input) as { initialState: unknown }).initialState, state, version);
       return "";
     },
-    isPrepared: (_, [version, rules]) => String(application.prepare(state, version, rules) === undefined),
     migrate: (_, [version, rules]) =>
       String((migration ??= application.prepare(state, version, rules))?.next().done !== false),
     check: (input, facts) => stringify(application.check(asBytes(input), state, facts[0])),

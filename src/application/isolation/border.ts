@@ -7,13 +7,22 @@ import { fromBinaryString, fromHex, fromUtf8 } from "../../../base/bytes.ts";
 import { PRODUCERS_MAX } from "../../../chain/constants.ts";
 import type { ExecutionContext, QueryContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
 import { printable } from "../../system/shownText.ts";
-import { written } from "../indexes.ts";
+import { VERSION_KEY, written } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
+import { isEncodedKey } from "../key.ts";
 import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
-import { engineFault, notDeterministic } from "./stops.ts";
+import { engineFault, notDeterministic, tooMuchMemory } from "./stops.ts";
 
 /** Most entries of one call of `range`. */
 const RANGE_MAX = 100;
+const KEY_MAX_BYTES = 4_096;
+const VALUE_MAX_BYTES = 1024 * 1024;
+/** Most bytes that a migration writes. They stay in memory until its block is irreversible. */
+const WRITTEN_MAX_BYTES = 512 * 1024 * 1024;
+/** Memory of an entry besides its key and value. */
+const ENTRY_BYTES = 128;
+/** The beginning of the key of an entry, or with its second group, that of an index or a number of entries (indexes.ts). */
+const KEY_START = /^[A-Za-z]\w{0,63}([.#]\w{0,64})?\0/;
 /** Most lines that one call of an application prints, and their length. More is dropped. */
 const LINES_MAX = 20;
 const LINE_MAX = 1_000;
@@ -43,7 +52,10 @@ export function jsonFrom(text: string): unknown {
 
 /** @param charge takes steps for work of the host */
 export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
-  let lines = 0;
+  let [lines, bytes] = [0, 0];
+  const writes = (length: number): void => {
+    if ((bytes += ENTRY_BYTES + length) > WRITTEN_MAX_BYTES) throw tooMuchMemory(WRITTEN_MAX_BYTES, "are written");
+  };
   const need = <N extends keyof Reach>(name: N, by: HostFunction): NonNullable<Reach[N]> => {
     const found = reach[name];
     if (found === undefined) throw engineFault(`the application may not call ${by} here`);
@@ -54,10 +66,11 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
       case "get":
         return need("read", name).get(keyFrom(first));
       case "put":
-        jsonFrom(second);
-        need("write", name).put(keyFrom(first), written.utf8(second));
+        writes(first.length + second.length);
+        need("write", name).put(storedKeyFrom(first), valueFrom(second));
         return undefined;
       case "delete":
+        writes(first.length);
         need("write", name).delete(keyFrom(first));
         return undefined;
       case "range":
@@ -80,11 +93,31 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
   };
 }
 
-/** Keys of the state are binary strings. */
+function bytesFrom(text: string): string {
+  for (let i = 0; i < text.length; i++)
+    if (text.charCodeAt(i) > 0xff) throw engineFault("a binary string consists of bytes");
+  return text;
+}
+
 function keyFrom(value: unknown): string {
-  if (typeof value !== "string") throw engineFault("a key of the state is text");
-  for (let i = 0; i < value.length; i++)
-    if (value.charCodeAt(i) > 0xff) throw engineFault("a key of the state consists of bytes");
+  if (typeof value === "string" && value.length <= KEY_MAX_BYTES) return bytesFrom(value);
+  throw engineFault(`a key of the state is text of at most ${KEY_MAX_BYTES} bytes`);
+}
+
+/** Only keys that a collection can have are stored, because routes, clients and tools decode them. */
+function storedKeyFrom(value: string): string {
+  const key = keyFrom(value);
+  const [start, ofIndex] = KEY_START.exec(key) ?? [];
+  const rest = key.slice(start?.length);
+  const isValid = start === undefined ? key === VERSION_KEY : rest === "" ? ofIndex !== undefined : isEncodedKey(rest);
+  if (!isValid) throw engineFault("no collection has such a key");
+  return key;
+}
+
+function valueFrom(text: string): Uint8Array {
+  const value = written.utf8(text);
+  if (value.length > VALUE_MAX_BYTES) throw tooMuchMemory(VALUE_MAX_BYTES, "in a value");
+  jsonFrom(text);
   return value;
 }
 
@@ -115,6 +148,6 @@ function keysFrom(value: unknown): string[] {
 function hash(data: string, salt: string): string {
   const key = fromHex(salt);
   if (key === undefined) throw engineFault("a salt consists of hex digits");
-  const content = data.startsWith("b") ? fromBinaryString(keyFrom(data.slice(1))) : data.slice(1);
+  const content = data.startsWith("b") ? fromBinaryString(bytesFrom(data.slice(1))) : data.slice(1);
   return (salt === "" ? createHash("sha256") : createHmac("sha256", key)).update(content).digest("hex");
 }

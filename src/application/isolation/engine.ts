@@ -3,7 +3,6 @@ import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { sha256Hex } from "../../../base/hash.ts";
 import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
-import { NodeFault } from "../../../chain/nodeFault.ts";
 import { meter, type MeterExports } from "./meter.ts";
 import { type Global, type Memory, Module } from "./webAssembly.ts";
 
@@ -48,13 +47,13 @@ export function engineBinary(): Uint8Array {
 
 let compiled: object | undefined;
 
-/** Throws a NodeFault if the installed package gives another engine than the rules name. */
+/** Throws if the installed package gives another engine than the rules name. */
 export function engineModule(): object {
   if (compiled !== undefined) return compiled;
   const binary = engineBinary();
   const hash = sha256Hex(binary);
   if (hash !== ENGINE_HASH)
-    throw new NodeFault(
+    throw new Error(
       `the package quickjs-wasi gives the engine ${hash}, and the rules name ${ENGINE_HASH}; install cairn-ledger again`,
     );
   return (compiled = new Module(binary));

@@ -20,7 +20,7 @@ const refusal = z.object({
 
 const ANSWERS = {
   error: z.object({ name: text, message: text, stack: text, code: text.optional() }),
-  outline: z.object({ name: text, version: z.int(), screens: z.boolean(), migrates: z.boolean() }),
+  outline: z.object({ name: text, version: z.int(), screens: z.boolean() }),
   checked: z.union([z.object({ ok: z.literal(true), value: text.optional() }), refusal]),
   trimmed: z.object({ payload: z.string(), warning: text }).nullable(),
   answered: z.union([z.object({ ok: z.literal(true), value: z.unknown().optional() }), refusal]),

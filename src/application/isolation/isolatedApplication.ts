@@ -18,7 +18,7 @@ import { NOT_JSON, parseJson } from "../parseJson.ts";
 import { hostOf, type Reach } from "./border.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { type GuestModule, modulesOf } from "./guestModules.ts";
-import { Machine } from "./machine.ts";
+import { type Host, Machine } from "./machine.ts";
 import { engineFault, Stopped, tooManySteps } from "./stops.ts";
 
 export interface IsolatedCode {
@@ -55,15 +55,21 @@ export function machineOf({ code, entry, modules }: IsolatedCode): Machine {
   return machine;
 }
 
+export interface IsolationOptions {
+  /** Takes the lines that the application writes to `console`. */
+  readonly print?: (line: string) => void;
+  /** Whether the error of a stopped call gets the application's stack. That takes time which no step counts. */
+  readonly tracesStops?: boolean;
+}
+
 /**
  * Code that cannot be loaded fails on every node alike. It is `unfit`, and fails each transaction, so that the chain goes on
  * and its producers can approve other code. Throws a NodeFault.
- * @param print takes the lines that the application writes to `console`
  */
-export function isolatedApplication(isolated: IsolatedCode, print?: (line: string) => void): Application {
+export function isolatedApplication(isolated: IsolatedCode, options: IsolationOptions = {}): Application {
   const { name, version, code } = isolated;
   try {
-    return new Isolated(isolated, print).application();
+    return new Isolated(isolated, options).application();
   } catch (error) {
     if (error instanceof NodeFault) throw error;
     const unfit = `the isolated application cannot be loaded: ${(error as Error).message}`;
@@ -75,20 +81,31 @@ export function isolatedApplication(isolated: IsolatedCode, print?: (line: strin
       throw new Error(unfit);
     };
     const refuse = () => err({ code: refusal.code, message: unfit });
-    return { name, version, code, unfit, initialize, check: refuse, ask: refuse, execute: fail, prepare: fail };
+    return {
+      name,
+      version,
+      code,
+      unfit,
+      usedSteps: () => 0,
+      initialize,
+      check: refuse,
+      ask: refuse,
+      execute: fail,
+      prepare: fail,
+    };
   }
 }
 
 class Isolated {
   readonly #isolated: IsolatedCode;
-  readonly #print: Reach["print"];
+  readonly #options: IsolationOptions;
   readonly #descriptions = new Map<number, ApplicationDescription>();
   #watcher: OperationWatcher | undefined;
   #usedSteps = 0;
 
-  constructor(isolated: IsolatedCode, print: Reach["print"]) {
+  constructor(isolated: IsolatedCode, options: IsolationOptions) {
     this.#isolated = isolated;
-    this.#print = print;
+    this.#options = options;
   }
 
   application(): Application {
@@ -105,7 +122,7 @@ class Isolated {
         const input = JSON.stringify({ initialState });
         this.#call("initialize", input, [inForce], { read: state, write: state }, LOAD_STEPS_MAX);
       },
-      ...(outline.migrates && { prepare: (state, inForce, rules) => this.#prepare(state, [inForce, rules]) }),
+      prepare: (state, inForce, rules) => this.#prepare(state, [inForce, rules]),
       check: (payload, read, inForce) => this.#check("check", payload, [inForce], read),
       ...(outline.screens && {
         screen: (payload, read, { version: inForce, height, time, author }) =>
@@ -130,19 +147,28 @@ class Isolated {
   #call(kind: string, input: string, facts: readonly unknown[], reach: Reach, steps = CALL_STEPS_MAX): string {
     const machine = machineOf(this.#isolated);
     try {
-      return this.#callIn(machine, [kind, input, JSON.stringify(facts)], reach, steps);
+      return this.#callIn(machine, [kind, input, JSON.stringify(facts)], this.#hostOf(machine, reach), steps);
     } finally {
       machine.reset();
     }
   }
 
-  #callIn(machine: Machine, texts: Parameters<Machine["call"]>[0], reach: Reach, steps: number): string {
-    const host = hostOf({ ...reach, print: this.#print }, (more) => machine.charge(more));
+  #hostOf(machine: Machine, reach: Reach): Host {
+    return hostOf({ ...reach, print: this.#options.print }, (steps) => machine.charge(steps));
+  }
+
+  #callIn(machine: Machine, texts: Parameters<Machine["call"]>[0], host: Host, steps: number): string {
+    let answer: string;
     try {
-      return resultOf(machine.call(texts, steps, host));
-    } finally {
-      this.#usedSteps = machine.usedSteps;
+      answer = machine.call(texts, steps, host);
+    } catch (error) {
+      this.#usedSteps += machine.usedSteps;
+      if (error instanceof Stopped && this.#options.tracesStops === true)
+        error.stack = `${error.code}: ${error.message}\n${machine.stoppedAt()}`.trimEnd();
+      throw error;
     }
+    this.#usedSteps += machine.usedSteps;
+    return resultOf(answer);
   }
 
   #execute(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
@@ -180,13 +206,14 @@ class Isolated {
 
   /** A migration keeps its variables from one step to the next, and queries come in between. So it has a machine of its own. */
   #prepare(state: StateAccess, facts: readonly unknown[]): Iterator<unknown> | undefined {
-    if (this.#call("isPrepared", "", facts, { read: state }) === "true") return undefined;
+    if (facts[0] === 1) return undefined;
     const machine = machineOf(this.#isolated).copy();
+    const host = this.#hostOf(machine, { read: state, write: state });
     const texts = ["migrate", "", JSON.stringify(facts)] as const;
     let steps = 0;
     return {
       next: () => {
-        const isDone = this.#callIn(machine, texts, { read: state, write: state }, CALL_STEPS_MAX) === "true";
+        const isDone = this.#callIn(machine, texts, host, CALL_STEPS_MAX) === "true";
         steps += machine.usedSteps;
         if (steps > MIGRATION_STEPS_MAX) throw tooManySteps(MIGRATION_STEPS_MAX);
         return { done: isDone, value: undefined };

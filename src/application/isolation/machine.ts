@@ -31,6 +31,8 @@ const STACK_MAX = 40_000;
 /** Steps for a call of the host, and for each byte that crosses the border. */
 export const HOST_CALL_STEPS = 500;
 const BYTE_STEPS = 2;
+/** Steps for each `,`, `[` or `{` in a text from the application: the host may parse it as JSON. */
+const ELEMENT_STEPS = 100;
 /** Memory that a call may allocate before the engine looks for unreachable cycles. */
 const GARBAGE_BYTES = 4 * 1024 * 1024;
 const EVALUATE_MODULE = 1;
@@ -66,11 +68,17 @@ export class Machine {
   #stepsMax = 0;
 
   private constructor() {
+    this.#engine = instanceWith((module) => this.#importsFor(module));
+    this.#memory = Buffer.from(this.#engine.memory.buffer);
+    this.#image = Buffer.from(this.#engine.shadow.buffer, IMAGE_AT);
+  }
+
+  #importsFor(engine: object): Imports {
     const refused = (name: string) => (): never => {
       throw engineFault(`the engine has called ${name}`);
     };
     const imports: Imports = {};
-    for (const { module, name } of Module.imports(engineModule())) (imports[module] ??= {})[name] = refused(name);
+    for (const { module, name } of Module.imports(engine)) (imports[module] ??= {})[name] = refused(name);
     Object.assign(imports["env"] as object, {
       host_get_timezone_offset: () => 0,
       host_call: (name: Address, _: number, __: Address, count: number, list: Address) =>
@@ -94,9 +102,7 @@ export class Machine {
       },
       random_get: () => (this.#modules === undefined ? refused("random_get")() : 0),
     });
-    this.#engine = new Instance(engineModule(), imports).exports as EngineExports;
-    this.#memory = Buffer.from(this.#engine.memory.buffer);
-    this.#image = Buffer.from(this.#engine.shadow.buffer, IMAGE_AT);
+    return imports;
   }
 
   /** Evaluates the modules of an application. Throws Stopped if they throw or reach a limit. */
@@ -127,7 +133,8 @@ export class Machine {
     try {
       return this.#limited(steps, host, () => this.#callGuest(texts));
     } catch (error) {
-      if (error instanceof Stopped) error.stack = `${error.code}: ${error.message}\n${this.#stoppedAt()}`.trimEnd();
+      // The state has thrown, perhaps after reading much more than was charged.
+      if (!(error instanceof Stopped)) this.usedSteps = steps;
       throw error;
     }
   }
@@ -144,16 +151,13 @@ export class Machine {
     return text;
   }
 
-  /** The stack of the application after a stop, if the interrupted engine can still tell it. No result depends on it. */
-  #stoppedAt(): string {
-    const [engine, { usedSteps }] = [this.#engine, this];
+  /** The stack of the application after a stop, if the interrupted engine can still tell it. It may run the application's code. */
+  stoppedAt(): string {
     try {
-      return this.#limited(STACK_TRACE_STEPS, undefined, () => this.#memberOf(engine.qjs_new_error(), "stack"));
+      return this.#limited(STACK_TRACE_STEPS, undefined, () => this.#memberOf(this.#engine.qjs_new_error(), "stack"));
     } catch (error) {
       if (!(error instanceof Stopped)) throw error;
       return "";
-    } finally {
-      this.usedSteps = usedSteps;
     }
   }
 
@@ -325,7 +329,8 @@ export class Machine {
     const at = engine.qjs_get_string_len(value, this.#places.length);
     const length = this.#numberAt(this.#places.length) >>> 0;
     this.charge(BYTE_STEPS * length);
-    const text = this.#decode(this.#within(at, length), length);
+    this.charge(ELEMENT_STEPS * elementsIn(this.#memory, this.#within(at, length), length));
+    const text = this.#decode(at, length);
     engine.qjs_free_cstring(at);
     return text;
   }
@@ -335,5 +340,22 @@ export class Machine {
     if (text.includes("\ufffd") && !isUtf8(this.#memory.subarray(at, at + length)))
       throw engineFault("the application has given text that is not well-formed Unicode");
     return text;
+  }
+}
+
+function elementsIn(memory: Uint8Array, from: Address, length: number): number {
+  let count = 0;
+  for (let at = from; at < from + length; at++)
+    if (memory[at] === 0x2c || memory[at] === 0x5b || memory[at] === 0x7b) count++;
+  return count;
+}
+
+/** Whatever keeps the engine from starting concerns only this node. */
+function instanceWith(imports: (module: object) => Imports): EngineExports {
+  try {
+    const module = engineModule();
+    return new Instance(module, imports(module)).exports as EngineExports;
+  } catch (error) {
+    throw new NodeFault(`the engine for isolated code cannot start: ${(error as Error).message}`, { cause: error });
   }
 }

@@ -19,7 +19,8 @@ export const tooManySteps = (steps: number): Stopped => new Stopped("TOO_MANY_ST
 
 export const tooDeep = (): Stopped => new Stopped("TOO_DEEP", "too many functions in each other");
 
-export const tooMuchMemory = (): Stopped => new Stopped("TOO_MUCH_MEMORY", `more than ${MEMORY_BYTES} bytes of memory`);
+export const tooMuchMemory = (bytes = MEMORY_BYTES, where = "of memory"): Stopped =>
+  new Stopped("TOO_MUCH_MEMORY", `more than ${bytes} bytes ${where}`);
 
 const BLOCK_TIME = "context.time is the time of the block";
 const REMEDIES = {

@@ -29,7 +29,7 @@ export interface Reports {
 /** @param trusted the application that Node.js has loaded from the source */
 export function withEngineResults(trusted: Application, source: Source, reports: Reports): Application {
   const packed = packInOtherProcess(source);
-  const isolated = packed.ok ? isolatedApplication(packed.value) : undefined;
+  const isolated = packed.ok ? isolatedApplication(packed.value, { tracesStops: true }) : undefined;
   const unfit = packed.ok ? isolated?.unfit : packed.error;
   if (isolated !== undefined && unfit === undefined) return new Pair(isolated, trusted, reports).application();
   reports.warn(`${trusted.name} runs as trusted code, because ${unfit}`);
@@ -93,7 +93,7 @@ class Pair {
       code: trusted.code,
       initialize: (initialState, state, version, rules) =>
         this.#both(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
-      ...(isolated.prepare && { prepare: (state, version, rules) => this.#prepare(state, version, rules) }),
+      prepare: (state, version, rules) => this.#prepare(state, version, rules),
       check: (payload, state, version, rules) =>
         this.#both(state, (each, taped) => each.check(payload, taped, version, rules)),
       screen:

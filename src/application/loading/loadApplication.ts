@@ -99,7 +99,7 @@ export function loadPacked(packed: Packed): Result<Application, string> {
 
 function loadIsolated(packed: Packed): Result<Application, string> {
   try {
-    return ok(isolatedApplication(packed, (line) => console.log(`${packed.name}: ${line}`)));
+    return ok(isolatedApplication(packed, { print: (line) => console.log(`${packed.name}: ${line}`) }));
   } catch (error) {
     return err(`application code ${packed.code}: ${messageOf(error)}`);
   }

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { createRequire, isBuiltin } from "node:module";
 import { posix, relative, sep } from "node:path";
-import { types } from "node:util";
+import { stripVTControlCharacters, types } from "node:util";
 import type { Plugin } from "rolldown";
 import { err, type Result } from "../../../base/result.ts";
 import { isolate } from "./guestLibrary.ts";
@@ -53,7 +53,7 @@ export async function packApplication(place: Source, isIsolated: boolean): Promi
     const packed = encodePacked(isIsolated ? await isolate(trusted, exported) : trusted);
     return packed.ok ? { ok: true, value: { packed: packed.value, packages, outside: [...new Set(outside)] } } : packed;
   } catch (error) {
-    return err(`its packages cannot be bundled: ${messageOf(error)}`);
+    return err(`its packages cannot be bundled: ${stripVTControlCharacters(messageOf(error))}`);
   }
 }
 

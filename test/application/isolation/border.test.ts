@@ -1,21 +1,29 @@
 /** The node checks everything that isolated code gives it, since such code need not use the library. */
 import { expect, it } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
+import { BudgetedState } from "../../../chain/execution/executionBudget.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { StateReadError } from "../../../chain/state/tree/stateLeaves.ts";
 import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
 
 /** It evaluates its input. */
-const evaluating = hostile(`(kind, input) => { const json = JSON.parse(input); return eval(json.input ?? json); }`);
+const evaluating = hostile(
+  `(kind, input) => { const json = JSON.parse(input), key = 'rows\\0\\x27'; return eval(json.input ?? json); }`,
+);
 const DONE = `'+{"ok":true}'`;
 const NESTED = "'['.repeat(200) + ']'.repeat(200)";
 
 it.each([
-  ["host.put('a', 'no JSON')", "not JSON"],
-  ["host.put('a', '1e999')", "JSON that cannot be kept"],
-  [`host.put('a', ${NESTED})`, "JSON that cannot be kept"],
-  ["host.put('a', '\"\\ud800\"')", "not well-formed Unicode"],
+  ["host.put(key, 'no JSON')", "not JSON"],
+  ["host.put(key, '1e999')", "JSON that cannot be kept"],
+  [`host.put(key, ${NESTED})`, "JSON that cannot be kept"],
+  ["host.put(key, '\"\\ud800\"')", "not well-formed Unicode"],
   ["host.put('\\u0100', '1')", "consists of bytes"],
+  ["host.get('a'.repeat(5000))", "at most 4096 bytes"],
+  ...["'a'", "'rows\\0'", "'rows\\0\\xff\\x02\\0\\xff'", "'rows\\0\\x02no end'", "'rows\\0\\x02\\xfe\\0'"].map(
+    (key) => [`host.put(${key}, '1')`, "no collection has such a key"],
+  ),
   ["host.get({ toString: () => host.get('a') })", "something else than text"],
   ["host.range('[\"\",null,1e9]')", "1 to 100 entries"],
   ["host.range('[\"\",null,1.5]')", "1 to 100 entries"],
@@ -45,7 +53,7 @@ it.each([
   expect(outcomeOf(evaluating, answer)).toMatch(new RegExp(`^ENGINE_FAULT: .*${why}`));
 });
 
-it.each(["host.put('a', '1')", "host.delete('a')", "host.propose('[]')"])(
+it.each(["host.put(key, '1')", "host.delete('a')", "host.propose('[]')"])(
   "A query or a check cannot call `%s`",
   (call) => {
     const state = newState();
@@ -54,6 +62,20 @@ it.each(["host.put('a', '1')", "host.delete('a')", "host.propose('[]')"])(
     expect([checked, state.entries.size]).toMatchObject([{ error: { code: "ENGINE_FAULT" } }, 0]);
   },
 );
+
+it.each([
+  ["host.put(key, JSON.stringify('a'.repeat(2 ** 20)))", "TOO_MUCH_MEMORY: more than 1048576 bytes in a value"],
+  ["host.range('[' + '{},'.repeat(6e5) + '0]')", "TOO_MANY_STEPS: more than 100000000 steps"],
+])("`%s` is too much for the node", (call, failure) => {
+  expect(outcomeOf(evaluating, `${call}; ${DONE}`)).toBe(failure);
+});
+
+it("A transaction whose read exceeds the budget of the state has used up its steps", () => {
+  const budgeted = new BudgetedState(newState(), { executionOperations: 0, executionBytes: 0 });
+  const before = evaluating.usedSteps();
+  expect(outcomeOf(evaluating, "host.get(key)", budgeted)).toBe("BudgetExceeded");
+  expect(evaluating.usedSteps() - before).toBe(CALL_STEPS_MAX);
+});
 
 it("A disk error reaches the node, and isolated code cannot pretend one", () => {
   const broken = {
@@ -82,16 +104,15 @@ it("A description with a name that no collection can have is dropped", () => {
 });
 
 it("Code with another version than its first line is unfit", () => {
-  const outline = JSON.stringify({ name: "odd", version: 2, screens: false, migrates: false });
+  const outline = JSON.stringify({ name: "odd", version: 2, screens: false });
   expect(fromScript(`globalThis.cairnGuest = () => '+${outline}'`).unfit).toContain("another name or version");
 });
 
 it("A call prints at most 20 short lines, without control characters", async () => {
   const lines: string[] = [];
   const body = "console.log('a', { b: 1n }); for (let i = 0; i < 99; i++) console.warn('\\x1b[2J' + 'x'.repeat(5000))";
-  outcomeOf(
-    isolatedApplication(await packSource(sourceOfBodies([body])), (line) => lines.push(line)),
-    { run: 0 },
-  );
+  outcomeOf(isolatedApplication(await packSource(sourceOfBodies([body])), { print: (line) => lines.push(line) }), {
+    run: 0,
+  });
   expect(lines).toEqual(['a {"b":"1n"}', ...Array<string>(19).fill(`\ufffd[2J${"x".repeat(996)}`)]);
 });

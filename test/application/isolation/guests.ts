@@ -42,7 +42,7 @@ export default application("odd", { rows: collection(), happened: event() }).ope
 
 /** An application without the library. Its function `answer` gets the kind of a call and its input. */
 export function hostile(answer: string, version = 1): Application {
-  const outline = JSON.stringify(`+${JSON.stringify({ name: "odd", version, screens: true, migrates: version > 1 })}`);
+  const outline = JSON.stringify(`+${JSON.stringify({ name: "odd", version, screens: true })}`);
   const source = `const host = cairnHost, answer = ${answer};
 globalThis.cairnGuest = (kind, input) => kind === "outline" ? ${outline} : kind === "warmUp" ? "+" : answer(kind, input);`;
   return fromScript(source, version);

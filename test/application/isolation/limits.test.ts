@@ -48,13 +48,14 @@ const ENDING: readonly (readonly [body: string, result: unknown])[] = [
 ];
 const BODIES = [...[...STOPPED, ...ENDING].map(([body]) => body), "const nothing: any = null; return nothing.x"];
 const packed = await packSource(sourceOfBodies(BODIES));
-const application = isolatedApplication(packed);
+const application = isolatedApplication(packed, { tracesStops: true });
 
 function twice(body: string): string {
   const [first, second] = [1, 2].map(() => {
+    const before = application.usedSteps?.() ?? 0;
     const outcome = outcomeOf(application, { run: BODIES.indexOf(body) });
     expect(machineOf(packed).isReset).toBe(true);
-    return { outcome, steps: application.usedSteps?.() };
+    return { outcome, steps: (application.usedSteps?.() ?? 0) - before };
   });
   expect(second).toEqual(first);
   expect(first?.steps).toBeLessThanOrEqual(CALL_STEPS_MAX);

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failure.ts";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { encodeChangeReceipt } from "../../../chain/producers/producerChange.ts";
@@ -7,6 +7,7 @@ import { BLOCK_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
 import { elementAt } from "../../../chain/block/byteList.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { singleSet } from "../../../chain/producers/producerSets.ts";
 import { State } from "../../../chain/state/state.ts";
 import { StateReadError } from "../../../chain/state/tree/stateLeaves.ts";
@@ -24,7 +25,7 @@ import {
   START_TIME,
   testGenesis,
 } from "../../fixtures/naiveChain.ts";
-import { toyApplication } from "../../fixtures/toyApplication.ts";
+import { metered, toyApplication } from "../../fixtures/toyApplication.ts";
 
 const throwing = (error: Error) => (): never => {
   throw error;
@@ -159,7 +160,7 @@ describe("the limit of steps in a block", () => {
   /** Codes of four transactions, each of which takes a little more than a third of the limit. */
   function codesUnder(named: string | undefined): string[] {
     const { setting } = makeSetting(testGenesis());
-    const application = { ...setting.application, code: "a".repeat(64), usedSteps: () => BLOCK_STEPS_MAX / 3 + 1 };
+    const application = { ...metered(setting.application, () => BLOCK_STEPS_MAX / 3 + 1), code: "a".repeat(64) };
     const place = { height: 1, time: TIME, view: 1, sets: SETS, setsBefore: SETS };
     const execution = new BlockExecution({ ...setting, application, terms: { code: named } }, place);
     return [1, 2, 3, 4].map((n) => codeOf(execution, makeTransaction("put k 1", n)));
@@ -167,6 +168,25 @@ describe("the limit of steps in a block", () => {
 
   it("No transaction begins after isolated code has reached the limit", () => {
     expect(codesUnder("a".repeat(64))).toEqual(["ok", "ok", "ok", "BLOCK_FULL"]);
+  });
+
+  it("Isolated code prepares only the first block of a chain or a version", () => {
+    const prepared = ([height, before]: readonly number[]): boolean => {
+      const { setting } = makeSetting(testGenesis());
+      const prepare = vi.fn();
+      const application = { ...metered(setting.application, () => 0), prepare };
+      const setsWith = (version: number) => singleSet(makeConfiguration(KEYS, { application: version }));
+      const place = { height, time: TIME, view: 1, sets: setsWith(2), setsBefore: setsWith(before) };
+      new BlockExecution({ ...setting, application }, place).finish(KEYS[0]);
+      return prepare.mock.calls.length > 0;
+    };
+    expect(
+      [
+        [1, 2],
+        [5, 1],
+        [5, 2],
+      ].map(prepared),
+    ).toEqual([true, true, false]);
   });
 
   it("The limit does not hold for code that stands in for the named code", () => {

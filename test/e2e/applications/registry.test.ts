@@ -59,7 +59,10 @@ import registry from "./src/application.ts";
 
 test("The application has at most 130 lines, and its tests pass", async () => {
   expect((read("src/version1.ts") + read("src/application.ts")).match(/\n/g)!.length).toBeLessThanOrEqual(130);
-  expect(await run(process.execPath, "--test")).toContain("fail 0");
+  const printed = await run(process.execPath, "--test");
+  expect(printed).toContain("fail 0");
+  // The tests warn where the engine and Node.js differ.
+  expect(printed).not.toContain("as trusted code");
 });
 
 test("A node refuses strangers, and tools name an account, also by a key that it has lost", async () => {

@@ -68,7 +68,10 @@ import supply from "./src/application.ts";
 });
 
 test("the tests of the example pass", async () => {
-  expect(await run(process.execPath, "--test")).toContain("fail 0");
+  const printed = await run(process.execPath, "--test");
+  expect(printed).toContain("fail 0");
+  // The tests warn where the engine and Node.js differ.
+  expect(printed).not.toContain("as trusted code");
 });
 
 test("its client sends a shipment, which a report in SQL shows", async () => {

@@ -39,7 +39,11 @@ export async function cairnSystem(name: string, checkout: string, kind: keyof ty
     name,
     version: (await runProgram(process.execPath, [command, "--version"])).trim(),
     prepare: (place) => prepare(place, "kv", valueWriter),
-    prepareOrders: (place) => prepare(place, writeProject(place.dir, ORDERS, checkout), orderWriter),
+    prepareOrders: async (place, isPacked) => {
+      const [source, packed] = [writeProject(place.dir, ORDERS, checkout), join(place.dir, "orders.cairn")];
+      if (isPacked) await runProgram(process.execPath, [command, "pack", source, "--out", packed]);
+      return prepare(place, isPacked ? packed : source, orderWriter);
+    },
   };
 }
 

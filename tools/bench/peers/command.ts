@@ -20,7 +20,7 @@ const PEERS = {
   nats: { program: "nats-server", prepare: prepareNats },
 } as const;
 /** Rows of BFT unless `--rows` names others. The other rows would add minutes to a run. */
-const BFT_ROWS: readonly RowName[] = ["cold", "1024", "failover", "orders"];
+const BFT_ROWS: readonly RowName[] = ["cold", "1024", "failover", "orders", "isolated"];
 
 interface Column {
   readonly system: System;
@@ -62,6 +62,7 @@ Rows:
   catch-up  a server starts, and fetches the entries that were written while it was down
   failover  time from kill -9 of the leader to the first write that succeeds
   orders    signed operations of an application, each of which writes eight entries (Cairn only)
+  isolated  the same with a packed application, which is isolated from release 0.4 on
 
 The servers keep their data below TMPDIR, which must be on a disk. CPU time and memory of servers come from /proc.
 

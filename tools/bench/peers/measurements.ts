@@ -17,7 +17,7 @@ import {
 } from "./system.ts";
 
 /** The rows, in the order in which they are measured. */
-export const ROWS = ["cold", "warm", "busy", "64", "1024", "catch-up", "failover", "orders"] as const;
+export const ROWS = ["cold", "warm", "busy", "64", "1024", "catch-up", "failover", "orders", "isolated"] as const;
 export type RowName = (typeof ROWS)[number];
 
 export interface Figures {
@@ -60,16 +60,21 @@ export async function measureTurn(
   report: (row: RowName, figures: Figures) => void,
 ): Promise<void> {
   const { rows, basePort, seconds, warmUp } = settings;
-  const valueRows = rows.filter((row) => row !== "orders");
+  const isOfOrders = (row: RowName): boolean => row === "orders" || row === "isolated";
+  const valueRows = rows.filter((row) => !isOfOrders(row));
   if (valueRows.length > 0)
     await withCluster(basePort, system.prepare, (cluster) => measureValues(cluster, valueRows, settings, report));
-  if (system.prepareOrders === undefined || !rows.includes("orders")) return;
-  await withCluster(basePort, system.prepareOrders, (cluster) =>
-    atLeader(cluster, async (connection) => {
-      await load(cluster, connection, ORDERS_IN_FLIGHT, { writes: warmUp });
-      report("orders", await load(cluster, connection, ORDERS_IN_FLIGHT, { seconds }));
-    }),
-  );
+  const { prepareOrders } = system;
+  if (prepareOrders === undefined) return;
+  for (const row of rows.filter(isOfOrders)) {
+    const prepare = (place: ClusterPlace): Promise<Cluster> => prepareOrders(place, row === "isolated");
+    await withCluster(basePort, prepare, (cluster) =>
+      atLeader(cluster, async (connection) => {
+        await load(cluster, connection, ORDERS_IN_FLIGHT, { writes: warmUp });
+        report(row, await load(cluster, connection, ORDERS_IN_FLIGHT, { seconds }));
+      }),
+    );
+  }
 }
 
 async function measureValues(

@@ -38,6 +38,7 @@ const SHOWN: Readonly<Record<RowName, readonly (keyof Figures)[]>> = {
   "catch-up": ["seconds"],
   failover: ["seconds"],
   orders: ["writesPerSecond", "serversUs", "clientUs"],
+  isolated: ["writesPerSecond", "serversUs", "residentMegabytes"],
 };
 
 const UNITS: Readonly<Record<keyof Figures, string>> = {
@@ -94,6 +95,7 @@ function titleOf(row: RowName, { warmUp, entries }: Pick<TurnSettings, "warmUp" 
     "catch-up": `a server starts and catches up with ${textOf(entries)} entries`,
     failover: "first write after kill -9 of the leader",
     orders: `signed orders, ${ORDERS_IN_FLIGHT} in flight`,
+    isolated: `signed orders of isolated code, ${ORDERS_IN_FLIGHT} in flight`,
   };
   return titles[row];
 }

@@ -41,7 +41,7 @@ export interface System {
   /** Prepares a cluster that stores values, and starts nothing. */
   readonly prepare: (place: ClusterPlace) => Promise<Cluster>;
   /** Prepares a cluster whose writes are signed orders of an application. Only Cairn has applications. */
-  readonly prepareOrders?: (place: ClusterPlace) => Promise<Cluster>;
+  readonly prepareOrders?: (place: ClusterPlace, isPacked: boolean) => Promise<Cluster>;
 }
 
 /** Ports of the server with this index, on loopback. */

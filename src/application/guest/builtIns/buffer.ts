@@ -1,4 +1,4 @@
-/** `Buffer`, and the module `node:buffer`. The package lacks base64url, and replaces invalid UTF-8 in its own way. */
+/** `Buffer`, and the module `node:buffer`. The package differs from Node.js in the points that are corrected here. */
 import { Buffer } from "buffer/index.js";
 import { binaryOfBytes } from "../binaryText.ts";
 import { defineGlobals } from "../host.ts";
@@ -8,21 +8,38 @@ type Method = (this: Uint8Array, ...given: unknown[]) => unknown;
 
 const isBase64url = (value: unknown): boolean => typeof value === "string" && value.toLowerCase() === "base64url";
 
-/** Lets a method take base64url for base64, whose decoder reads both. @param from first argument that can be an encoding */
-function withBase64url(holder: object, name: string, from: number): void {
+/** Lets a method get other arguments. */
+function converting(holder: object, name: string, convert: (given: readonly unknown[]) => readonly unknown[]): void {
   const method = Reflect.get(holder, name) as Method;
   const replacement: Method = function (...given) {
-    return method.apply(
-      this,
-      given.map((each, at) => (at >= from && isBase64url(each) ? "base64" : each)),
-    );
+    return method.apply(this, convert(given) as unknown[]);
   };
   Reflect.set(holder, name, replacement);
 }
 
-for (const name of ["from", "byteLength"]) withBase64url(Buffer, name, 1);
-withBase64url(Buffer, "isEncoding", 0);
-for (const name of ["write", "fill", "indexOf", "lastIndexOf"]) withBase64url(Buffer.prototype, name, 1);
+/** The decoder of base64 reads base64url, too. Hex ends before the first pair that is not hex. */
+function withKnownEncoding([data, ...rest]: readonly unknown[]): readonly unknown[] {
+  const isHex = typeof data === "string" && rest.includes("hex");
+  return [
+    isHex ? /^(?:[\da-f]{2})*/i.exec(data)?.[0] : data,
+    ...rest.map((each) => (isBase64url(each) ? "base64" : each)),
+  ];
+}
+
+function withBuffer([data, ...rest]: readonly unknown[]): readonly unknown[] {
+  return [
+    data instanceof Uint8Array ? Buffer.from(data.buffer as ArrayBuffer, data.byteOffset, data.length) : data,
+    ...rest,
+  ];
+}
+
+converting(Buffer, "from", withKnownEncoding);
+converting(Buffer, "isEncoding", ([name]) => [isBase64url(name) ? "base64" : name]);
+converting(Buffer, "byteLength", ([data, name]) => [data, isBase64url(name) ? "base64" : name]);
+for (const name of ["write", "fill", "indexOf", "lastIndexOf"]) converting(Buffer.prototype, name, withKnownEncoding);
+for (const name of ["equals", "copy", "indexOf", "lastIndexOf"]) converting(Buffer.prototype, name, withBuffer);
+for (const name of Object.keys(Buffer.prototype).filter((each) => each.includes("BigUInt")))
+  Reflect.set(Buffer.prototype, name.replace("UInt", "Uint"), Reflect.get(Buffer.prototype, name));
 
 const toText = Reflect.get(Buffer.prototype, "toString") as Method;
 const toString: Method = function (encoding = "utf8", ...bounds) {

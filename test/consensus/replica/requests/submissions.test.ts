@@ -11,6 +11,7 @@ import { decodePayload, type Payload } from "../../../../consensus/messages.ts";
 import { BlockProducer } from "../../../../consensus/replica/blocks/blockProducer.ts";
 import { EXECUTION_SLICE_TRANSACTIONS } from "../../../../consensus/replica/constants.ts";
 import { FORWARD_BUDGET_BYTES, Submissions } from "../../../../consensus/replica/requests/submissions.ts";
+import { BATCH_STEPS_MAX, WAITING_STEPS_MAX } from "../../../../consensus/replica/requests/workload.ts";
 import { StepTime } from "../../../../consensus/replica/stepTime.ts";
 import type { TransactionOutcome } from "../../../../consensus/replica/types.ts";
 import { elementAt } from "../../../../chain/block/byteList.ts";
@@ -27,7 +28,7 @@ import {
   START_TIME,
   testGenesis,
 } from "../../../fixtures/naiveChain.ts";
-import { toyApplication } from "../../../fixtures/toyApplication.ts";
+import { metered, toyApplication } from "../../../fixtures/toyApplication.ts";
 
 const SELF = KEYS[0] as string;
 const LEADER = KEYS[1] as string;
@@ -37,7 +38,12 @@ const OTHER = KEYS[2] as string;
  * Submissions of a node around a real ledger and mempool.
  * @param isBft whether the engine is BFT
  */
-function makeNode(limits: Partial<ChainLimits> = {}, pool = { maxBytes: 1e6, maxCount: 10_000 }, isBft = false) {
+function makeNode(
+  limits: Partial<ChainLimits> = {},
+  pool = { maxBytes: 1e6, maxCount: 10_000 },
+  isBft = false,
+  application = toyApplication,
+) {
   const genesis = testGenesis({ blockTransactions: 5_000, ...limits });
   const { ledger } = makeLedger(genesis);
   const mempool = new Mempool(pool);
@@ -46,7 +52,7 @@ function makeNode(limits: Partial<ChainLimits> = {}, pool = { maxBytes: 1e6, max
   const world = { now: START_TIME, reachable: true };
   const engine = { state: { view: 1, leader: LEADER }, bft: isBft ? { nextProducer: LEADER } : undefined };
   const core = {
-    start: { self: SELF, genesis, application: toyApplication },
+    start: { self: SELF, genesis, application },
     kit: () => ({ trustsProducers: !isBft }),
     ledger,
     mempool,
@@ -658,5 +664,65 @@ describe("The block producer and the mempool", () => {
     made.producer.step();
     expect(ledger.isProducing).toBe(false);
     expect(transactionId(put(1))).toHaveLength(32);
+  });
+});
+
+describe("Transactions of an isolated application", () => {
+  /** A node whose application takes as many steps as a payload's last word says. */
+  function meteredNode() {
+    const screen = (payload: Uint8Array) => toyApplication.check(payload);
+    const stepsOf = (payload: Uint8Array) => Number(Buffer.from(payload).toString().split(" ").at(-1));
+    return makeNode({}, undefined, true, metered({ ...toyApplication, screen }, stepsOf));
+  }
+  const costing = (steps: number, count: number, from = 0, what = "put k"): Uint8Array[] =>
+    Array.from({ length: count }, (_, n) => makeTransaction(`${what} ${steps}`, from + n));
+  const accepted = (answers: readonly { status: string }[]): number =>
+    answers.filter(({ status }) => status === "accepted").length;
+
+  it("A node refuses submissions beyond the steps that may wait, until a block has taken some", () => {
+    const { submissions, apply, commit, core } = meteredNode();
+    const transactions = costing(1, 1_010);
+    const answers = submissions.submit(transactions);
+    expect([accepted(answers), answers.at(-1)?.status]).toEqual([WAITING_STEPS_MAX / 100_000, "full"]);
+    // The refused ones were not even checked.
+    expect(core.start.application.usedSteps()).toBe(1_000);
+    commit(apply(transactions.slice(0, 5)));
+    expect(accepted(submissions.submit(transactions.slice(1_000)))).toBe(5);
+  });
+
+  it("Fewer transactions may wait after a block of expensive ones", () => {
+    const { submissions } = meteredNode();
+    const block = { transactions: encodeList([]), transactionIds: new Uint8Array(0) };
+    submissions.blockApplied({ block, execution: { steps: 256 * 900_000 } });
+    expect(accepted(submissions.submit(costing(1, 200)))).toBe(100);
+  });
+
+  it("Neither the transactions of other nodes nor a full node keep a change of the producers out", () => {
+    const { submissions, genesis } = meteredNode();
+    submissions.receiveForward(OTHER, encodeList(costing(1, 2_000, 5_000)));
+    expect(accepted(submissions.submit(costing(1, 1_001)))).toBe(1_000);
+    const proposal = { base: genesis.configuration.hash, changesBefore: 0, producers: [] };
+    const payload = encodeProducerChange({ proposal, approvals: [] });
+    const change = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: START_TIME + 1_000 });
+    expect(submissions.submit([change])).toMatchObject([{ status: "invalid" }]);
+  });
+
+  it("The checks of one batch end after a limit of steps, whether it is submitted or forwarded", () => {
+    const { submissions, mempool } = meteredNode();
+    expect(accepted(submissions.submit(costing(BATCH_STEPS_MAX / 2, 10)))).toBe(2);
+    submissions.receiveForward(OTHER, encodeList(costing(BATCH_STEPS_MAX / 2, 10, 100)));
+    expect(mempool.count).toBe(4);
+  });
+
+  it("A neighbour whose refused transactions took many steps is ignored for a while, and others are not", () => {
+    const { submissions, mempool, world } = meteredNode();
+    const forward = (from: string, n: number) => submissions.receiveForward(from, encodeList(costing(1, 1, n)));
+    submissions.receiveForward(OTHER, encodeList(costing(100_000_000, 1, 0, "refuse")));
+    forward(OTHER, 1);
+    forward(LEADER, 2);
+    expect(mempool.count).toBe(1);
+    world.now += 9_000;
+    forward(OTHER, 1);
+    expect(mempool.count).toBe(2);
   });
 });

@@ -1,0 +1,135 @@
+/** Isolated applications as users make them: with packages, in tests, and on BFT producers. */
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect, test } from "vitest";
+import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
+import { CairnClient } from "../../../src/client/index.ts";
+import { generateNodeKey } from "../../../src/directory/keys.ts";
+import { orderOf, ORDERS } from "../../../tools/bench/orders.ts";
+import { PACKAGE, signOperations, writeProject } from "../../../tools/bench/project.ts";
+import { LoadClient } from "../../../tools/network/load.ts";
+import { CAIRN, NetworkProcesses, runProgram } from "../../../tools/network/processes.ts";
+import { newState, outcomeOf } from "../../application/isolation/guests.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+
+const BASE_PORT = await reservePorts();
+const root = scratchDirectory();
+
+/** Writes a project, and returns a function that runs Node.js in it. */
+function project(name: string, source: string, files: Readonly<Record<string, string>> = {}) {
+  const dir = join(root, name);
+  mkdirSync(dir);
+  writeProject(dir, source);
+  for (const each of ["valibot", "decimal.js", "date-fns"])
+    symlinkSync(join(PACKAGE, "node_modules", each), join(dir, "node_modules", each));
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(dir, path)), { recursive: true });
+    writeFileSync(join(dir, path), text);
+  }
+  return (...args: readonly string[]) => runProgram(process.execPath, args, { cwd: dir, withinMs: 120_000 });
+}
+
+const INVOICES = `import { application, collection } from "cairn-ledger/application";
+import { addBusinessDays, differenceInCalendarDays, format, parseISO } from "date-fns";
+import { Decimal } from "decimal.js";
+import legacy from "legacy";
+import * as v from "valibot";
+import { z } from "zod";
+import rates from "./rates.json" with { type: "json" };
+
+export default application("invoices", { sums: collection<string>() })
+  .operation("bill", v.object({ net: v.pipe(v.string(), v.decimal()), mail: v.pipe(v.string(), v.email()) }), ({ net }, { sums }) => {
+    const gross = new Decimal(net).times(rates.tax).toDecimalPlaces(2);
+    sums.set("all", gross.plus(sums.get("all") ?? 0).toString());
+    return [gross.toString(), gross.sqrt().toString(), legacy.hex(net)];
+  })
+  .operation("due", z.object({ day: z.iso.date(), link: z.url(), lines: z.array(z.string()) }), ({ day }, _, { time }) => {
+    const due = addBusinessDays(parseISO(day), 10);
+    return [format(due, "EEEE, do MMMM yyyy"), differenceInCalendarDays(due, time)];
+  });`;
+
+test("Zod, Valibot, decimal.js, date-fns, CommonJS and JSON give the same results as isolated and as trusted code", async () => {
+  const node = project("invoices", INVOICES, {
+    "rates.json": '{"tax": "1.19"}',
+    "node_modules/legacy/index.js": `const { Buffer } = require("buffer");
+      exports.hex = (text) => (process.env.NODE_ENV === "never" ? "" : Buffer.from(text).toString("hex"));`,
+  });
+  await node(CAIRN, "pack", "application.ts", "--out", "../isolated.cairn");
+  const [isolated, trusted] = ["./isolated.cairn", "./invoices/application.ts"].map((file) => {
+    const application = loadApplication(file, root);
+    if (!application.ok) throw new Error(application.error);
+    return application.value;
+  });
+  const due = { day: "2027-02-26", link: "https://käse.example/a", lines: [] };
+  const transactions = [
+    ...["19.99", "0.1", "12345678901234567890.55", "x"].map((net) => ({ bill: { net, mail: "a@b.example" } })),
+    ...[due, { ...due, link: "no link" }].map((each) => ({ due: each })),
+  ];
+  const [inEngine, inNode] = [isolated, trusted].map((application) => {
+    const state = newState();
+    return transactions.map((each) => outcomeOf(application, each, state));
+  });
+  expect(inEngine).toEqual(inNode);
+  expect(inNode.map((each) => each.startsWith('{"ok":true'))).toEqual([true, true, true, false, true, false]);
+  expect(outcomeOf(isolated, { due: { ...due, lines: Array(500_000).fill(1) } })).toMatch(
+    /^TOO_(MANY_STEPS|MUCH_MEMORY)/,
+  );
+});
+
+const ODD = `import { application } from "cairn-ledger/application";
+import { z } from "zod";
+let calls = 0;
+export default application("odd", {})
+  .operation("count", z.unknown(), () => ++calls)
+  .operation("match", z.string(), (text: string) => /^(a+)+$/.test(text));`;
+const CHECK = `import { testChain } from "cairn-ledger/testing";
+import odd from "./application.ts";
+process.on("warning", ({ message }) => console.log(message));
+const chain = testChain(odd, { trusted: process.argv[2] === "trusted" }).as("ann");
+for (const call of [chain.count, chain.count, ...(process.argv[2] ? [] : [() => chain.match("a".repeat(99) + "!")])])
+  try { console.log(call().result); } catch (error) { console.log(error.stack); }`;
+
+test("testChain gives the results of the engine, warns where trusted code differs, and gives those results on request", async () => {
+  const node = project("odd", ODD, { "check.js": CHECK });
+  const printed = await node("check.js");
+  expect(printed).toMatch(/^1\n1\nTOO_MANY_STEPS[^]*\(application\.ts:6:/);
+  expect(printed).toContain('as trusted code, odd gives {"ok":true,"result":2}, and not {"ok":true,"result":1}');
+  expect(await node("check.js", "trusted")).toContain("differs from one execution to the next");
+});
+
+test("An application with a package that needs Node.js is packed only with --trusted, and is tested as trusted code", async () => {
+  const node = project("reading", `import "reader";\n${ODD.replace("++calls", "7")}`, {
+    "node_modules/reader/index.js": 'exports.fs = require("node:fs");',
+    "check.js": CHECK,
+  });
+  await expect(node(CAIRN, "pack", "application.ts")).rejects.toThrow(/requires node:fs[^]*--trusted/);
+  expect(await node(CAIRN, "pack", "application.ts", "--trusted")).toContain("as trusted code");
+  expect(await node("check.js", "isolated")).toMatch(/^7\n7\nodd runs as trusted code, because .*node:fs/);
+});
+
+test("Four BFT producers refuse the orders that they cannot execute, and commit the others and an endless loop", async () => {
+  const node = project("orders", `${ORDERS.replace(/;\s*$/, "")}.operation("loop", z.null(), () => { for (;;); });`);
+  await node(CAIRN, "pack", "application.ts");
+  const plan = `--engine bft --producers 4 --followers 0 --base-port ${BASE_PORT} --application orders-1.cairn`;
+  await node(CAIRN, "testnet", "network", ...plan.split(" "));
+  const network = NetworkProcesses.in(join(root, "orders", "network"), BASE_PORT);
+  try {
+    await network.startAll();
+    const { chainId } = await (await network.awaitLeader()).status();
+    const author = generateNodeKey();
+    const answers = await Promise.all(
+      network.nodes.slice(0, 2).map(async ({ url }, at) => {
+        const orders = Array.from({ length: 3_000 }, (_, n) => orderOf(3_000 * at + n, author.publicKey));
+        const client = new LoadClient(url);
+        const signed = orders.map((order) => signOperations(chainId, author, order));
+        return client.batch(signed, "irreversible", 60_000).finally(() => client.close());
+      }),
+    );
+    expect(new Set(answers.flat().map(({ status }) => status))).toEqual(new Set(["irreversible", "full"]));
+    const orders = new CairnClient(network.nodes[2].url).for("orders");
+    expect(JSON.stringify(await orders.outcome({ loop: null }))).toContain("TOO_MANY_STEPS");
+    await network.awaitEqual();
+  } finally {
+    await network.endAll("SIGKILL");
+  }
+}, 300_000);
