@@ -16,4 +16,4 @@ export const BLOCK_STEPS_MAX = CALL_STEPS_MAX / 2;
 export const MIGRATION_STEPS_MAX = 1_000 * CALL_STEPS_MAX;
 
 /** Steps for loading the application, and for writing the initial state. */
-export const LOAD_STEPS_MAX = 10 * CALL_STEPS_MAX;
+export const LOAD_STEPS_MAX = 5 * CALL_STEPS_MAX;

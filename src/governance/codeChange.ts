@@ -12,7 +12,11 @@ export const NAME_KINDS = ["operations", "queries", "collections"] as const;
 type NameKind = (typeof NAME_KINDS)[number];
 
 /** The names come from the code, so they are untrusted text. They are absent if either code does not describe itself here. */
-export type CodeChange = { readonly isolated: boolean } & {
+export type CodeChange = {
+  readonly isolated: boolean;
+  /** Isolated code may replace the producers without their approval. */
+  readonly changesProducers?: true | undefined;
+} & {
   readonly [Kind in NameKind]?: { readonly added: readonly string[]; readonly removed: readonly string[] };
 };
 
@@ -21,19 +25,19 @@ export type CodeChange = { readonly isolated: boolean } & {
  * @param proposed is evaluated, so trusted code must have the operator's consent
  */
 export function codeChangeOf(dir: string, proposed: Packed, difference: ProducerDifference | undefined): CodeChange {
-  const { isIsolated: isolated, version } = proposed;
+  const { isIsolated: isolated, changesProducers, version } = proposed;
   const loaded = loadPacked(proposed);
   const unfit = loaded.ok ? loaded.value.unfit : loaded.error;
   if (isolated && unfit !== undefined)
     throw new Failure("refused", `${printable(unfit)}\nNo node could run the proposed code. Fix it, and pack it again`);
   const after = loaded.ok ? loaded.value.describe?.(version) : undefined;
   const before = after && difference && describedBefore(dir, proposed, difference);
-  if (after === undefined || before === undefined) return { isolated };
+  if (after === undefined || before === undefined) return { isolated, changesProducers };
   const changes = NAME_KINDS.map((kind) => {
     const [old, next] = [namesIn(before, kind), namesIn(after, kind)];
     return [kind, { added: [...next.difference(old)], removed: [...old.difference(next)] }] as const;
   });
-  return { isolated, ...Object.fromEntries(changes) };
+  return { isolated, changesProducers, ...Object.fromEntries(changes) };
 }
 
 /** Only code that the directory's node may run is evaluated. */

@@ -1,6 +1,6 @@
 /** Nodes under the first and the last release of every line of Node.js that package.json allows. */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { beforeAll, expect, test } from "vitest";
@@ -74,6 +74,19 @@ test("all allowed releases of Node.js agree on every character that applications
   });
   expect(answers).toEqual(answers.map(() => expect.stringMatching(/^[0-9a-f]{64}\n$/)));
   expect(new Set(answers).size).toBe(1);
+});
+
+test("isolated code has its pinned receipts and steps under each release of Node.js, and under both compilers of V8", ({
+  skip,
+}) => {
+  const vectors = join(REPOSITORY, "test", "vectors");
+  const expectPinned = (program: string, ...flags: string[]): void => {
+    const { stdout, stderr } = spawnSync(program, [...flags, join(vectors, "isolatedSteps.mjs")], { encoding: "utf8" });
+    expect(stdout + stderr, `${program} ${flags.join()}`).toBe(readFileSync(join(vectors, "isolated.txt"), "utf8"));
+  };
+  for (const flag of ["--liftoff-only", "--no-liftoff"]) expectPinned(process.execPath, flag);
+  if (typeof fetched === "string") return skip(fetched);
+  for (const folder of fetched) expectPinned(join(folder, "node"));
 });
 
 const ALLOW_LIST = new URL("../../dist/src/application/loading/allowList.js", import.meta.url).href;

@@ -18,6 +18,7 @@ import { BACKUPS } from "./backup.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
+import { ISOLATION } from "./isolation.ts";
 import { LIGHT_CLIENT } from "./lightClient.ts";
 import { PRIVATE_CHAINS } from "./privateChains.ts";
 import { STATE_TREE } from "./stateTree.ts";
@@ -41,6 +42,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TIME,
   ...TRANSACTIONS,
   ...APPLICATIONS,
+  ...ISOLATION,
   ...LIGHT_CLIENT,
   ...STATE_TREE,
   ...WEB,

@@ -69,6 +69,8 @@ const TAGS = [
   "U3",
   "U4",
   "U5",
+  "U6",
+  "isolation",
   "backup",
   "recover",
   "snapshot",

@@ -15,6 +15,8 @@ import { engineFault, notDeterministic, tooMuchMemory } from "./stops.ts";
 
 /** Most entries of one call of `range`. */
 const RANGE_MAX = 100;
+/** Steps for a hash, besides one for each byte. */
+const HASH_STEPS = 5_000;
 const KEY_MAX_BYTES = 4_096;
 const VALUE_MAX_BYTES = 1024 * 1024;
 /** Most bytes that a migration writes. They stay in memory until its block is irreversible. */
@@ -31,7 +33,8 @@ const LINE_MAX = 1_000;
 export interface Reach {
   readonly read?: StateView;
   readonly write?: StateAccess;
-  readonly block?: Pick<ExecutionContext, "producers" | "proposeProducers">;
+  readonly producers?: ExecutionContext["producers"];
+  readonly proposeProducers?: ExecutionContext["proposeProducers"] | undefined;
   readonly query?: QueryContext;
   /** Takes the lines of `console`. */
   readonly print?: ((line: string) => void) | undefined;
@@ -77,11 +80,11 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
         return range(need("read", name), jsonFrom(first), charge);
       case "fact":
         if (first === "time" || first === "now") return String(need("query", name)[first]);
-        return producersText(need("block", name));
+        return producersText(need("producers", name));
       case "propose":
-        return JSON.stringify(need("block", name).proposeProducers(keysFrom(jsonFrom(first))));
+        return JSON.stringify(need("proposeProducers", name)(keysFrom(jsonFrom(first))));
       case "hash":
-        charge(HOST_CALL_STEPS + first.length + second.length);
+        charge(HASH_STEPS + first.length + second.length);
         return hash(first, second);
       case "log":
         for (const line of first.split("\n", LINES_MAX))
@@ -132,7 +135,7 @@ function range(state: StateView, asked: unknown, charge: (steps: number) => void
 }
 
 /** The members are named one by one, in a fixed order, because the steps of parsing depend on the text. */
-function producersText({ producers: set }: NonNullable<Reach["block"]>): string {
+function producersText(set: ExecutionContext["producers"]): string {
   const { producers, versions, engine, code, hash } = set;
   const { rules, application } = versions;
   return JSON.stringify({ producers, versions: { rules, application }, engine, private: set.private, code, hash });

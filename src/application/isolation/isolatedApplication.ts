@@ -25,10 +25,14 @@ export interface IsolatedCode {
   readonly name: string;
   readonly version: number;
   readonly code: string;
+  /** Whether its first line allows it to propose producers. */
+  readonly changesProducers?: boolean | undefined;
   readonly entry: string;
   readonly modules: readonly GuestModule[];
 }
 
+/** A payload whose unknown fields take longer to find stays as it is. The check that follows warns of them. */
+const TRIM_STEPS_MAX = CALL_STEPS_MAX / 10;
 /** Most machines that stay in memory. A node that replays many upgrades loads an earlier one again if it needs it. */
 const MACHINES_MAX = 4;
 /** Machines by the hashes of their code, the one that was used last at the end. */
@@ -41,7 +45,7 @@ export function machineOf({ code, entry, modules }: IsolatedCode): Machine {
     const host = hostOf({}, () => undefined);
     machine = Machine.load(modulesOf(entry, modules), host);
     try {
-      machine.call(["warmUp", "", "[]"], LOAD_STEPS_MAX / 2, host);
+      machine.call(["warmUp", "", "[]"], CALL_STEPS_MAX, host);
       machine.keep();
     } catch (error) {
       // The application then is only slower.
@@ -179,7 +183,8 @@ class Isolated {
     if (operations?.ok === true) watcher?.begins(operations.value);
     try {
       const facts = [version, height, time, author, view, rules];
-      const reach = { read: state, write: state, block: context };
+      const proposeProducers = this.#isolated.changesProducers ? context.proposeProducers.bind(context) : undefined;
+      const reach = { read: state, write: state, producers: context.producers, proposeProducers };
       const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach);
       requireReceipt(receipt);
       isDone = true;
@@ -198,7 +203,7 @@ class Isolated {
 
   #trim(payload: Uint8Array, version: number) {
     return refusing(() => {
-      const trimmed = readAnswer("trimmed", this.#call("trim", submittedText(payload), [version], {}));
+      const trimmed = readAnswer("trimmed", this.#call("trim", submittedText(payload), [version], {}, TRIM_STEPS_MAX));
       const shorter = trimmed === null ? payload : utf8(trimmed.payload);
       return ok(trimmed !== null && shorter.length < payload.length ? { ...trimmed, payload: shorter } : undefined);
     });
@@ -225,7 +230,7 @@ class Isolated {
   #describe(version: number): ApplicationDescription {
     const known = this.#descriptions.get(version);
     if (known !== undefined) return known;
-    const read = refusing(() => ok(readAnswer("described", this.#call("describe", "", [version], {}, LOAD_STEPS_MAX))));
+    const read = refusing(() => ok(readAnswer("described", this.#call("describe", "", [version], {}))));
     const description = read.ok ? read.value : { operations: {}, queries: {} };
     this.#descriptions.set(version, description);
     return description;

@@ -65,7 +65,8 @@ export async function isolate(content: PackedContent, exported: string): Promise
     text: lines.join("\n"),
   };
   const modules = [...content.modules.map(asJavaScript), main, ...(await bundled(parts))];
-  return { ...content, isIsolated: true, entry: main.path, modules };
+  const changesProducers = content.modules.some(({ text }) => text.includes("proposeProducers")) || undefined;
+  return { ...content, isIsolated: true, changesProducers, entry: main.path, modules };
 }
 
 /** Types become spaces, so errors name the lines of the source. */

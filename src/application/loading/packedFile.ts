@@ -42,6 +42,8 @@ export interface PackedContent {
   readonly version: number;
   /** Whether it runs in the engine. Otherwise it is trusted code, which can do whatever the node can. */
   readonly isIsolated: boolean;
+  /** Whether isolated code may propose producers, which needs no approvals. Trusted code always may. */
+  readonly changesProducers?: true | undefined;
   /** Path of the module that is evaluated. */
   readonly entry: string;
   readonly modules: readonly PackedModule[];
@@ -71,6 +73,7 @@ const headSchema = z.strictObject({
   version: z.int().min(1).max(VERSION_MAX),
   entry: pathSchema,
 });
+const isolatedHeadSchema = headSchema.extend({ changesProducers: z.literal(true).optional() });
 const moduleSchema = z.tuple([pathSchema, z.record(z.string(), pathSchema)]);
 
 /** A source text as it is on every system: without a byte order mark, and with LF at the end of each line. */
@@ -79,13 +82,14 @@ export function plainText(text: string): string {
   return plain.endsWith("\n") ? plain : `${plain}\n`;
 }
 
-export function encodePacked({ name, version, isIsolated, entry, modules }: PackedContent): Result<Packed, string> {
+export function encodePacked(content: PackedContent): Result<Packed, string> {
+  const { name, version, isIsolated, changesProducers, entry, modules } = content;
   const marked = modules.find(({ text }) => `\n${text}`.includes(`\n${MARK}`));
   if (marked !== undefined) return err(`${marked.path} has a line that begins with "${MARK}"; change that line`);
   const sections = modules.map(
     ({ path, imports, text }) => `${MARK}file ${JSON.stringify(path)} ${JSON.stringify(imports)}\n${plainText(text)}`,
   );
-  const head = `${FIRST_LINE}${isIsolated ? ISOLATED_FORMAT : TRUSTED_FORMAT}${JSON.stringify({ name, version, entry })}\n`;
+  const head = `${FIRST_LINE}${isIsolated ? ISOLATED_FORMAT : TRUSTED_FORMAT}${JSON.stringify({ name, version, changesProducers, entry })}\n`;
   return decodePacked(Buffer.from(head + sections.join("")));
 }
 
@@ -108,7 +112,7 @@ export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
     });
     // A reader who has found a file must not have to look for a second file with the same path.
     if (new Set(modules.map(({ path }) => path)).size < modules.length) return err("it has two files with one path");
-    const content = headSchema.parse(JSON.parse(head.slice(TRUSTED_FORMAT.length)));
+    const content = (isIsolated ? isolatedHeadSchema : headSchema).parse(JSON.parse(head.slice(TRUSTED_FORMAT.length)));
     return ok({ ...content, isIsolated, modules, code: sha256Hex(bytes), bytes });
   } catch {
     return err(`it is damaged: a line that begins with "${MARK}" cannot be read`);

@@ -162,11 +162,19 @@ function factsOf(file: string, { name, version, isIsolated, code, bytes }: Packe
   return { file, name, version, isolated: isIsolated, code, bytes: bytes.length };
 }
 
-function linesOf(file: string, { name, version, isIsolated, code, bytes }: Packed): [string, string][] {
+function linesOf(
+  file: string,
+  { name, version, isIsolated, changesProducers, code, bytes }: Packed,
+): [string, string][] {
   return [
     ["file", `${file}, ${Math.ceil(bytes.length / 1000)} kB`],
     ["application", `${name}, version ${version}`],
-    ["runs", isIsolated ? "isolated" : "as trusted code, with all rights of the node"],
+    [
+      "runs",
+      isIsolated
+        ? `isolated${changesProducers ? ", and may change the producers" : ""}`
+        : "as trusted code, with all rights of the node",
+    ],
     ["code", code],
   ];
 }

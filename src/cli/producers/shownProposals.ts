@@ -145,7 +145,10 @@ export function summaryText({ id, summary, approvedBy, missing }: ProposalSummar
 }
 
 function codeChangeText(change: CodeChange): string {
-  const kind = change.isolated ? "is isolated: it reaches only the chain's state" : `is ${TRUSTED}`;
+  const reach = change.changesProducers
+    ? "the chain's state, and CAN REPLACE THE PRODUCERS without their approval"
+    : "only the chain's state";
+  const kind = change.isolated ? `is isolated: it reaches ${reach}` : `is ${TRUSTED}`;
   const lines = NAME_KINDS.flatMap((name): [string, string][] => {
     const { added = [], removed = [] } = change[name] ?? {};
     return [

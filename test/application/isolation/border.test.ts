@@ -5,6 +5,8 @@ import { BudgetedState } from "../../../chain/execution/executionBudget.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { StateReadError } from "../../../chain/state/tree/stateLeaves.ts";
 import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { trimmer } from "../../../src/node/reads/trimmer.ts";
+import { BATCH_STEPS_MAX } from "../../../consensus/replica/requests/workload.ts";
 import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
 
 /** It evaluates its input. */
@@ -106,6 +108,29 @@ it("A description with a name that no collection can have is dropped", () => {
 it("Code with another version than its first line is unfit", () => {
   const outline = JSON.stringify({ name: "odd", version: 2, screens: false });
   expect(fromScript(`globalThis.cairnGuest = () => '+${outline}'`).unfit).toContain("another name or version");
+});
+
+it("Only code whose first line says so can propose producers", async () => {
+  const proposing = (name: string) => packSource(sourceOfBodies([`return context[${name}](["cd".repeat(32)]).ok`]));
+  const [open, hidden] = [await proposing('"proposeProducers"'), await proposing('"propose" + "Producers"')];
+  expect([open.changesProducers, hidden.changesProducers]).toEqual([true, undefined]);
+  expect([open, hidden].map((each) => outcomeOf(isolatedApplication(each), { run: 0 }))).toEqual([
+    '{"ok":true,"result":false}',
+    "ENGINE_FAULT: the application may not call propose here",
+  ]);
+});
+
+it("The search for unknown fields in a batch ends after a limit of steps, until the next turn of the event loop", async () => {
+  const slow = hostile("() => { for (const text = 'a'.repeat(1e5); ; ) host.log(text); }");
+  const trim = trimmer(slow, () => 1);
+  const stepsOf = (count: number): number => {
+    const before = slow.usedSteps();
+    for (let i = 0; i < count; i++) trim(utf8("1"));
+    return slow.usedSteps() - before;
+  };
+  expect(stepsOf(500)).toBe(BATCH_STEPS_MAX);
+  await new Promise(setImmediate);
+  expect(stepsOf(1)).toBeGreaterThan(0);
 });
 
 it("A call prints at most 20 short lines, without control characters", async () => {

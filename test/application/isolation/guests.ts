@@ -49,7 +49,7 @@ globalThis.cairnGuest = (kind, input) => kind === "outline" ? ${outline} : kind 
 }
 
 export function fromScript(source: string, version = 1): Application {
-  return isolatedApplication(packed(contentOf(source, version)));
+  return isolatedApplication(packed({ ...contentOf(source, version), changesProducers: true }));
 }
 
 export function newState(): MemoryState & StateAccess {

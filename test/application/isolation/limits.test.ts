@@ -146,7 +146,7 @@ describe("the other calls of isolated code", () => {
   });
 
   it.each([
-    ["for (const text = 'a'.repeat(1e6); ; ) cairnHost.log(text);", "more than 1000000000 steps"],
+    ["for (const text = 'a'.repeat(1e6); ; ) cairnHost.log(text);", "more than 500000000 steps"],
     ['import "node:fs";', "main.ts imports node:fs, which isolated code does not have"],
     ['import "../../../../etc/passwd";', "which isolated code does not have"],
     ["\nthrow new RangeError('no');", "RangeError: no at <anonymous> (main.ts:2"],

@@ -189,8 +189,8 @@ describe("the limit of steps in a block", () => {
     ).toEqual([true, true, false]);
   });
 
-  it("The limit does not hold for code that stands in for the named code", () => {
-    expect(codesUnder("b".repeat(64))).toEqual(["ok", "ok", "ok", "ok"]);
+  it("The limit does not hold for code that stands in for other code", () => {
+    for (const named of ["b".repeat(64), undefined]) expect(codesUnder(named)).toEqual(["ok", "ok", "ok", "ok"]);
   });
 });
 

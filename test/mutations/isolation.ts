@@ -1,0 +1,82 @@
+/** Faults by which isolated code would outlast its limits, keep a variable or get past the border (docs/design/isolation.md). */
+import type { MutationSpec } from "./runner.ts";
+
+const FOLDER = "src/application/isolation";
+const BORDER = ["test/application/isolation/border.test.ts"];
+const EXECUTION = ["test/chain/execution/execution.test.ts"];
+const SUBMISSIONS = ["test/consensus/replica/requests/submissions.test.ts"];
+
+export const ISOLATION: readonly MutationSpec[] = [
+  {
+    tag: "U6",
+    name: "a block has no limit of steps",
+    file: "chain/execution/execution.ts",
+    find: "this.#steps >= this.#stepsMax",
+    replace: "false",
+    tests: EXECUTION,
+  },
+  {
+    tag: "U6",
+    name: "isolated code may migrate in every block",
+    file: "chain/execution/execution.ts",
+    find: "this.#place.height === 1",
+    replace: "true",
+    tests: EXECUTION,
+  },
+  {
+    tag: "isolation",
+    name: "a variable outlives its transaction",
+    file: `${FOLDER}/machine.ts`,
+    find: "    engine.reset();\n",
+    replace: "",
+    tests: ["test/application/isolation/limits.test.ts"],
+  },
+  {
+    tag: "isolation",
+    name: "isolated code stores any key",
+    file: `${FOLDER}/border.ts`,
+    find: "put(storedKeyFrom(first)",
+    replace: "put(keyFrom(first)",
+    tests: BORDER,
+  },
+  {
+    tag: "isolation",
+    name: "isolated code stores any value",
+    file: `${FOLDER}/border.ts`,
+    find: "  jsonFrom(text);\n",
+    replace: "",
+    tests: BORDER,
+  },
+  {
+    tag: "isolation",
+    name: "isolated code gives any receipt",
+    file: `${FOLDER}/isolatedApplication.ts`,
+    find: "      requireReceipt(receipt);\n",
+    replace: "",
+    tests: BORDER,
+  },
+  {
+    tag: "isolation",
+    name: "isolated code proposes producers without saying so",
+    file: `${FOLDER}/isolatedApplication.ts`,
+    find: "= this.#isolated.changesProducers",
+    replace: "= true",
+    tests: BORDER,
+  },
+  {
+    tag: "isolation",
+    name: "a node takes more transactions than isolated code can execute",
+    file: "consensus/replica/requests/submissions.ts",
+    find: " || this.#workload.isFull",
+    replace: "",
+    tests: SUBMISSIONS,
+  },
+  {
+    tag: "isolation",
+    name: "a neighbour has a node check transactions without end",
+    file: "consensus/replica/requests/submissions.ts",
+    find: "this.#workload.isWasteful(neighbour)",
+    replace: "false",
+    tests: SUBMISSIONS,
+  },
+];
