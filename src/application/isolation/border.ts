@@ -11,6 +11,7 @@ import { VERSION_KEY, written } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
 import { isEncodedKey } from "../key.ts";
 import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
+import { MEMORY_BYTES } from "./meter.ts";
 import { engineFault, notDeterministic, tooMuchMemory } from "./stops.ts";
 
 /** Most entries of one call of `range`. */
@@ -130,7 +131,10 @@ function range(state: StateView, asked: unknown, charge: (steps: number) => void
   if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > RANGE_MAX)
     throw engineFault(`a range has 1 to ${RANGE_MAX} entries`);
   const rows = state.range(keyFrom(start), end === null ? undefined : keyFrom(end), limit, reverse === true);
-  charge(rows.reduce((steps, { key, value }) => steps + HOST_CALL_STEPS + key.length + value.length, 0));
+  const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+  charge(HOST_CALL_STEPS * rows.length + bytes);
+  // Trusted code may have stored values whose text V8 cannot hold.
+  if (bytes > MEMORY_BYTES) throw tooMuchMemory();
   return JSON.stringify(rows.flatMap(({ key, value }) => [key, fromUtf8(value) ?? ""]));
 }
 

@@ -6,12 +6,13 @@ import { jsonFrom } from "./border.ts";
 import { engineFault } from "./stops.ts";
 
 /** Length to which codes, messages and stacks are cut. */
-const TEXT_MAX = 10_000;
+const TEXT_MAX = 2_000;
 /** Most operations, queries or collections of an application, and most bytes of their description. */
 const NAMES_MAX = 1_000;
 const DESCRIPTION_MAX = 1024 * 1024;
 
-const text = z.string().transform((whole) => whole.slice(0, TEXT_MAX));
+/** The text is copied, because a slice would keep the whole answer in memory. */
+const text = z.string().transform((whole) => Buffer.from(whole.slice(0, TEXT_MAX)).toString());
 const name = z.string().regex(/^[A-Za-z]\w{0,63}$/);
 const refusal = z.object({
   ok: z.literal(false),

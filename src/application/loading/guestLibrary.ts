@@ -42,8 +42,8 @@ const PARTS: readonly Part[] = [
   builtIn("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
   builtIn("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
   builtIn("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),
-  builtIn("buffer", "buffer", /\bBuffer\s*[.)]|["'](?:node:)?buffer["']/),
-  builtIn("url", "url", /\bnew URL\b|\bURL\.\w+\(|\bURLSearchParams\b|["']node:url["']|(?:from |require\()["']url["']/),
+  builtIn("buffer", "buffer", /\bBuffer\b|["'](?:node:)?buffer["']/),
+  builtIn("url", "url", /\bURL(?:SearchParams)?\b|["'](?:node:)?url["']/),
   { name: "module", path: "guest/builtIns/module", usedBy: /["'](?:node:)?module["']/ },
   { name: "cairn-ledger/application", path: "index" },
   { name: "cairn-ledger/accounts/v1", path: "../accounts/v1/index", usedBy: /["']cairn-ledger\/accounts\/v1["']/ },
@@ -77,7 +77,7 @@ function asJavaScript(module: PackedModule): PackedModule {
   // In a literal, that key would set the prototype.
   return {
     ...module,
-    text: `export default ${text.includes("__proto__") ? `JSON.parse(${JSON.stringify(text)})` : text}`,
+    text: `export default ${/__proto__|\\u00[5-7]/.test(text) ? `JSON.parse(${JSON.stringify(text)})` : text}`,
   };
 }
 

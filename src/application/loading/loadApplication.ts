@@ -9,6 +9,7 @@ import { toHex } from "../../../base/bytes.ts";
 import { sha256 } from "../../../base/hash.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { isolatedApplication } from "../isolation/isolatedApplication.ts";
+import { printerFor } from "../isolation/printer.ts";
 import { APPLICATION_NAMES, applicationByName } from "./applicationByName.ts";
 import { messageOf } from "../../system/systemError.ts";
 import { withoutTypes } from "../../system/typeScript.ts";
@@ -99,7 +100,7 @@ export function loadPacked(packed: Packed): Result<Application, string> {
 
 function loadIsolated(packed: Packed): Result<Application, string> {
   try {
-    return ok(isolatedApplication(packed, { print: (line) => console.log(`${packed.name}: ${line}`) }));
+    return ok(isolatedApplication(packed, { print: printerFor(packed.name) }));
   } catch (error) {
     return err(`application code ${packed.code}: ${messageOf(error)}`);
   }

@@ -5,6 +5,7 @@ import { BudgetedState } from "../../../chain/execution/executionBudget.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { StateReadError } from "../../../chain/state/tree/stateLeaves.ts";
 import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { LINES_A_MINUTE, printerFor } from "../../../src/application/isolation/printer.ts";
 import { trimmer } from "../../../src/node/reads/trimmer.ts";
 import { BATCH_STEPS_MAX } from "../../../consensus/replica/requests/workload.ts";
 import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
@@ -140,4 +141,24 @@ it("A call prints at most 20 short lines, without control characters", async () 
     run: 0,
   });
   expect(lines).toEqual(['a {"b":"1n"}', ...Array<string>(19).fill(`\ufffd[2J${"x".repeat(996)}`)]);
+});
+
+it("A node prints a limited number of lines a minute", () => {
+  const lines: string[] = [];
+  let now = 0;
+  const print = printerFor(
+    "odd",
+    (line) => lines.push(line),
+    () => now,
+  );
+  for (let i = 0; i < 2 * LINES_A_MINUTE; i++) print("a");
+  now = 60_000;
+  print("b");
+  expect(lines.slice(LINES_A_MINUTE - 1)).toEqual(["odd: a", expect.stringContaining("prints too much"), "odd: b"]);
+});
+
+it("A range whose values exceed the engine's memory fails the call, and not the node", () => {
+  const large = { get: () => undefined, range: () => [{ key: "a", value: new Uint8Array(95e6) }] };
+  const reading = utf8(JSON.stringify(`host.range('["",null,1]')`));
+  expect(evaluating.check(reading, large, 1)).toMatchObject({ error: { code: "TOO_MUCH_MEMORY" } });
 });
