@@ -3,8 +3,8 @@
  * itself, so work in built-in functions and packages counts, too. Results depend on all of these values.
  */
 
-/** SHA-256 of the engine: `quickjs.wasm` of the package quickjs-wasi 3.7.1, as `src/application/isolation/meter.ts` rewrites it. */
-export const ENGINE_HASH = "69bb0449e10c112dcbe562f03ad080d921ff9abea7d347ba2d3c1c0213bf6424";
+/** SHA-256 of the engine: `quickjs.wasm` of the package quickjs-wasi 3.7.1, as `src/application/isolation/engine.ts` rewrites it. */
+export const ENGINE_HASH = "089a8e0ebbad70ce6438e79ca53f3438a9165b48e8032f907047d4d7e53b6613";
 
 /** Steps of a transaction, a query, a check, or a migration from one `yield` to the next. */
 export const CALL_STEPS_MAX = 100_000_000;

@@ -110,7 +110,6 @@ export function serve(application: unknown): void {
   if (!(application instanceof DefinedApplication) || !application.isAllDefined)
     throw new TypeError("every version of isolated code is made by application() of cairn-ledger/application");
   const calls = callsOf(application as Defined);
-  Math.random = () => host.refuse("Math.random()");
   Date.now = () => host.refuse("Date.now()");
   defineGlobals({
     cairnGuest: (kind: string, input: string, facts: string): string => {

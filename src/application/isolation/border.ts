@@ -18,6 +18,8 @@ import { engineFault, notDeterministic, tooMuchMemory } from "./stops.ts";
 const RANGE_MAX = 100;
 /** Steps for a hash, besides one for each byte. */
 const HASH_STEPS = 5_000;
+/** Steps for a proposal of producers, which hashes up to two sets of them. */
+const PROPOSAL_STEPS = 100_000;
 const KEY_MAX_BYTES = 4_096;
 const VALUE_MAX_BYTES = 1024 * 1024;
 /** Most bytes that a migration writes. They stay in memory until its block is irreversible. */
@@ -83,6 +85,7 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
         if (first === "time" || first === "now") return String(need("query", name)[first]);
         return producersText(need("producers", name));
       case "propose":
+        charge(PROPOSAL_STEPS);
         return JSON.stringify(need("proposeProducers", name)(keysFrom(jsonFrom(first))));
       case "hash":
         charge(HASH_STEPS + first.length + second.length);

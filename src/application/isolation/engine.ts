@@ -4,6 +4,7 @@ import { createRequire } from "node:module";
 import { sha256Hex } from "../../../base/hash.ts";
 import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
 import { meter, type MeterExports } from "./meter.ts";
+import { patched } from "./patches.ts";
 import { type Global, type Memory, Module } from "./webAssembly.ts";
 
 /** Address in the engine's memory. A value of JavaScript is known by the address of its handle. */
@@ -42,7 +43,7 @@ export interface EngineExports extends MeterExports {
 }
 
 export function engineBinary(): Uint8Array {
-  return meter(readFileSync(createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm")));
+  return meter(patched(readFileSync(createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm"))));
 }
 
 let compiled: object | undefined;

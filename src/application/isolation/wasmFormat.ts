@@ -51,6 +51,7 @@ export const OP = {
   add: 0x6a,
   subtract: 0x6b,
   and: 0x71,
+  xor: 0x73,
   shiftLeft: 0x74,
   shiftRight: 0x76,
   f32Ceil: 0x8d,

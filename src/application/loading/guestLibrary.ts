@@ -38,7 +38,7 @@ const builtIn = (name: string, file: string, usedBy?: RegExp): Part => ({
 const SERVE = "cairn-ledger/serve";
 const PARTS: readonly Part[] = [
   builtIn("cairn-ledger/console", "console"),
-  builtIn("cairn-ledger/date", "date"),
+  builtIn("cairn-ledger/corrections", "corrections"),
   builtIn("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
   builtIn("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
   builtIn("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),

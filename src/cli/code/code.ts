@@ -79,6 +79,11 @@ async function pack(module: string | undefined, isIsolated: boolean): Promise<Pa
       "Do without it, or pack the application with --trusted: each operator then has to consent to its code";
     throw new CliError(EXIT.usage, `${loaded.unfit}\n${remedy}`);
   }
+  if (isIsolated && loaded.describe?.().collections === undefined)
+    printError(
+      "warning: nodes cannot describe this application, so they list none of its collections, and run it slowly. " +
+        "A schema is too large, or has a default that reads the clock or never returns",
+    );
   return made;
 }
 

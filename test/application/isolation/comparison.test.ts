@@ -48,6 +48,7 @@ it("The built-ins that come from Node.js give its results", async () => {
       "['1g', 'a1+1', 'A1b'].map((hex) => [...Buffer.from(hex, 'hex')])",
       "[Buffer.from('a').equals(Uint8Array.of(97)), Buffer.from('ba').includes(Uint8Array.of(97)), Buffer.alloc(8).writeBigUint64LE(1n)]",
       "((date) => [String(date.setDate(NaN)), String(+date), date.setFullYear(2020), date.setUTCHours(1, 2)])(new Date(0))",
+      "[-5n, 5n, -(2n ** 70n)].flatMap((big) => [-100.5, -0.5, -1e15, 0.5, 1e15].map((number) => big < number))",
       "[...new TextEncoder().encode('ä\\ud800🧀')]",
       "new TextEncoder().encodeInto('aä🧀', new Uint8Array(5))",
       "new TextDecoder().decode(Uint8Array.of(0xef, 0xbb, 0xbf, 0x61, 0xe2, 0x82, 0x62, 0xff, 0xed, 0xa0, 0x80))",

@@ -29,7 +29,7 @@ const STOPPED: readonly (readonly [body: string, code: string])[] = [
   ["try { return Date.now(); } catch {}", "NOT_DETERMINISTIC"],
   ["try { return +new Date(); } catch {}", "NOT_DETERMINISTIC"],
   ["try { return performance.now(); } catch {}", "NOT_DETERMINISTIC"],
-  ["try { return Math.random(); } catch {}", "NOT_DETERMINISTIC"],
+  ["try { return random(); } catch {}", "NOT_DETERMINISTIC"],
 ];
 const ENDING: readonly (readonly [body: string, result: unknown])[] = [
   ["return ++calls", 1],
@@ -47,7 +47,7 @@ const ENDING: readonly (readonly [body: string, result: unknown])[] = [
   ],
 ];
 const BODIES = [...[...STOPPED, ...ENDING].map(([body]) => body), "const nothing: any = null; return nothing.x"];
-const packed = await packSource(sourceOfBodies(BODIES));
+const packed = await packSource(`const { random } = Math; ${sourceOfBodies(BODIES)}`);
 const application = isolatedApplication(packed, { tracesStops: true });
 
 function twice(body: string): string {
