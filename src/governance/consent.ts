@@ -4,7 +4,7 @@ import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
 import { isPackedFile, type Packed, packedAs, readPacked } from "../application/loading/packedFile.ts";
-import { codeFile, findCode, moveCode, readCode, writeCode } from "../directory/codeFiles.ts";
+import { codeFile, findCode, listedIn, moveCode, readCode, writeCode, writeList } from "../directory/codeFiles.ts";
 import { isLive } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure, orFail } from "../system/failure.ts";
 import { whyNotWritten } from "../system/systemError.ts";
@@ -71,7 +71,7 @@ export async function withConsent<T extends object>(
   const isNew = first !== undefined && !packed.isIsolated;
   await confirm(isNew ? { dirs: added, file: application ?? codeFile(first, "received", code) } : undefined);
   try {
-    for (const dir of added) installCode(dir, packed);
+    for (const dir of dirs) installCode(dir, packed);
     return { codeChange: isolated ?? shown(), ...(await check()) };
   } catch (error) {
     for (const dir of added) takeConsentBack(dir, code);
@@ -135,6 +135,14 @@ export function installCode(dir: string, packed: Packed): void {
   if (packed.name !== name)
     throw new Failure("invalid", `the file has the application ${packed.name}, and the chain of ${dir} has ${name}`);
   try {
+    // The end of an earlier proposal of this file must not end the new consent.
+    const proposed = listedIn(dir, "proposed") ?? [];
+    if (proposed.includes(packed.code))
+      writeList(
+        dir,
+        "proposed",
+        proposed.filter((code) => code !== packed.code),
+      );
     writeCode(dir, "installed", packed);
   } catch (error) {
     throw new Failure("unavailable", whyNotWritten(codeFile(dir, "installed", packed.code), error));

@@ -82,10 +82,7 @@ export class NodeCode implements CodeStore {
     this.#genesis = genesis;
     this.#installed = installed;
     this.#host = host;
-    for (const code of codesIn(options.dir, "received")) {
-      const file = this.file(code);
-      if (file !== undefined) this.#received.set(code, kindOf(file));
-    }
+    this.#readReceived();
   }
 
   /** Lets the chain choose among the installed files. To be called when the host has producer sets. */
@@ -139,12 +136,21 @@ export class NodeCode implements CodeStore {
   /** Looks for files that the operator has installed, and sorts all files by what the chain and the proposals say of them. */
   refresh(): void {
     try {
+      this.#readReceived();
       this.#keepNamed();
       this.#followProposals();
       this.#installed?.refresh();
       if (this.#noteNamed()) this.#installed?.refresh();
     } catch (error) {
       this.#options.log.write("warn", "application", `the installed code cannot be read: ${messageOf(error)}`);
+    }
+  }
+
+  /** Files also get there when their consent ends. */
+  #readReceived(): void {
+    for (const code of codesIn(this.#options.dir, "received")) {
+      const file = this.#received.has(code) ? undefined : this.file(code);
+      if (file !== undefined) this.#received.set(code, kindOf(file));
     }
   }
 

@@ -40,7 +40,6 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   const files = {
     trusted: packedToy(1),
     withdrawn: packedToy(2, 1),
-    expired: packedToy(2, 2),
     replaced: packedToy(2, 3),
     one: isolatedToy(1, 1),
     fixed: isolatedToy(1, 2),
@@ -58,16 +57,15 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   await reaches(c, await write(a));
 
   // The consent to trusted code ends with its proposal, also on a node whose operator has not ended that.
-  const consented = async (name: "withdrawn" | "expired" | "replaced", more = ""): Promise<string> => {
+  const consented = async (name: "withdrawn" | "replaced"): Promise<string> => {
     await cairn(`code install net/node2 files/${name}`);
-    const { out } = await cairn(`producers propose net/node0 --application files/${name} --json${more}`);
+    const { out } = await cairn(`producers propose net/node0 --application files/${name} --json`);
     expect(JSON.parse(out).codeChange).toEqual({ isolated: false });
     await until(() => listedIn(dirOf(2), "proposed")?.includes(files[name].code) === true);
     return JSON.parse(out).proposal;
   };
   await consented("replaced");
   await cairn(`producers withdraw ${await consented("withdrawn")} net/node0`);
-  await consented("expired", " --expires 8s");
   await until(() => installedIn("net/node2").length === 2);
   expect(installedIn("net/node2")).toEqual([files.trusted.code, files.replaced.code]);
 

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import type { Result } from "../../../base/result.ts";
 import { decodePacked, type Packed } from "../../../src/application/loading/packedFile.ts";
 import { wordsFor } from "../../../src/cli/producers/concernWords.ts";
-import { codeFile, codesIn, removeCode, writeCode } from "../../../src/directory/codeFiles.ts";
+import { codeFile, codesIn, removeCode, writeCode, writeList } from "../../../src/directory/codeFiles.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { installedCodeOf } from "../../../src/directory/findApplication.ts";
 import { codeConcerns } from "../../../src/governance/code.ts";
@@ -93,6 +93,16 @@ test("once the chain has named an installed file, a file that it has not named s
   const installed = installedCodeOf("toy", undefined, dir);
   expect(errorOf(installed.withCode(SECOND.code, 2))).toContain(`cairn code install ${dir} ${SECOND.code}`);
   expect(installed.newest()).toMatchObject({ value: { code: FIRST.code } });
+});
+
+test("the end of a proposal ends the consent to its file, but not a consent that was given afterwards", async () => {
+  const { dir, cairn } = await founded();
+  writeCode(dir, "installed", OTHER);
+  writeList(dir, "proposed", [OTHER.code, SECOND.code]);
+  expect(await cairn("code install a SECOND")).toMatchObject({ status: 0 });
+  await start(dir);
+  await vi.waitUntil(() => codesIn(dir, "received").length > 0, 60_000);
+  expect(codesIn(dir, "installed")).toEqual([FIRST.code, SECOND.code]);
 });
 
 test.for<[string, (text: string) => string | Buffer]>([
