@@ -23,7 +23,7 @@ export function applicationUnder(application: Application, sets: Sets, first: Fi
   return application.withCode?.(codeOf(sets, first), versionsOf(sets, first.versions).application) ?? ok(application);
 }
 
-/** What a program lacks to judge blocks. */
+/** A version or code without which a program cannot judge blocks. */
 export type Lack =
   | MissingVersion
   | {
@@ -34,7 +34,7 @@ export type Lack =
       readonly detail: string | undefined;
     };
 
-/** What a program lacks to judge the blocks under these sets; undefined if it can judge them. */
+/** The version or code that a program lacks for the blocks under these sets; undefined if it can judge them. */
 export function lackUnder(application: Application, sets: Sets, first: First): Lack | undefined {
   const found = applicationUnder(application, sets, first);
   if (!found.ok) return { code: "CODE_MISSING", hash: codeOf(sets, first), detail: found.error };
@@ -42,8 +42,8 @@ export function lackUnder(application: Application, sets: Sets, first: First): L
 }
 
 /**
- * What a node lacks to vote on the blocks under these sets, or to answer as of today: the code that the chain names, and no
- * later code in its place [U5].
+ * The code that a node lacks to vote on the blocks under these sets, or to answer as of today. That takes the code that the
+ * chain names, and no later code in its place [U5].
  */
 export function lackToVote(application: Application, sets: Sets, first: First): Lack | undefined {
   const found = applicationUnder(application, sets, first);

@@ -1,5 +1,5 @@
 /**
- * What an application does before the first transaction of a block, such as the migration to a new version, in steps.
+ * The work of an application before the first transaction of a block, such as the migration to a new version, in steps.
  *
  * It depends only on the state after the parent, and on the versions. So when the block is given up, the next one with the
  * same parent goes on where it stopped. Otherwise a migration that lasts longer than a view of BFT would never end: each

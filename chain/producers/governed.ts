@@ -1,4 +1,4 @@
-/** What the producers govern, as the chain has it: the settings in force, and the changes that a block has accepted. */
+/** The settings that producers govern: those in force, and the changes that a block has accepted. */
 import { toHex } from "../../base/bytes.ts";
 import { type ByteList, elementAt } from "../block/byteList.ts";
 import { decodeTransaction, transactionId } from "../block/transaction.ts";

@@ -6,6 +6,8 @@ import { fileURLToPath } from "node:url";
 import { beforeAll, expect, test } from "vitest";
 import { CairnClient, newSigner } from "../../src/client/index.ts";
 import { VERSION_DEPENDENT_CHARACTERS } from "../../src/application/loading/deterministic.ts";
+import { ORDERS } from "../../tools/bench/orders.ts";
+import { writeProject } from "../../tools/bench/project.ts";
 import { CAIRN, NetworkProcesses, type NodeProcess } from "../../tools/network/processes.ts";
 import { ALLOWED_RELEASES, fetchReleases } from "../fixtures/nodeReleases.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
@@ -88,6 +90,18 @@ test("isolated code has its pinned receipts and steps under each release of Node
   if (typeof fetched === "string") return skip(fetched);
   for (const folder of fetched) expectPinned(join(folder, "node"));
 });
+
+test("cairn pack writes the same isolated file under each release of Node.js", ({ skip }) => {
+  if (typeof fetched === "string") return skip(fetched);
+  const hashes = fetched.map((folder, index) => {
+    const cwd = join(root, `packed${index}`);
+    mkdirSync(cwd);
+    const args = [CAIRN, "pack", writeProject(cwd, ORDERS), "--json"];
+    const { stdout, stderr } = spawnSync(join(folder, "node"), args, { cwd, encoding: "utf8" });
+    return /"code": ?"(\w{64})"/.exec(stdout)?.[1] ?? `${folder}: ${stderr}`;
+  });
+  expect([...new Set(hashes)]).toEqual([expect.stringMatching(/^\w{64}$/)]);
+}, 300_000);
 
 const ALLOW_LIST = new URL("../../dist/src/application/loading/allowList.js", import.meta.url).href;
 

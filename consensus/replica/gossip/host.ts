@@ -1,4 +1,4 @@
-/** What every gossip protocol needs of the replica. */
+/** Services of the replica for every gossip protocol. */
 import type { PeerKey } from "../../../base/key.ts";
 import type { FaultClass } from "../peers/faults.ts";
 import type { GossipFrame } from "./messages.ts";

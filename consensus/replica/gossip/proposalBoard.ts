@@ -42,7 +42,7 @@ interface NamedKey {
   readonly name: string;
 }
 
-/** What became of a proposal that can no longer be approved. */
+/** The end of a proposal that can no longer be approved. */
 interface End {
   readonly state: "accepted" | "withdrawn" | "expired" | "replaced" | "refused";
   /** Why the proposal was replaced or refused. */

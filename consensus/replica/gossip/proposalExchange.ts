@@ -39,7 +39,7 @@ interface Neighbour {
 export class ProposalExchange {
   readonly #host: GossipHost;
   readonly #neighbours = new Map<PeerKey, Neighbour>();
-  /** What was last spread. */
+  /** The board and the position that were last spread. */
   #spread: { readonly board: Board; readonly position: string } | undefined;
 
   constructor(host: GossipHost) {

@@ -24,7 +24,7 @@ const FORGOTTEN_MS = 3_600_000;
 /** Most nodes that are remembered and are not producers. */
 export const OTHER_REPORTS_MAX = 256;
 
-/** What a node says of itself. The time is added when it signs. */
+/** A node's report on itself. The time is added when it signs. */
 export type OwnReport = Omit<NodeReport, "at">;
 
 export interface KnownReport {

@@ -18,7 +18,7 @@ const state: StateAccess = {
   put: host.put as never,
   delete: host.delete,
   range(start, end, limit, reverse = false) {
-    const found = parse(host.range(stringify([start, end, Math.ceil(limit), reverse]))) as string[];
+    const found = parse(host.range(stringify([start, end, Math.ceil(limit), Boolean(reverse)]))) as string[];
     const rows = [];
     for (let i = 0; i < found.length; i += 2)
       rows.push({ key: found[i] as string, value: asBytes(found[i + 1] as string) });
@@ -102,7 +102,7 @@ function errorText(error: unknown): string {
   if (!(error instanceof Error)) return stringify({ name: "", message: "", stack: "" });
   const { name, message, stack = "", code } = error as Error & { readonly code?: unknown };
   const texts = { name: String(name), message: String(message), stack: String(stack) };
-  return stringify({ ...texts, code: typeof code === "string" ? code : undefined });
+  return stringify({ ...texts, code: code === undefined ? undefined : String(code as string) });
 }
 
 /** Makes an application the one that the node calls. */

@@ -46,7 +46,7 @@ export function resultOf(answer: string): string {
   if (answer.startsWith("+")) return answer.slice(1);
   const { name, message, stack, code } = readAnswer("error", answer.slice(1));
   const isFailure = name === "TransactionFailed" && code !== undefined;
-  const error = isFailure ? new TransactionFailed(code, message) : Object.assign(new Error(message), { name });
+  const error = isFailure ? new TransactionFailed(code, message) : Object.assign(new Error(message), { name, code });
   error.stack = `${name}: ${message}\n${stack}`.trimEnd();
   throw error;
 }

@@ -30,7 +30,7 @@ export class Tape {
   /** Gives the recorded answers, and keeps no write. A question that was not recorded throws. */
   readonly replaying: StateAccess = {
     get: (key) => this.replay([key]),
-    range: (start, end, limit, reverse = false) => this.replay([start, end, Math.ceil(limit), reverse]),
+    range: (start, end, limit, reverse = false) => this.replay([start, end, Math.ceil(limit), Boolean(reverse)]),
     put: (key, value) => void this.#replayed.push(key, toBinaryString(value)),
     delete: (key) => void this.#replayed.push(key, ""),
   };

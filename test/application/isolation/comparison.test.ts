@@ -64,6 +64,7 @@ it("The built-ins that come from Node.js give its results", async () => {
       "[sha256('ä\\ud800'), sha256(Uint8Array.of(0, 255)), saltedHash('00'.repeat(16), 'a')]",
       "[new Date('2026-03-01T12:00:00+01:00').toISOString(), Date.UTC(2026, 1, 29), 'ǅİß'.toUpperCase().normalize('NFD')]",
       "[context.height, context.time, context.view, context.author, context.isSigned, context.producers]",
+      "[state.rows.set(1, 1), state.rows.set(2, 2), ...state.rows.keys({ reverse: 1 })]",
       "context.proposeProducers(['cd'.repeat(32)])",
     ].map((expression) => `return ${expression}`),
   );
@@ -73,6 +74,7 @@ it("The built-ins that come from Node.js give its results", async () => {
 it("Failures have the same receipts", async () => {
   const receipts = await expectSame([
     "fail('NO', 'because ä')",
+    "fail(404, 'a number')",
     "null.x",
     "throw 'text'",
     "throw new (class extends Error { name = 'Own' })()",
