@@ -40,7 +40,8 @@ export function isolatedToy(
   first = "",
 ): Packed {
   const answers = {
-    outline: { name: "toy", version, screens: false, migrates: false },
+    outline: { name: "toy", version, screens: false },
+    migrate: true,
     describe: {
       operations: Object.fromEntries(operations.map((name) => [name, {}])),
       queries: {},
