@@ -1,8 +1,9 @@
 /**
  * Stretches of keys without an entry that are expensive to cross, because deleted entries are still in the database or the
- * overlay. Without them, an application that takes the first entry of a long list again and again would cross all that
- * it has taken before, each time.
+ * overlay. Crossing them takes no steps, so without gaps an application that reads past the same deleted entries again and again
+ * could hold a node for minutes.
  */
+import { OrderedMap } from "./orderedMap.ts";
 
 /** There is no entry with `from <= key < to`. */
 interface Gap {
@@ -10,11 +11,9 @@ interface Gap {
   readonly to: string;
 }
 
-/** Most gaps that are known. Beyond it the oldest is forgotten. */
-const GAPS_MAX = 32;
-
 export class Gaps {
-  #gaps: Gap[] = [];
+  /** Gaps by their first keys. No two overlap or touch. */
+  #gaps: OrderedMap<Gap> | undefined;
 
   /** First key from `start` on that may have an entry. */
   after(start: string): string {
@@ -23,31 +22,39 @@ export class Gaps {
 
   /** The lowest `end` below which the same entries lie. */
   below(end: string): string {
-    return this.#gaps.find(({ from, to }) => from < end && end <= to)?.from ?? end;
+    const gap = this.#lastBelow(end);
+    return gap !== undefined && end <= gap.to ? gap.from : end;
   }
 
   /** There is no entry with `from <= key < to`. */
   add(from: string, to: string): void {
-    if (from >= to) return;
-    const isApart = (gap: Gap): boolean => gap.to < from || to < gap.from;
-    const joined = this.#gaps.filter((gap) => !isApart(gap));
-    const first = joined.reduce((least, gap) => (gap.from < least ? gap.from : least), from);
-    const last = joined.reduce((most, gap) => (gap.to > most ? gap.to : most), to);
-    this.#gaps = [...this.#gaps.filter(isApart), { from: first, to: last }].slice(-GAPS_MAX);
+    const gaps = (this.#gaps ??= new OrderedMap());
+    const joined = { from: this.below(from), to: this.after(to) };
+    for (const key of Array.from(gaps.keys(joined.from, joined.to, false))) gaps.delete(key);
+    gaps.set(joined.from, joined);
   }
 
   /** The key may have an entry again. */
   fill(key: string): void {
-    const gap = this.#gaps.length === 0 ? undefined : this.#around(key);
+    const gap = this.#around(key);
     if (gap === undefined) return;
-    const parts = [
+    this.#gaps?.delete(gap.from);
+    for (const part of [
       { from: gap.from, to: key },
       { from: `${key}\0`, to: gap.to },
-    ].filter(({ from, to }) => from < to);
-    this.#gaps = [...this.#gaps.filter((each) => each !== gap), ...parts].slice(-GAPS_MAX);
+    ])
+      if (part.from < part.to) this.#gaps?.set(part.from, part);
   }
 
   #around(key: string): Gap | undefined {
-    return this.#gaps.find(({ from, to }) => from <= key && key < to);
+    if (this.#gaps === undefined) return undefined;
+    const gap = this.#lastBelow(`${key}\0`);
+    return gap !== undefined && key < gap.to ? gap : undefined;
+  }
+
+  /** The last gap that begins below a key. */
+  #lastBelow(key: string): Gap | undefined {
+    const from = this.#gaps?.keys("", key, true).next().value;
+    return from === undefined ? undefined : this.#gaps?.get(from);
   }
 }

@@ -288,6 +288,7 @@ describe("state", () => {
     const looked = vi.fn();
     const undo = new (class extends Map<string, undefined> {
       override get = looked;
+      treeBefore = state.tree;
     })();
     expect(state.rangeBelow("key 2", undefined, 16, [undo])).toHaveLength(16);
     expect(rows.mock.results.flatMap(({ value }) => value as unknown[]).length).toBeLessThanOrEqual(16);
@@ -309,6 +310,35 @@ describe("state", () => {
     const read = rows.mock.results.reduce((sum, { value }) => sum + (value as unknown[]).length, 0);
     expect(read).toBeLessThan(40 * keys.length);
   });
+
+  it.each([
+    ["at the tip", false],
+    ["at the tip", true],
+    ["below the tip", false],
+    ["below the tip", true],
+  ])(
+    "Deleted entries between results are crossed once, in any number of places: %s, from the end: %s",
+    (at, reverse) => {
+      const base = new MemoryState();
+      const state = new State(base, 0);
+      const keys = Array.from({ length: 40_000 }, (_, n) => `key ${String(n).padStart(5, "0")}`);
+      const kept = keys.filter((_, n) => n % 400 === 200);
+      base.apply(keys.map((key) => ({ key, value: utf8("x") })));
+      state.beginBlock(1);
+      for (const [n, key] of keys.entries()) if (n % 400 !== 200) state.delete(key);
+      state.commitTransaction();
+      state.endBlock();
+      const read = () =>
+        at === "at the tip"
+          ? state.range("k", undefined, 200, reverse)
+          : state.rangeBelow("k", undefined, 200, [], reverse);
+      const expected = reverse ? kept.toReversed() : kept;
+      expect(read().map(({ key }) => key)).toEqual(expected);
+      const rows = vi.spyOn(base, "range");
+      expect(read().map(({ key }) => key)).toEqual(expected);
+      expect(rows.mock.results.flatMap(({ value }) => value as unknown[]).length).toBeLessThan(keys.length / 5);
+    },
+  );
 
   it("Rows that are read one after the other cost one read for many", () => {
     const base = new MemoryState();
