@@ -91,8 +91,9 @@ export class Reminders {
       const onward = producers.filter((key) => key !== source);
       this.#transport.forward({ source, payload, onward, ttl: HOPS_MAX }, "bulk");
       if (!isBatch) continue;
+      // The source may have lost them in a crash, and it relays no frame that bears its own name.
       for (const peer of this.#sync.connections().keys())
-        if (!producers.includes(peer) && peer !== source) this.#transport.toNeighbour(peer, "bulk", payload);
+        if (!producers.includes(peer) || peer === source) this.#transport.toNeighbour(peer, "bulk", payload);
     }
   }
 }

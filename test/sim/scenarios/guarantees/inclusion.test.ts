@@ -76,6 +76,21 @@ describe("inclusion under BFT", () => {
     expect(cluster.head(next).view).toBe(top.view + 1);
   });
 
+  it("A transaction commits although its only way to the producers leads back through the follower that lost it", () => {
+    const [near, far] = [1, 2];
+    const cluster = openBftCluster(1, { followers: 2, wired: (a, b) => Math.abs(a - b) === 1 });
+    cluster.commit(far);
+    cluster.block(near, 0);
+    const id = cluster.write(near, "lost");
+    cluster.until("the far follower has it", () => cluster.status(far).mempool.count === 1, INCLUSION_MS);
+    cluster.crash(near);
+    cluster.advance(3_000);
+    cluster.heal();
+    cluster.start(near);
+    expect(cluster.placeOf(id)).toBeUndefined();
+    cluster.until("the write commits", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+  });
+
   it.each([
     [200, 1_000, 250_000],
     [1, 200_000, 1_100_000],
