@@ -163,6 +163,22 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tests: ["test/sim/scenarios/engines/fairness.test.ts"],
   },
   {
+    tag: "fairness",
+    name: "a follower never reminds the neighbour that sent it a transaction",
+    file: "consensus/replica/requests/reminders.ts",
+    find: "!producers.includes(peer) || peer === source",
+    replace: "!producers.includes(peer) && peer !== source",
+    tests: ["test/sim/scenarios/guarantees/inclusion.test.ts"],
+  },
+  {
+    tag: "J3",
+    name: "a node that joins by a snapshot asks nobody to prove a chain",
+    file: "consensus/replica/catchUp/catchUp.ts",
+    find: "(this.#chains.isFresh || this.joining.isActive)",
+    replace: "this.#chains.isFresh",
+    tests: ["test/sim/scenarios/sync/joining.test.ts"],
+  },
+  {
     tag: "B13",
     name: "a leader keeps the certificate of its opener's parent to itself",
     file: "consensus/bft/bft.ts",

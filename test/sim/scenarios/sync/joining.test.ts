@@ -83,6 +83,36 @@ describe("a node that is far behind", () => {
     expect(joined()).toBe(1);
   });
 
+  it("It catches up although a late certificate commits one of its own blocks before it has chosen a chain", () => {
+    const cluster = Cluster.open(3, { followers: 1, snapshots: true, joinBlocks: 5 });
+    const { leader } = cluster;
+    cluster.commit(NEWCOMER);
+    cluster.advance(1_000);
+    const late = [];
+    for (const index of cluster.others(NEWCOMER))
+      cluster.intercept(index, (lane, parts, to) => {
+        if (to !== NEWCOMER || lane !== "urgent" || !cluster.node(NEWCOMER).isUp || late.isOver) return [parts];
+        late.push(() => cluster.node(index).say(to, lane, parts));
+        return [];
+      });
+    cluster.commit(leader);
+    cluster.advance(200);
+    const held = cluster.head(NEWCOMER).height;
+    cluster.crash(NEWCOMER);
+    late.isOver = true;
+    cluster.advance(EXPIRY_MS);
+    cluster.grow(leader, 60);
+    cluster.advance(5_000);
+    cluster.commit(leader);
+    cluster.advance(5_000);
+    cluster.start(NEWCOMER);
+    cluster.advance(1_000);
+    expect(cluster.height(NEWCOMER)).toBeLessThan(held);
+    for (const send of late) send();
+    cluster.until("its own block commits", () => cluster.height(NEWCOMER) === held, 500);
+    cluster.settle(15_000);
+  });
+
   it("It replays the chain when no node has a snapshot", { timeout: 60_000 }, () => {
     const { cluster, joined, caughtUp } = longChain({ snapshots: false });
     cluster.start(NEWCOMER);
