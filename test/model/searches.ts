@@ -34,6 +34,7 @@ export const FAST: readonly Plan[] = [
   plan("fork switches", 3, {}),
   plan("block by block", 2, { paced: true }),
   plan("reconnects and timers", 2, { connects: 2, ticks: 1 }),
+  plan("timers among three blocks, as far as it goes", 3, { connects: 2, ticks: 1, maxStates: 15_000 }),
   plan("hellos beyond the allowance", 2, { holds: 1, restMs: 4 * GRAFT_AFTER_MS + HELLO_EVERY_MS }),
 ];
 

@@ -370,7 +370,8 @@ export class Connection {
       (Math.sign(compareChains(current, theirs)) !== Math.sign(compareChains(mine, theirs)) &&
         !this.#hasPassed(theirs.head));
     if (stale) return this.#sendHello();
-    if (this.#phase === "initLow" && before?.head.id === theirs.head.id) {
+    // The phase may be outdated. If both sides answered with a new hello, no pair would ever match.
+    if (this.#phase === "initLow" && before?.head.id === theirs.head.id && compareChains(mine, theirs) < 0) {
       const interval = this.#locate(theirs);
       if (interval !== undefined) return this.#sendHello(this.#narrowed(interval));
     }
