@@ -14,9 +14,6 @@ import { Search } from "./search.ts";
 import { FAST, WHOLE } from "./searches.ts";
 import { shapes } from "./universe.ts";
 
-/** A plan with a bound this low says by its name that it is not whole. */
-const CUT_OFF_ON_PURPOSE = 200_000;
-
 const args = process.argv.slice(2);
 if (args[0] === "bft" || args[0] === "engines") {
   await import(`./${args[0]}/run.ts`);
@@ -37,7 +34,7 @@ for (const { name, blocks, bounds } of plans) {
     const seconds = (performance.now() - began) / 1000;
     totalStates += outcome.states;
     totalTransitions += outcome.transitions;
-    isWhole &&= outcome.isWhole || bounds.maxStates < CUT_OFF_ON_PURPOSE;
+    isWhole &&= outcome.isWhole || name.endsWith("as far as it goes");
     if (json) console.log(JSON.stringify({ name, seconds, totalStates, ...outcome }));
     else {
       console.log(

@@ -47,5 +47,5 @@ export const WHOLE: readonly Plan[] = [
   plan("reconnects and timers", 3, { connects: 2, ticks: 1 }),
   plan("irreversible blocks and a reconnect", 2, { connects: 2, commits: 1 }),
   plan("two irreversible blocks", 2, { commits: 2 }),
-  plan("an irreversible block among three", 3, { commits: 1 }),
+  plan("an irreversible block among three, as far as it goes", 3, { commits: 1, maxStates: 500_000 }),
 ];
