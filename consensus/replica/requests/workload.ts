@@ -22,6 +22,8 @@ export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
 const WASTED_STEPS_A_MS = 10_000;
 const WASTE_RESERVE_MS = 1_000;
 
+const SET_ASIDE: ReadonlySet<PoolEntry["state"]> = new Set(["refused", "doomed", "leftOut"]);
+
 export class Workload {
   readonly #core: Pick<Core, "start" | "mempool" | "now">;
   readonly #waiting = new Set<PoolEntry>();
@@ -59,10 +61,11 @@ export class Workload {
     if (steps > 0) this.#averageSteps = (AVERAGED * this.#averageSteps + steps) / (AVERAGED + count);
   }
 
-  /** Forgets the transactions that have left the mempool, and the neighbours that have paid. */
+  /** Forgets the transactions that have left the mempool or only wait for their expiry, and the neighbours that have paid. */
   tidy(): void {
     const { mempool } = this.#core;
-    for (const entry of this.#waiting) if (mempool.get(entry.id) !== entry) this.#waiting.delete(entry);
+    for (const entry of this.#waiting)
+      if (mempool.get(entry.id) !== entry || SET_ASIDE.has(entry.state)) this.#waiting.delete(entry);
     for (const [peer, at] of this.#paidAt) if (at <= this.#core.now()) this.#paidAt.delete(peer);
   }
 

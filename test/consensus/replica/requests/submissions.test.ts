@@ -690,6 +690,17 @@ describe("Transactions of an isolated application", () => {
     expect(accepted(submissions.submit(transactions.slice(1_000)))).toBe(5);
   });
 
+  it("Transactions that the application has come to refuse leave room for others", () => {
+    const { submissions, mempool, core } = meteredNode();
+    submissions.submit(costing(1, 1_000));
+    const { application } = core.start;
+    const { screen } = application;
+    application.screen = () => ({ ok: false, error: { code: "SOLD", message: "" } });
+    while (mempool.pendingCount > 0) submissions.forward();
+    application.screen = screen;
+    expect(accepted(submissions.submit(costing(1, 1_000, 1_000)))).toBe(1_000);
+  });
+
   it("Fewer transactions may wait after a block of expensive ones", () => {
     const { submissions } = meteredNode();
     const block = { transactions: encodeList([]), transactionIds: new Uint8Array(0) };
