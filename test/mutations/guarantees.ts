@@ -171,6 +171,22 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tests: ["test/sim/scenarios/guarantees/inclusion.test.ts"],
   },
   {
+    tag: "J1",
+    name: "the certificates of a proof need not ascend",
+    file: "consensus/sync/missingProof.ts",
+    find: "height <= (certificates.at(-1)?.height ?? -1)",
+    replace: "height < 0",
+    tests: ["test/sim/scenarios/sync/falseNeighbours.test.ts"],
+  },
+  {
+    tag: "J2",
+    name: "a snapshot that never comes keeps a node from fetching blocks",
+    file: "consensus/replica/catchUp/catchUp.ts",
+    find: " && !this.joining.isStuck))",
+    replace: "))",
+    tests: ["test/sim/scenarios/sync/falseNeighbours.test.ts"],
+  },
+  {
     tag: "J3",
     name: "a node that joins by a snapshot asks nobody to prove a chain",
     file: "consensus/replica/catchUp/catchUp.ts",
