@@ -21,7 +21,7 @@ export type CodeChange = {
 };
 
 /**
- * Compares proposed code with the code in force in a directory. Throws a Failure for isolated code that cannot be loaded.
+ * Compares proposed code with the code in force in a directory. Throws a Failure for isolated code that cannot work there.
  * @param proposed is evaluated, so trusted code must have the operator's consent
  */
 export function codeChangeOf(dir: string, proposed: Packed, difference: ProducerDifference | undefined): CodeChange {
@@ -33,11 +33,22 @@ export function codeChangeOf(dir: string, proposed: Packed, difference: Producer
   const after = loaded.ok ? loaded.value.describe?.(version) : undefined;
   const before = after && difference && describedBefore(dir, proposed, difference);
   if (after === undefined || before === undefined) return { isolated, changesProducers };
+  if (isolated && (difference?.application?.from ?? version) === version) requireFilled(before, after);
   const changes = NAME_KINDS.map((kind) => {
     const [old, next] = [namesIn(before, kind), namesIn(after, kind)];
     return [kind, { added: [...next.difference(old)], removed: [...old.difference(next)] }] as const;
   });
   return { isolated, changesProducers, ...Object.fromEntries(changes) };
+}
+
+/** Without a new version there is no migration, so a new index would lack the stored entries. */
+function requireFilled(before: ApplicationDescription, after: ApplicationDescription): void {
+  const unfilled = (after.indexes ?? []).filter(
+    (name) => before.indexes?.includes(name) === false && before.collections?.includes(name.split(".")[0] ?? ""),
+  );
+  if (unfilled.length === 0) return;
+  const names = printable(unfilled.join(", "));
+  throw new Failure("refused", `${names} would lack the stored entries. Add indexes and counted() with nextVersion`);
 }
 
 /** Only code that the directory's node may run is evaluated. */

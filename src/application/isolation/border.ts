@@ -77,7 +77,7 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
         return undefined;
       case "delete":
         writes(first.length);
-        need("write", name).delete(keyFrom(first));
+        need("write", name).delete(storedKeyFrom(first));
         return undefined;
       case "range":
         return range(need("read", name), jsonFrom(first), charge);

@@ -30,6 +30,7 @@ const ANSWERS = {
     queries: z.record(name, z.looseObject({})).refine((all) => Object.keys(all).length <= NAMES_MAX),
     collections: z.array(name).max(NAMES_MAX),
     keyNames: z.record(name, z.array(text).max(NAMES_MAX)),
+    indexes: z.array(text).max(NAMES_MAX).default([]),
   }),
 };
 

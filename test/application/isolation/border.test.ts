@@ -27,6 +27,7 @@ it.each([
   ...["'a'", "'rows\\0'", "'rows\\0\\xff\\x02\\0\\xff'", "'rows\\0\\x02no end'", "'rows\\0\\x02\\xfe\\0'"].map(
     (key) => [`host.put(${key}, '1')`, "no collection has such a key"],
   ),
+  ["host.delete('rows\\0\\x02no end')", "no collection has such a key"],
   ["host.get({ toString: () => host.get('a') })", "something else than text"],
   ["host.range('[\"\",null,1e9]')", "1 to 100 entries"],
   ["host.range('[\"\",null,1.5]')", "1 to 100 entries"],

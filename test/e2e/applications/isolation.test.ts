@@ -1,10 +1,12 @@
 /** Isolated applications as users make them: with packages, in tests, and on BFT producers. */
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
+import { decodePacked } from "../../../src/application/loading/packedFile.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
+import { codeChangeOf } from "../../../src/governance/codeChange.ts";
 import { orderOf, ORDERS } from "../../../tools/bench/orders.ts";
 import { PACKAGE, signOperations, writeProject } from "../../../tools/bench/project.ts";
 import { LoadClient } from "../../../tools/network/load.ts";
@@ -133,3 +135,18 @@ test("Four BFT producers refuse the orders that they cannot execute, and commit 
     await network.endAll("SIGKILL");
   }
 }, 300_000);
+
+test("a fix that adds an index or a count is refused, because no migration would fill them", async () => {
+  const source = (kept: string) => `import { application, collection } from "cairn-ledger/application";
+export default application("rows", { rows: collection<string>()${kept} });`;
+  const node = project("indexes", source(""), { "fix.ts": source('.index("who", (row) => row).counted()') });
+  const [dir, module] = [join(root, "indexes"), "./application.ts"];
+  await node(CAIRN, "pack", module, "--out", "first.cairn");
+  await node(CAIRN, "pack", "./fix.ts", "--out", "fix.cairn");
+  await node(CAIRN, "init", "node", "--application", "first.cairn");
+  const [first, fix] = ["first", "fix"].map((name) => decodePacked(readFileSync(join(dir, `${name}.cairn`))).value);
+  expect(() => codeChangeOf(join(dir, "node"), fix, { code: { from: first.code, to: fix.code } })).toThrow(
+    "rows.who, rows.count() would lack the stored entries",
+  );
+  expect(codeChangeOf(join(dir, "node"), first, { code: { from: first.code, to: first.code } }).isolated).toBe(true);
+}, 120_000);
