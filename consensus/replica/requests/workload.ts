@@ -18,6 +18,8 @@ const FIRST_AVERAGE = 100_000;
 const AVERAGED = 256;
 /** Steps of checks after which the rest of a batch is left, so that votes get their turn. */
 export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
+/** Steps of checks after which a forwarded batch ends. If the leader left a part, the next batch would overtake it. */
+export const FORWARD_STEPS_MAX = BATCH_STEPS_MAX / 10;
 /** Steps a millisecond that a neighbour may waste on refused transactions, about a twentieth of a core, and its reserve in ms. */
 const WASTED_STEPS_A_MS = 10_000;
 const WASTE_RESERVE_MS = 1_000;
@@ -27,6 +29,7 @@ const SET_ASIDE: ReadonlySet<PoolEntry["state"]> = new Set(["refused", "doomed",
 export class Workload {
   readonly #core: Pick<Core, "start" | "mempool" | "now">;
   readonly #waiting = new Set<PoolEntry>();
+  readonly #checkSteps = new WeakMap<PoolEntry, number>();
   #averageSteps = FIRST_AVERAGE;
   /** Time at which each neighbour has paid for the steps that it wasted, ms. */
   readonly #paidAt = new Map<PeerKey, number>();
@@ -52,8 +55,15 @@ export class Workload {
     return size >= WAITING_MIN && size * this.#averageSteps >= WAITING_STEPS_MAX;
   }
 
-  submitted(entry: PoolEntry): void {
-    if (this.#core.start.application.usedSteps !== undefined) this.#waiting.add(entry);
+  submitted(entry: PoolEntry, checkSteps: number): void {
+    if (this.#core.start.application.usedSteps === undefined) return;
+    this.#waiting.add(entry);
+    this.#checkSteps.set(entry, checkSteps);
+  }
+
+  /** Steps that the check of a submitted transaction has taken. */
+  checkStepsOf(entry: PoolEntry): number {
+    return this.#checkSteps.get(entry) ?? 0;
   }
 
   executed({ block, execution }: Pick<BlockNode, "block" | "execution">): void {

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { toHex } from "../../../../base/bytes.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import type { BlockNode } from "../../../../chain/forkDatabase.ts";
 import { decodeFailure } from "../../../../chain/execution/failure.ts";
@@ -723,6 +724,17 @@ describe("Transactions of an isolated application", () => {
     expect(accepted(submissions.submit(costing(BATCH_STEPS_MAX / 2, 10)))).toBe(2);
     submissions.receiveForward(OTHER, encodeList(costing(BATCH_STEPS_MAX / 2, 10, 100)));
     expect(mempool.count).toBe(4);
+  });
+
+  it("The leader takes all that a node forwards at once, in order, however many steps the checks take together", () => {
+    const [node, leader] = [meteredNode(), meteredNode()];
+    const transactions = costing(BATCH_STEPS_MAX / 20, 40);
+    for (const each of transactions) node.submissions.submit([each]);
+    node.submissions.forward();
+    const byId = new Map(transactions.map((each) => [toHex(transactionId(each)), each]));
+    for (const frame of node.forwarded())
+      leader.submissions.receiveForward(OTHER, encodeList(frame.map((id) => byId.get(id))));
+    expect(transactions.map(() => leader.mempool.take()?.id)).toEqual([...byId.keys()]);
   });
 
   it("A neighbour whose refused transactions took many steps is ignored for a while, and others are not", () => {
