@@ -6,8 +6,9 @@ import { decodeBlock } from "../../../chain/block/block.ts";
 import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { loadPacked } from "../../application/loading/loadApplication.ts";
+import type { Packed } from "../../application/loading/packedFile.ts";
 import type { ChosenApplication } from "../../directory/chosenApplication.ts";
-import { fetchableCode, findCode } from "../../directory/codeFiles.ts";
+import { fetchableCode, findCode, writeCode } from "../../directory/codeFiles.ts";
 import { findBeside } from "../../directory/shelves.ts";
 import { nodeSource, type Source } from "../../inspect/source/source.ts";
 import { bringCode } from "./logCode.ts";
@@ -17,6 +18,7 @@ import { generateNodeKey } from "../../directory/keys.ts";
 import { inChunks } from "../../inspect/exportChain.ts";
 import { type AnyCheck, beginCheck, installSnapshot } from "../../snapshot/installSnapshot.ts";
 import { ProvenCheck } from "../../snapshot/snapshotCheck.ts";
+import { laterCodeIn } from "../../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from "../../snapshot/snapshotFile.ts";
 import { bestSnapshot, completeSnapshot } from "../../snapshot/takeSnapshot.ts";
 import { replayJournalIfPossible } from "../../storage/chain/journalReplay.ts";
@@ -139,7 +141,7 @@ async function write(
     const isSystemError = error instanceof Error && "syscall" in error;
     throw isSystemError ? new CliError(EXIT.unreachable, whyNotWritten(out, error)) : error;
   });
-  await bringCode({ code, genesis: async () => genesisIn(first.value) }, [], out);
+  await bringCode({ code, genesis: async () => genesisIn(first.value) }, laterCodeIn(first.value), out);
   const signed = first.value.kind === "offer";
   const made = { file: out, bytes: written, signed, ...placeOf(newest) };
   if (made.height < known) {
@@ -184,7 +186,7 @@ export async function snapshotRestoreCommand(from: string, dir: string, flags: R
     const settingsWith = (chosen: ChosenApplication | undefined) =>
       settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosen);
     const plain = settingsWith(undefined);
-    const { records, firstCode, applicationOf } = await openSnapshot(from, flags);
+    const { records, firstCode, laterCode, applicationOf } = await openSnapshot(from, flags);
     const settings = firstCode === undefined ? settingsWith(chosenApplication(flags.application)) : plain;
     const installed = await withProgress((show) =>
       installSnapshot(dir, records, {
@@ -201,6 +203,7 @@ export async function snapshotRestoreCommand(from: string, dir: string, flags: R
       throw systemCode(error) === undefined ? error : toStorageError(error, dir, "derived");
     });
     const check = orThrow(installed);
+    for (const packed of await laterCode()) writeCode(dir, "received", packed);
     if (!(check instanceof ProvenCheck)) {
       printError(
         `keep ${from}: nobody has signed it, so it is the only source from which this node's state.db can be ` +
@@ -237,26 +240,36 @@ function refuseOtherChain({ chainId }: GenesisFile, { genesis: file }: VerifyFla
     throw new SnapshotError(`it belongs to chain ${chainId}, but ${file} is the genesis of ${trusted}`);
 }
 
-/** Opens a snapshot, and finds the code of its genesis: isolated code comes from the node, or from beside the files. */
+/** Opens a snapshot, and finds its code: isolated code comes from the node, or from beside the files. */
 async function openSnapshot(from: string, flags: VerifyFlags) {
   const rest = await recordsOf(from, flags);
   const first = await rest.next();
   const genesis = first.done === true ? undefined : parseGenesis(genesisIn(first.value));
   const code = genesis?.ok === true && flags.application === undefined ? fetchableCode(genesis.value) : undefined;
   const isFile = from !== "-" && !isUrlOf(from);
-  const found =
-    code === undefined
-      ? undefined
-      : (findBeside([flags.genesis, isFile ? from : undefined], code)?.packed ??
-        (isUrlOf(from) ? await codeAt(from, flags)(code) : undefined));
-  const firstCode = found?.isIsolated === true ? found : undefined;
+  const isolated = async (hash: string): Promise<Packed | undefined> => {
+    const found =
+      findBeside([flags.genesis, isFile ? from : undefined], hash)?.packed ??
+      (isUrlOf(from) ? await codeAt(from, flags)(hash) : undefined);
+    return found?.isIsolated === true ? found : undefined;
+  };
+  const firstCode = code === undefined ? undefined : await isolated(code);
+  const laterCode = async (): Promise<Packed[]> => {
+    const files: Packed[] = [];
+    for (const hash of first.done === true ? [] : laterCodeIn(first.value)) {
+      // The node fetches what is missing when it starts.
+      const found = await isolated(hash).catch(() => undefined);
+      if (found !== undefined) files.push(found);
+    }
+    return files;
+  };
   const records = (async function* (): AsyncGenerator<SnapshotRecord, void, undefined> {
     if (first.done !== true) yield first.value;
     yield* rest;
   })();
   const applicationOf = (chain: GenesisFile): Application =>
     firstCode ? orThrow(loadPacked(firstCode)) : applicationOfChain(chain, flags.application);
-  return { records, firstCode, applicationOf };
+  return { records, firstCode, laterCode, applicationOf };
 }
 
 async function recordsOf(from: string, flags: SnapshotFlags): Promise<AsyncIterableIterator<SnapshotRecord>> {

@@ -152,6 +152,8 @@ test("nobody names isolated code to join a private chain, or to restore, import 
   await cairn("snapshot create f --out state");
   await cairn(`snapshot restore state s ${places(3)}`);
   expect(installedIn("s")).toEqual([files.one.code]);
+  await cairn("inspect s verify");
+  rmSync(join(root, "s", "code", "received"), { recursive: true });
   await cairn(`followers admit a ${JSON.parse((await cairn("keys show s --json")).out).key}`);
   await reaches(await start(join(root, "s")), await write(a));
   // It executes no block with the second file, and gets that file all the same.
