@@ -3,11 +3,12 @@
  * approved, and the isolated ones that the irreversible chain names. `code/received/` holds the others, which came from other
  * nodes. Trusted code never runs from there.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { ISOLATION_RULES } from "../../chain/versions.ts";
 import { type Packed, PACKED_SUFFIX, packedAs, readPacked } from "../application/loading/packedFile.ts";
+import { systemCode } from "../system/systemError.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 import { firstVersions, type GenesisFile } from "./genesisFile.ts";
 
@@ -67,13 +68,17 @@ export function removeCode(dir: string, state: CodeState, code: string): void {
   rmSync(codeFile(dir, state, code), { force: true });
 }
 
-/** Moves an intact file to the other folder. Throws the system's error. */
+/** Moves an intact file to the other folder, unless another process is faster. Throws the system's error. */
 export function moveCode(dir: string, to: CodeState, code: string): void {
   const from = to === "installed" ? "received" : "installed";
-  const packed = readCode(dir, from, code);
-  if (!packed.ok) return;
-  writeCode(dir, to, packed.value);
-  removeCode(dir, from, code);
+  if (!readCode(dir, from, code).ok) return;
+  mkdirSync(join(dir, FOLDERS[to]), { recursive: true });
+  try {
+    renameSync(codeFile(dir, from, code), codeFile(dir, to, code));
+    utimesSync(codeFile(dir, to, code), new Date(), new Date());
+  } catch (error) {
+    if (systemCode(error) !== "ENOENT") throw error;
+  }
 }
 
 /** Hashes in a list; undefined until the node has written it. */

@@ -124,10 +124,12 @@ async function changesOf(
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
   const { name } = genesis.value.application;
   const { directory } = source;
-  const served = (directory ?? flags.application) === undefined ? await codeOfSource(source, genesis.value) : undefined;
-  const own = (directory ?? served)?.application;
-  const application = own ? ok(own) : findGivenApplication(name, flags.application);
-  if (!application.ok && flags.application !== undefined) throw new CliError(EXIT.unreachable, application.error);
+  const named =
+    directory || flags.application === undefined ? undefined : findGivenApplication(name, flags.application);
+  if (named?.ok === false) throw new CliError(EXIT.unreachable, named.error);
+  const served = directory ? undefined : await codeOfSource(source, genesis.value, named?.value);
+  const own = (directory ?? served)?.application ?? named?.value;
+  const application = own ? ok(own) : findGivenApplication(name, undefined);
   if (!application.ok)
     return err("the application's code is needed: name it with --application, or inspect a node's directory");
   const beside = flags.genesis === undefined ? undefined : firstStateBeside(flags.genesis);

@@ -1,5 +1,5 @@
 /** The isolated code of a chain, as a source gives it. Such code cannot harm the program that reads the chain. */
-import { err } from "../../../base/result.ts";
+import { err, ok } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
@@ -17,26 +17,34 @@ export interface SourceCode {
   readonly follow: (block: Block) => Promise<void>;
 }
 
-/** Undefined unless the genesis names isolated code, and the source has it. */
+/**
+ * Finds the code for all blocks, beginning with the isolated code of the genesis. Undefined if the source lacks that.
+ * @param given code that the user has named. If the chain began with it, it executes the blocks until isolated code comes.
+ */
 export async function codeOfSource(
   source: Pick<Source, "code">,
   genesis: GenesisFile,
+  given?: Application,
 ): Promise<SourceCode | undefined> {
-  const code = fetchableCode(genesis);
-  const first = code === undefined ? undefined : await source.code(code);
-  if (first?.isIsolated !== true) return undefined;
-  const fetched = new Map<string, Packed>([[first.code, first]]);
+  const fetched = new Map<string, Packed>();
+  const fetch = async (hash: string | undefined): Promise<void> => {
+    const file = hash === undefined || fetched.has(hash) ? undefined : await source.code(hash);
+    if (file?.isIsolated === true) fetched.set(file.code, file);
+  };
+  const follow = ({ nextConfiguration }: Block): Promise<void> => fetch(nextConfiguration?.code);
   const shelf = { ...shelfOfFiles([], undefined, () => ADVICE), isolated: (hash: string) => fetched.get(hash) };
   const installed = new InstalledCode(genesis.application.name, shelf, () => err(ADVICE));
-  installed.current = () => installed.withCode(code, first.version);
-  return {
-    application: installed.application,
-    async follow({ nextConfiguration }) {
-      const hash = nextConfiguration?.code;
-      const file = hash === undefined || fetched.has(hash) ? undefined : await source.code(hash);
-      if (file?.isIsolated === true) fetched.set(file.code, file);
-    },
-  };
+  const { code } = genesis.terms;
+  if (given !== undefined) {
+    if (given.withCode !== undefined || (code !== undefined && code !== given.code)) return undefined;
+    const withCode: Application["withCode"] = (hash, version) =>
+      hash !== undefined && fetched.has(hash) ? installed.withCode(hash, version) : ok(given);
+    return { application: { ...given, withCode }, follow };
+  }
+  await fetch(fetchableCode(genesis));
+  if (fetched.size === 0) return undefined;
+  installed.current = () => installed.withCode(code, genesis.application.version);
+  return { application: installed.application, follow };
 }
 
 /**

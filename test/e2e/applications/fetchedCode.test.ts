@@ -101,6 +101,7 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   await b.stop();
   await write(a);
   await until(() => installedIn("net/node2").length === 5);
+  await cairn(`inspect ${a.url} verify --application files/trusted`);
   await cairn("backup create net/node2 backup");
   expect((await run("backup verify backup")).err).toContain("Trusted code does not run from a backup alone");
   await cairn("backup verify backup --genesis net/node0/genesis.json");
