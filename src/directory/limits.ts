@@ -34,7 +34,7 @@ export const BATCH_TRANSACTIONS = 100_000;
  * Transactions of a batch that are read in one turn of the event loop: 2 to 4 ms, so that a batch delays no heartbeat.
  */
 export const BATCH_SLICE = 500;
-/** The same for isolated code, whose checks take ten times as long. */
+/** Transactions of a batch that are read in one turn if the code is isolated, because its checks take ten times as long. */
 export const ISOLATED_BATCH_SLICE = 50;
 /** Bytes of a batch that are read in one turn of the event loop. */
 export const BATCH_SLICE_BYTES = 256 * 1024;
