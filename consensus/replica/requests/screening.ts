@@ -7,7 +7,7 @@ import { decodeTransaction, type Transaction } from "../../../chain/block/transa
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
 import { judgePayload } from "./transactionCheck.ts";
-import type { Workload } from "./workload.ts";
+import { WASTED_STEPS_A_MS, type Workload } from "./workload.ts";
 
 /** Time after which a transaction is checked again on the same head, since a check may read the time, ms. */
 const CHECK_AGAIN_MS = 100;
@@ -17,8 +17,11 @@ const REFUSALS_A_STEP = 250;
 export class Screening {
   readonly #core: Core;
   readonly #workload: Workload;
-  /** Id of the head by whose state each transaction was last admitted, and the time of that check, ms. */
-  readonly #admittedAt = new WeakMap<PoolEntry, { readonly id: string; readonly now: number }>();
+  /** The last check that admitted each transaction: the id of the head, the time in ms, and the steps of isolated code. */
+  readonly #admittedAt = new WeakMap<
+    PoolEntry,
+    { readonly id: string; readonly now: number; readonly steps: number }
+  >();
 
   constructor(core: Core, workload: Workload) {
     this.#core = core;
@@ -50,9 +53,11 @@ export class Screening {
     const { id } = this.#core.ledger.head;
     const [last, now] = [this.#admittedAt.get(entry), this.#core.now()];
     if (last?.id === id && now < last.now + CHECK_AGAIN_MS) return true;
-    const decoded = decodeTransaction(entry.bytes);
+    // A slow check would otherwise run again as soon as it has ended.
+    if (last !== undefined && last.steps > 0 && now < last.now + last.steps / WASTED_STEPS_A_MS) return true;
+    const [decoded, stepsBefore] = [decodeTransaction(entry.bytes), this.#workload.steps];
     if (decoded.ok && this.refuses(decoded.value)) return false;
-    this.#admittedAt.set(entry, { id, now });
+    this.#admittedAt.set(entry, { id, now, steps: this.#workload.steps - stepsBefore });
     return true;
   }
 }

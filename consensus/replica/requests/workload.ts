@@ -20,8 +20,9 @@ const AVERAGED = 256;
 export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
 /** Steps of checks after which a forwarded batch ends. If the leader left a part, the next batch would overtake it. */
 export const FORWARD_STEPS_MAX = BATCH_STEPS_MAX / 10;
-/** Steps a millisecond that a neighbour may waste on refused transactions, about a twentieth of a core, and its reserve in ms. */
-const WASTED_STEPS_A_MS = 10_000;
+/** Steps a millisecond for repeated checks, and for each neighbour's refused transactions: about a twentieth of a core. */
+export const WASTED_STEPS_A_MS = 10_000;
+/** Time for which a neighbour may waste steps in advance, ms. */
 const WASTE_RESERVE_MS = 1_000;
 
 const SET_ASIDE: ReadonlySet<PoolEntry["state"]> = new Set(["refused", "doomed", "leftOut"]);

@@ -737,6 +737,17 @@ describe("Transactions of an isolated application", () => {
     expect(transactions.map(() => leader.mempool.take()?.id)).toEqual([...byId.keys()]);
   });
 
+  it("A waiting transaction with a slow check is checked again only after a long time", () => {
+    const { submissions, core, world } = meteredNode();
+    submissions.submit(costing(20_000_000, 1));
+    const checksAfter = (ms) => {
+      world.now += ms;
+      submissions.forward();
+      return core.start.application.usedSteps() / 20_000_000;
+    };
+    expect([0, 500, 1_000, 500].map(checksAfter)).toEqual([2, 2, 2, 3]);
+  });
+
   it("A neighbour whose refused transactions took many steps is ignored for a while, and others are not", () => {
     const { submissions, mempool, world } = meteredNode();
     const forward = (from: string, n: number) => submissions.receiveForward(from, encodeList(costing(1, 1, n)));
