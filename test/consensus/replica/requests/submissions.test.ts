@@ -748,6 +748,17 @@ describe("Transactions of an isolated application", () => {
     expect([0, 500, 1_000, 500].map(checksAfter)).toEqual([2, 2, 2, 3]);
   });
 
+  it("A BFT leader owes a producer a block for a refused transaction only while it leads", () => {
+    const { submissions, mempool, engine } = meteredNode();
+    engine.state.status = "leader";
+    submissions.receiveForward(OTHER, encodeList(costing(1, 1, 0, "refuse")));
+    submissions.forward();
+    expect([mempool.count, mempool.hasWork(START_TIME)]).toEqual([0, true]);
+    engine.state.status = "candidate";
+    submissions.forward();
+    expect(mempool.hasWork(START_TIME)).toBe(false);
+  });
+
   it("A neighbour whose refused transactions took many steps is ignored for a while, and others are not", () => {
     const { submissions, mempool, world } = meteredNode();
     const forward = (from: string, n: number) => submissions.receiveForward(from, encodeList(costing(1, 1, n)));
