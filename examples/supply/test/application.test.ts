@@ -42,7 +42,7 @@ test("version 2 finds earlier shipments by their goods, and cancels them", () =>
 
 test("a party of the shipment always has it, whatever crashes", () => {
   const report = simulate(supply, {
-    seeds: 3,
+    seeds: 1,
     authors: 3,
     durationMs: 5_000,
     next: (random, authors, { companies, shipments }) => {

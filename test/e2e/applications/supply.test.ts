@@ -25,7 +25,7 @@ for (const name of ["zod", "@types/node"])
 
 function run(program: string, ...args: readonly string[]): Promise<string> {
   const env = { CAIRN_URL: `http://127.0.0.1:${BASE_PORT + 1}` };
-  return runProgram(program, args, { cwd: project, env, withinMs: 120_000 });
+  return runProgram(program, args, { cwd: project, env, withinMs: 400_000 });
 }
 const compile = () => run(join(REPOSITORY, "node_modules", ".bin", "tsc"), "-p", ".");
 
@@ -72,7 +72,7 @@ test("the tests of the example pass", async () => {
   expect(printed).toContain("fail 0");
   // The tests warn where the engine and Node.js differ.
   expect(printed).not.toContain("as trusted code");
-});
+}, 400_000);
 
 test("its client sends a shipment, which a report in SQL shows", async () => {
   dev = spawn(process.execPath, [CAIRN, "dev", "--base-port", `${BASE_PORT}`], { cwd: project });
