@@ -83,7 +83,6 @@ it("A transaction whose read exceeds the budget of the state has used up its ste
 
 it("A disk error reaches the node, and isolated code cannot pretend one", () => {
   const broken = {
-    ...newState(),
     range: () => [],
     get: (): never => {
       throw new StateReadError("disk");

@@ -99,20 +99,20 @@ it("A new node fetches blocks when the only neighbour that offers a snapshot nev
 });
 
 it("A new node asks its neighbour again if that was below the trusted block at first", () => {
-  let trusted;
+  const trusted = new Map();
   const cluster = Cluster.open(1, {
     engine: "bft",
     followers: 2,
     syncLimits: LIMITS,
     wired: (a, b) => Math.abs(a - b) === 1,
-    trustedBy: (index) => (index === 2 ? trusted : undefined),
+    trustedBy: (index) => trusted.get(index),
   });
   cluster.crash(2);
   cluster.grow(0, 10);
   catchesUp(cluster, 1);
   cluster.part([0], [1]);
   cluster.grow(0, 20);
-  trusted = { height: 25, id: cluster.simulation.oracles.finality.idAt(25) };
+  trusted.set(2, { height: 25, id: cluster.simulation.oracles.finality.idAt(25) });
   cluster.start(2);
   cluster.advance(3_000);
   cluster.heal();
