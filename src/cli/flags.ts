@@ -86,6 +86,13 @@ export function forNode(command: Command) {
     .option("--json", "print JSON");
 }
 
+/** The help of `--key` where a person signs. `signerOfFlags` opens the key. */
+export const KEY = "a key file, NAME for NAME.key, or a public key (a file or hex) for ssh-agent or --signer";
+
+/** The help of `--signer`. */
+export const SIGNER =
+  "shell command that signs for the public key of --key: it reads bytes and prints their signature (default: CAIRN_SIGNER)";
+
 /** Declares the flags of commands that make the directory of a node. */
 export function withNewNodeFlags<Flags extends OptionValues>(command: Command<[], Flags>) {
   return command

@@ -114,7 +114,14 @@ export interface ConfigSources {
 }
 
 /** Variables of the command line, which are not settings of a node. */
-const OTHER_VARIABLES = new Set(["CAIRN_URL", "CAIRN_TOKEN", "CAIRN_KEY", "CAIRN_STARTED_BY_OLD_NODE"]);
+const OTHER_VARIABLES = new Set([
+  "CAIRN_URL",
+  "CAIRN_TOKEN",
+  "CAIRN_KEY",
+  "CAIRN_SIGNER",
+  "CAIRN_PASSPHRASE_FILE",
+  "CAIRN_STARTED_BY_OLD_NODE",
+]);
 
 /** Reads `DIR/config.toml`, which must exist, and puts environment and flags above it. */
 export function loadConfig(dir: string, sources: ConfigSources = {}): Result<LoadedConfig, ConfigError> {

@@ -1,7 +1,7 @@
 /**
  * `node.key`, the identity of a node: an Ed25519 private key as PKCS #8 in PEM, like the keys of `openssl genpkey -algorithm
  * ed25519`. It is made with mode 0600. A key that others can read is refused. Only a key that root owns may be readable by a
- * group, because service managers hand secrets to services in this way.
+ * group, because service managers hand secrets to services in this way. The file may be encrypted.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from "node:crypto";
 import { closeSync, constants, fstatSync, fsyncSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
@@ -10,30 +10,39 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { ed25519Library, pkcs8Of } from "../system/ed25519Libraries.ts";
 import { whyNotRead, whyNotWritten } from "../system/systemError.ts";
 import { decodeText } from "../system/textFile.ts";
+import { encryptedPem, isEncryptedPem, statedPublicKey } from "./signing/encryptedPem.ts";
+import { passphraseOfUser, type PassphraseSource } from "./signing/passphrase.ts";
 
 export interface NodeKey {
   /** Ed25519 public key, hex. Other nodes know this node by it. */
   readonly publicKey: string;
   /** The 32 bytes of the private key (RFC 8032), of which libp2p makes its identity. */
   readonly seed: Uint8Array;
+  /** The passphrase of an encrypted key. Copies of the key, and keys that replace it, are written with it. */
+  readonly passphrase?: Uint8Array;
   /** Ed25519 signature over `digest`, 64 bytes. It takes some tens of microseconds. */
   sign(digest: Uint8Array): Uint8Array;
 }
 
 export interface KeyError {
-  readonly code: "KEY_EXISTS" | "KEY_UNREADABLE" | "KEY_UNWRITABLE" | "KEY_PERMISSIONS" | "KEY_INVALID";
+  readonly code: "KEY_EXISTS" | "KEY_UNREADABLE" | "KEY_UNWRITABLE" | "KEY_PERMISSIONS" | "KEY_INVALID" | "KEY_LOCKED";
   readonly file: string;
   readonly message: string;
 }
 
 const SEED_BYTES = 32;
-const KEY_FILE_MAX_BYTES = 16 * 1024;
+export const KEY_FILE_MAX_BYTES = 16 * 1024;
 const OTHERS = 0o077;
 /** All rights of others, except that the group reads. */
 const OTHERS_THAN_READING_GROUP = 0o037;
 
 export function generateNodeKey(): NodeKey {
   return nodeKeyOf(generateKeyPairSync("ed25519").privateKey);
+}
+
+/** Makes the key that replaces another one. It is encrypted like that one. */
+export function successorOf({ passphrase }: NodeKey): NodeKey {
+  return { ...generateNodeKey(), ...(passphrase && { passphrase }) };
 }
 
 /** The key of a seed of 32 bytes, for tests and for networks from a seed. Throws RangeError for another length. */
@@ -45,6 +54,7 @@ export function nodeKeyFromSeed(seed: Uint8Array): NodeKey {
 /** A key as PKCS #8 in PEM. */
 export function nodeKeyPem(key: NodeKey): string {
   const der = pkcs8Of(key.seed);
+  if (key.passphrase !== undefined) return encryptedPem(der, key.publicKey, key.passphrase);
   return `-----BEGIN PRIVATE KEY-----\n${der.toString("base64")}\n-----END PRIVATE KEY-----\n`;
 }
 
@@ -70,9 +80,53 @@ export function writeNodeKey(file: string, key: NodeKey): Result<undefined, KeyE
   }
 }
 
-/** Reads a key file that others cannot read. */
-export function readNodeKey(file: string): Result<NodeKey, KeyError> {
-  let pem: string;
+/**
+ * Reads a key file that others cannot read.
+ * @param passphraseOf is asked if the file is encrypted (default: the file of CAIRN_PASSPHRASE_FILE, or else the terminal)
+ */
+export function readNodeKey(
+  file: string,
+  passphraseOf: PassphraseSource = passphraseOfUser,
+): Result<NodeKey, KeyError> {
+  const text = readKeyText(file);
+  if (!text.ok) return text;
+  if (isEncryptedPem(text.value)) return decrypted(file, text.value, passphraseOf);
+  const key = keyOfPem(text.value);
+  return key === undefined ? err(invalid(file)) : ok(key);
+}
+
+/** Reads the public key of a key file. That needs a passphrase only if another program has encrypted the file. */
+export function readPublicKey(file: string, passphraseOf?: PassphraseSource): Result<string, KeyError> {
+  const text = readKeyText(file);
+  const stated = text.ok ? statedPublicKey(text.value) : undefined;
+  if (stated !== undefined) return ok(stated);
+  const key = readNodeKey(file, passphraseOf);
+  return key.ok ? ok(key.value.publicKey) : key;
+}
+
+/** The keys that were decrypted last, by the text of their files. So a command asks once, and a node decrypts once. */
+const decryptedKeys = new Map<string, NodeKey>();
+const DECRYPTED_KEYS_MAX = 16;
+
+function decrypted(file: string, text: string, passphraseOf: PassphraseSource): Result<NodeKey, KeyError> {
+  const known = decryptedKeys.get(text);
+  // A source that a caller has chosen is always put to the test.
+  if (known !== undefined && passphraseOf === passphraseOfUser) return ok(known);
+  const locked = (why: string) => err({ code: "KEY_LOCKED", file, message: `${file} is encrypted: ${why}` } as const);
+  const passphrase = passphraseOf(file);
+  if (!passphrase.ok) return locked(passphrase.error);
+  if (known?.passphrase && Buffer.compare(known.passphrase, passphrase.value) === 0) return ok(known);
+  const opened = keyOfPem(text, passphrase.value);
+  if (opened === undefined) return locked("the passphrase is wrong, or the file has no Ed25519 key");
+  if ((statedPublicKey(text) ?? opened.publicKey) !== opened.publicKey)
+    return err({ code: "KEY_INVALID", file, message: `the first line of ${file} names another key than the file has` });
+  const key = { ...opened, passphrase: passphrase.value };
+  if (decryptedKeys.size >= DECRYPTED_KEYS_MAX) decryptedKeys.clear();
+  decryptedKeys.set(text, key);
+  return ok(key);
+}
+
+function readKeyText(file: string): Result<string, KeyError> {
   try {
     // The open file is checked, since its name may soon point elsewhere. NONBLOCK: a pipe must not block the start.
     const descriptor = openSync(file, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0));
@@ -81,18 +135,22 @@ export function readNodeKey(file: string): Result<NodeKey, KeyError> {
       const self = process.geteuid?.();
       if (self !== undefined && !isSecret(mode, uid, self)) return err(permissionError(file, mode));
       if (size > KEY_FILE_MAX_BYTES) return err(invalid(file));
-      pem = decodeText(readFileSync(descriptor));
+      return ok(decodeText(readFileSync(descriptor)));
     } finally {
       closeSync(descriptor);
     }
   } catch (error) {
     return err({ code: "KEY_UNREADABLE", file, message: whyNotRead(file, error) });
   }
+}
+
+function keyOfPem(text: string, passphrase?: Uint8Array): NodeKey | undefined {
   try {
-    const privateKey = createPrivateKey(withLineBreaks(pem));
-    return privateKey.asymmetricKeyType === "ed25519" ? ok(nodeKeyOf(privateKey)) : err(invalid(file));
+    const key = withLineBreaks(text.slice(Math.max(0, text.indexOf("-----BEGIN"))));
+    const privateKey = createPrivateKey({ key, ...(passphrase && { passphrase: Buffer.from(passphrase) }) });
+    return privateKey.asymmetricKeyType === "ed25519" ? nodeKeyOf(privateKey) : undefined;
   } catch {
-    return err(invalid(file)); // OpenSSL's message does not help, and may quote the key
+    return undefined; // OpenSSL's message does not help, and may quote the key
   }
 }
 

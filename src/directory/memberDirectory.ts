@@ -4,10 +4,11 @@
  * time of birth, because a copy of the directory proves nothing: the original may have run since.
  */
 import { statSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { z } from "zod";
 import { ok, type Result } from "../../base/result.ts";
-import { readText } from "../system/textFile.ts";
+import { readJson, readText } from "../system/textFile.ts";
+import { writeWhole } from "../system/wholeFile.ts";
 import { checkFree, type DirectoryError, NODE_FILES, UNUSED_KEY_FILE, writeFiles } from "./directory.ts";
 import { type GenesisProducer, producerSchema } from "./genesisFile.ts";
 import { type NodeKey, nodeKeyPem } from "./keys.ts";
@@ -53,6 +54,16 @@ export function readUnusedKey(dir: string, { publicKey }: NodeKey): UnusedKey | 
   } catch {
     return undefined; // the operator is asked then
   }
+}
+
+/** Lets `rewrite` replace a key file. If it was the original that `cairn member` has made, the new file counts as that. */
+export function keepingUnusedKey(keyFile: string, key: NodeKey, rewrite: () => void): void {
+  const dir = dirname(keyFile);
+  const unused = readUnusedKey(dir, key);
+  rewrite();
+  if (unused?.isOriginal !== true) return;
+  const note = join(dir, UNUSED_KEY_FILE);
+  writeWhole(note, `${JSON.stringify({ ...(readJson(note) as object), keyFile: keyFileIdentity(dir) })}\n`);
 }
 
 function keyFileIdentity(dir: string): string {

@@ -12,9 +12,11 @@ import { err, ok, type Result } from "../../base/result.ts";
 import { syncDirectory } from "../system/diskSync.ts";
 import { whyNotWritten } from "../system/systemError.ts";
 import { NODE_FILES } from "./directory.ts";
-import { generateNodeKey, type NodeKey, readNodeKey, writeNodeKey } from "./keys.ts";
+import { type NodeKey, readNodeKey, successorOf, writeNodeKey } from "./keys.ts";
 
 export const OTHER_KEY_FILES = { next: "next.key", former: "previous.key" } as const;
+
+const NEEDS_RESTART = "the node has started with a plain key; run cairn keys encrypt DIR, and restart the node";
 
 export interface StoredOtherKey {
   readonly role: keyof typeof OTHER_KEY_FILES;
@@ -26,7 +28,8 @@ export function readOtherKey(dir: string, own: NodeKey): Result<StoredOtherKey |
   for (const role of ["next", "former"] as const) {
     const file = join(dir, OTHER_KEY_FILES[role]);
     if (!existsSync(file)) continue;
-    const key = readNodeKey(file);
+    // A running node must not wait for a terminal.
+    const key = readNodeKey(file, () => (own.passphrase ? ok(own.passphrase) : err(NEEDS_RESTART)));
     if (!key.ok) return err(key.error.message);
     if (key.value.publicKey !== own.publicKey) return ok({ role, key: key.value });
   }
@@ -34,7 +37,7 @@ export function readOtherKey(dir: string, own: NodeKey): Result<StoredOtherKey |
 }
 
 /** Makes the next key. It gets the owner of the present key, because the node may run as another user. */
-export function makeNextKey(dir: string): Result<NodeKey, string> {
+export function makeNextKey(dir: string, own: NodeKey): Result<NodeKey, string> {
   const [present, file] = [join(dir, NODE_FILES.key), join(dir, OTHER_KEY_FILES.next)];
   const unfinished = `${file}.${process.pid}.new`;
   try {
@@ -44,7 +47,7 @@ export function makeNextKey(dir: string): Result<NodeKey, string> {
   } catch (error) {
     return err(`the node could not replace its key: ${whyNotWritten(present, error)}`);
   }
-  const key = generateNodeKey();
+  const key = successorOf(own);
   const written = writeNodeKey(unfinished, key);
   if (!written.ok) return err(written.error.message);
   try {

@@ -10,7 +10,7 @@ import { isMember, quorumSize } from "../../chain/producers/producerSets.ts";
 import { NEWCOMER_RULES } from "../../chain/versions.ts";
 import type { Producers } from "../client/answers.ts";
 import { NODE_FILES } from "../directory/directory.ts";
-import { generateNodeKey, writeNodeKey } from "../directory/keys.ts";
+import { successorOf, writeNodeKey } from "../directory/keys.ts";
 import { formerKeyFile, makeNextKey, readOtherKey, retireKey, type StoredOtherKey } from "../directory/otherKey.ts";
 import { forgetRestoredKey } from "../directory/restoredNode.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
@@ -44,7 +44,7 @@ export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey
     const other = orFail(readOtherKey(dir, own));
     const producer = producerOf(dir, own.publicKey, other, isForced);
     const [file, formerFile] = [join(dir, NODE_FILES.key), formerKeyFile(dir, own)];
-    const next = generateNodeKey();
+    const next = successorOf(own);
     const unfinished = `${file}.new`;
     rmSync(unfinished, { force: true });
     orFail(writeNodeKey(unfinished, next));
@@ -82,7 +82,7 @@ export function prepareNextKey(dir: string, now: Producers): ProducerEntry {
   if (other?.role === "former" || isApproved)
     throw new Failure("refused", "an approved rotation of this key has not ended yet; see cairn producers");
   // The key of a proposal that was withdrawn or has expired is used again.
-  const next = other?.key ?? orFail(makeNextKey(dir));
+  const next = other?.key ?? orFail(makeNextKey(dir, own));
   return { key: next.publicKey, name: entry.name, address: entry.address };
 }
 

@@ -1,9 +1,9 @@
 /** What a command takes from the project in whose folder it runs: its package.json and its keys. */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { makeNetwork, readPlan } from "../../src/cli/setup/init.ts";
-import { forGenesis, keyFileOf, privateKeyOf, publicKeyOf, withKeys, withNames } from "../../src/cli/setup/keyNames.ts";
+import { forGenesis, keyFileOf, signerOfName, publicKeyOf, withKeys, withNames } from "../../src/cli/setup/keyNames.ts";
 import { chosenApplication } from "../../src/cli/setup/project.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -75,7 +75,7 @@ it("@NAME in JSON input becomes a public key, and output shows that key as @NAME
   const bob = "ab".repeat(32);
   describe({ application: "./src/application.ts", keys: { bob } });
   const ann = publicKeyOf("ann");
-  expect([publicKeyOf("ann"), privateKeyOf("ann").publicKey, publicKeyOf("bob")]).toEqual([ann, ann, bob]);
+  expect([publicKeyOf("ann"), signerOfName("ann").publicKey, publicKeyOf("bob")]).toEqual([ann, ann, bob]);
   process.chdir("src");
   const typed = '{"to": @bob, "from":@ann, "text": "write \\"to\\" @bob", @ann: [1]}';
   const json = withKeys(typed);
@@ -92,7 +92,7 @@ it("@NAME in JSON input becomes a public key, and output shows that key as @NAME
 
 it("--key takes a file or the name of a key of the project", () => {
   describe({ application: "./src/application.ts", keys: { bob: "ab".repeat(32) } });
-  privateKeyOf("ann");
+  signerOfName("ann");
   writeFileSync("other", "");
   mkdirSync("ann");
   expect(["ann", "ann.key", "other", "./none"].map((given) => keyFileOf(given).replace(folder, ""))).toEqual([
@@ -102,8 +102,10 @@ it("--key takes a file or the name of a key of the project", () => {
     "./none",
   ]);
   expect(() => keyFileOf("eve")).toThrow("cairn keys generate eve.key makes it");
-  expect(() => privateKeyOf("bob")).toThrow("only the public key");
-  expect(() => privateKeyOf("../bob")).toThrow("letters, digits");
+  vi.stubEnv("SSH_AUTH_SOCK", "");
+  expect(() => signerOfName("bob")).toThrow("only the public key");
+  expect(() => signerOfName("../bob")).toThrow("letters, digits");
+  vi.unstubAllEnvs();
 });
 
 it("The advice for a missing key works in a subfolder, and --key also finds a key in that subfolder", async () => {
@@ -119,7 +121,7 @@ it("Key names declared in package.json become keys in the initial state, and mis
   const bob = "ab".repeat(32);
   const initialState = { "@ann": ["@bob", "@eve", "to @ann", 'say "@ann', "@constructor"] };
   describe({ application: "./src/application.ts", initialState, devKeys: ["ann"], keys: { bob } });
-  privateKeyOf("eve");
+  signerOfName("eve");
   const made = forGenesis(chosenApplication(undefined), "development")?.initialState;
   expect(readdirSync(folder)).toContain("ann.key");
   expect(made).toEqual({ [publicKeyOf("ann")]: [bob, ...initialState["@ann"].slice(1)] });
@@ -129,7 +131,7 @@ it("Key names declared in package.json become keys in the initial state, and mis
 
 it("No command puts a key for development into the genesis of a real chain", async () => {
   describe({ application: "./src/application.ts", initialState: "@ann", devKeys: ["ann"] });
-  privateKeyOf("ann");
+  signerOfName("ann");
   await answerOf(["member", "north", "--address", "10.0.0.1:26600"], folder);
   const found = ["found", "north/north.member.json", "--name", "shop"];
   for (const command of [["init", "node"], ["testnet", "net"], found]) {

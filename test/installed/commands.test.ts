@@ -96,6 +96,7 @@ test("Every command runs", limit, async () => {
   await cairn(`join acme trade.json --fingerprint ${fingerprint}`);
   await cairn("config show follower");
   const key = (await cairn("keys generate new.key")).trim();
+  await cairn("keys encrypt new.key --new-passphrase-file trade.json");
   expect(await cairn("keys show new.key")).toContain(key);
   await cairn("keys rotate follower");
 

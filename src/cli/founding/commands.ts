@@ -46,7 +46,7 @@ export function addCommands(program: Command, runs: Runs): void {
       "--fingerprint <digits>",
       "join only if the genesis has this fingerprint or chain id; does not ask for confirmation",
     )
-    .option("--yes", "do not ask for confirmation on a terminal")
+    .option("--yes", "do not ask for confirmation")
     .option("--dry-run", "show and check the genesis, and change nothing")
     .option("--follower", "for a member that the genesis does not name: follow until the producers add this node")
     .option("--application <module>", APPLICATION)

@@ -1,7 +1,6 @@
 /** `cairn join`: shows what a genesis says, checks the member's own entry in it, and completes the node's directory. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { loadConfig } from "../../directory/config.ts";
 import {
   awaitsFirstCode,
@@ -15,6 +14,7 @@ import type { GenesisFile, GenesisProducer } from "../../directory/genesisFile.t
 import { generateNodeKey, readNodeKey } from "../../directory/keys.ts";
 import { memberFileName, readUnusedKey, type UnusedKey } from "../../directory/memberDirectory.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
+import { confirm, showBeforeAsking } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import {
   FETCHES_CODE,
@@ -26,7 +26,7 @@ import {
   settingsOfFlags,
 } from "../setup/init.ts";
 import { applicationToJoin } from "../setup/project.ts";
-import { print, printError, printResult } from "../terminal.ts";
+import { printError, printResult } from "../terminal.ts";
 import { FINGERPRINT_DIGITS, fingerprintOf, genesisFacts, genesisText } from "./genesisSummary.ts";
 
 interface JoinFlags {
@@ -81,11 +81,11 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
   const firstState = firstStateOf(genesisFile, genesis);
   const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...genesisFacts(genesis) };
   const summary = `${genesisText(genesis, key.publicKey)}\n`;
-  const isAsked = process.stdin.isTTY && !flags.yes && !flags.dryRun && flags.fingerprint === undefined;
-  if (!flags.json) print(summary);
-  else if (isAsked) printError(summary);
+  const asking = { ...flags, yes: flags.yes === true || flags.dryRun === true || flags.fingerprint !== undefined };
+  showBeforeAsking(summary, asking);
   if (flags.dryRun) return printResult(flags, facts, () => `${dir} would be a ${role}; nothing was changed`);
-  if (isAsked) await confirm(`Do the other members see the same fingerprint, and shall ${dir} join as a ${role}?`);
+  const question = `Do the other members see the same fingerprint, and shall ${dir} join as a ${role}?`;
+  await confirm(question, "not joined; nothing was changed", asking);
 
   const node = { genesis, key, settings, isRecordLost: isLost, firstState, isPrepared, fetchesCode };
   const made = createNodeDirectory(dir, node, config?.applicationModule);
@@ -98,7 +98,9 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
       `key  ${key.publicKey}`,
       ...(isLost ? [LOST_RECORD] : []),
       ...(awaitsFirstCode(dir) ? [FETCHES_CODE] : []),
-      ...(isAsked || flags.fingerprint !== undefined ? [] : ["Compare the fingerprint with the other members first."]),
+      ...((process.stdin.isTTY && !flags.yes) || flags.fingerprint !== undefined
+        ? []
+        : ["Compare the fingerprint with the other members first."]),
       ...(own === undefined && !isLost ? whatToAskFor(genesis, key.publicKey, unused?.member) : []),
       `next: cairn start ${dir}`,
     ].join("\n"),
@@ -162,14 +164,4 @@ function whatToAskFor({ terms }: GenesisFile, key: string, member: GenesisProduc
     `  cairn producers propose DIR --add ${memberFileName(entry)}`,
   ];
   return [...(terms.private === true ? admit : []), ...(member === undefined ? [] : add(member))];
-}
-
-async function confirm(question: string): Promise<void> {
-  const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  const answer = await new Promise<string>((resolve) => {
-    terminal.once("close", () => resolve(""));
-    terminal.question(`${question} [y/N] `, resolve);
-  });
-  terminal.close();
-  if (!/^y(?:es)?$/i.test(answer.trim())) throw new CliError(EXIT.no, "not joined; nothing was changed");
 }

@@ -17,21 +17,14 @@ import {
 } from "../../../consensus/replica/gossip/signedProposal.ts";
 import { shortId } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
+import { showBeforeAsking } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { print, printError, printResult } from "../terminal.ts";
 import { ask, checkProposal, tryUpgrade } from "./checks.ts";
 import { fileDifference, wholeProposalText } from "./fileDifference.ts";
 import { awaitSubmitted } from "./outcome.ts";
 import { askingOwnNode } from "./ownNode.ts";
-import {
-  approvalLines,
-  consentSteps,
-  differenceAt,
-  differenceText,
-  headline,
-  indented,
-  showBeforeSigning,
-} from "./shownProposals.ts";
+import { approvalLines, consentSteps, differenceAt, differenceText, headline, indented } from "./shownProposals.ts";
 
 export interface ApproveFlags extends ClientFlags {
   readonly application?: string;
@@ -89,7 +82,7 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   if (now.change !== null || now.config !== proposal.base || now.changes !== proposal.changesBefore)
     throw new CliError(EXIT.no, "a change of the producers is in progress; see cairn producers");
   const difference = differenceAt(now, status.consensus.engine, proposal);
-  showBeforeSigning(differenceText(difference, proposal.expiresAt, view.expiresAt), flags);
+  showBeforeAsking(differenceText(difference, proposal.expiresAt, view.expiresAt), flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);
   const told = { ...(await withConsent(proposal, [dir], { ...steps, difference, check })), difference };
   const { approvals } = approved({ chainId: status.chainId, proposal, approvals: [] }, key);
@@ -110,7 +103,7 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   const { chainId, proposal } = read;
   const key = keyFor(dir, chainId);
   const difference = await fileDifference(proposal, dir, flags);
-  showBeforeSigning(difference ? differenceText(difference, proposal.expiresAt) : wholeProposalText(proposal), flags);
+  showBeforeAsking(difference ? differenceText(difference, proposal.expiresAt) : wholeProposalText(proposal), flags);
   const engine = engineOf(proposal);
   if (engine !== undefined) printError(`cairn: ${toleranceText(proposal.producers, engine)}`);
   const tried = await withConsent(proposal, [dir], {

@@ -25,6 +25,7 @@ import {
 import { Failure } from "../../system/failure.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags } from "../client.ts";
+import { showBeforeAsking } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { durationMs } from "../input.ts";
 import { colour, print, printError, printResult } from "../terminal.ts";
@@ -32,7 +33,7 @@ import { ask, checkProposal, requireClosable } from "./checks.ts";
 import { type Approved, awaitSubmitted, submit } from "./outcome.ts";
 import { askingOwnNode } from "./ownNode.ts";
 import { changeText } from "./producers.ts";
-import { consentSteps, differenceAt, differenceText, headline, showBeforeSigning } from "./shownProposals.ts";
+import { consentSteps, differenceAt, differenceText, headline } from "./shownProposals.ts";
 
 /** Name of the file if the user gives none. */
 const DEFAULT_FILE = "proposal.json";
@@ -75,7 +76,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const difference = differenceAt(now, status.consensus.engine, proposal);
   // A user who has typed the change is not asked about it.
   const asking = { ...flags, yes: flags.yes === true || namesChange(flags) || keys.length === 0 };
-  showBeforeSigning(differenceText(difference, proposal.expiresAt), asking);
+  showBeforeAsking(differenceText(difference, proposal.expiresAt), asking);
   const checked = await withConsent(proposal, dirs, {
     ...consentSteps(dirs, asking, difference),
     check: () => checkProposal(proposal, asked, dirs, flags),

@@ -1,5 +1,4 @@
 /** Proposals in words, and the question whether to sign one. */
-import { createInterface } from "node:readline/promises";
 import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalSummary, ProposalView } from "../../api/proposals.ts";
 import {
@@ -14,18 +13,13 @@ import type { Producers } from "../../client/answers.ts";
 import { type CodeChange, NAME_KINDS } from "../../governance/codeChange.ts";
 import type { ConsentSteps, NewConsent } from "../../governance/consent.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
-import { CliError, EXIT } from "../error.ts";
-import { fields, print, printError } from "../terminal.ts";
+import { type AskFlags, confirm, showBeforeAsking } from "../confirm.ts";
+import { fields, printError } from "../terminal.ts";
 
 /** Number of ended proposals that the list names. */
 const ENDED_SHOWN = 5;
 
 const TRUSTED = "trusted code: it runs with all rights of the node";
-
-export interface AskFlags {
-  readonly yes?: boolean;
-  readonly json?: boolean;
-}
 
 /**
  * The difference that a proposal makes to the set that a node has in force.
@@ -60,27 +54,6 @@ export function differenceText(difference: ProducerDifference, validUntil?: numb
 
 export function entryCells({ name, key, address }: ProducerEntry): string[] {
   return [printable(name) || "-", key, printable(address) || "-"];
-}
-
-/** Whether somebody is there to answer a question. Scripts and pipes are never asked. */
-function isAsked({ yes }: AskFlags): boolean {
-  return yes !== true && process.stdin.isTTY === true && process.stderr.isTTY === true;
-}
-
-/** Shows what is about to be signed. A user who will be asked sees it also if standard output is JSON or a file. */
-export function showBeforeSigning(text: string, flags: AskFlags): void {
-  if (flags.json !== true) print(text);
-  if (isAsked(flags) && (flags.json === true || process.stdout.isTTY !== true)) printError(text);
-}
-
-/** Asks on a terminal. Throws CliError 1 unless the answer is yes. */
-async function confirmSigning(dirs: readonly string[], flags: AskFlags): Promise<void> {
-  if (!isAsked(flags)) return;
-  const lines = createInterface({ input: process.stdin, output: process.stderr });
-  // Ctrl-C and Ctrl-D reject the question.
-  const answer = await lines.question(`Approve this with the key of ${dirs.join(", ")}? [y/N] `).catch(() => "");
-  lines.close();
-  if (!/^y(?:es)?$/i.test(answer.trim())) throw new CliError(EXIT.no, "nothing was signed");
 }
 
 /** The end of a sentence that begins with "proposal ID". */
@@ -166,16 +139,17 @@ function codeChangeText(change: CodeChange): string {
 /** The steps of `withConsent` that address the user: they say which code the directories may run, and confirm the signing. */
 export function consentSteps(
   dirs: readonly string[],
-  flags: Parameters<typeof confirmSigning>[1] & { readonly application?: string; readonly json?: boolean },
+  flags: AskFlags & { readonly application?: string },
   difference: ProducerDifference | undefined,
+  isExplicit = false,
 ): Omit<ConsentSteps<unknown>, "check"> {
-  const confirm = (consent: NewConsent | undefined): Promise<void> => {
+  const ask = (consent: NewConsent | undefined): Promise<void> => {
     if (consent !== undefined && flags.json !== true)
       printError(
         `cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}, which is ${TRUSTED}`,
       );
-    return confirmSigning(dirs, flags);
+    return confirm(`Approve this with the key of ${dirs.join(", ")}?`, "nothing was signed", flags, isExplicit);
   };
-  const show = (change: CodeChange): void => showBeforeSigning(codeChangeText(change), flags);
-  return { application: flags.application, difference, show, confirm };
+  const show = (change: CodeChange): void => showBeforeAsking(codeChangeText(change), flags);
+  return { application: flags.application, difference, show, confirm: ask };
 }

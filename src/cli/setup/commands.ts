@@ -62,21 +62,35 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--json", "print JSON")
     .addHelpText(...examples("cairn init node", "cairn init node --private --http 127.0.0.1:8080"))
     .action(runs(() => import("./init.ts"), "initCommand"));
-  const keys = program.command("keys").description("generate, show and rotate the keys of nodes and users");
+  const keys = program.command("keys").description("generate, show, encrypt and rotate the keys of nodes and users");
   keys
     .command("generate")
     .description("generate a key file with mode 0600, and print its public key")
     .argument("[file]", "a new file", "node.key")
+    .option("--encrypt", "encrypt the file; the passphrase comes from CAIRN_PASSPHRASE_FILE or the terminal")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn keys generate producer.key"))
-    .action(runs(() => import("./init.ts"), "keysGenerateCommand"));
+    .addHelpText(...examples("cairn keys generate producer.key", "cairn keys generate ann.key --encrypt"))
+    .action(runs(() => import("./keyFiles.ts"), "keysGenerateCommand"));
   keys
     .command("show")
     .description("print the public key of a node's directory or of a key file")
     .argument("[path]", "directory or file", ".")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn keys show devnet/node0"))
-    .action(runs(() => import("./init.ts"), "keysShowCommand"));
+    .addHelpText(...examples("cairn keys show devnet/node0", "cairn keys show ~/.ssh/id_ed25519.pub"))
+    .action(runs(() => import("./keyFiles.ts"), "keysShowCommand"));
+  keys
+    .command("encrypt")
+    .description("encrypt a key file or the keys of a node's directory, or change their passphrase")
+    .argument("<path>", "directory or file")
+    .option("--new-passphrase-file <file>", "file with the new passphrase (default: CAIRN_PASSPHRASE_FILE, else ask)")
+    .option("--json", "print JSON")
+    .addHelpText(
+      ...examples(
+        "cairn keys encrypt ann.key",
+        "CAIRN_PASSPHRASE_FILE=old.txt cairn keys encrypt node --new-passphrase-file new.txt",
+      ),
+    )
+    .action(runs(() => import("./keyFiles.ts"), "keysEncryptCommand"));
   keys
     .command("rotate")
     .description("rotate a node's key; a running producer proposes the new key, and switches when it is approved")

@@ -1,6 +1,6 @@
 /** Declares the commands that write and read data: `tx`, `call`, `query`, `console`, `kv` and `follow`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { ALIAS, CHANGES_FILE, examples, forNode, type Runs } from "../flags.ts";
+import { ALIAS, CHANGES_FILE, examples, forNode, KEY, type Runs, SIGNER } from "../flags.ts";
 
 export function addCommands(program: Command, runs: Runs): void {
   addTransactions(program, runs);
@@ -23,7 +23,8 @@ function submitting(command: Command) {
   return forNode(command)
     .addOption(wait.default("irreversible"))
     .option("--timeout <duration>", "maximum time to wait; a bare number is milliseconds", "30s")
-    .option("--key <file>", "sign with this key: a file, or NAME for NAME.key (default: CAIRN_KEY)");
+    .option("--key <file>", `sign with this key: ${KEY} (default: CAIRN_KEY)`)
+    .option("--signer <command>", SIGNER);
 }
 
 /** Options of a command that reads the state. */

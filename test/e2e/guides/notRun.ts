@@ -30,6 +30,13 @@ export const NOT_RUN: readonly NotRun[] = [
     coveredBy: "test/installed/packaging.test.ts",
   },
   {
+    guide: "signing",
+    commands: ["cairn keys ", "ssh-", "cairn kv put ", "TOKEN=", "$TOKEN ", "export CAIRN_SIGNER="],
+    reason:
+      "These commands need a terminal, an agent or a token. The other test has them, and reads the token's block.",
+    coveredBy: "test/cli/keys/signers.test.ts",
+  },
+  {
     guide: "producers",
     commands: ["cairn audit verify "],
     reason: "An honest cluster has no evidence.",

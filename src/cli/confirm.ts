@@ -1,0 +1,80 @@
+/** The question that precedes a step which cannot be undone, such as a signature. */
+import { fstatSync, writeFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { harmless } from "../system/shownText.ts";
+import { CliError, EXIT } from "./error.ts";
+import { print } from "./terminal.ts";
+
+export interface AskFlags {
+  readonly yes?: boolean;
+  readonly json?: boolean;
+}
+
+/** An open pipe that is silent for this long counts as empty input, since scripts inherit pipes that nobody closes. */
+const SILENT_PIPE_MS = 10_000;
+/** Programs connect their children by sockets, which they leave open by default. An answer is written at the start. */
+const SILENT_SOCKET_MS = 250;
+
+/** Shows what is about to be confirmed. A person who will be asked sees it also if standard output is JSON or a file. */
+export function showBeforeAsking(text: string, { yes, json }: AskFlags): void {
+  if (json !== true) print(text);
+  if (yes !== true && process.stdin.isTTY && (json === true || !process.stdout.isTTY)) tell(`${text}\n`);
+}
+
+/**
+ * Returns after `--yes` or the answer yes, and also if standard input is empty and no terminal. Throws CliError 1 otherwise.
+ * @param refusal says what has not happened, such as "nothing was signed"
+ * @param isExplicit empty input is no consent
+ */
+export async function confirm(question: string, refusal: string, { yes }: AskFlags, isExplicit = false): Promise<void> {
+  if (yes === true) return;
+  const prompt = `${question} [y/N] `;
+  const answer = await (process.stdin.isTTY ? typedAnswer(prompt) : pipedAnswer(prompt, isExplicit));
+  if (answer === undefined ? !isExplicit : /^y(?:es)?$/i.test(answer.trim())) return;
+  const why = answer === undefined ? "this step needs an answer" : "standard input does not say yes";
+  throw new CliError(EXIT.no, process.stdin.isTTY ? refusal : `${refusal}: ${why}; in a script, add --yes`);
+}
+
+/** Ctrl-D is an empty answer. */
+function typedAnswer(prompt: string): Promise<string> {
+  const lines = createInterface({ input: process.stdin, terminal: false });
+  tell(prompt);
+  return new Promise<string>((resolve) => lines.once("line", resolve).once("close", () => resolve(""))).finally(() =>
+    lines.close(),
+  );
+}
+
+/** The first line of standard input, or as much of it as arrives; undefined if nothing arrives. */
+function pipedAnswer(prompt: string, isExplicit: boolean): Promise<string | undefined> {
+  const { stdin } = process;
+  if (!stdin.readable) return Promise.resolve(undefined);
+  const isPipe = fstatSync(0).isFIFO();
+  return new Promise((resolve) => {
+    let text: string | undefined;
+    const end = (): void => {
+      for (const timer of timers) clearTimeout(timer);
+      stdin.destroy();
+      resolve(text?.split("\n")[0]);
+    };
+    // A person may be at the other end of the pipe, as with `ssh HOST cairn ...`.
+    const otherwise = `Without an answer in ${SILENT_PIPE_MS / 1000} s, the command ${isExplicit ? "ends" : "goes on"}.`;
+    const timers = [setTimeout(end, isPipe ? SILENT_PIPE_MS : SILENT_SOCKET_MS)];
+    if (isPipe)
+      timers.push(setTimeout(() => process.stderr.write(harmless(`${otherwise}\n${prompt}\n`)), SILENT_SOCKET_MS));
+    stdin.once("end", end).once("error", end);
+    stdin.on("data", (chunk: Buffer) => {
+      text = (text ?? "") + chunk.toString("latin1");
+      if (text.includes("\n") || text.length > "yes\r".length) end();
+    });
+  });
+}
+
+/** Writes to the person at the terminal, also if the command's output goes elsewhere. */
+function tell(text: string): void {
+  try {
+    if (!process.stderr.isTTY) return writeFileSync("/dev/tty", harmless(text), { flag: "r+" });
+  } catch {
+    // The process has no controlling terminal.
+  }
+  process.stderr.write(harmless(text));
+}

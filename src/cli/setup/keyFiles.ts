@@ -1,0 +1,66 @@
+/** `cairn keys generate`, `show` and `encrypt`. */
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { NODE_FILES } from "../../directory/directory.ts";
+import { generateNodeKey, type NodeKey, nodeKeyPem, readNodeKey, writeNodeKey } from "../../directory/keys.ts";
+import { keepingUnusedKey } from "../../directory/memberDirectory.ts";
+import { newPassphrase } from "../../directory/signing/passphrase.ts";
+import { publicKeyIn } from "../../directory/signing/signer.ts";
+import { whyNotWritten } from "../../system/systemError.ts";
+import { writeWhole } from "../../system/wholeFile.ts";
+import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { printResult } from "../terminal.ts";
+
+interface KeysFlags {
+  readonly json?: boolean;
+}
+
+export function keysGenerateCommand(file: string, flags: KeysFlags & { readonly encrypt?: boolean }): ExitStatus {
+  const key = { ...generateNodeKey(), ...(flags.encrypt && { passphrase: orThrow(newPassphrase(file), EXIT.usage) }) };
+  const written = writeNodeKey(file, key);
+  orThrow(written, !written.ok && written.error.code === "KEY_EXISTS" ? EXIT.usage : EXIT.unreachable);
+  return printKey(file, key.publicKey, flags);
+}
+
+/** @param path a node's directory, or a file with a private or a public key */
+export function keysShowCommand(path: string, flags: KeysFlags): ExitStatus {
+  const file = isDirectory(path) ? join(path, NODE_FILES.key) : path;
+  return printKey(file, publicKeyIn(file), flags);
+}
+
+/** @param path a key file, or a node's directory. Its next and former keys get the passphrase of its present key */
+export function keysEncryptCommand(
+  path: string,
+  flags: KeysFlags & { readonly newPassphraseFile?: string },
+): ExitStatus {
+  const isNode = isDirectory(path);
+  const main = isNode ? join(path, NODE_FILES.key) : path;
+  const others = isNode ? readdirSync(path).filter((name) => /^(?:next|previous|former-\w+)\.key$/.test(name)) : [];
+  const own = orThrow(readNodeKey(main));
+  const keys = new Map<string, NodeKey>([[main, own]]);
+  for (const file of others.map((name) => join(path, name))) keys.set(file, orThrow(readNodeKey(file)));
+  const passphrase = orThrow(newPassphrase(main, flags.newPassphraseFile), EXIT.usage);
+  keepingUnusedKey(main, own, () => {
+    for (const [file, key] of keys) {
+      try {
+        writeWhole(file, nodeKeyPem({ ...key, passphrase }));
+      } catch (error) {
+        throw new CliError(EXIT.unreachable, whyNotWritten(file, error));
+      }
+    }
+  });
+  const restart = isNode ? "\nIf the node runs, restart it with the passphrase." : "";
+  return printResult(
+    flags,
+    { files: [...keys.keys()], key: own.publicKey },
+    ({ files }) => `encrypted ${files.join(", ")}; copies and backups from before stay as they are${restart}`,
+  );
+}
+
+function isDirectory(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+}
+
+function printKey(file: string, key: string, flags: KeysFlags): ExitStatus {
+  return printResult(flags, { file, key }, () => key);
+}

@@ -1,0 +1,108 @@
+/** The passphrase of a key file. It comes from the file that CAIRN_PASSPHRASE_FILE names, or else from the terminal. */
+import { closeSync, openSync, readSync, writeSync } from "node:fs";
+import { ReadStream } from "node:tty";
+import { err, ok, type Result } from "../../../base/result.ts";
+import { harmless } from "../../system/shownText.ts";
+import { whyNotRead } from "../../system/systemError.ts";
+
+export const PASSPHRASE_VARIABLE = "CAIRN_PASSPHRASE_FILE";
+
+/** OpenSSL reads at most this much of a passphrase. */
+const PASSPHRASE_MAX_BYTES = 1023;
+const KEY = { interrupt: 3, end: 4, backspace: 8, newline: 10, enter: 13, eraseLine: 21, delete: 127 } as const;
+
+/** Gives the passphrase of a key file, or says why there is none. */
+export type PassphraseSource = (keyFile: string) => Result<Uint8Array, string>;
+
+export const passphraseOfUser: PassphraseSource = (keyFile) => {
+  const file = process.env[PASSPHRASE_VARIABLE];
+  return file ? passphraseIn(file) : typed(`Passphrase of ${keyFile}: `);
+};
+
+/** The passphrase for a file that is about to be written. A person types it twice. */
+export function newPassphrase(keyFile: string, file = process.env[PASSPHRASE_VARIABLE]): Result<Uint8Array, string> {
+  if (file) return passphraseIn(file);
+  const first = typed(`New passphrase of ${keyFile}: `);
+  if (!first.ok) return first;
+  const second = typed("The same again: ");
+  return !second.ok || Buffer.compare(first.value, second.value) === 0 ? second : err("the two passphrases differ");
+}
+
+/** A pipe can be read only once, and a command may open several keys. */
+const passphrasesRead = new Map<string, Uint8Array>();
+
+/** Reads the first line of a file, as `openssl -passin file:` does. */
+function passphraseIn(file: string): Result<Uint8Array, string> {
+  const known = passphrasesRead.get(file);
+  if (known !== undefined) return ok(known);
+  const line: number[] = [];
+  try {
+    withOpen(file, "r", (descriptor) => {
+      for (const byte of bytesOf(descriptor)) {
+        if (byte === KEY.newline || line.push(byte) > PASSPHRASE_MAX_BYTES) break;
+      }
+    });
+  } catch (error) {
+    return err(whyNotRead(file, error));
+  }
+  const passphrase = checked(line, `the first line of ${file}`);
+  if (passphrase.ok) passphrasesRead.set(file, passphrase.value);
+  return passphrase;
+}
+
+/** Asks on the controlling terminal, without echo, so that standard input stays free for data. */
+function typed(prompt: string): Result<Uint8Array, string> {
+  let mode: ReadStream;
+  try {
+    // A stream makes its descriptor non-blocking, so this one only switches the echo, and another one reads.
+    mode = new ReadStream(openSync("/dev/tty", "r")).setRawMode(true);
+  } catch {
+    return err(`there is no terminal to ask for the passphrase; put it into a file, and set ${PASSPHRASE_VARIABLE}`);
+  }
+  try {
+    return withOpen("/dev/tty", "r+", (terminal) => {
+      writeSync(terminal, harmless(prompt));
+      const line = editedLine(bytesOf(terminal));
+      writeSync(terminal, "\r\n");
+      return line === undefined ? err("no passphrase was given") : checked(line, "the passphrase");
+    });
+  } finally {
+    mode.setRawMode(false).destroy();
+  }
+}
+
+/** The line that these keys type; undefined if the person gives up. */
+function editedLine(keys: Iterable<number>): number[] | undefined {
+  const line: number[] = [];
+  for (const key of keys) {
+    if (key === KEY.enter || key === KEY.newline) return line;
+    if (key === KEY.interrupt || key === KEY.end) break;
+    if (key === KEY.eraseLine) line.length = 0;
+    else if (key === KEY.backspace || key === KEY.delete) {
+      const lastCharacter = line.findLastIndex((byte) => (byte & 0xc0) !== 0x80);
+      line.length = Math.max(0, lastCharacter);
+    } else if (line.length <= PASSPHRASE_MAX_BYTES) line.push(key);
+  }
+  return undefined;
+}
+
+function checked(line: readonly number[], what: string): Result<Uint8Array, string> {
+  if (line.length === 0) return err(`${what} is empty`);
+  return line.length > PASSPHRASE_MAX_BYTES
+    ? err(`${what} is longer than ${PASSPHRASE_MAX_BYTES} bytes`)
+    : ok(Uint8Array.from(line));
+}
+
+function* bytesOf(descriptor: number): Generator<number> {
+  const byte = Buffer.alloc(1);
+  while (readSync(descriptor, byte) === 1) yield byte.readUInt8();
+}
+
+function withOpen<T>(file: string, flags: string, use: (descriptor: number) => T): T {
+  const descriptor = openSync(file, flags);
+  try {
+    return use(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
+}

@@ -1,0 +1,42 @@
+/** Signs with an Ed25519 key that ssh-agent holds (draft-ietf-sshm-ssh-agent). Its signature is the plain one of RFC 8032. */
+import { connect } from "node:net";
+import { Failure } from "../../system/failure.ts";
+import { messageOf } from "../../system/systemError.ts";
+
+const SIGN_REQUEST = 13;
+const SIGN_RESPONSE = 14;
+const SIGNATURE_BYTES = 64;
+/** An answer with an Ed25519 signature has 92 bytes. */
+const ANSWER_MAX_BYTES = 1024;
+
+/** The form in which SSH writes an Ed25519 public key (RFC 8709). */
+export function sshKeyBlob(publicKey: string): Buffer {
+  return Buffer.concat([sshString(Buffer.from("ssh-ed25519")), sshString(Buffer.from(publicKey, "hex"))]);
+}
+
+/** There is no time limit, because the agent may ask its owner. Throws a Failure. */
+export async function signWithAgent(socketPath: string, publicKey: string, bytes: Uint8Array): Promise<Uint8Array> {
+  const socket = connect(socketPath);
+  let answer = Buffer.alloc(0);
+  try {
+    const noFlags = Buffer.alloc(4);
+    socket.write(sshString(Buffer.of(SIGN_REQUEST), sshString(sshKeyBlob(publicKey)), sshString(bytes), noFlags));
+    for await (const chunk of socket as AsyncIterable<Buffer>) {
+      answer = Buffer.concat([answer, chunk]);
+      if (answer.length >= 4 && answer.length >= Math.min(4 + answer.readUInt32BE(), ANSWER_MAX_BYTES)) break;
+    }
+  } catch (error) {
+    throw new Failure("unavailable", `ssh-agent does not answer at SSH_AUTH_SOCK: ${messageOf(error)}`);
+  } finally {
+    socket.destroy();
+  }
+  if (answer[4] === SIGN_RESPONSE) return answer.subarray(-SIGNATURE_BYTES);
+  const remedy = "ssh-add -L lists its keys, and ssh-add FILE adds one";
+  throw new Failure("refused", `ssh-agent lacks the key ${publicKey}, or refuses to sign with it; ${remedy}`);
+}
+
+function sshString(...parts: Uint8Array[]): Buffer {
+  const all = Buffer.concat([Buffer.alloc(4), ...parts]);
+  all.writeUInt32BE(all.length - 4);
+  return all;
+}
