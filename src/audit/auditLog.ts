@@ -1,9 +1,11 @@
 /** The directory of an audit: the proof of the newest head, a log of heads, and evidence. */
-import { appendFileSync, closeSync, fstatSync, mkdirSync, openSync, readFileSync, readSync, renameSync } from "node:fs";
+import { appendFileSync, closeSync, fstatSync, openSync, readSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { ForkEvidence, LightHead, LightState } from "../client/light/index.ts";
 import { whyNotWritten } from "../system/systemError.ts";
 import { writeWhole } from "../system/wholeFile.ts";
+import { readBytes } from "../system/textFile.ts";
+import { makeDirectory } from "../system/ownership.ts";
 
 /** Size at which the older half of the log of heads is deleted. */
 const LOG_MAX_BYTES = 4 * 1024 * 1024;
@@ -23,7 +25,7 @@ export class AuditLog {
     this.#dir = dir;
     this.headFile = join(dir, "head.json");
     this.#heads = join(dir, "heads.jsonl");
-    mkdirSync(dir, { recursive: true });
+    makeDirectory(dir);
   }
 
   /** @param head that {@link headFile} proves */
@@ -77,7 +79,7 @@ export class AuditLog {
     const { size, isCut } = endOf(this.#heads);
     appendFileSync(this.#heads, isCut ? `\n${line}` : line);
     if (size + line.length <= LOG_MAX_BYTES) return;
-    const lines = readFileSync(this.#heads, "utf8").split("\n");
+    const lines = readBytes(this.#heads).toString().split("\n");
     writeWhole(this.#heads, lines.slice(Math.floor(lines.length / 2)).join("\n"));
   }
 }

@@ -3,7 +3,7 @@
  * is replaced last, so a run that fails leaves the earlier backup whole.
  */
 import { createHash } from "node:crypto";
-import { createReadStream, existsSync, statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { BLOCK_MAX_BYTES, decodeBlock } from "../../chain/block/block.ts";
@@ -12,8 +12,9 @@ import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { issueOf } from "../directory/zodIssue.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
 import { MessageStreamError, readMessages, withLength } from "../system/messageStream.ts";
-import { readText } from "../system/textFile.ts";
-import { writeWhole } from "../system/wholeFile.ts";
+import { readChunks, readJsonValue } from "../system/textFile.ts";
+import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
+import { RepeatedName } from "../../base/jsonText.ts";
 
 export const BACKUP_FORMAT = "cairn-backup/1";
 export const MANIFEST_FILE = "backup.json";
@@ -69,8 +70,9 @@ export function readManifest(folder: string): Manifest {
   const file = join(folder, MANIFEST_FILE);
   let value: unknown;
   try {
-    value = JSON.parse(readText(file, MANIFEST_MAX_BYTES));
+    value = readJsonValue(file, MANIFEST_MAX_BYTES);
   } catch (error) {
+    if (error instanceof RepeatedName) throw damaged(file, `it ${error.message}`);
     throw error instanceof SyntaxError ? damaged(file, "it is not JSON") : error;
   }
   const { format } = Object(value) as { readonly format?: unknown };
@@ -86,7 +88,7 @@ export function readManifest(folder: string): Manifest {
 
 /** Throws the system's error. */
 export function writeManifest(folder: string, manifest: Manifest): void {
-  writeWhole(join(folder, MANIFEST_FILE), `${JSON.stringify(manifest, null, 2)}\n`);
+  writeWhole(join(folder, MANIFEST_FILE), jsonFileText(manifest, MANIFEST_MAX_BYTES));
 }
 
 /** Opens a backup whose parts are all there. Their content is checked when they are read. Throws as {@link readManifest}. */
@@ -160,7 +162,7 @@ export async function* blocksOf({ folder, manifest }: Backup): AsyncGenerator<Re
 
 async function* chunksOf(file: string, { sha256 }: Part): AsyncGenerator<Uint8Array, void, undefined> {
   const digest = createHash("sha256");
-  for await (const chunk of createReadStream(file) as AsyncIterable<Uint8Array>) {
+  for await (const chunk of readChunks(file)) {
     digest.update(chunk);
     yield chunk;
   }

@@ -1,6 +1,6 @@
 /** Makes a backup, or adds the blocks to it that have become irreversible since its last run. */
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { encodeBlockParts } from "../../chain/block/block.ts";
 import { readCode, writeCode } from "../directory/codeFiles.ts";
@@ -27,6 +27,8 @@ import {
 } from "./backupFolder.ts";
 import type { BackupSource } from "./backupSource.ts";
 import { ownCertificate } from "./certifiedBlock.ts";
+import { genesisFileText } from "../directory/genesisFile.ts";
+import { makeDirectory } from "../system/ownership.ts";
 
 export interface Added {
   readonly blocks: number;
@@ -61,8 +63,10 @@ export async function createBackup(
   folder: string,
   onProgress: OnProgress,
 ): Promise<{ readonly manifest: Manifest; readonly added: Added }> {
-  if (!existsSync(join(folder, MANIFEST_FILE))) refuseFirstBackup(source, folder);
-  mkdirSync(folder, { recursive: true });
+  if (!existsSync(join(folder, MANIFEST_FILE))) {
+    refuseFirstBackup(source, folder);
+    makeDirectory(folder, source.genesis.terms.private);
+  }
   const lock = acquireLock(folder);
   try {
     const isBegun = existsSync(join(folder, MANIFEST_FILE)) && readManifest(folder).completedAt !== null;
@@ -115,7 +119,7 @@ function beginBackup(source: BackupSource, folder: string): Backup {
     code: genesis.terms.code === undefined ? [] : [genesis.terms.code],
   };
   writeManifest(folder, manifest);
-  writeWhole(join(folder, NODE_FILES.genesis), `${JSON.stringify(genesis.value, null, 2)}\n`);
+  writeWhole(join(folder, NODE_FILES.genesis), genesisFileText(genesis));
   const firstState = firstStateOf(source);
   if (firstState !== undefined && genesis.continues !== undefined) {
     rmSync(join(folder, FIRST_STATE_FILE), { force: true });
@@ -227,7 +231,7 @@ async function addPart(
         await sink(next.value);
       }
     },
-    `${file}.unfinished`,
+    { unfinished: `${file}.unfinished` },
   );
   const part = { bytes, sha256: digest.digest("hex"), height, id: id as string, time, certifiedHeight };
   return { part, added: { blocks: height - start, transactions, bytes } };

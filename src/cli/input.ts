@@ -1,10 +1,9 @@
 /** Parsers for a command's input: numbers, durations, ids, files, standard input. */
-import { readFile } from "node:fs/promises";
-import { buffer } from "node:stream/consumers";
 import { parseDuration, type Unit, UNIT_MS } from "../system/duration.ts";
 import { asHex } from "../system/shownText.ts";
 import { whyNotRead } from "../system/systemError.ts";
 import { CliError, EXIT } from "./error.ts";
+import { readBytes, readStream } from "../system/textFile.ts";
 
 /** A whole number within bounds. Throws CliError 2. */
 export function wholeNumber(flag: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
@@ -49,10 +48,10 @@ export function wholeId(text: string, of: "block" | "transaction"): string {
 }
 
 /** Reads a file, or standard input for `-`. Throws CliError 3. */
-export async function readInput(file: string): Promise<Uint8Array> {
+export async function readInput(file: string, maxBytes: number): Promise<Uint8Array> {
   try {
     // A synchronous read would fail while a pipe is empty.
-    return file === "-" ? await buffer(process.stdin) : await readFile(file);
+    return file === "-" ? await readStream(process.stdin, maxBytes) : readBytes(file, maxBytes);
   } catch (error) {
     throw new CliError(EXIT.unreachable, whyNotRead(nameOfInput(file), error));
   }

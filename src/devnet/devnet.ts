@@ -1,5 +1,5 @@
 /** A whole network on loopback, one process a node. Its directory has `devnet.json`, so that it can be resumed. */
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
@@ -9,6 +9,7 @@ import { issueOf } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
 import { readJson } from "../system/textFile.ts";
 import type { NodeProcess } from "./nodeProcess.ts";
+import { jsonFileText, writeNew } from "../system/wholeFile.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
 /** Time after which nodes are killed; longer than a node takes to stop itself. */
@@ -38,7 +39,7 @@ export interface Devnet extends Pick<NetworkPlan, "engine" | "producers" | "foll
 /** Writes down a network that was just made in `dir`. */
 export function writeDevnet(dir: string, { engine, producers, followers, basePort, nodes }: Devnet): void {
   const content = { engine, producers, followers, basePort, nodes: nodes.map(({ dir: _, ...node }) => node) };
-  writeFileSync(fileIn(dir), `${JSON.stringify(content, null, 2)}\n`, { flag: "wx" });
+  writeNew(fileIn(dir), jsonFileText(content));
 }
 
 /** The devnet in a directory; undefined if there is none. Throws a Failure. */

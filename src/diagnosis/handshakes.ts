@@ -1,6 +1,5 @@
 /** The checks that talk to nodes: to the directory's node if it runs, or else to its peers in its place. */
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps } from "node:https";
 import { json } from "node:stream/consumers";
@@ -20,6 +19,7 @@ import { refusedLinkOf } from "../node/health/refusedLinks.ts";
 import { featuresOf, outdatedPeer, PROTOCOL_VERSION } from "../node/version.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { messageOf } from "../system/systemError.ts";
+import { readBytes } from "../system/textFile.ts";
 
 const ANSWER_MS = 5_000;
 const LOOK_EVERY_MS = 20;
@@ -50,7 +50,7 @@ function requestStatus({ host, port, token, tokens, tls }: Config["http"]): Prom
   return new Promise((resolve, reject) => {
     // The certificate names the node's public host. So the node is recognized by the certificate itself.
     const pinned = tls && {
-      ca: readFileSync(tls.certificate),
+      ca: readBytes(tls.certificate),
       allowPartialTrustChain: true,
       checkServerIdentity: () => undefined,
     };

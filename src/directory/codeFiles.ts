@@ -3,7 +3,7 @@
  * approved, and the isolated ones that the irreversible chain names. `code/received/` holds the others, which came from other
  * nodes. Trusted code never runs from there.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, utimesSync } from "node:fs";
+import { existsSync, readdirSync, renameSync, rmSync, statSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { ISOLATION_RULES } from "../../chain/versions.ts";
@@ -11,6 +11,8 @@ import { type Packed, PACKED_SUFFIX, packedAs, readPacked } from "../application
 import { systemCode } from "../system/systemError.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 import { firstVersions, type GenesisFile } from "./genesisFile.ts";
+import { readBytes } from "../system/textFile.ts";
+import { makeDirectory } from "../system/ownership.ts";
 
 export const CODE_FOLDER = "code";
 const FOLDERS = { installed: CODE_FOLDER, received: join(CODE_FOLDER, "received") } as const;
@@ -60,7 +62,7 @@ export function writeCode(dir: string, state: CodeState, packed: Packed): void {
 
 /** Like {@link writeCode}, for any folder. */
 export function writeCodeTo(folder: string, { code, bytes }: Packed): void {
-  mkdirSync(folder, { recursive: true });
+  makeDirectory(folder);
   writeWhole(join(folder, code + PACKED_SUFFIX), bytes);
 }
 
@@ -72,7 +74,7 @@ export function removeCode(dir: string, state: CodeState, code: string): void {
 export function moveCode(dir: string, to: CodeState, code: string): void {
   const from = to === "installed" ? "received" : "installed";
   if (!readCode(dir, from, code).ok) return;
-  mkdirSync(join(dir, FOLDERS[to]), { recursive: true });
+  makeDirectory(join(dir, FOLDERS[to]));
   try {
     renameSync(codeFile(dir, from, code), codeFile(dir, to, code));
     utimesSync(codeFile(dir, to, code), new Date(), new Date());
@@ -84,12 +86,16 @@ export function moveCode(dir: string, to: CodeState, code: string): void {
 /** Hashes in a list; undefined until the node has written it. */
 export function listedIn(dir: string, list: keyof typeof LISTS): string[] | undefined {
   const file = join(dir, LISTS[list]);
-  return existsSync(file) ? (readFileSync(file, "latin1").match(/[0-9a-f]{64}/g) ?? []) : undefined;
+  return existsSync(file)
+    ? (readBytes(file)
+        .toString("latin1")
+        .match(/[0-9a-f]{64}/g) ?? [])
+    : undefined;
 }
 
 /** Throws the system's error. */
 export function writeList(dir: string, list: keyof typeof LISTS, codes: readonly string[]): void {
-  mkdirSync(join(dir, CODE_FOLDER), { recursive: true });
+  makeDirectory(join(dir, CODE_FOLDER));
   writeWhole(join(dir, LISTS[list]), codes.map((code) => `${code}\n`).join(""));
 }
 

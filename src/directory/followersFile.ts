@@ -18,9 +18,9 @@ import {
 } from "../../consensus/replica/membership/followerList.ts";
 import { gateFrameMessage } from "../../consensus/replica/membership/memberGate.ts";
 import { isPrintable } from "../../base/printable.ts";
-import { systemCode, whyNotRead } from "../system/systemError.ts";
-import { jsonFault, readText } from "../system/textFile.ts";
-import { writeWhole } from "../system/wholeFile.ts";
+import { systemCode } from "../system/systemError.ts";
+import { readJsonValue, whyNoJson } from "../system/textFile.ts";
+import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
 import { issueOf } from "./zodIssue.ts";
 
 export const FOLLOWERS_FILE = "followers.json";
@@ -76,7 +76,7 @@ export function readDecisions(dir: string): Result<readonly OwnDecision[], strin
 /** Throws the system's error if nothing has changed. */
 export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): void {
   const followers = decisions.map(({ key, name, at, admitted, height }) => ({ key, name, at, admitted, height }));
-  writeWhole(join(dir, FOLLOWERS_FILE), `${JSON.stringify({ followers }, null, 2)}\n`);
+  writeWhole(join(dir, FOLLOWERS_FILE), jsonFileText({ followers }, FILE_MAX_BYTES));
 }
 
 /** Reads the frames that the node's gate has kept; none if there is no file. The gate checks their signatures. */
@@ -87,7 +87,7 @@ export function readAdmissions(dir: string): Result<Uint8Array[], string> {
 
 /** Throws the system's error if nothing has changed. */
 export function writeAdmissions(dir: string, frames: readonly Uint8Array[]): void {
-  writeWhole(join(dir, ADMISSIONS_FILE), `${JSON.stringify({ frames: frames.map(toBase64Url) }, null, 2)}\n`);
+  writeWhole(join(dir, ADMISSIONS_FILE), jsonFileText({ frames: frames.map(toBase64Url) }, FILE_MAX_BYTES));
 }
 
 /** The producers' lists of followers, as the node has last written them down. */
@@ -101,10 +101,10 @@ export function readFollowerLists(dir: string): Result<FollowerList[], string> {
 function readJson<T>(file: string, schema: z.ZodType<T>): Result<T | undefined, string> {
   let value: unknown;
   try {
-    value = JSON.parse(readText(file, FILE_MAX_BYTES));
+    value = readJsonValue(file, FILE_MAX_BYTES);
   } catch (error) {
     if (systemCode(error) === "ENOENT") return ok(undefined);
-    return err(error instanceof SyntaxError ? `${file} is not JSON: ${jsonFault(error)}` : whyNotRead(file, error));
+    return err(whyNoJson(file, error));
   }
   const parsed = schema.safeParse(value);
   if (parsed.success) return ok(parsed.data);

@@ -4,14 +4,15 @@
  * group, because service managers hand secrets to services in this way. The file may be encrypted.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from "node:crypto";
-import { closeSync, constants, fstatSync, fsyncSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
+import { closeSync, constants, fstatSync, fsyncSync, openSync, rmSync, writeSync } from "node:fs";
 import { toHex } from "../../base/bytes.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { ed25519Library, pkcs8Of } from "../system/ed25519Libraries.ts";
 import { whyNotRead, whyNotWritten } from "../system/systemError.ts";
-import { decodeText } from "../system/textFile.ts";
+import { readText } from "../system/textFile.ts";
 import { encryptedPem, isEncryptedPem, statedPublicKey } from "./signing/encryptedPem.ts";
 import { passphraseOfUser, type PassphraseSource } from "./signing/passphrase.ts";
+import { openNew } from "../system/wholeFile.ts";
 
 export interface NodeKey {
   /** Ed25519 public key, hex. Other nodes know this node by it. */
@@ -62,7 +63,7 @@ export function nodeKeyPem(key: NodeKey): string {
 export function writeNodeKey(file: string, key: NodeKey): Result<undefined, KeyError> {
   let descriptor: number;
   try {
-    descriptor = openSync(file, "wx", 0o600);
+    descriptor = openNew(file, 0o600);
   } catch (error) {
     const message = whyNotWritten(file, error);
     if ((error as { code?: unknown }).code !== "EEXIST") return err({ code: "KEY_UNWRITABLE", file, message });
@@ -135,7 +136,7 @@ function readKeyText(file: string): Result<string, KeyError> {
       const self = process.geteuid?.();
       if (self !== undefined && !isSecret(mode, uid, self)) return err(permissionError(file, mode));
       if (size > KEY_FILE_MAX_BYTES) return err(invalid(file));
-      return ok(decodeText(readFileSync(descriptor)));
+      return ok(readText(descriptor, KEY_FILE_MAX_BYTES));
     } finally {
       closeSync(descriptor);
     }

@@ -7,7 +7,7 @@ import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { z } from "zod";
 import { ok, type Result } from "../../base/result.ts";
-import { readJson, readText } from "../system/textFile.ts";
+import { readJson, readJsonValue } from "../system/textFile.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 import { checkFree, type DirectoryError, NODE_FILES, UNUSED_KEY_FILE, writeFiles } from "./directory.ts";
 import { type GenesisProducer, producerSchema } from "./genesisFile.ts";
@@ -30,7 +30,7 @@ export function createMemberDirectory(
   const isFree = checkFree(dir);
   if (!isFree.ok) return isFree;
   const memberFile = memberFileName(member);
-  const written = writeFiles(dir, (write) => {
+  const written = writeFiles(dir, false, (write) => {
     write(NODE_FILES.key, nodeKeyPem(key), 0o600);
     write(NODE_FILES.config, configTemplate(settings), 0o600);
     write(memberFile, `${JSON.stringify(member, null, 2)}\n`, 0o644);
@@ -49,7 +49,7 @@ export interface UnusedKey {
 /** Reads what `cairn member` has noted about a key; undefined if nothing shows that the key is unused. */
 export function readUnusedKey(dir: string, { publicKey }: NodeKey): UnusedKey | undefined {
   try {
-    const { member, keyFile } = unusedKeySchema.parse(JSON.parse(readText(join(dir, UNUSED_KEY_FILE))));
+    const { member, keyFile } = unusedKeySchema.parse(readJsonValue(join(dir, UNUSED_KEY_FILE)));
     return member.key === publicKey ? { member, isOriginal: keyFile === keyFileIdentity(dir) } : undefined;
   } catch {
     return undefined; // the operator is asked then

@@ -1,7 +1,6 @@
 /** `NAME.member.json`: the public file by which an organisation names its node. It is one producer of a genesis. */
 import { err, ok, type Result } from "../../base/result.ts";
-import { whyNotRead } from "../system/systemError.ts";
-import { jsonFault, readText } from "../system/textFile.ts";
+import { readJsonValue, whyNoJson } from "../system/textFile.ts";
 import { type GenesisProducer, producerSchema } from "./genesisFile.ts";
 import { issueOf } from "./zodIssue.ts";
 
@@ -11,9 +10,9 @@ const MEMBER_MAX_BYTES = 16 * 1024;
 export function readMemberFile(file: string): Result<GenesisProducer, string> {
   let value: unknown;
   try {
-    value = JSON.parse(readText(file, MEMBER_MAX_BYTES));
+    value = readJsonValue(file, MEMBER_MAX_BYTES);
   } catch (error) {
-    return err(error instanceof SyntaxError ? `${file} is not JSON: ${jsonFault(error)}` : whyNotRead(file, error));
+    return err(whyNoJson(file, error));
   }
   const parsed = producerSchema.safeParse(value);
   if (parsed.success) return ok(parsed.data);

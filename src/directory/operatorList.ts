@@ -9,7 +9,7 @@ import { REJECTED_BLOCKS_MAX } from "../../chain/constants.ts";
 import { OFF_PEERS_MAX } from "../../net/link/limits.ts";
 import { StorageError } from "../storage/types.ts";
 import { messageOf, systemCode, whyNotWritten } from "../system/systemError.ts";
-import { readText } from "../system/textFile.ts";
+import { readJsonValue } from "../system/textFile.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 
 /** A kind of list. Its file has an object whose only field is an array of ids or keys. */
@@ -58,7 +58,7 @@ export class OperatorList {
     const file = join(dir, kind.file);
     const list = z.array(z.string().regex(/^[0-9a-f]{64}$/)).max(kind.max);
     try {
-      const value = z.strictObject({ [kind.field]: list }).parse(JSON.parse(readText(file)));
+      const value = z.strictObject({ [kind.field]: list }).parse(readJsonValue(file));
       return new OperatorList(kind, dir, new Set(value[kind.field]));
     } catch (error) {
       if (systemCode(error) === "ENOENT") return new OperatorList(kind, dir, new Set());

@@ -2,7 +2,7 @@
  * The directory of a follower that is made from a backup, an export or a snapshot. The node appears whole or not at all, and
  * its first vote record holds only for the new key that was made with it.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ok, type Result } from "../../base/result.ts";
 import { acquireLock } from "../storage/lock.ts";
@@ -10,6 +10,8 @@ import { syncDirectory } from "../system/diskSync.ts";
 import { keepAtEnd, removeAtEnd, removeNow } from "../system/removeAtEnd.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 import { checkFree, createNodeDirectory, type DirectoryError, type NewNode } from "./directory.ts";
+import { readText } from "../system/textFile.ts";
+import { handOverNewFiles, makeDirectory } from "../system/ownership.ts";
 
 /** Folder within the new directory in which the node is made. The directory itself may be a mounted volume. */
 const UNFINISHED = ".unfinished";
@@ -34,7 +36,9 @@ export async function makeRestoredNode<T>(
   }
   const free = checkFree(dir);
   if (!free.ok) return free;
-  const made = mkdirSync(work, { recursive: true, mode: 0o755 }) ?? work;
+  const outer = makeDirectory(dir, node.genesis.terms.private);
+  const inner = makeDirectory(work);
+  const made = outer ?? inner ?? work;
   const lock = acquireLock(work);
   removeAtEnd(made);
   let leftover = made;
@@ -50,6 +54,7 @@ export async function makeRestoredNode<T>(
     syncDirectory(dir);
     renameSync(join(unfinished, "chain.db"), join(dir, "chain.db"));
     syncDirectory(dir);
+    handOverNewFiles(dir);
     keepAtEnd(made);
     leftover = work;
     return ok(filled);
@@ -65,7 +70,7 @@ export async function makeRestoredNode<T>(
  */
 export function hasForeignKey(dir: string, publicKey: string): boolean {
   const file = join(dir, RESTORED_KEY_FILE);
-  return existsSync(file) && readFileSync(file, "utf8").trim() !== publicKey;
+  return existsSync(file) && readText(file).trim() !== publicKey;
 }
 
 /** Ends the check of {@link hasForeignKey}: the vote record was dropped, or the node has got a key that is new. */

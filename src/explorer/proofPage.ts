@@ -32,6 +32,7 @@ import { hadEffect } from "../client/shape.ts";
 import { evidencePiece } from "./evidence.ts";
 import { eventLines, headline, operationLines } from "./operations.ts";
 import { provenContent, provenReceipt } from "../client/light/provenJson.ts";
+import { parseJsonText, RepeatedName } from "../../base/jsonText.ts";
 
 interface File {
   readonly name: string;
@@ -55,13 +56,14 @@ async function take(files: Iterable<Blob & { readonly name: string }>): Promise<
     if (file.size > STATE_PROOF_BYTES) wrong.push(`${file.name} is too large to be a proof or a genesis.`);
     else
       try {
-        const json: unknown = JSON.parse(fileText(new Uint8Array(await file.arrayBuffer())) ?? "");
+        const json = parseJsonText(fileText(new Uint8Array(await file.arrayBuffer())) ?? "");
         const given = { name: file.name, json };
         if (isGenesis(json)) genesis = given;
         else if (isChanges(json)) changes = given;
         else proof = given;
-      } catch {
-        wrong.push(`${file.name} is not JSON: neither a proof nor a genesis.`);
+      } catch (error) {
+        const why = error instanceof RepeatedName ? error.message : "is not JSON: neither a proof nor a genesis";
+        wrong.push(`${file.name} ${why}.`);
       }
   }
   await show(wrong);

@@ -1,6 +1,7 @@
 /** PostgreSQL's password file, `~/.pgpass` (libpq, "The Password File"). The library's own reader cannot be told a path. */
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { fileText } from "../../base/fileText.ts";
+import { readBytes } from "../system/textFile.ts";
 
 const FIELD = /((?:[^:\\]|\\.)*)(?::|$)/guy;
 
@@ -15,7 +16,7 @@ export function passwordIn(file: string, hosts: readonly string[], wanted: reado
   const stats = statSync(file, { throwIfNoEntry: false });
   if (stats !== undefined && process.platform !== "win32" && (stats.mode & 0o077) !== 0)
     throw new NoPassword(`the server asks for a password, but other users can read ${file}; run chmod 600 on it`);
-  const lines = (stats?.isFile() ? (fileText(readFileSync(file)) ?? "") : "").split(/\r?\n/);
+  const lines = (stats?.isFile() ? (fileText(readBytes(file)) ?? "") : "").split(/\r?\n/);
   const accepted = [hosts, ...wanted.map((each) => [each])];
   for (const line of lines) {
     const fields = Array.from(line.matchAll(FIELD), ([, field = ""]) => field);

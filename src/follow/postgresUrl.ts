@@ -2,11 +2,12 @@
  * Reads the name of a PostgreSQL database as PostgreSQL's own programs do (libpq, "Connection Strings"): a URL, or keywords
  * such as `host=db dbname=ledger`. What is missing comes from the same environment variables and defaults.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
 import { join } from "node:path";
 import type { ClientConfig } from "pg";
 import { passwordIn } from "./passwordFile.ts";
+import { readText } from "../system/textFile.ts";
 
 export interface PostgresDatabase {
   /** Tells user, host and database, and no password. */
@@ -136,7 +137,7 @@ function encryptionsOf(given: Parameters, env: Environment): readonly Encryption
   const file = (name: string, standard: string): string | undefined => {
     const path = given[name] || env[`PG${name.toUpperCase()}`] || join(homedir(), ".postgresql", standard);
     const isNamed = Boolean(given[name] || env[`PG${name.toUpperCase()}`]);
-    return path !== "system" && (isNamed || existsSync(path)) ? readFileSync(path, "utf8") : undefined;
+    return path !== "system" && (isNamed || existsSync(path)) ? readText(path) : undefined;
   };
   const usesSystem = (given["sslrootcert"] || env["PGSSLROOTCERT"]) === "system";
   const mode = given["sslmode"] || env["PGSSLMODE"] || (usesSystem ? "verify-full" : modeOfFlag(given["ssl"]));

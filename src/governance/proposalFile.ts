@@ -22,7 +22,8 @@ import { Failure } from "../system/failure.ts";
 import { verifySignature } from "../system/signatures.ts";
 import { whyNotRead, whyNotWritten } from "../system/systemError.ts";
 import { jsonFault, readText } from "../system/textFile.ts";
-import { writeWhole } from "../system/wholeFile.ts";
+import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
+import { parseJsonText } from "../../base/jsonText.ts";
 
 const PROPOSAL_FORMAT = "cairn-producer-proposal-1";
 
@@ -96,16 +97,16 @@ export function proposalText({ chainId, proposal, approvals }: ProposalFile): st
   }));
   const engine = proposal.engine === undefined ? {} : { engine: ENGINE_NAMES[proposal.engine] };
   const value = { format: PROPOSAL_FORMAT, chainId, ...proposal, ...engine, approvals: signed };
-  return `${JSON.stringify(value, null, 2)}\n`;
+  return jsonFileText(value, PROPOSAL_MAX_BYTES);
 }
 
 /** The proposal in the text of a file, or what is wrong with the text. */
 export function parseProposal(text: string): Result<ProposalFile, string> {
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parseJsonText(text);
   } catch (error) {
-    return err(`is not JSON: ${jsonFault(error)}`);
+    return err(jsonFault(error));
   }
   const parsed = proposalSchema.safeParse(value);
   if (!parsed.success) {

@@ -4,11 +4,11 @@
  * certificate stays in use.
  */
 import { X509Certificate } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import { createSecureContext, type Server } from "node:tls";
 import type { CertificateState } from "../node/api.ts";
 import type { Logger } from "../system/logging.ts";
 import { messageOf, whyNotRead } from "../system/systemError.ts";
+import { readInBackground } from "../system/textFile.ts";
 
 /** PEM files. */
 export interface CertificateFiles {
@@ -44,7 +44,7 @@ export async function readCertificate(files: CertificateFiles): Promise<Certific
 
 async function read(setting: string, file: string): Promise<Buffer> {
   try {
-    return await readFile(file);
+    return await readInBackground(file);
   } catch (error) {
     throw new CertificateError(`${setting}: ${whyNotRead(file, error)}`);
   }

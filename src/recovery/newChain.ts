@@ -2,7 +2,7 @@
  * Makes a new chain that continues an old one, whose producers can commit nothing any more. The genesis of the new
  * chain names the old chain and its last block, and its first state is the state after that block.
  */
-import { mkdirSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { compareBytes, concatBytes, fromBinaryString } from "../../base/bytes.ts";
 import type { Application } from "../../chain/execution/application.ts";
@@ -15,7 +15,7 @@ import { termsOf } from "../../chain/producers/terms.ts";
 import { type SnapshotEntry, snapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
 import type { StateChange } from "../../chain/state/state.ts";
 import { logDecision, NODE_FILES, type NodeDirectory } from "../directory/directory.ts";
-import { type GenesisFile, parseGenesis } from "../directory/genesisFile.ts";
+import { type GenesisFile, genesisFileText, parseGenesis } from "../directory/genesisFile.ts";
 import { EarlierCollector, EarlierTransactions } from "../node/reads/earlierTransactions.ts";
 import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
 import { decodeStored } from "../storage/chain/storedBlocks.ts";
@@ -24,6 +24,7 @@ import { StateReader } from "../storage/derived/stateDatabase.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import { type LastBlock, type LastState, withLastState } from "./lastBlock.ts";
+import { handOverNewFiles, makeDirectory } from "../system/ownership.ts";
 
 export interface Recovery {
   readonly node: NodeDirectory;
@@ -73,7 +74,7 @@ export function newGenesis(
 /** Writes genesis.json, the state, and the packed application if the chain names one. The caller holds the lock of the directory. Throws StorageError or the system's error. */
 export async function recover(recovery: Recovery): Promise<GenesisFile> {
   const { node, application, last, lost, producers, out, nowMs } = recovery;
-  mkdirSync(out, { recursive: true });
+  makeDirectory(out, termsOf(last.sets.current, node.genesis.terms).private);
   const stateFile = join(out, FIRST_STATE_FILE);
   const genesisFile = join(out, NODE_FILES.genesis);
   try {
@@ -90,7 +91,8 @@ export async function recover(recovery: Recovery): Promise<GenesisFile> {
     });
     const packed = genesis.terms.code === undefined ? undefined : findCode(node.dir, genesis.terms.code);
     if (packed !== undefined) writeWhole(join(out, "application.cairn"), packed.bytes);
-    writeWhole(genesisFile, `${JSON.stringify(genesis.value, null, 2)}\n`);
+    writeWhole(genesisFile, genesisFileText(genesis));
+    handOverNewFiles(out);
     return genesis;
   } catch (error) {
     rmSync(stateFile, { force: true });

@@ -9,6 +9,7 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 import { toStorageError } from "./errors.ts";
 import { StorageError } from "./types.ts";
+import { handOverNewFiles } from "../system/ownership.ts";
 
 export interface Lock {
   readonly file: string;
@@ -46,7 +47,8 @@ export function acquireLock(dir: string): Lock {
     throw refused;
   }
   held.add(connection);
-  return { file, release: () => release(connection) };
+  handOverNewFiles(dir);
+  return { file, release: () => release(connection, dir) };
 }
 
 function openLockFile(file: string): Database.Database {
@@ -59,7 +61,8 @@ function openLockFile(file: string): Database.Database {
   }
 }
 
-function release(connection: Database.Database): void {
+function release(connection: Database.Database, dir: string): void {
+  if (connection.open) handOverNewFiles(dir);
   connection.close();
   held.delete(connection);
 }

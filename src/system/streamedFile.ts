@@ -1,24 +1,28 @@
 /** Writes a large file that appears under its name only when it is complete and on the disk. */
-import { lstatSync, renameSync } from "node:fs";
+import { lstatSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncDirectory } from "./diskSync.ts";
 import { removeAtEnd, removeNow } from "./removeAtEnd.ts";
+import { inheritOwner, MODES } from "./ownership.ts";
 
 /** Takes a chunk. Resolves when it can take the next one. */
 export type Sink = (chunk: Uint8Array) => Promise<void>;
 
 /**
  * Rejects with the system's error, EEXIST if the file exists, or with the error of `write`. Nothing is left then.
- * @param unfinished the name of the file while it is written. Only `kill -9` or a power loss leaves it behind
+ * @param options.isPrivate whether only the owner may read the file
+ * @param options.unfinished the name of the file while it is written. Only `kill -9` or a power loss leaves it behind
  */
 export async function writeNewFile<T>(
   file: string,
   write: (sink: Sink) => Promise<T>,
-  unfinished = `${file}.${process.pid}.unfinished`,
+  { isPrivate = false, unfinished = `${file}.${process.pid}.unfinished` } = {},
 ): Promise<T> {
   refuseExisting(file);
-  const handle = await open(unfinished, "w");
+  rmSync(unfinished, { force: true });
+  const handle = await open(unfinished, "wx", isPrivate ? MODES.ownerOnly : MODES.shared);
+  inheritOwner(handle.fd, file);
   removeAtEnd(unfinished);
   try {
     let result: T;

@@ -1,27 +1,81 @@
-/** Reads text files in each encoding that editors write, and says where a file is in another one. */
-import { readFileSync, statSync } from "node:fs";
+/**
+ * The one reader of users' files; a lint rule keeps other code from reading them directly. It never holds more than a limit,
+ * takes each encoding that editors write, and refuses JSON in which a name occurs twice.
+ */
+import { closeSync, createReadStream, fstatSync, openSync, type ReadStream, readSync } from "node:fs";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { fileText } from "../../base/fileText.ts";
+import { parseJsonText, RepeatedName } from "../../base/jsonText.ts";
 import { Failure } from "./failure.ts";
 import { messageOf, whyNotRead } from "./systemError.ts";
 
-/** Throws the system's error, or one that says why the file is not text. */
-export function readText(file: string, maxBytes = Number.POSITIVE_INFINITY): string {
-  if (statSync(file).size > maxBytes) throw tooLong(maxBytes);
-  return decodeText(readFileSync(file), maxBytes);
+/** Longest file of a kind that has no limit of its own. A proof of a head with 1,000 changes of 100 producers fits. */
+export const FILE_MAX_BYTES = 16 * 1024 * 1024;
+const CHUNK_BYTES = 64 * 1024;
+
+/** A file is above its limit. The message follows the name of the file. */
+export class TooLarge extends Error {
+  override readonly name = "TooLarge";
+  constructor(maxBytes: number) {
+    super(`it is larger than ${maxBytes} bytes`);
+  }
+}
+
+/** Reads a file, a pipe or a device, by its path or an open descriptor. Throws {@link TooLarge} or the system's error. */
+export function readBytes(file: string | number, maxBytes = FILE_MAX_BYTES): Buffer {
+  const descriptor = typeof file === "number" ? file : openSync(file, "r");
+  try {
+    const { size } = fstatSync(descriptor);
+    if (size > maxBytes) throw new TooLarge(maxBytes);
+    // A pipe has no size, and a file may grow meanwhile.
+    const chunks: Buffer[] = [];
+    for (let total = 0; ;) {
+      const chunk = Buffer.allocUnsafeSlow(Math.max(size - total, CHUNK_BYTES));
+      const read = readSync(descriptor, chunk);
+      if (read === 0) return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
+      if ((total += read) > maxBytes) throw new TooLarge(maxBytes);
+      chunks.push(read < chunk.length ? Buffer.from(chunk.subarray(0, read)) : chunk);
+    }
+  } finally {
+    if (descriptor !== file) closeSync(descriptor);
+  }
+}
+
+/** Reads a file of any size piece by piece. The caller bounds what it keeps. */
+export function readChunks(file: string): ReadStream & AsyncIterable<Uint8Array> {
+  return createReadStream(file);
+}
+
+/** Reads a stream, such as standard input. Rejects with {@link TooLarge} or the stream's error. */
+export async function readStream(stream: AsyncIterable<Uint8Array>, maxBytes: number): Promise<Buffer> {
+  const chunks: Uint8Array[] = [];
+  let total = 0;
+  for await (const chunk of stream) {
+    if ((total += chunk.length) > maxBytes) throw new TooLarge(maxBytes);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+/** {@link readBytes} for a running node, whose thread must not wait for the disk. */
+export function readInBackground(file: string): Promise<Buffer> {
+  return readStream(readChunks(file), FILE_MAX_BYTES);
+}
+
+/** Throws as {@link readBytes} and {@link decodeText}. */
+export function readText(file: string | number, maxBytes = FILE_MAX_BYTES): string {
+  return decodeText(readBytes(file, maxBytes));
 }
 
 /** Throws an error that says why the bytes are not text. Its message follows the name of the file. */
-export function decodeText(bytes: Uint8Array, maxBytes = Number.POSITIVE_INFINITY): string {
-  if (bytes.length > maxBytes) throw tooLong(maxBytes);
+export function decodeText(bytes: Uint8Array): string {
   const text = fileText(bytes);
   if (text !== undefined) return text;
-  const line = lineOfBadByte(bytes);
-  throw new Error(`it is not UTF-8 (line ${line}); if an editor wrote it, save it as UTF-8 there`);
+  throw notUtf8(lineOfBadByte(bytes));
 }
 
-function tooLong(maxBytes: number): Error {
-  return new Error(`it is larger than ${maxBytes} bytes`);
+export function notUtf8(line: number): Error {
+  return new Error(`it is not UTF-8 (line ${line}); if an editor wrote it, save it as UTF-8 there`);
 }
 
 /** The line with the first wrong byte. Lines can be checked one by one, since no character of UTF-8 contains a newline. */
@@ -30,20 +84,28 @@ function lineOfBadByte(bytes: Uint8Array): number {
   return 1 + lines.findIndex((line) => fromUtf8(Buffer.from(line, "latin1")) === undefined);
 }
 
-/** Why text is not JSON, in one line. The platform's message may quote several lines of the text. */
+/** Why `parseJsonText` has refused a text, in one line that follows the name of the file. */
 export function jsonFault(error: unknown): string {
-  return messageOf(error).replace(/\s+/g, " ");
+  // The platform's message may quote several lines of the text.
+  return error instanceof RepeatedName ? error.message : `is not JSON: ${messageOf(error).replace(/\s+/g, " ")}`;
 }
 
-/** Longest JSON file: a proof of a head with 1,000 changes of 100 producers fits. */
-const JSON_FILE_MAX_BYTES = 16 * 1024 * 1024;
+/** Throws an error that {@link whyNoJson} explains. */
+export function readJsonValue(file: string, maxBytes = FILE_MAX_BYTES): unknown {
+  return parseJsonText(readText(file, maxBytes));
+}
+
+/** A sentence with the name of the file. */
+export function whyNoJson(file: string, error: unknown): string {
+  const isOfText = error instanceof SyntaxError || error instanceof RepeatedName;
+  return isOfText ? `${file} ${jsonFault(error)}` : whyNotRead(file, error);
+}
 
 /** Throws a Failure. */
-export function readJson(file: string, maxBytes = JSON_FILE_MAX_BYTES): unknown {
+export function readJson(file: string, maxBytes = FILE_MAX_BYTES): unknown {
   try {
-    return JSON.parse(readText(file, maxBytes));
+    return readJsonValue(file, maxBytes);
   } catch (error) {
-    const why = error instanceof SyntaxError ? `${file} is not JSON: ${jsonFault(error)}` : whyNotRead(file, error);
-    throw new Failure("unavailable", why);
+    throw new Failure("unavailable", whyNoJson(file, error));
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Writes a whole file or nothing: after a full disk or a power loss the old content is there. The file keeps its place and
+ * The one writer of users' files. It writes a whole file or nothing: after a full disk or a power loss the old content is there. The file keeps its place and
  * its owner, also behind a link, as a mount of its own, or in a directory that cannot be changed.
  */
 import {
@@ -21,9 +21,31 @@ import {
 import { dirname } from "node:path";
 import { syncDirectory } from "./diskSync.ts";
 import { systemCode } from "./systemError.ts";
+import { inheritOwner, MODES } from "./ownership.ts";
+import { FILE_MAX_BYTES, TooLarge } from "./textFile.ts";
 
 /** Errors for a file that is mounted, or whose directory cannot be changed. The file itself can still be written. */
 const CANNOT_BE_REPLACED: ReadonlySet<string | undefined> = new Set(["EBUSY", "EXDEV", "EACCES", "EPERM", "EROFS"]);
+
+/** Longest JSON that is indented. Nobody reads more by eye, and indentation can make it five times as large. */
+const INDENTED_MAX_BYTES = 1024 * 1024;
+
+/** The text of a JSON file that the reader takes with the same limit. Throws TooLarge if there is none. */
+export function jsonFileText(value: unknown, maxBytes = FILE_MAX_BYTES): string {
+  const compact = `${JSON.stringify(value)}\n`;
+  const bytes = Buffer.byteLength(compact);
+  if (bytes > maxBytes) throw new TooLarge(maxBytes);
+  if (bytes > INDENTED_MAX_BYTES) return compact;
+  const indented = `${JSON.stringify(value, null, 2)}\n`;
+  return Buffer.byteLength(indented) > maxBytes ? compact : indented;
+}
+
+/** Opens a file that does not exist yet, for writing. Throws the system's error. */
+export function openNew(file: string, mode: number = MODES.shared): number {
+  const descriptor = openSync(file, "wx", mode);
+  inheritOwner(descriptor, file);
+  return descriptor;
+}
 
 /** Writes a file, which is on disk when this returns. Throws the system's error if nothing has changed. */
 export function writeWhole(file: string, content: string | Uint8Array): void {
@@ -40,8 +62,8 @@ export function writeWhole(file: string, content: string | Uint8Array): void {
 }
 
 /** Writes a file that does not exist yet. Throws the system's error, and leaves no part of the file then. */
-export function writeNew(file: string, content: string | Uint8Array): void {
-  const descriptor = openSync(file, "wx", 0o644);
+export function writeNew(file: string, content: string | Uint8Array, mode?: number): void {
+  const descriptor = openNew(file, mode);
   try {
     writeAndClose(descriptor, content);
   } catch (error) {
@@ -53,7 +75,8 @@ export function writeNew(file: string, content: string | Uint8Array): void {
 function replace(file: string, content: string | Uint8Array, before: Stats | undefined): void {
   const unfinished = `${file}.new`;
   try {
-    const descriptor = openSync(unfinished, "w", 0o644);
+    rmSync(unfinished, { force: true }); // a crash may have left it
+    const descriptor = openNew(unfinished);
     if (before !== undefined) keepOwner(descriptor, before);
     writeAndClose(descriptor, content);
     renameSync(unfinished, file);

@@ -1,5 +1,10 @@
+import { truncateSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { decodeText, jsonFault } from "../../src/system/textFile.ts";
+import { decodeText, jsonFault, readBytes, readJson } from "../../src/system/textFile.ts";
+import { parseJsonText } from "../../base/jsonText.ts";
+import { jsonFileText } from "../../src/system/wholeFile.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
 
 const TEXT = '{"city": "Zürich 🏔"}\n';
 const swapped = (bytes: Buffer): Buffer => Buffer.from(bytes).swap16();
@@ -15,13 +20,12 @@ describe("Text is read in each encoding that editors write", () => {
   ])("%s", (_, bytes) => expect(decodeText(bytes)).toBe(TEXT));
 });
 
-test("Text in another encoding is refused with its line, and a file that is too long is refused", () => {
+test("Text in another encoding is refused with its line", () => {
   const windows1252 = Buffer.from("# settings\nname = 'Café'\n", "latin1");
   expect(() => decodeText(windows1252)).toThrow(
     "it is not UTF-8 (line 2); if an editor wrote it, save it as UTF-8 there",
   );
   expect(() => decodeText(Buffer.from([0xff, 0xfe, 0x00]))).toThrow("it is not UTF-8 (line 1)");
-  expect(() => decodeText(Buffer.from("123456"), 5)).toThrow("it is larger than 5 bytes");
   expect([decodeText(Buffer.from("")), decodeText(Buffer.from("1"))]).toEqual(["", "1"]);
 });
 
@@ -33,5 +37,33 @@ test("The reason why text is not JSON has one line", () => {
       return jsonFault(error);
     }
   };
-  expect(fault("```json\n{}\n```")).toMatch(/^Unexpected token '`'.*$/);
+  expect(fault("```json\n{}\n```")).toMatch(/^is not JSON: Unexpected token '`'.*$/);
+});
+
+const dir = scratchDirectory();
+
+test("A file above its limit is refused, also if it has no size or no end", () => {
+  const file = join(dir, "large");
+  writeFileSync(file, "12345");
+  expect(readBytes(file, 5).toString()).toBe("12345");
+  truncateSync(file, 2 ** 33);
+  expect(() => readBytes(file, 5)).toThrow("it is larger than 5 bytes");
+  if (process.platform !== "win32") expect(() => readBytes("/dev/zero", 200_000)).toThrow("larger than 200000 bytes");
+});
+
+test("A name that an object has twice is refused with both lines, however it is spelled", () => {
+  const file = join(dir, "twice.json");
+  writeFileSync(file, '\ufeff{"a": {\n"north": {"x": 1},\n"south": {"x": 1},\n"n\\u006frth" : 2}}', "utf16le");
+  expect(() => readJson(file)).toThrow(`${file} has the name "north" twice, in lines 2 and 4`);
+});
+
+test("Equal names in different objects, and text that looks like a name, are no repetition", () => {
+  const value = { a: [{ a: 1 }, { a: '"a":{\\' }], b: "a", "a\\": { b: "}" } };
+  expect(parseJsonText(JSON.stringify(value))).toEqual(value);
+});
+
+test("JSON is indented only if it stays within the limit of its reader", () => {
+  expect(jsonFileText([1, 2], 100)).toBe("[\n  1,\n  2\n]\n");
+  expect(jsonFileText([1, 2], 6)).toBe("[1,2]\n");
+  expect(() => jsonFileText([1, 2], 5)).toThrow("it is larger than 5 bytes");
 });

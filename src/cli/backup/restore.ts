@@ -1,5 +1,5 @@
 /** `cairn backup verify`, `cairn backup restore` and `cairn import`. All three check blocks in the same way. */
-import { createReadStream, existsSync, statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Backup, BackupError, blocksOf, openBackup } from "../../backup/backupFolder.ts";
@@ -22,6 +22,7 @@ import { chosenApplication } from "../setup/project.ts";
 import { colour, fields, printError, printJson, printResult } from "../terminal.ts";
 import { codeOfLog, type LogCode } from "./logCode.ts";
 import { shareText, withProgress } from "./progressLine.ts";
+import { readChunks } from "../../system/textFile.ts";
 
 type VerifyFlags = Pick<InitFlags, "genesis" | "trust" | "application" | "json">;
 type RestoreFlags = VerifyFlags & Pick<InitFlags, "listen" | "peer" | "http" | "name">;
@@ -89,7 +90,7 @@ function exportLog(file: string, flags: ImportFlags): OpenLog {
   let [done, total] = [0, 0];
   const chunks = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
     if (file !== "-") total = statSync(file).size;
-    for await (const chunk of (file === "-" ? process.stdin : createReadStream(file)) as AsyncIterable<Uint8Array>) {
+    for await (const chunk of file === "-" ? (process.stdin as AsyncIterable<Uint8Array>) : readChunks(file)) {
       done += chunk.length;
       yield chunk;
     }

@@ -1,6 +1,5 @@
 /** `cairn snapshot`: writes the state of a chain to a file, checks such a file, and makes a node that begins with it. */
 import { once } from "node:events";
-import { createReadStream } from "node:fs";
 import { Readable } from "node:stream";
 import { decodeBlock } from "../../../chain/block/block.ts";
 import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
@@ -13,7 +12,7 @@ import { findBeside } from "../../directory/shelves.ts";
 import { nodeSource, type Source } from "../../inspect/source/source.ts";
 import { bringCode } from "./logCode.ts";
 import { baseUrl } from "../../client/request/nodes.ts";
-import { type GenesisFile, parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
+import { type GenesisFile, parseGenesis, readGenesisFile, saysPrivate } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { inChunks } from "../../inspect/exportChain.ts";
 import { type AnyCheck, beginCheck, installSnapshot } from "../../snapshot/installSnapshot.ts";
@@ -34,6 +33,7 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
 import { applicationOfChain, chosenApplication } from "../setup/project.ts";
 import { durationText, fields, print, printError, printJson, printResult } from "../terminal.ts";
+import { readChunks } from "../../system/textFile.ts";
 
 type SnapshotFlags = Omit<ClientFlags, "url">;
 type CreateFlags = SnapshotFlags & { readonly out?: string; readonly signed?: boolean };
@@ -132,12 +132,16 @@ async function write(
     return EXIT.ok;
   }
   let written = 0;
-  await writeNewFile(out, async (sink) => {
-    for await (const chunk of inChunks(bytes)) {
-      written += chunk.length;
-      await sink(chunk);
-    }
-  }).catch((error: unknown) => {
+  await writeNewFile(
+    out,
+    async (sink) => {
+      for await (const chunk of inChunks(bytes)) {
+        written += chunk.length;
+        await sink(chunk);
+      }
+    },
+    { isPrivate: saysPrivate(genesisIn(first.value)) },
+  ).catch((error: unknown) => {
     const isSystemError = error instanceof Error && "syscall" in error;
     throw isSystemError ? new CliError(EXIT.unreachable, whyNotWritten(out, error)) : error;
   });
@@ -274,7 +278,7 @@ async function openSnapshot(from: string, flags: VerifyFlags) {
 
 async function recordsOf(from: string, flags: SnapshotFlags): Promise<AsyncIterableIterator<SnapshotRecord>> {
   if (isUrlOf(from)) return readSnapshot((await fetchSnapshot(from, flags)).bytes);
-  const source = from === "-" ? process.stdin : createReadStream(from);
+  const source = from === "-" ? process.stdin : readChunks(from);
   return readSnapshot(orThrowing(source, (error) => whyNotRead(from, error)));
 }
 

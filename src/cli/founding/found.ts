@@ -1,24 +1,29 @@
 /** `cairn found`: makes a genesis from public member files. No private key is needed. */
-import { openSync, rmSync } from "node:fs";
 import { basename } from "node:path";
 import { err } from "../../../base/result.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { TERMS_RULES } from "../../../chain/versions.ts";
 import { initialRecord } from "../../directory/directory.ts";
 import { findApplication } from "../../directory/findApplication.ts";
-import type { GenesisFile, GenesisProducer } from "../../directory/genesisFile.ts";
+import {
+  GENESIS_MAX_BYTES,
+  type GenesisFile,
+  genesisFileText,
+  type GenesisProducer,
+} from "../../directory/genesisFile.ts";
 import { readMemberFile } from "../../directory/memberFile.ts";
 import { newGenesis } from "../../directory/newGenesis.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
 import { systemCode, whyNotWritten } from "../../system/systemError.ts";
 import { jsonFault, readJson } from "../../system/textFile.ts";
-import { writeAndClose } from "../../system/wholeFile.ts";
+import { writeNew } from "../../system/wholeFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { rulesOf } from "../setup/init.ts";
 import { forGenesis } from "../setup/keyNames.ts";
 import { chosenApplication } from "../setup/project.ts";
 import { printResult } from "../terminal.ts";
 import { genesisFacts, genesisText } from "./genesisSummary.ts";
+import { parseJsonText } from "../../../base/jsonText.ts";
 
 interface FoundFlags {
   readonly name: string;
@@ -91,11 +96,11 @@ function readMembers(files: readonly string[]): GenesisProducer[] {
 
 function initialStateOf(given: string | undefined): unknown {
   if (given === undefined) return undefined;
-  if (!/^\s*(?:[[{"]|null$)/.test(given)) return readJson(given);
+  if (!/^\s*(?:[[{"]|null$)/.test(given)) return readJson(given, GENESIS_MAX_BYTES);
   try {
-    return JSON.parse(given);
+    return parseJsonText(given);
   } catch (error) {
-    throw new CliError(EXIT.usage, `--initial-state is not JSON: ${jsonFault(error)}`);
+    throw new CliError(EXIT.usage, `--initial-state ${jsonFault(error)}`);
   }
 }
 
@@ -110,14 +115,10 @@ function limitsOf(given: readonly string[]): Record<string, unknown> {
   return Object.fromEntries(entries);
 }
 
-function writeGenesis(file: string, { value }: GenesisFile): void {
-  let isMade = false;
+function writeGenesis(file: string, genesis: GenesisFile): void {
   try {
-    const descriptor = openSync(file, "wx", 0o644);
-    isMade = true;
-    writeAndClose(descriptor, `${JSON.stringify(value, null, 2)}\n`);
+    writeNew(file, genesisFileText(genesis));
   } catch (error) {
-    if (isMade) rmSync(file, { force: true });
     if (systemCode(error) !== "EEXIST") throw new CliError(EXIT.unreachable, whyNotWritten(file, error));
     throw new CliError(
       EXIT.usage,

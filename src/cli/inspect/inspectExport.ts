@@ -11,6 +11,7 @@ import { printError, printJson } from "../terminal.ts";
 import { bringCode } from "../backup/logCode.ts";
 import type { RangeFlags } from "./inspectFlags.ts";
 import type { Source } from "../../inspect/source/source.ts";
+import { saysPrivate } from "../../directory/genesisFile.ts";
 
 export interface ExportFlags extends RangeFlags {
   readonly format?: ExportFormat;
@@ -45,7 +46,8 @@ export async function inspectExport(source: Source, flags: ExportFlags): Promise
   };
   if (out === undefined) await write(toStandardOutput);
   else {
-    const blocks = await withProgress((show) => writeNewFile(out, (sink) => write(sink, show))).catch(
+    const isPrivate = saysPrivate(await source.genesis());
+    const blocks = await withProgress((show) => writeNewFile(out, (sink) => write(sink, show), { isPrivate })).catch(
       (error: unknown) => {
         throw error instanceof Error && "syscall" in error
           ? new CliError(EXIT.unreachable, whyNotWritten(out, error))

@@ -6,7 +6,7 @@ import { differenceSchema, endSchema, namedKey, signedProposalSchema } from "../
 import { count, hex } from "../../api/schemas.ts";
 import { NotKeptError } from "../../directory/operatorList.ts";
 import { systemCode, whyNotWritten } from "../../system/systemError.ts";
-import { readText } from "../../system/textFile.ts";
+import { readJsonValue } from "../../system/textFile.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 
 export const PROPOSALS_FILE = "open-proposals.json";
@@ -31,7 +31,7 @@ export const boardSchema = z.array(
 export function readBoard(dir: string, warn: (message: string) => void): Board {
   const file = join(dir, PROPOSALS_FILE);
   try {
-    return boardSchema.parse(JSON.parse(readText(file, FILE_MAX_BYTES))) as Board;
+    return boardSchema.parse(readJsonValue(file, FILE_MAX_BYTES)) as Board;
   } catch (error) {
     if (systemCode(error) !== "ENOENT")
       warn(`${file} cannot be read; the open proposals are fetched from other nodes again`);

@@ -17,7 +17,7 @@ import { GIVEN_UP } from "../../../chain/ledger.ts";
 import { type LostBlock, lostBlockSchema } from "../../api/chain.ts";
 import { type AnswerOf, base64url, hex, time } from "../../api/schemas.ts";
 import { systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
-import { readText } from "../../system/textFile.ts";
+import { readJsonValue } from "../../system/textFile.ts";
 
 export const LOST_BLOCKS_FILE = "lost-blocks.json";
 
@@ -44,7 +44,7 @@ export type KeptLostBlock = AnswerOf<typeof keptSchema>;
 export function readLostBlocks(dir: string, chainId: string): Result<readonly KeptLostBlock[], string> {
   const file = join(dir, LOST_BLOCKS_FILE);
   try {
-    const read = fileSchema.parse(JSON.parse(readText(file, LOST_FILE_MAX_BYTES)));
+    const read = fileSchema.parse(readJsonValue(file, LOST_FILE_MAX_BYTES));
     return read.chainId === chainId ? ok(read.blocks as KeptLostBlock[]) : err(`${file} belongs to another chain`);
   } catch (error) {
     if (systemCode(error) === "ENOENT") return ok([]);

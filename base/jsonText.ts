@@ -1,0 +1,57 @@
+/** Parses the JSON of files. `JSON.parse` keeps the last of two members with one name, and drops the other without a word. */
+
+const [QUOTE, BACKSLASH, COLON, OPEN_OBJECT, CLOSE_OBJECT] = [0x22, 0x5c, 0x3a, 0x7b, 0x7d];
+/** Characters of a name that a message shows. */
+const SHOWN = 60;
+
+/** One object has two members with the same name. The message follows the name of the file. */
+export class RepeatedName extends Error {
+  override readonly name = "RepeatedName";
+  constructor(member: string, line: number, firstLine: number) {
+    const shown = JSON.stringify(member.length > SHOWN ? `${member.slice(0, SHOWN)}...` : member);
+    const where = line === firstLine ? `in line ${line}` : `in lines ${firstLine} and ${line}`;
+    super(`has the name ${shown} twice, ${where}; rename or remove one of them`);
+  }
+}
+
+/** Throws SyntaxError or {@link RepeatedName}. */
+export function parseJsonText(text: string): unknown {
+  const value: unknown = JSON.parse(text);
+  const repeated = repeatedName(text);
+  if (repeated !== undefined) throw repeated;
+  return value;
+}
+
+/**
+ * Finds the first name that an object has twice, however it is spelled.
+ * @param text valid JSON
+ * @param firstLine the number of the text's first line in its file
+ */
+export function repeatedName(text: string, firstLine = 1): RepeatedName | undefined {
+  const lineAt = (place: number): number => {
+    let line = firstLine;
+    for (let at = text.indexOf("\n"); at !== -1 && at < place; at = text.indexOf("\n", at + 1)) line++;
+    return line;
+  };
+  /** The place of each name, for each open object. */
+  const open: Map<string, number>[] = [];
+  let [start, end] = [0, 0];
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) {
+      start = at++;
+      while (at < text.length && text.charCodeAt(at) !== QUOTE) at += text.charCodeAt(at) === BACKSLASH ? 2 : 1;
+      end = at;
+    } else if (code === OPEN_OBJECT) open.push(new Map());
+    else if (code === CLOSE_OBJECT) open.pop();
+    else if (code === COLON) {
+      const spelled = text.slice(start + 1, end);
+      const name = spelled.includes("\\") ? (JSON.parse(`"${spelled}"`) as string) : spelled;
+      const names = open.at(-1) as Map<string, number>;
+      const before = names.get(name);
+      if (before !== undefined) return new RepeatedName(name, lineAt(start), lineAt(before));
+      names.set(name, start);
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,101 @@
+/**
+ * Who can use new files. What root makes in another user's directory goes to that user, who is usually the service.
+ * What holds the data of a private chain is closed to all but its owner.
+ */
+import {
+  chmodSync,
+  closeSync,
+  constants,
+  fchownSync,
+  fstatSync,
+  lchownSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  type Stats,
+  statSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
+
+/** Modes of new files. */
+export const MODES = { shared: 0o644, ownerOnly: 0o600 } as const;
+
+/** File systems note times by a clock that lags, by up to this many ms. */
+const FILE_CLOCK_LAG_MS = 20;
+
+const isRoot = (): boolean => process.geteuid?.() === 0;
+
+/** Whether root's files in a directory go to its owner. A directory in which everybody may write is nobody's own. */
+function isOfAnotherUser({ uid, mode }: Stats): boolean {
+  return uid !== 0 && (mode & 0o002) === 0;
+}
+
+/** Gives a new file to the owner of its directory, if root has made it. Never throws. */
+export function inheritOwner(descriptor: number, file: string): void {
+  if (!isRoot()) return;
+  asFarAsAllowed(() => {
+    const parent = statSync(dirname(file));
+    if (isOfAnotherUser(parent)) fchownSync(descriptor, parent.uid, parent.gid);
+  });
+}
+
+/**
+ * Makes a directory with its parents, unless it exists. Throws the system's error.
+ * @param isPrivate closes the directory to other users, also if it exists
+ * @returns the first directory that was made
+ */
+export function makeDirectory(dir: string, isPrivate = false): string | undefined {
+  const first = mkdirSync(dir, { recursive: true, mode: 0o755 });
+  // A mounted volume may belong to somebody else, who then decides about its mode.
+  if (isPrivate) asFarAsAllowed(() => chmodSync(dir, statSync(dir).mode & 0o7700));
+  if (first !== undefined && isRoot())
+    asFarAsAllowed(() => {
+      const parent = statSync(dirname(first));
+      if (isOfAnotherUser(parent)) giveAway(first, parent);
+    });
+  return first;
+}
+
+/**
+ * Gives the owner of a directory all that this process has made below it as root, such as databases. Older files of root
+ * stay, since an operator may keep settings from the service on purpose. Never throws.
+ */
+export function handOverNewFiles(dir: string): void {
+  if (!isRoot()) return;
+  asFarAsAllowed(() =>
+    within(dir, 0, (owner, entries) => {
+      if (isOfAnotherUser(owner)) for (const path of entries()) giveAway(path, owner);
+    }),
+  );
+}
+
+function giveAway(path: string, owner: Stats): void {
+  asFarAsAllowed(() => {
+    const found = lstatSync(path);
+    if (found.isDirectory())
+      within(path, constants.O_NOFOLLOW, (_, entries) => entries().forEach((entry) => giveAway(entry, owner)));
+    const isNew = (found.birthtimeMs || found.ctimeMs) >= performance.timeOrigin - FILE_CLOCK_LAG_MS;
+    // A second name of a file may be outside the directory.
+    if (found.uid === 0 && isNew && (found.isDirectory() || found.nlink === 1)) lchownSync(path, owner.uid, owner.gid);
+  });
+}
+
+/** On Linux the entries are named through the open directory, so its owner cannot lead root elsewhere by a link. */
+function within(dir: string, flags: number, use: (stats: Stats, entries: () => string[]) => void): void {
+  const descriptor = openSync(dir, constants.O_RDONLY | constants.O_DIRECTORY | flags);
+  try {
+    const opened = process.platform === "linux" ? `/proc/self/fd/${descriptor}` : dir;
+    use(fstatSync(descriptor), () => readdirSync(opened).map((name) => join(opened, name)));
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function asFarAsAllowed(change: () => void): void {
+  try {
+    change();
+  } catch {
+    // Not every file system knows owners and modes. A node that cannot use a file says so when it starts.
+  }
+}
