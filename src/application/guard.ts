@@ -32,6 +32,16 @@ export interface GuardedCall<Input> {
   readonly sent: unknown;
   /** Note of {@link CallContext.call}; undefined if the transaction itself names the operation. */
   readonly note: unknown;
+  /** True if another operation has called this one. */
+  readonly isNested: boolean;
+  /** The principal that the guard of a calling operation has given to `next`; undefined if there is none. */
+  readonly principal: Principal | undefined;
+}
+
+/** The party for which an operation runs, and everything that it calls. A guard can add fields for the guards of those calls. */
+export interface Principal {
+  /** Public key that these operations see as `author`. */
+  readonly author: string;
 }
 
 /**
@@ -46,7 +56,14 @@ export interface Guard<P, Input, Added extends object, Result = never> {
    */
   admit?(input: Input, state: ViewOf<P>, context: AdmissionContext): void;
   /** Runs in the block. `next` runs the operation and returns its result. */
-  run(call: GuardedCall<Input>, state: StateOf<P>, context: CallContext, next: (added: Added) => unknown): unknown;
+  run(
+    call: GuardedCall<Input>,
+    state: StateOf<P>,
+    context: CallContext,
+    next: (added: Added, principal?: Principal) => unknown,
+  ): unknown;
+  /** Name of the part that has made the guard, by which the application's `guardedBy` finds it. */
+  readonly source?: string;
   /** Type for clients; the field does not exist at run time. */
   readonly result?: Result;
 }

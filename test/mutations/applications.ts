@@ -2,6 +2,7 @@
 import type { MutationSpec } from "./runner.ts";
 
 const SCREENING = ["test/sim/scenarios/screening.test.ts"];
+const MODEL = ["test/accounts/v2/model.test.ts"];
 const ACCOUNTS = ["test/accounts/accounts.test.ts"];
 const IDLE = ["test/sim/scenarios/idleBlocks.test.ts"];
 
@@ -37,6 +38,46 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     find: " || this.#lacksIdleBlock;",
     replace: ";",
     tests: IDLE,
+  },
+  {
+    tag: "accounts",
+    name: "a request returns with a role that is given back",
+    file: "src/accounts/v2/requests.ts",
+    find: "(before.demotions ?? 0) + 1",
+    replace: "before.demotions ?? 0",
+    tests: MODEL,
+  },
+  {
+    tag: "accounts",
+    name: "a nested call runs for the approver",
+    file: "src/accounts/v2/guards.ts",
+    find: "new Identity(signers));",
+    replace: "new Identity(signers.toReversed()));",
+    tests: MODEL,
+  },
+  {
+    tag: "accounts",
+    name: "the accounts of a removed organisation still sign",
+    file: "src/accounts/v2/members.ts",
+    find: "return organisations.has(organisation) ? {",
+    replace: 'return organisation !== "" ? {',
+    tests: MODEL,
+  },
+  {
+    tag: "accounts",
+    name: "the order of approvals decides whether they count",
+    file: "src/accounts/v2/parties.ts",
+    find: "if (taken !== undefined || tried.has(at)) continue;",
+    replace: "if (at >= 0) continue;",
+    tests: MODEL,
+  },
+  {
+    tag: "accounts",
+    name: "a vote outlives a change of the organisations",
+    file: "src/accounts/v2/requests.ts",
+    find: "isBeforeExpiry(request, change) || ",
+    replace: "",
+    tests: MODEL,
   },
   {
     tag: "accounts",

@@ -15,6 +15,8 @@ import {
   type View,
 } from "./state.ts";
 
+/** Mark of this version's guards, by which a later version finds those that an application has inherited. */
+export const SOURCE = "cairn-ledger/accounts/v1";
 export const WEEK_MS = 7 * 86_400_000;
 /** Most requests of one account that wait. */
 const REQUESTS_MAX = 20;
@@ -97,6 +99,7 @@ interface Signer extends Caller {
 
 export function guardOf<Input>(rule: ApprovalRule<Input>): Guard<AccountParts, Input, Approved, Approval> {
   return {
+    source: SOURCE,
     admit: (_, state, { author }) => requireRole(callerOf(state, author), rule.proposer.roles),
     run(call, state, context, next): Approval {
       const { input, note } = call;

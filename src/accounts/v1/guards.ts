@@ -1,6 +1,6 @@
 /** Guards by which an operation declares who may call it. */
 import type { Guard, ViewOf } from "../../application/index.ts";
-import { type Approval, type Approved, guardOf, requireAccess, requireRole, WEEK_MS } from "./approvals.ts";
+import { type Approval, type Approved, guardOf, requireAccess, requireRole, SOURCE, WEEK_MS } from "./approvals.ts";
 import { type AccountParts, type Caller, callerOf } from "./state.ts";
 
 /** Most approvals that an operation can need. */
@@ -37,6 +37,7 @@ export function allow<P, Input>(
 ): Guard<P, Input, { readonly caller: Caller<RoleOf<P>> }> {
   const access = { roles: roles === undefined ? undefined : listOf(roles), organisation };
   const guard: Guard<AccountParts, Input, { readonly caller: Caller }> = {
+    source: SOURCE,
     admit: (_, state, { author }) => requireRole(callerOf(state, author), access.roles),
     run({ input }, state, { author }, next) {
       const caller = callerOf(state, author);

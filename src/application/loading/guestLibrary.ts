@@ -47,6 +47,7 @@ const PARTS: readonly Part[] = [
   { name: "module", path: "guest/builtIns/module", usedBy: /["'](?:node:)?module["']/ },
   { name: "cairn-ledger/application", path: "index" },
   { name: "cairn-ledger/accounts/v1", path: "../accounts/v1/index", usedBy: /["']cairn-ledger\/accounts\/v1["']/ },
+  { name: "cairn-ledger/accounts/v2", path: "../accounts/v2/index", usedBy: /["']cairn-ledger\/accounts\/v2["']/ },
   { name: SERVE, path: "guest/serve" },
 ];
 

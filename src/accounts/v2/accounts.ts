@@ -1,0 +1,314 @@
+/** The part that `use` adds to an application: operations and queries for organisations, accounts and requests. */
+import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
+import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
+import { object, optional, record, someOf, text } from "../v1/shapes.ts";
+import { allow, type Approval, approve, type Demand, guardOf } from "./guards.ts";
+import {
+  accountOf,
+  addAccount,
+  callerOf,
+  findSigner,
+  found,
+  type Founding,
+  KEYS_MAX,
+  organisationOf,
+  ORGANISATIONS_MAX,
+  recordChange,
+  requireAdmins,
+  signerOf,
+  takeKey,
+} from "./members.ts";
+import { APPROVALS_MAX, requireCount } from "./parties.ts";
+import {
+  changeAccount,
+  decline,
+  PAGE,
+  pending,
+  type PendingFilter,
+  type RequestView,
+  requireUnreserved,
+  viewOf,
+  type WaitingRequest,
+  withdraw,
+} from "./requests.ts";
+import {
+  type Account,
+  type AccountFailure,
+  type AccountParts,
+  ADMIN,
+  type Caller,
+  FAILURES,
+  type Organisation,
+  PARTS,
+  refuse,
+  type State,
+  type View,
+} from "./state.ts";
+
+export interface AccountsOptions<Role extends string> {
+  /** Roles besides `admin`. */
+  readonly roles?: readonly Role[];
+  /** Roles that, like `admin`, one administrator alone can neither give nor take. */
+  readonly protectedRoles?: readonly NoInfer<Role>[];
+  /** Number of administrators who approve a change of keys or of protected roles. An organisation keeps as many. Default: 2. */
+  readonly adminApprovals?: number;
+  /** True: one approval for an administrator's new key may come from another organisation. Default: false. */
+  readonly outsideWitness?: boolean;
+  /** The first organisations, by name, if accounts are added in a later version. Default: `organisations` of `initialState`. */
+  readonly organisations?: Readonly<Record<string, Founding>>;
+}
+
+type Call<Input, Result> = { readonly input: Input; readonly result: Result };
+
+export type AccountOperations<Role extends string> = {
+  readonly addAccount: Call<{ name: string; roles: readonly Role[]; key: string }, Approval>;
+  readonly setRoles: Call<{ account: string; roles: readonly Role[] }, Approval>;
+  readonly removeAccount: Call<{ account: string }, Approval>;
+  readonly replaceKeys: Call<{ account: string; key: string }, Approval>;
+  readonly addKey: Call<{ key: string }, void>;
+  readonly removeKey: Call<{ key: string }, void>;
+  readonly addOrganisation: Call<{ name: string } & Founding, Approval>;
+  readonly removeOrganisation: Call<{ name: string }, Approval>;
+  readonly setEncryptionKey: Call<{ encryptionKey: string }, Approval>;
+  readonly approve: Call<{ request: string }, Approval>;
+  readonly decline: Call<{ request: string }, { status: "waiting" | "declined" }>;
+  readonly withdrawApproval: Call<{ request: string }, void>;
+};
+
+export type AccountQueries<Role extends string> = {
+  readonly accountOfKey: Call<{ key: string }, Caller<Role> | null>;
+  readonly listAccounts: Call<{ organisation?: string; after?: string }, ({ readonly name: string } & Account<Role>)[]>;
+  readonly listOrganisations: Call<{}, ({ readonly name: string } & Organisation)[]>;
+  readonly pendingApprovals: Call<PendingFilter, WaitingRequest[]>;
+  readonly requestStatus: Call<{ request: string }, RequestView | null>;
+};
+
+/** Codes of an application that names none. In a union with `string` itself, the codes of accounts would vanish. */
+type AnyCode = string & { readonly anyCode?: never };
+
+/** Adds accounts to an application. */
+export type AddsAccounts<Role extends string> = <
+  P extends Parts,
+  O extends Calls,
+  Q extends Calls,
+  Name extends string,
+  Code extends string,
+>(
+  application: DefinedApplication<P, O, Q, Name, Code>,
+) => DefinedApplication<
+  Merged<P, AccountParts<Role>>,
+  Merged<O, AccountOperations<Role>>,
+  Merged<Q, AccountQueries<Role>>,
+  Name,
+  (string extends Code ? AnyCode : Code) | AccountFailure
+>;
+
+const name = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "1 to 40 lower-case letters, digits and -");
+const account = text(/^[a-z0-9-]{1,40}\/[a-z0-9-]{1,40}$/, "ORGANISATION/NAME, such as north/ann");
+const key = text(/^[0-9a-f]{64}$/, "a public key, 64 hex digits");
+const request = text(/^[0-9a-f]{64}$/, "the id of a request, 64 hex digits");
+const encryptionKey = text(
+  /^age1[02-9ac-hj-np-z]{58}$/,
+  "the public key that age-keygen prints, which begins with age1",
+);
+const founding = {
+  title: text(/^[^]{1,200}$/, "1 to 200 characters"),
+  admins: record(name, key, APPROVALS_MAX),
+  encryptionKey: optional(encryptionKey),
+};
+const founders = record(name, object(founding), ORGANISATIONS_MAX);
+
+/** Organisations, named accounts, roles and approvals: `application(name, parts).use(accounts({ roles: ["issuer"] }))`. */
+export function accounts<const Role extends string = never>(
+  options: AccountsOptions<Role> = {},
+): AddsAccounts<Role | typeof ADMIN> {
+  const { adminApprovals = 2, outsideWitness = false } = options;
+  requireCount("accounts: adminApprovals", adminApprovals, APPROVALS_MAX);
+  const roles = someOf([...new Set<string>([ADMIN, ...(options.roles ?? [])])]);
+  const protectedRoles = [ADMIN, ...(options.protectedRoles ?? [])];
+
+  const byAdmins = <Input>(demand: (input: Input, state: View, requester: Caller) => Demand) =>
+    guardOf<Input>({ roles: [ADMIN], demand });
+  const neededFor = (before: readonly string[], after: readonly string[]): number =>
+    protectedRoles.some((role) => before.includes(role) !== after.includes(role)) ? adminApprovals : 1;
+
+  const forRoles = (subject: string, after: readonly string[], state: View, requester: Caller): Demand => {
+    const { organisation, roles: before } = accountOf(state, subject);
+    if (!after.includes(ADMIN)) requireOther(subject, requester);
+    return { parties: [{ organisation, role: ADMIN, count: neededFor(before, after) }], subject };
+  };
+
+  const forKeys = (input: { account: string; key: string }, state: View, requester: Caller): Demand => {
+    const { organisation, roles: held } = accountOf(state, input.account);
+    requireOther(input.account, requester);
+    const namesAll = outsideWitness && adminApprovals > 1 && held.includes(ADMIN);
+    const own = { organisation, role: ADMIN, count: adminApprovals - Number(namesAll) };
+    const parties = namesAll ? [own, { organisation: [...state.organisations.keys()], role: ADMIN }] : [own];
+    return { parties, namesAll, keys: [input.key], subject: input.account };
+  };
+
+  const majority = (state: View, { organisation: own }: Caller): Demand => {
+    const all = [own, ...[...state.organisations.keys()].filter((each) => each !== own)];
+    // With a second organisation of their own, one administrator could approve for two organisations.
+    if (all.length === 1) return { parties: [{ role: ADMIN, count: adminApprovals }], namesAll: true };
+    const parties = all.map((organisation) => ({ organisation, role: ADMIN }));
+    return { parties, atLeast: Math.floor(all.length / 2) + 1, namesAll: true };
+  };
+
+  const extend = (application: DefinedApplication<{}, {}, {}>): unknown =>
+    application
+      .parts(PARTS)
+      .failures(...FAILURES)
+      .setUp((state, initialState) => {
+        requireNoEarlierGuards(application.guardedBy(VERSION_1));
+        setUp(state, options.organisations ?? foundersIn(initialState), adminApprovals);
+      })
+      .operation(
+        "addAccount",
+        object({ name, roles, key }),
+        byAdmins((input) => ({ parties: [{ role: ADMIN, count: neededFor([], input.roles) }], keys: [input.key] })),
+        (input, state, { caller }) => addAccount(state, caller.organisation, input.name, input.roles, input.key),
+      )
+      .operation(
+        "setRoles",
+        object({ account, roles }),
+        byAdmins((input, state, requester) => forRoles(input.account, input.roles, state, requester)),
+        (input, state, context) => {
+          changeAccount(input.account, "roles", { roles: input.roles }, state, context);
+          requireAdmins(state, context.caller.organisation, adminApprovals);
+        },
+      )
+      .operation(
+        "removeAccount",
+        object({ account }),
+        byAdmins((input, state, requester) => forRoles(input.account, [], state, requester)),
+        (input, state, context) => {
+          changeAccount(input.account, "removed", { roles: [], keys: [], active: false }, state, context);
+          requireAdmins(state, context.caller.organisation, adminApprovals);
+        },
+      )
+      .operation("replaceKeys", object({ account, key }), byAdmins(forKeys), (input, state, context) => {
+        takeKey(state, input.account, input.key);
+        changeAccount(input.account, "keys", { keys: [input.key] }, state, context);
+      })
+      .operation("addKey", object({ key }), allow(), (input, state, context) => {
+        const { caller } = context;
+        const { keys } = accountOf(state, caller.name);
+        if (keys.length >= KEYS_MAX)
+          refuse("TOO_MANY_KEYS", `an account has at most ${KEYS_MAX} keys; remove a key first`);
+        requireUnreserved([input.key], caller, state, context);
+        takeKey(state, caller.name, input.key);
+        changeAccount(caller.name, "keys", { keys: [...keys, input.key] }, state, context);
+      })
+      .operation("removeKey", object({ key }), allow(), (input, state, context) => {
+        const { caller, author } = context;
+        // The signature shows that a key which works is left.
+        if (input.key === author)
+          refuse("KEY_IN_USE", "a key cannot remove itself; sign with another key of the account");
+        const { keys } = accountOf(state, caller.name);
+        if (!keys.includes(input.key)) refuse("NO_KEY", `this is not a key of ${caller.name}`);
+        changeAccount(caller.name, "keys", { keys: keys.filter((each) => each !== input.key) }, state, context);
+      })
+      .operation(
+        "addOrganisation",
+        object({ name, ...founding }),
+        byAdmins((input, state, requester) => ({ ...majority(state, requester), keys: Object.values(input.admins) })),
+        (input, state, context) => {
+          found(state, input.name, input, adminApprovals);
+          recordChange(state, input.name, "added", context);
+        },
+      )
+      .operation(
+        "removeOrganisation",
+        object({ name }),
+        byAdmins((input, state, requester) => {
+          organisationOf(state, input.name);
+          if (state.organisations.count({ limit: 2 }) === 1)
+            refuse("LAST_ORGANISATION", `${input.name} is the only organisation; add another first`);
+          return majority(state, requester);
+        }),
+        (input, state, context) => {
+          state.organisations.delete(input.name);
+          recordChange(state, input.name, "removed", context);
+        },
+      )
+      .operation(
+        "setEncryptionKey",
+        object({ encryptionKey }),
+        byAdmins(() => ({ parties: [{ role: ADMIN, count: adminApprovals }] })),
+        (input, state, { caller: { organisation } }) => {
+          state.organisations.set(organisation, { ...organisationOf(state, organisation), ...input });
+          state.organisationChanged({ organisation, what: "encryptionKey" });
+        },
+      )
+      .operation("approve", object({ request }), allow(), (input, state, context) =>
+        approve(input.request, signerOf(state, context.author), state, context),
+      )
+      .operation("decline", object({ request }), allow(), (input, state, context) =>
+        decline(input.request, signerOf(state, context.author), state, context),
+      )
+      .operation("withdrawApproval", object({ request }), allow(), (input, state, context) =>
+        withdraw(input.request, context.caller, state, context),
+      )
+      .query("accountOfKey", object({ key }), (input, state) => {
+        const signer = findSigner(state, input.key);
+        return signer === undefined ? null : callerOf(signer);
+      })
+      .query(
+        "listAccounts",
+        object({ organisation: optional(name), after: optional(text(/^[a-z0-9/-]{0,81}$/, "the name of an account")) }),
+        ({ organisation, after }, { namedAccounts, organisations }) => {
+          const range = { prefix: organisation === undefined ? "" : `${organisation}/`, after, limit: PAGE };
+          return Array.from(namedAccounts.entries(range), ([own, entry]) => ({
+            name: own,
+            ...entry,
+            ...(!organisations.has(entry.organisation) && { roles: [], keys: [], active: false }),
+          }));
+        },
+      )
+      .query("listOrganisations", object({}), (_, { organisations }) =>
+        Array.from(organisations.entries(), ([own, entry]) => ({ name: own, ...entry })),
+      )
+      .query(
+        "pendingApprovals",
+        object({ organisation: optional(name), account: optional(account), after: optional(request) }),
+        (filter, state, { now, version }) => pending(filter, state, { time: now, version }),
+      )
+      .query("requestStatus", object({ request }), (input, state, { now, version }) => {
+        const stored = state.operationRequests.get(input.request);
+        return stored === undefined ? null : viewOf(input.request, stored, state, { time: now, version });
+      });
+  return extend as never;
+}
+
+/** An administrator who asks for a change stays one, with a key that works. So no change locks everybody out. */
+function requireOther(changed: string, requester: Caller): void {
+  if (changed === requester.name)
+    refuse("OWN_ACCOUNT", `another administrator than ${changed} has to ask for this change`);
+}
+
+/** A guard of version 1 would admit the accounts of a removed organisation, and make requests that nobody can approve. */
+function requireNoEarlierGuards(operations: readonly string[]): void {
+  if (operations.length === 0) return;
+  const remedy = "Define them again with allow or approvedBy of cairn-ledger/accounts/v2";
+  throw new Error(`these operations have guards of ${VERSION_1}: ${operations.join(", ")}. ${remedy}`);
+}
+
+function foundersIn(initialState: unknown): unknown {
+  return (initialState as Pick<AccountsOptions<never>, "organisations"> | null | undefined)?.organisations;
+}
+
+/** Founds the first organisations. If an earlier version has done so, checks that they can meet the options of this one. */
+function setUp(state: State, given: unknown, adminsNeeded: number): void {
+  const existing = [...state.organisations.keys()];
+  for (const organisation of existing) requireAdmins(state, organisation, adminsNeeded);
+  if (existing.length > 0) return;
+  const issue = founders.issueOf(given);
+  if (issue !== undefined) {
+    const example = '{"north": {"title": "North", "admins": {"ann": "4f0c...", "bob": "9a1e..."}}}';
+    const where = "Give them in initialState, or in a later version as an option of accounts()";
+    throw new Error(`${["organisations", ...issue.path].join(".")} ${issue.message}. ${where}, such as ${example}`);
+  }
+  for (const [organisation, each] of Object.entries(given as Readonly<Record<string, Founding>>))
+    found(state, organisation, each, adminsNeeded);
+}

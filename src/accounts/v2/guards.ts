@@ -1,0 +1,266 @@
+/**
+ * Guards by which an operation declares who may call it. A transaction has one author, so an operation that needs several
+ * accounts waits in the state as a request, and each further account approves it with a transaction of its own.
+ */
+import {
+  type CallContext,
+  type Guard,
+  type GuardedCall,
+  type Principal,
+  sha256,
+  type ViewOf,
+} from "../../application/index.ts";
+import type { RoleOf } from "../v1/guards.ts";
+import { accountOf, callerOf, nextChangeNumber, signerOf } from "./members.ts";
+import { belongsTo, countApprovals, hasRole, listOf, type Party, partyText, requireCount, termsOf } from "./parties.ts";
+import {
+  approvalsOf,
+  canComplete,
+  end,
+  isWanted,
+  partiesLeft,
+  requireRoom,
+  requireUnreserved,
+  waitingRequest,
+} from "./requests.ts";
+import {
+  type AccountParts,
+  type Caller,
+  type NamedParty,
+  type OpenRequest,
+  refuse,
+  type Signer,
+  type State,
+  type Terms,
+  type View,
+} from "./state.ts";
+
+const WEEK_MS = 7 * 86_400_000;
+/** Longest JSON of a request's input, in bytes. The receipt of the last approval repeats the input. */
+const INPUT_MAX_BYTES = 16_384;
+
+/** Result of an operation that needs approvals, and of `approve`. */
+export type Approval = {
+  /** Id to give to `approve`. It is a hash of the operation and its input, and no other request has it. */
+  readonly request: string;
+  readonly approvedBy: readonly string[];
+  /** Number of approvals that are still needed. */
+  readonly missing: number;
+} & ({ readonly status: "waiting" } | { readonly status: "executed"; readonly result?: unknown });
+
+export interface Approved<Role extends string = string> {
+  /** The account that has asked for the operation. `author` is the key with which it did. */
+  readonly caller: Caller<Role>;
+  /** Names of all accounts that have approved, beginning with the caller. */
+  readonly approvedBy: readonly string[];
+}
+
+type Some<T> = T | readonly T[];
+
+export interface AllowOptions<P, Input> {
+  /** Returns the organisation whose matter the input is. The caller has to be of it. */
+  readonly organisation?: (input: Input, state: ViewOf<P>) => string;
+}
+
+/** The parties of an operation, or a function that names them. The first party makes the request. */
+export type Policy<P, Input> =
+  Some<Party<RoleOf<P>>> | ((input: Input, state: ViewOf<P>, requester: Caller<RoleOf<P>>) => Some<Party<RoleOf<P>>>);
+
+export interface ApprovalOptions {
+  /** Number of approvals that are enough, with that of the requester. Default: all that the parties have to give. */
+  readonly atLeast?: number;
+  /** Time after which a request expires, ms. Default: a week. */
+  readonly withinMs?: number;
+}
+
+/** The accounts behind an operation. The outermost guard finds them, and the guards of nested calls take them from there. */
+class Identity implements Principal {
+  /** The first is the account for which the operation runs. */
+  readonly signers: readonly Signer[];
+  readonly author: string;
+  constructor(signers: readonly Signer[]) {
+    this.signers = signers;
+    this.author = (signers[0] as Signer).key;
+  }
+}
+
+function identityOf({ principal }: GuardedCall<unknown>, state: View, context: CallContext): Identity {
+  return principal instanceof Identity ? principal : new Identity([signerOf(state, context.author)]);
+}
+
+function requireRole(caller: Caller, roles: readonly string[] | undefined): void {
+  if (!hasRole(caller, roles)) refuse("NO_RIGHT", `${caller.name} lacks the role ${roles?.join(" or ")}`);
+}
+
+/** Lets accounts with a role call an operation, or all accounts if no role is given. The context gets `caller`. */
+export function allow<P, Input>(
+  role?: NoInfer<Some<RoleOf<P>>>,
+  { organisation }: NoInfer<AllowOptions<P, Input>> = {},
+): Guard<P, Input, { readonly caller: Caller<RoleOf<P>> }> {
+  const roles = role === undefined ? undefined : listOf<string>(role);
+  const guard: Guard<AccountParts, Input, { readonly caller: Caller }> = {
+    admit: (_, state, { author }) => requireRole(signerOf(state, author), roles),
+    run(call, state, context, next) {
+      const identity = identityOf(call, state, context);
+      const caller = callerOf(identity.signers[0] as Signer);
+      requireRole(caller, roles);
+      const owner = organisation === undefined ? caller.organisation : organisation(call.input, state as never);
+      if (owner !== caller.organisation)
+        refuse("OTHER_ORGANISATION", `this is a matter of ${owner}, and not of ${caller.name}`);
+      return next({ caller }, identity);
+    },
+  };
+  return guard as never;
+}
+
+/**
+ * Lets an operation run once its parties have approved it. Calling the operation is the approval of the first party, and
+ * returns the id of a request. The others give this id to the operation `approve`, or to `decline`.
+ */
+export function approvedBy<P, Input>(
+  policy: NoInfer<Policy<P, Input>>,
+  { atLeast, withinMs = WEEK_MS }: ApprovalOptions = {},
+): Guard<P, Input, Approved<RoleOf<P>>, Approval> {
+  if (typeof policy !== "function" && typeof policy !== "object")
+    throw new TypeError(
+      'approvedBy takes parties, such as { role: "admin", count: 2 }, or a function that returns them',
+    );
+  requireCount("approvedBy: withinMs", withinMs, Number.MAX_SAFE_INTEGER);
+  const role = typeof policy === "function" ? undefined : listOf<Party>(policy)[0]?.role;
+  return guardOf<Input>({
+    roles: role === undefined ? undefined : listOf(role),
+    withinMs,
+    demand: (input, state, requester) => ({
+      parties: listOf<Party>(typeof policy === "function" ? policy(input, state as never, requester as never) : policy),
+      atLeast,
+    }),
+  }) as never;
+}
+
+/** What a rule demands for one input. */
+export interface Demand {
+  readonly parties: readonly Party[];
+  readonly atLeast?: number | undefined;
+  /** New keys that the operation gives out. */
+  readonly keys?: readonly string[];
+  /** The account that the operation changes. */
+  readonly subject?: string;
+  /** True if the parties depend on the list of all organisations. */
+  readonly namesAll?: boolean;
+}
+
+interface Rule<Input> {
+  /** Roles without which nodes refuse a request before it enters a block. */
+  readonly roles: readonly string[] | undefined;
+  readonly withinMs?: number;
+  readonly demand: (input: Input, state: View, requester: Caller) => Demand;
+}
+
+/** Note by which `approve` hands a request, with the new approval, to the guard of its operation. */
+class Approving {
+  readonly id: string;
+  readonly request: OpenRequest;
+  constructor(id: string, request: OpenRequest) {
+    this.id = id;
+    this.request = request;
+  }
+}
+
+export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Approved, Approval> {
+  return {
+    admit: (_, state, { author }) => requireRole(signerOf(state, author), rule.roles),
+    run(call, state, context, next): Approval {
+      const approving = call.note instanceof Approving ? call.note : undefined;
+      const signers = approving?.request.approvals ?? identityOf(call, state, context).signers;
+      const caller = callerOf(signers[0] as Signer);
+      const demand = rule.demand(call.input, state, caller);
+      const terms = termsOf(demand.parties, demand.atLeast, caller, state);
+      if (approving === undefined) requireFirstParty(caller, terms);
+      else requireSameTerms(approving.request, terms);
+      if (approving === undefined) requireUnreserved(demand.keys ?? [], caller, state, context);
+      const { id, request } = approving ?? newRequest(call, signers, demand, terms, rule, state, context);
+      const missing = Math.max(0, terms.needed - countApprovals(partiesLeft(request, state), signers));
+      const names = signers.map(({ name }) => name);
+      if (approving === undefined && missing > 0) requireCanWait(call, request, state, context);
+      if (approving !== undefined || missing > 0) {
+        state.approvalGiven({ request: id, operation: call.name, account: names.at(-1) as string, missing });
+        if (missing > 0) state.operationRequests.set(id, request);
+        else end(id, request, "executed", state, context);
+      }
+      if (missing > 0) return { status: "waiting", request: id, approvedBy: names, missing };
+      const result = next({ caller, approvedBy: names }, new Identity(signers));
+      return { status: "executed", request: id, approvedBy: names, missing, result };
+    },
+  };
+}
+
+function requireFirstParty(caller: Caller, { parties }: Terms): void {
+  const first = parties[0] as NamedParty;
+  requireRole(caller, first.roles);
+  if (belongsTo(first, caller)) return;
+  const code = first.organisations.includes(caller.organisation) ? "NOT_A_PARTY" : "OTHER_ORGANISATION";
+  refuse(code, `${first.account ?? partyText(first)} has to ask for this, and not ${caller.name}`);
+}
+
+function requireSameTerms(request: Terms, terms: Terms): void {
+  if (JSON.stringify([request.parties, request.needed]) !== JSON.stringify([terms.parties, terms.needed]))
+    refuse("PARTIES_CHANGED", "the operation has other parties than when it was requested; ask again");
+}
+
+function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state: State, context: CallContext): void {
+  if (!canComplete(request, state)) refuse("NO_ORGANISATION", "an organisation that has to approve was removed");
+  // The calling operation would go on as if this one had run.
+  if (call.isNested)
+    refuse("APPROVALS_MISSING", `${call.name} needs more approvals than the operation that calls it has`);
+  if (utf8Length(JSON.stringify(request.input)) > INPUT_MAX_BYTES)
+    refuse("INPUT_TOO_LARGE", `an input that waits for approvals has at most ${INPUT_MAX_BYTES} bytes`);
+  requireRoom(request.requester, state, context);
+}
+
+/** `JSON.stringify` leaves no lone surrogate, so each surrogate is half of four bytes. */
+function utf8Length(json: string): number {
+  const count = (pattern: RegExp): number => json.match(pattern)?.length ?? 0;
+  return json.length + count(/[\u0080-\uffff]/g) + count(/[\u0800-\ud7ff\ue000-\uffff]/g);
+}
+
+function newRequest<Input>(
+  { name: operation, sent: input }: GuardedCall<Input>,
+  approvals: readonly Signer[],
+  { keys, subject, namesAll = false }: Demand,
+  terms: Terms,
+  { withinMs = WEEK_MS }: Rule<Input>,
+  state: State,
+  { version, time, height }: CallContext,
+): Approving {
+  const requester = (approvals[0] as Signer).name;
+  const account = accountOf(state, requester);
+  const requests = account.requests + 1;
+  state.namedAccounts.set(requester, { ...account, requests });
+  return new Approving(sha256(JSON.stringify([operation, input, version, requester, requests])), {
+    status: "waiting",
+    operation,
+    input,
+    requester,
+    height,
+    version,
+    expiresAt: Math.min(time + withinMs, Number.MAX_SAFE_INTEGER),
+    ...terms,
+    approvals,
+    declines: [],
+    ...(keys !== undefined && { keys }),
+    ...(subject !== undefined && { subject }),
+    ...(namesAll && { untilChange: nextChangeNumber(state) }),
+  });
+}
+
+export function approve(id: string, signer: Signer, state: State, context: CallContext): Approval {
+  const request = waitingRequest(id, state, context);
+  const parties = partiesLeft(request, state);
+  if (!parties.some((party) => belongsTo(party, signer)))
+    refuse("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined`);
+  const approvals = approvalsOf(request, parties, state);
+  if (!isWanted(signer, parties, approvals))
+    refuse("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
+  const approving = new Approving(id, { ...request, approvals: [...approvals, signer] });
+  return context.call(request.operation, request.input, approving) as Approval;
+}

@@ -1,0 +1,28 @@
+/**
+ * Version 2 of accounts: `import { accounts, allow } from "cairn-ledger/accounts/v2"`; docs/guides/accounts.md is the guide. It is
+ * built on `cairn-ledger/application`, and on the collections and schemas of version 1.
+ *
+ * This code executes the blocks of users' chains. Once it is released, its receipts, its state and the number of its reads
+ * and writes never change. Other behaviour needs a new version.
+ */
+export type { RoleOf } from "../v1/guards.ts";
+export {
+  type AccountOperations,
+  type AccountQueries,
+  accounts,
+  type AccountsOptions,
+  type AddsAccounts,
+} from "./accounts.ts";
+export {
+  allow,
+  type AllowOptions,
+  type Approval,
+  type ApprovalOptions,
+  type Approved,
+  approvedBy,
+  type Policy,
+} from "./guards.ts";
+export type { Founding } from "./members.ts";
+export type { Party } from "./parties.ts";
+export type { RequestView, WaitingRequest } from "./requests.ts";
+export type { Account, AccountFailure, AccountParts, Caller, Organisation } from "./state.ts";

@@ -1,0 +1,109 @@
+/** Organisations, accounts and keys. Every name and every key stays with its first owner for ever. */
+import {
+  type Account,
+  ADMIN,
+  type Caller,
+  type Moment,
+  type Organisation,
+  type OrganisationChange,
+  refuse,
+  type Signer,
+  type State,
+  type View,
+} from "./state.ts";
+
+export const ORGANISATIONS_MAX = 100;
+/** Most keys that an account has at a time. */
+export const KEYS_MAX = 8;
+
+/** An organisation as it begins. */
+export interface Founding {
+  readonly title: string;
+  /** Public keys of the first administrators, by their names. */
+  readonly admins: Readonly<Record<string, string>>;
+  /** The age recipient, `age1...`, for which others seal values. */
+  readonly encryptionKey?: string | undefined;
+}
+
+/** The account for which a key signs at present; undefined if there is none. */
+export function findSigner({ authorNames, namedAccounts, organisations }: View, key: string): Signer | undefined {
+  const name = authorNames.get(key)?.name;
+  const account = name === undefined ? undefined : namedAccounts.get(name);
+  if (name === undefined || account === undefined || !account.keys.includes(key)) return undefined;
+  const { organisation, roles, demotions = 0 } = account;
+  return organisations.has(organisation) ? { name, organisation, roles, key, demotions } : undefined;
+}
+
+export function signerOf(state: View, key: string): Signer {
+  const signer = findSigner(state, key);
+  if (signer !== undefined) return signer;
+  const { name } = state.authorNames.get(key) ?? refuse("NO_ACCOUNT", "the key that has signed belongs to no account");
+  accountOf(state, name);
+  return refuse("KEY_REPLACED", `this key does not sign for ${name} any more`);
+}
+
+export function callerOf({ name, organisation, roles }: Signer): Caller {
+  return { name, organisation, roles };
+}
+
+/** Whether a signature still counts: its key signs for the account, which has lost no role since. */
+export function stillCounts(state: View, { key, demotions }: Signer): boolean {
+  return findSigner(state, key)?.demotions === demotions;
+}
+
+export function accountOf({ namedAccounts, organisations }: View, name: string): Account {
+  const account = namedAccounts.get(name) ?? refuse("NO_ACCOUNT", `there is no account ${name}`);
+  if (!account.active) refuse("NO_ACCOUNT", `the account ${name} was removed`);
+  if (!organisations.has(account.organisation)) refuse("NO_ACCOUNT", `the organisation of ${name} was removed`);
+  return account;
+}
+
+export function organisationOf({ organisations }: View, name: string): Organisation {
+  return organisations.get(name) ?? refuse("NO_ORGANISATION", `there is no organisation ${name.slice(0, 80)}`);
+}
+
+export function addAccount(state: State, organisation: string, own: string, roles: readonly string[], key: string) {
+  const name = `${organisation}/${own}`;
+  if (state.namedAccounts.has(name)) refuse("NAME_TAKEN", `there is or was an account ${name}`);
+  takeKey(state, name, key);
+  state.namedAccounts.set(name, { organisation, roles, keys: [key], active: true, requests: 0 });
+  state.accountChanged({ account: name, what: "added" });
+}
+
+export function takeKey({ authorNames }: State, name: string, key: string): void {
+  const owner = authorNames.get(key)?.name;
+  if (owner !== undefined) refuse("KEY_TAKEN", `this is or was a key of ${owner}; make a new key`);
+  authorNames.set(key, { name });
+}
+
+/** Fails unless an organisation has enough administrators to approve a change. */
+export function requireAdmins({ namedAccounts }: View, organisation: string, least: number): void {
+  if (namedAccounts.by("role", [organisation, ADMIN]).count({ limit: least }) < least)
+    refuse("TOO_FEW_ADMINS", `${organisation} must have at least ${least} accounts with the role ${ADMIN}`);
+}
+
+export function found(state: State, name: string, { title, admins, encryptionKey }: Founding, adminsNeeded: number) {
+  if (state.organisations.has(name) || removalOf(state, name) !== undefined)
+    refuse("NAME_TAKEN", `there is or was an organisation ${name}`);
+  if (state.organisations.count() >= ORGANISATIONS_MAX)
+    refuse("TOO_MANY_ORGANISATIONS", `a chain has at most ${ORGANISATIONS_MAX} organisations`);
+  state.organisations.set(name, { title, ...(encryptionKey !== undefined && { encryptionKey }) });
+  for (const [admin, key] of Object.entries(admins)) addAccount(state, name, admin, [ADMIN], key);
+  requireAdmins(state, name, adminsNeeded);
+}
+
+/** The moment at which an organisation was removed; undefined if it was not. */
+export function removalOf({ organisationChanges }: View, name: string): Moment | undefined {
+  const [removal] = organisationChanges.by("removed", name).values({ limit: 1 });
+  return removal;
+}
+
+export function nextChangeNumber({ organisationChanges }: View): number {
+  const [last = 0] = organisationChanges.keys({ reverse: true, limit: 1 });
+  return last + 1;
+}
+
+export function recordChange(state: State, organisation: string, what: OrganisationChange["what"], now: Moment): void {
+  state.organisationChanges.set(nextChangeNumber(state), { organisation, what, time: now.time, version: now.version });
+  state.organisationChanged({ organisation, what });
+}

@@ -1,0 +1,227 @@
+/**
+ * The life of a request. It waits, and ends once.
+ *
+ * Some ends are not written when they happen: no transaction marks an expiry, and an organisation can have too many requests
+ * for the transaction that removes it. These ends follow from facts that never change back, so they are final, too.
+ */
+import { accountOf, removalOf, stillCounts } from "./members.ts";
+import { belongsTo, countApprovals, seatsOf } from "./parties.ts";
+import {
+  type Account,
+  ANY_PARTY,
+  type Caller,
+  type EndedRequest,
+  type Ending,
+  type Moment,
+  type NamedParty,
+  type OpenRequest,
+  refuse,
+  type Signer,
+  type State,
+  type View,
+} from "./state.ts";
+
+/** Most requests of one account that wait. */
+const REQUESTS_MAX = 20;
+/** Most entries in the answer of a query. */
+export const PAGE = 100;
+
+export interface Block extends Moment {
+  readonly height: number;
+}
+
+/** A request as queries show it while it waits. */
+export interface WaitingRequest extends Pick<
+  OpenRequest,
+  "status" | "operation" | "input" | "requester" | "height" | "expiresAt" | "parties"
+> {
+  readonly request: string;
+  /** Accounts whose approvals count, beginning with the requester. */
+  readonly approvedBy: readonly string[];
+  readonly declinedBy: readonly string[];
+  readonly missing: number;
+}
+
+/** A request as queries show it. `endHeight` is absent if no transaction has recorded the end. */
+export type RequestView =
+  WaitingRequest | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number });
+
+/** Whether a moment is before the expiry of a request, and before the next version of the application. */
+function isBeforeExpiry({ expiresAt, version }: OpenRequest, moment: Moment | undefined): boolean {
+  return moment !== undefined && moment.time < expiresAt && moment.version <= version;
+}
+
+/** The parties without the organisations that have declined, or that were removed before the request expired. */
+export function partiesLeft(request: OpenRequest, state: View): NamedParty[] {
+  const isRemoved = (name: string) => !state.organisations.has(name) && isBeforeExpiry(request, removalOf(state, name));
+  return request.parties.map((party) => {
+    const declined = request.declines.filter((each) => belongsTo(party, each)).map((each) => each.organisation);
+    return {
+      ...party,
+      organisations: party.organisations.filter((name) => !declined.includes(name) && !isRemoved(name)),
+    };
+  });
+}
+
+/** Whether the requester's organisation is still a party, and enough others are. */
+export function canComplete(request: OpenRequest, state: View): boolean {
+  const parties = partiesLeft(request, state);
+  return belongsTo(parties[0] as NamedParty, request.approvals[0] as Signer) && seatsOf(parties) >= request.needed;
+}
+
+export function statusOf(request: OpenRequest, state: View, now: Moment): "waiting" | "expired" | "void" {
+  const change = request.untilChange === undefined ? undefined : state.organisationChanges.get(request.untilChange);
+  if (isBeforeExpiry(request, change) || !canComplete(request, state)) return "void";
+  return isBeforeExpiry(request, now) ? "waiting" : "expired";
+}
+
+/** The request with this id. Fails unless it waits. */
+export function waitingRequest(id: string, state: View, now: Moment): OpenRequest {
+  const request = state.operationRequests.get(id) ?? refuse("NO_REQUEST", "there is no such request");
+  const status = request.status === "waiting" ? statusOf(request, state, now) : request.status;
+  return status === "waiting" ? (request as OpenRequest) : refuse("REQUEST_ENDED", `the request has ended: ${status}`);
+}
+
+/** The approvals that count at present. */
+export function approvalsOf({ approvals }: OpenRequest, parties: readonly NamedParty[], state: View): Signer[] {
+  return approvals.filter((signer) => parties.some((party) => belongsTo(party, signer)) && stillCounts(state, signer));
+}
+
+/** Whether the approval of an account brings a request nearer to its end. */
+export function isWanted(caller: Caller, parties: readonly NamedParty[], approvals: readonly Caller[]): boolean {
+  if (approvals.some(({ name }) => name === caller.name)) return false;
+  return countApprovals(parties, [...approvals, caller]) > countApprovals(parties, approvals);
+}
+
+export function end(id: string, request: OpenRequest, status: Ending, state: State, block: Block): void {
+  const { operation, requester, height, input, approvals } = request;
+  state.operationRequests.set(id, { status, operation, requester, height, endHeight: block.height });
+  const ran = status === "executed" && { input, approvedBy: approvals.map(({ name }) => name) };
+  state.requestEnded({ request: id, status, operation, requester, height, ...ran });
+}
+
+/** Records the ends of an account's requests. @returns the number of those that still wait */
+function settle(requester: string, state: State, block: Block): number {
+  let waiting = 0;
+  for (const [id, request] of [...state.operationRequests.by("requester", requester).entries()] as Entry[]) {
+    const status = statusOf(request, state, block);
+    if (status !== "waiting") end(id, request, status, state, block);
+    else if (stillCounts(state, request.approvals[0] as Signer)) waiting++;
+    else end(id, request, "void", state, block);
+  }
+  return waiting;
+}
+
+type Entry = [id: string, request: OpenRequest];
+
+export function requireRoom(requester: string, state: State, block: Block): void {
+  if (settle(requester, state, block) >= REQUESTS_MAX)
+    refuse("TOO_MANY_REQUESTS", `${REQUESTS_MAX} requests of ${requester} wait; end some with withdrawApproval`);
+}
+
+/** Changes an account. Its requests become void if it loses a role, or the key that signed them. */
+export function changeAccount(
+  name: string,
+  what: "removed" | "roles" | "keys",
+  change: Partial<Account>,
+  state: State,
+  block: Block,
+): void {
+  const before = accountOf(state, name);
+  const after = { ...before, ...change };
+  const isDemoted = before.roles.some((role) => !after.roles.includes(role));
+  state.namedAccounts.set(name, isDemoted ? { ...after, demotions: (before.demotions ?? 0) + 1 } : after);
+  state.accountChanged({ account: name, what });
+  settle(name, state, block);
+}
+
+/**
+ * Fails if a waiting request of another account gives out one of these keys. Everybody can read a request, so the thief of
+ * a key could otherwise take each key that is meant to replace it.
+ */
+export function requireUnreserved(keys: readonly string[], { name }: Caller, state: View, now: Moment): void {
+  for (const key of keys)
+    for (const request of state.operationRequests.by("key", key).values() as Iterable<OpenRequest>)
+      if (request.requester !== name && statusOf(request, state, now) === "waiting")
+        refuse("KEY_TAKEN", `a request of ${request.requester} waits to give out this key; make a new key`);
+}
+
+/** Takes back the approval of an account. Without its requester, the whole request ends. */
+export function withdraw(id: string, { name }: Caller, state: State, block: Block): void {
+  const request = waitingRequest(id, state, block);
+  if (request.requester === name) return end(id, request, "withdrawn", state, block);
+  const approvals = request.approvals.filter((signer) => signer.name !== name);
+  if (approvals.length === request.approvals.length) refuse("NO_APPROVAL", `${name} has not approved this request`);
+  state.operationRequests.set(id, { ...request, approvals });
+}
+
+/** Refuses a request for the signer's party. The request ends unless the other parties are enough. */
+export function decline(id: string, signer: Signer, state: State, block: Block): { status: "waiting" | "declined" } {
+  const before = waitingRequest(id, state, block);
+  if (!partiesLeft(before, state).some((party) => belongsTo(party, signer)))
+    refuse("NOT_A_PARTY", `${signer.name} is no party of this request, or its party has declined already`);
+  // The thief of a key could otherwise decline every request to replace it.
+  if (signer.name === before.subject)
+    refuse("OWN_ACCOUNT", `${signer.name} cannot decline a change of its own account`);
+  const request = { ...before, declines: [...before.declines, signer] };
+  const status = canComplete(request, state) ? "waiting" : "declined";
+  if (status === "waiting") state.operationRequests.set(id, request);
+  else end(id, request, status, state, block);
+  return { status };
+}
+
+export function viewOf(id: string, request: OpenRequest | EndedRequest, state: View, now: Moment): RequestView {
+  if (request.status !== "waiting") return { request: id, ...request };
+  const { operation, requester, height, input, expiresAt, parties } = request;
+  const status = statusOf(request, state, now);
+  if (status !== "waiting") return { request: id, status, operation, requester, height };
+  const left = partiesLeft(request, state);
+  const approvals = approvalsOf(request, left, state);
+  return {
+    request: id,
+    status,
+    operation,
+    requester,
+    height,
+    input,
+    expiresAt,
+    parties,
+    approvedBy: approvals.map(({ name }) => name),
+    declinedBy: request.declines.map(({ name }) => name),
+    missing: request.needed - countApprovals(left, approvals),
+  };
+}
+
+export interface PendingFilter {
+  /** Lists the requests of which this organisation is a party. */
+  readonly organisation?: string | undefined;
+  /** Lists the requests that wait for the approval of this account. */
+  readonly account?: string | undefined;
+  /** Id of the last request of the page before. */
+  readonly after?: string | undefined;
+}
+
+/** The waiting requests in the order in which they expire. */
+export function pending({ organisation, account, after }: PendingFilter, state: View, now: Moment): WaitingRequest[] {
+  const caller = account === undefined ? undefined : { name: account, ...accountOf(state, account) };
+  const party = organisation ?? caller?.organisation ?? ANY_PARTY;
+  const last = after === undefined ? undefined : state.operationRequests.get(after);
+  if (after !== undefined && last?.status !== "waiting")
+    refuse("NO_REQUEST", "the request in `after` does not wait any more; list from the beginning");
+  const range = {
+    prefix: [party] as const,
+    from: [party, now.time + 1] as const,
+    after: last && ([party, (last as OpenRequest).expiresAt, after as string] as const),
+  };
+  const page: WaitingRequest[] = [];
+  for (const [[, , id], entry] of state.operationRequests.by("party").entries(range)) {
+    const request = entry as OpenRequest;
+    if (caller !== undefined) {
+      const parties = partiesLeft(request, state);
+      if (!isWanted(caller, parties, approvalsOf(request, parties, state))) continue;
+    }
+    const view = viewOf(id, request, state, now);
+    if (view.status === "waiting" && page.push(view) === PAGE) break;
+  }
+  return page;
+}

@@ -1,0 +1,202 @@
+/** The collections of accounts. Those of organisations, accounts and keys are the ones of version 1, so an upgrade keeps them. */
+import {
+  collection,
+  type CollectionPart,
+  event,
+  type EventPart,
+  fail,
+  type StateOf,
+  type ViewOf,
+} from "../../application/index.ts";
+import { type AccountParts as Parts1, type Account as Account1, PARTS as PARTS_1 } from "../v1/state.ts";
+
+export { ADMIN, type Caller } from "../v1/state.ts";
+
+export const FAILURES = [
+  "ALREADY_APPROVED",
+  "APPROVALS_MISSING",
+  "INPUT_TOO_LARGE",
+  "KEY_IN_USE",
+  "KEY_REPLACED",
+  "KEY_TAKEN",
+  "LAST_ORGANISATION",
+  "NAME_TAKEN",
+  "NO_ACCOUNT",
+  "NO_APPROVAL",
+  "NO_KEY",
+  "NO_ORGANISATION",
+  "NO_REQUEST",
+  "NO_RIGHT",
+  "NOT_A_PARTY",
+  "OTHER_ORGANISATION",
+  "OWN_ACCOUNT",
+  "PARTIES_CHANGED",
+  "REQUEST_ENDED",
+  "TOO_FEW_ADMINS",
+  "TOO_MANY_KEYS",
+  "TOO_MANY_ORGANISATIONS",
+  "TOO_MANY_REQUESTS",
+] as const;
+export type AccountFailure = (typeof FAILURES)[number];
+
+export function refuse(code: AccountFailure, message: string): never {
+  return fail(code, message);
+}
+
+export interface Organisation {
+  readonly title: string;
+  /** The age recipient, `age1...`, for which others seal values. */
+  readonly encryptionKey?: string;
+}
+
+export interface Account<Role extends string = string> extends Account1<Role> {
+  /** Number of times that the account has lost a role; absent for none. Each loss ends the approvals that it has given. */
+  readonly demotions?: number;
+}
+
+/** A point in the life of a chain: the time of a block, and the version of the application in it. */
+export interface Moment {
+  readonly time: number;
+  readonly version: number;
+}
+
+export interface OrganisationChange extends Moment {
+  readonly organisation: string;
+  readonly what: "added" | "removed";
+}
+
+/** A party as a request stores it: `count` different accounts of these organisations. */
+export interface NamedParty {
+  readonly organisations: readonly string[];
+  /** Roles of which an account needs one; absent if any account will do. */
+  readonly roles?: readonly string[];
+  /** The only account that will do. */
+  readonly account?: string;
+  readonly count: number;
+}
+
+/** The parties of a request, and the number of approvals with which it runs. */
+export interface Terms {
+  readonly parties: readonly NamedParty[];
+  readonly needed: number;
+}
+
+/** An account as it was when it signed. */
+export interface Signer {
+  readonly name: string;
+  readonly organisation: string;
+  readonly roles: readonly string[];
+  readonly key: string;
+  readonly demotions: number;
+}
+
+export type Ending = "executed" | "declined" | "withdrawn" | "expired" | "void";
+
+interface Requested {
+  readonly operation: string;
+  readonly requester: string;
+  /** Height of the block that has the request's transaction. */
+  readonly height: number;
+}
+
+/** A request whose end is not recorded. It may have expired or become void since, which `statusOf` tells. */
+export interface OpenRequest extends Requested, Terms {
+  readonly status: "waiting";
+  readonly input: unknown;
+  /** Version of the application. In another version the operation may mean something else. */
+  readonly version: number;
+  readonly expiresAt: number;
+  /** The requester is the first. */
+  readonly approvals: readonly Signer[];
+  readonly declines: readonly Signer[];
+  /** New keys that the operation gives out. They are reserved while the request waits. */
+  readonly keys?: readonly string[];
+  /** The account that the request changes, which cannot decline it. */
+  readonly subject?: string;
+  /** Number of the next change of organisations, if that change makes the request void. */
+  readonly untilChange?: number;
+}
+
+/** The record that a request leaves for ever. */
+export interface EndedRequest extends Requested {
+  readonly status: Ending;
+  /** Height of the block that has recorded the end. */
+  readonly endHeight: number;
+}
+
+export type AccountParts<Role extends string = string> = Pick<
+  Parts1,
+  "authorNames" | "accountChanged" | "approvalGiven"
+> & {
+  readonly organisations: CollectionPart<Organisation, string>;
+  readonly namedAccounts: CollectionPart<
+    Account<Role>,
+    string,
+    { readonly role: readonly [organisation: string, role: string] }
+  >;
+  /** The changes since the first organisations, numbered from 1. */
+  readonly organisationChanges: CollectionPart<OrganisationChange, number, { readonly removed: string }>;
+  readonly operationRequests: CollectionPart<
+    OpenRequest | EndedRequest,
+    string,
+    {
+      readonly requester: string;
+      readonly party: readonly [organisation: string, expiresAt: number];
+      readonly key: string;
+    }
+  >;
+  readonly organisationChanged: EventPart<{
+    readonly organisation: string;
+    readonly what: OrganisationChange["what"] | "encryptionKey";
+  }>;
+  /** An executed request has its input and its approvers here, so the receipt of the last approval proves what ran. */
+  readonly requestEnded: EventPart<
+    Requested & {
+      readonly request: string;
+      readonly status: Ending;
+      readonly input?: unknown;
+      readonly approvedBy?: readonly string[];
+    }
+  >;
+};
+
+/** The value under which the index `party` has every open request. */
+export const ANY_PARTY = "";
+
+const ifOpen =
+  <T>(of: (request: OpenRequest) => T) =>
+  (request: OpenRequest | EndedRequest): T | null =>
+    request.status === "waiting" ? of(request) : null;
+
+export const PARTS: AccountParts = {
+  organisations: PARTS_1.organisations,
+  namedAccounts: PARTS_1.namedAccounts,
+  authorNames: PARTS_1.authorNames,
+  accountChanged: PARTS_1.accountChanged,
+  approvalGiven: PARTS_1.approvalGiven,
+  organisationChanges: collection<OrganisationChange, number>({ key: "number" }).index(
+    "removed",
+    ({ organisation, what }) => (what === "removed" ? organisation : null),
+  ),
+  operationRequests: collection<OpenRequest | EndedRequest>({ key: "id" })
+    .index(
+      "requester",
+      ifOpen(({ requester }) => requester),
+    )
+    .index(
+      "party",
+      ifOpen(({ parties, expiresAt }) => {
+        const names = new Set([ANY_PARTY, ...parties.flatMap(({ organisations }) => organisations)]);
+        return new Set([...names].map((name) => [name, expiresAt] as const));
+      }),
+    )
+    .index(
+      "key",
+      ifOpen(({ keys }) => new Set(keys)),
+    ),
+  organisationChanged: event(),
+  requestEnded: event(),
+};
+
+export type State = StateOf<AccountParts>;
+export type View = ViewOf<AccountParts>;

@@ -1,0 +1,199 @@
+import { describe, expect, it } from "vitest";
+import { z } from "zod";
+import * as v1 from "../../../src/accounts/v1/index.ts";
+import { accounts, type AccountsOptions, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
+import { application, collection } from "../../../src/application/index.ts";
+import { keyOf, testChain } from "../../../tools/sim/testing.ts";
+
+const founding = (title: string, ...admins: string[]) => ({
+  title,
+  admins: Object.fromEntries(admins.map((admin) => [admin, keyOf(admin)])),
+});
+const organisations = {
+  north: founding("North", "ann", "bob", "cat"),
+  south: founding("South", "sam", "sue"),
+  west: founding("West", "wes", "win"),
+};
+const none = z.object({});
+const transfer = z.object({ to: z.string(), then: z.string().default("whoAmI"), note: z.string().optional() });
+
+const lots = (options: AccountsOptions<"clerk"> = {}) =>
+  application("lots", { owners: collection<string>() })
+    .use(accounts({ roles: ["clerk"], ...options }))
+    .operation("whoAmI", none, allow(), (_, __, { caller, author }) => [caller.name, author])
+    .operation("unguarded", none, (_, __, { author, call }) => [author, call("whoAmI", {})])
+    .operation("ofTwo", none, approvedBy({ role: "admin", count: 2 }), () => "ran")
+    .operation("ofSouth", none, approvedBy([{}, { account: "south/sam" }]), () => "ran")
+    .operation("wrapper", none, (_, __, { call }) => call("ofTwo", {}))
+    .operation(
+      "transfer",
+      transfer,
+      approvedBy(({ to }, { owners }) => [{ organisation: owners.get("lot")! }, { organisation: to }]),
+      ({ then }, _, { call }) => call(then, {}),
+    );
+
+function begin(options?: AccountsOptions<"clerk">) {
+  const chain = testChain(lots(options), { initialState: { organisations } });
+  chain.state.owners.set("lot", "north");
+  const as = (author: string) => chain.as(author);
+  /** Has accounts approve a request one after the other, and returns the last result. */
+  const approve = ({ result }: { result: { request: string } }, ...authors: string[]) =>
+    authors.map((author) => as(author).approve({ request: result.request }).result).at(-1);
+  return { chain, as, approve };
+}
+
+const failure = (code: string) => expect.objectContaining({ code }) as Error;
+
+describe("identity", () => {
+  it("Everything that an approved operation calls runs for the requester, also through an operation without a guard", () => {
+    const { as, approve } = begin();
+    expect(approve(as("ann").transfer({ to: "south", then: "unguarded" }), "sam")).toMatchObject({
+      result: [keyOf("ann"), ["north/ann", keyOf("ann")]],
+    });
+  });
+
+  it("The next operation of the approving transaction runs for the approver again", () => {
+    const { chain, as } = begin();
+    const { request } = as("ann").transfer({ to: "south" }).result;
+    const { result } = chain.submit([{ approve: { request } }, { whoAmI: {} }], "sam");
+    expect(result).toMatchObject([{ status: "executed" }, ["south/sam", keyOf("sam")]]);
+  });
+
+  it("A nested call counts the approvals of its caller, and fails instead of waiting for more", () => {
+    const { as, approve } = begin();
+    const nested = (then: string) => as("ann").transfer({ to: "south", then });
+    expect(approve(nested("ofSouth"), "sam")).toMatchObject({ result: { status: "executed", result: "ran" } });
+    expect(() => approve(nested("ofSouth"), "sue")).toThrow(failure("APPROVALS_MISSING"));
+    expect(() => approve(nested("ofTwo"), "sam")).toThrow(failure("APPROVALS_MISSING"));
+    expect(() => as("ann").wrapper()).toThrow(failure("APPROVALS_MISSING"));
+  });
+});
+
+describe("requests", () => {
+  it("The first party alone makes a request, and an outsider can neither approve nor decline it", () => {
+    const { as } = begin();
+    expect(() => as("sam").transfer({ to: "south" })).toThrow(failure("OTHER_ORGANISATION"));
+    expect(() => as("ann").transfer({ to: "nowhere" })).toThrow(failure("NO_ORGANISATION"));
+    const { request } = as("ann").transfer({ to: "south" }).result;
+    expect(() => as("wes").approve({ request })).toThrow(failure("NOT_A_PARTY"));
+    expect(() => as("wes").decline({ request })).toThrow(failure("NOT_A_PARTY"));
+    expect(() => as("bob").approve({ request })).toThrow(failure("ALREADY_APPROVED"));
+  });
+
+  it("A policy whose lookup finds nothing does not make the requester the party", () => {
+    const { chain, as } = begin();
+    chain.state.owners.delete("lot");
+    expect(() => as("wes").transfer({ to: "south" })).toThrow("the organisation of a party is undefined");
+  });
+
+  it("The approval of a former owner does not move the lot of the new owner", () => {
+    const { chain, as, approve } = begin();
+    const requested = as("ann").transfer({ to: "south" });
+    chain.state.owners.set("lot", "west");
+    expect(() => approve(requested, "sam")).toThrow(failure("PARTIES_CHANGED"));
+  });
+
+  it("The receipt of the last approval has the operation that ran, and the state has the heights of both transactions", () => {
+    const { chain, as } = begin();
+    const { request } = as("ann").transfer({ to: "south" }).result;
+    const facts = { request, status: "executed", operation: "transfer", requester: "north/ann", height: chain.height };
+    expect(as("sam").approve({ request }).events).toEqual([
+      { approvalGiven: { request, operation: "transfer", account: "south/sam", missing: 0 } },
+      { requestEnded: { ...facts, input: { to: "south" }, approvedBy: ["north/ann", "south/sam"] } },
+    ]);
+    expect(chain.query.requestStatus({ request })).toEqual({ ...facts, endHeight: chain.height });
+  });
+
+  it("An account has at most 20 waiting requests, with inputs that fit into a receipt", () => {
+    const { chain, as } = begin();
+    expect(() => as("ann").transfer({ to: "south", note: "€".repeat(5_500) })).toThrow(failure("INPUT_TOO_LARGE"));
+    as("ann").transfer({ to: "south", note: "😀".repeat(4_000) });
+    for (let i = 1; i < 20; i++) as("ann").ofTwo();
+    expect(() => as("ann").ofTwo()).toThrow(failure("TOO_MANY_REQUESTS"));
+    chain.time += 7 * 86_400_000;
+    expect(as("ann").ofTwo().result.status).toBe("waiting");
+  });
+
+  it("The list of waiting requests goes on behind a request", () => {
+    const { chain, as } = begin();
+    for (const step of [0, 0, 1, 0]) [chain.time] = [chain.time + step, as("ann").transfer({ to: "south" })];
+    const ids = (after?: string) =>
+      chain.query.pendingApprovals({ organisation: "south", after }).map(({ request }) => request);
+    expect(ids()).toHaveLength(4);
+    for (const [at, id] of ids().entries()) expect(ids(id)).toEqual(ids().slice(at + 1));
+  });
+});
+
+describe("administration", () => {
+  it("The thief of a key can neither decline its replacement nor take the new key", () => {
+    const { as, approve } = begin();
+    const requested = as("ann").replaceKeys({ account: "north/bob", key: keyOf("new") });
+    expect(() => as("bob").decline({ request: requested.result.request })).toThrow(failure("OWN_ACCOUNT"));
+    expect(() => as("bob").addKey({ key: keyOf("new") })).toThrow(failure("KEY_TAKEN"));
+    approve(requested, "cat");
+    expect(() => as("bob").whoAmI()).toThrow(failure("KEY_REPLACED"));
+  });
+
+  it("An outside witness gives one approval for a key, and cannot block it", () => {
+    const { as, approve } = begin({ outsideWitness: true });
+    const requested = as("sam").replaceKeys({ account: "south/sue", key: keyOf("new") });
+    expect(as("wes").decline({ request: requested.result.request }).result.status).toBe("waiting");
+    expect(approve(requested, "ann")?.status).toBe("executed");
+  });
+
+  it("One administrator alone changes neither a protected role nor the encryption key", () => {
+    const { chain, as, approve } = begin({ protectedRoles: ["clerk"] });
+    expect(as("ann").addAccount({ name: "eve", roles: ["clerk"], key: keyOf("eve") }).result.status).toBe("waiting");
+    const encryptionKey = `age1${"q".repeat(58)}`;
+    const requested = as("ann").setEncryptionKey({ encryptionKey });
+    expect(chain.query.listOrganisations()[0]).toEqual({ name: "north", title: "North" });
+    approve(requested, "bob");
+    expect(chain.query.listOrganisations()[0]).toEqual({ name: "north", title: "North", encryptionKey });
+  });
+
+  it("An organisation keeps enough administrators", () => {
+    const { as, approve } = begin();
+    expect(() => as("sam").removeAccount({ account: "south/sam" })).toThrow(failure("OWN_ACCOUNT"));
+    expect(() => approve(as("sam").removeAccount({ account: "south/sue" }), "sue")).toThrow(failure("TOO_FEW_ADMINS"));
+  });
+
+  it("An organisation cannot block its removal, and its name is never given out again", () => {
+    const { as, approve } = begin();
+    const requested = as("ann").removeOrganisation({ name: "west" });
+    as("wes").decline({ request: requested.result.request });
+    approve(requested, "sam");
+    expect(() => as("wes").whoAmI()).toThrow(failure("NO_ACCOUNT"));
+    const again = as("ann").addOrganisation({ name: "west", ...founding("West", "x", "y") });
+    expect(() => approve(again, "sam")).toThrow(failure("NAME_TAKEN"));
+  });
+});
+
+describe("the upgrade from version 1", () => {
+  const first = application("lots", {})
+    .use(v1.accounts({ roles: ["clerk"] }))
+    .operation("whoAmI", none, v1.allow("clerk"), (_, __, { caller }) => caller.name);
+
+  it("Accounts, keys, roles and names stay, and requests of version 1 end", () => {
+    const before = testChain(first, { initialState: { organisations } });
+    before.as("ann").addAccount({ name: "eve", roles: ["clerk"], key: keyOf("eve") });
+    before.as("eve").addKey({ key: keyOf("phone") });
+    const { request } = before.as("ann").removeAccount({ account: "north/bob" }).result;
+    const listed = before.query.listAccounts();
+    const chain = before.upgrade(
+      first
+        .nextVersion()
+        .use(accounts({ roles: ["clerk"] }))
+        .operation("whoAmI", none, allow("clerk"), (_, __, { caller }) => caller.name),
+    );
+    expect(chain.query.listAccounts()).toEqual(listed);
+    expect(chain.as("phone").whoAmI().result).toBe("north/eve");
+    expect(() => chain.as("cat").approve({ request })).toThrow(failure("NO_REQUEST"));
+  });
+
+  it("The upgrade names the operations that still have guards of version 1", () => {
+    const before = testChain(first, { initialState: { organisations } });
+    expect(() => before.upgrade(first.nextVersion().use(accounts({ roles: ["clerk"] })))).toThrow(
+      "have guards of cairn-ledger/accounts/v1: whoAmI.",
+    );
+  });
+});
