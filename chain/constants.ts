@@ -20,6 +20,18 @@ export const HARD_LIMITS = {
   transactionBytes: 1024 * 1024,
 } as const;
 
+/** Lowest and highest value of each limit of a chain that is a number. */
+export const LIMIT_RANGES = {
+  blockBytes: [1, HARD_LIMITS.blockBytes],
+  blockTransactions: [1, HARD_LIMITS.blockTransactions],
+  transactionBytes: [1, HARD_LIMITS.transactionBytes],
+  expiryAheadMs: [1, 24 * 60 * 60 * 1000],
+  duplicateWindowCount: [1, 64_000_000],
+  clockToleranceMs: [0, 60_000],
+  executionOperations: [1, 10_000_000],
+  executionBytes: [1, 1024 * 1024 * 1024],
+} as const;
+
 /** Maximum size of all attachments of a body together. Certificates with 200 signatures need a quarter of it. */
 export const ATTACHMENTS_MAX_BYTES = 128 * 1024;
 

@@ -33,6 +33,9 @@ export const SANDBOX_RULES = 5;
 /** First rules by which the code that a chain names can be isolated. */
 export const ISOLATION_RULES = 6;
 
+/** First rules by which a chain has clauses: governance keys, changed limits and barred nodes. */
+export const CLAUSE_RULES = 6;
+
 /** Greatest version that producers can decide on. It prevents a jump to a version that no program will ever have. */
 export const VERSION_MAX = 1_000_000;
 

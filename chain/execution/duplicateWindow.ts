@@ -19,7 +19,7 @@ const SHRINK_BELOW = 1 / 8;
 
 export interface WindowBlock {
   readonly height: number;
-  /** Header time, ms. */
+  /** Header time plus `keptLongerMs` of the block's configuration, ms. */
   readonly time: number;
   /** Transaction ids in the order of the block, 32 bytes each. */
   readonly ids: Uint8Array;
@@ -178,7 +178,7 @@ export class DuplicateWindow {
     return this.#placeOf(ids, offset, this.#hash(ids, offset)) >= 0;
   }
 
-  /** Number of transactions in blocks whose header time is `time` or later. */
+  /** Number of transactions in blocks whose time is `time` or later. */
   countSince(time: number): number {
     let low = this.#firstBlock;
     let high = this.#blocks.length;
@@ -191,7 +191,7 @@ export class DuplicateWindow {
   }
 
   /**
-   * Drops the oldest blocks, as long as their header time is below `time` and their height at most `maxHeight`. Higher
+   * Drops the oldest blocks, as long as their time is below `time` and their height at most `maxHeight`. Higher
    * blocks may still be undone.
    */
   expireBelow(time: number, maxHeight: number): void {

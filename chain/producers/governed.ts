@@ -3,6 +3,7 @@ import { toHex } from "../../base/bytes.ts";
 import { type ByteList, elementAt } from "../block/byteList.ts";
 import { decodeTransaction, transactionId } from "../block/transaction.ts";
 import type { Genesis } from "../genesis.ts";
+import { limitsUnder } from "./clauses.ts";
 import type { Configuration } from "./configuration.ts";
 import {
   decodeChangeReceipt,
@@ -33,7 +34,7 @@ export function producerEntryOf(
 /** The settings that are in force under a configuration. */
 export function governedUnder(
   configuration: Configuration,
-  genesis: Pick<Genesis, "engine" | "versions" | "terms">,
+  genesis: Pick<Genesis, "engine" | "versions" | "terms" | "limits">,
   entryOf: (key: string) => ProducerEntry,
 ): Governed {
   return {
@@ -41,6 +42,7 @@ export function governedUnder(
     engine: configuration.engine ?? genesis.engine,
     versions: versionsOf({ current: configuration }, genesis.versions),
     terms: termsOf(configuration, genesis.terms),
+    limits: limitsUnder(configuration, genesis),
   };
 }
 

@@ -2,6 +2,8 @@
  * The difference that a change of the producers makes, as data and in words. Commands, nodes and the page all show it from
  * here, for proposals and for the history of a chain.
  */
+import type { ChainLimits } from "../genesis.ts";
+import { type ClauseDifference, clauseDifference } from "./clauseDifference.ts";
 import { ENGINE_NAMES, type EngineName } from "./engineName.ts";
 import type { ProducerEntry, ProducerProposal } from "./producerChange.ts";
 import { type Terms, termsOf } from "./terms.ts";
@@ -13,6 +15,8 @@ export interface Governed {
   readonly engine: EngineName;
   readonly versions: Versions;
   readonly terms: Terms;
+  /** Absent if a node of an earlier release has told the rest. */
+  readonly limits?: ChainLimits | undefined;
 }
 
 /** How many producers may fail while the others go on committing. */
@@ -28,7 +32,7 @@ interface Shift<T> {
 }
 
 /** Fields are absent where nothing changes. Producers are the same if their keys are: names are only text. */
-export interface ProducerDifference {
+export interface ProducerDifference extends ClauseDifference {
   readonly joins: readonly ProducerEntry[];
   readonly leaves: readonly ProducerEntry[];
   /** A key leaves, and another key joins under its name. */
@@ -91,6 +95,7 @@ export function differenceOf(before: Governed, after: Governed): ProducerDiffere
     ...(application && { application }),
     ...(code && { code }),
     ...(isPrivate && { private: isPrivate }),
+    ...clauseDifference(before, after, newKeys),
     tolerates: { from: toleranceIn(before), to: toleranceIn(after) },
   };
 }
@@ -146,6 +151,12 @@ export function differenceLines(difference: ProducerDifference): [label: string,
   if (application) lines.push(["application", `version ${application.from} -> ${application.to}`]);
   if (code) lines.push(["code", `${code.from ?? "not named"} -> ${code.to ?? "not named"}`]);
   if (difference.private) lines.push(["access", difference.private.to ? TO_PRIVATE : TO_OPEN]);
+  for (const { producer, from, to } of difference.governanceKeys ?? [])
+    lines.push(["governance key", `${producerText(producer)}: ${from ?? "none"} -> ${to ?? NO_GOVERNANCE_KEY}`]);
+  for (const { name, from, to } of difference.limits ?? [])
+    lines.push(["limit", `${quoted(name)}: ${limitText(from)} -> ${limitText(to)}`]);
+  for (const key of difference.barred ?? []) lines.push(["barred", `${quoted(key)} gets no links, whoever admits it`]);
+  for (const key of difference.unbarred ?? []) lines.push(["unbarred", `${quoted(key)} can be admitted again`]);
   if (difference.force === true) lines.push(["forced", "the change begins before all new producers can vote"]);
   if (difference.cancelsWaiting === true) lines.push(["cancels", "the change that waits for its new producers"]);
   const [from, to] = [failuresText(tolerates.from), failuresText(tolerates.to)];
@@ -153,6 +164,7 @@ export function differenceLines(difference: ProducerDifference): [label: string,
   return lines;
 }
 
+const NO_GOVERNANCE_KEY = "none, so its node key decides";
 const TO_PRIVATE = "open -> private: only admitted nodes get links";
 const TO_OPEN = "private -> open: anybody who reaches a node's peer port can read and write";
 
@@ -171,6 +183,10 @@ export function differenceSummary(difference: ProducerDifference): string {
     ...(application ? [`application version ${application.to}`] : []),
     ...(code ? [`code ${code.to?.slice(0, 12) ?? "not named"}`] : []),
     ...(difference.private ? [difference.private.to ? "private chain" : "open chain"] : []),
+    ...(difference.governanceKeys ?? []).map(({ producer }) => `governance key of ${shortName(producer)}`),
+    ...(difference.limits ?? []).map(({ name, to }) => `${quoted(name)} ${limitText(to)}`),
+    ...(difference.barred ?? []).map((key) => `${quoted(key.slice(0, 12))} is barred`),
+    ...(difference.unbarred ?? []).map((key) => `${quoted(key.slice(0, 12))} is unbarred`),
     ...edited.map(({ from }) => `another name or address for ${shortName(from)}`),
     ...(difference.reordered === true ? ["another order"] : []),
     ...(difference.cancelsWaiting === true ? ["the waiting change is cancelled"] : []),
@@ -193,6 +209,10 @@ export function producerText({ key, name }: Named): string {
 /** Puts unusual text of users in quotes, so that it cannot pass for the words around it. */
 function quoted(text: string): string {
   return text === "" ? "-" : /^[\w.:/[\]-]+$/.test(text) ? text : JSON.stringify(text);
+}
+
+function limitText(value: string | null): string {
+  return value === null ? "as in the genesis" : quoted(value);
 }
 
 function movedText(from: ProducerEntry, to: ProducerEntry): string {

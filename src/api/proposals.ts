@@ -57,12 +57,26 @@ export const differenceSchema = z.object({
   application: shift(count).optional(),
   code: shift(hex.nullable()).optional(),
   private: shift(z.boolean()).optional(),
+  governanceKeys: z
+    .array(shift(z.string().nullable()).extend({ producer: producerEntry }))
+    .optional()
+    .describe("null: the producer has none"),
+  limits: z
+    .array(shift(z.string().nullable()).extend({ name: z.string() }))
+    .optional()
+    .describe("null: the value of the genesis"),
+  barred: z.array(z.string()).optional().describe("node keys that get no links any more"),
+  unbarred: z.array(z.string()).optional(),
   tolerates: shift(z.object({ producers: count, crashed: count, lying: count })).describe("producers that can fail"),
   force: z.boolean().optional().describe("the change does not wait for all new producers"),
   cancelsWaiting: z.boolean().optional().describe("the proposal cancels a change that waits for its new producers"),
 });
 
-export const namedKey = z.object({ key: hex, name: z.string() });
+export const namedKey = z.object({
+  key: hex,
+  name: z.string(),
+  governanceKey: hex.optional().describe("the key that signs for this producer in place of `key`"),
+});
 
 /** States in which a proposal can no longer be approved. */
 const ENDED_STATES = ["accepted", "withdrawn", "expired", "replaced", "refused"] as const;

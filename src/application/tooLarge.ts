@@ -7,12 +7,12 @@ export const KEEP_A_HASH = "keep documents elsewhere, and only their hashes on t
 
 /**
  * @param ofNode bytes that the node takes
- * @param ofChain bytes that the genesis allows
+ * @param ofChain bytes that the chain allows
  */
 export function tooLargeText(bytes: number, ofNode: number, ofChain: number): string {
   const setting =
     ofNode < ofChain
-      ? `its setting production.transactionBytes can be raised to ${ofChain}, the limit in the genesis`
-      : "that is the limit in the genesis, which the setting production.transactionBytes cannot exceed";
+      ? `its setting production.transactionBytes can be raised to ${ofChain}, the chain's limit`
+      : "that is the chain's limit, which the setting production.transactionBytes cannot exceed";
   return `the transaction has ${bytes} bytes, this node takes at most ${ofNode}: ${setting}. Better ${KEEP_A_HASH}`;
 }

@@ -93,6 +93,15 @@ export const KEY = "a key file, NAME for NAME.key, or a public key (a file or he
 export const SIGNER =
   "shell command that signs for the public key of --key: it reads bytes and prints their signature (default: CAIRN_SIGNER)";
 
+/** Declares the flags of commands that sign for a producer. */
+export function withGovernanceKey<Args extends unknown[], Opts extends OptionValues, Global extends OptionValues>(
+  command: Command<Args, Opts, Global>,
+) {
+  return command
+    .option("--key <file>", `the producer's governance key, if it has one: ${KEY}`)
+    .option("--signer <command>", SIGNER);
+}
+
 /** Declares the flags of commands that make the directory of a node. */
 export function withNewNodeFlags<Flags extends OptionValues>(command: Command<[], Flags>) {
   return command

@@ -1,7 +1,8 @@
 /** Brings a draft, the approvals in files and the open proposals of the network together into one proposal. */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { Proposals, ProposalView } from "../api/proposals.ts";
-import type { NodeKey } from "../directory/keys.ts";
+import type { Signer } from "../directory/signing/signer.ts";
+import { signerOf } from "../../consensus/replica/gossip/proposalBoard.ts";
 import { encodedProposal, proposalIn } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure } from "../system/failure.ts";
 import { timeText } from "../system/shownText.ts";
@@ -24,7 +25,7 @@ export interface NamedFile extends ProposalFile {
 export function proposalOf(
   files: readonly NamedFile[],
   known: Known,
-  keys: readonly NodeKey[],
+  keys: readonly Signer[],
   draft: ProducerProposal | undefined,
 ): ProposalFile {
   const { now, status, time } = known;
@@ -32,7 +33,7 @@ export function proposalOf(
   const proposal = draft === undefined ? files[0]?.proposal : joined(draft, files, known, keys);
   if (proposal === undefined) {
     const options =
-      "--add, --remove, --replace, --engine, --upgrade, --application, --private, --open, or --approve FILE";
+      "--add, --remove, --replace, --limit, --engine, --upgrade, --application, --private, --open, or --approve FILE";
     throw new Failure("invalid", `what is to change? ${options}`);
   }
   return files.reduce<ProposalFile>(
@@ -59,7 +60,7 @@ function joined(
   draft: ProducerProposal,
   files: readonly ProposalFile[],
   known: Known,
-  keys: readonly NodeKey[],
+  keys: readonly Signer[],
 ): ProducerProposal {
   const timeless = (proposal: ProducerProposal): string => encodedProposal({ ...proposal, expiresAt: undefined });
   const open = (known.listed?.proposals ?? []).filter((view) => isOpenFor(view, keys));
@@ -67,15 +68,15 @@ function joined(
   return others.find((other) => timeless(other) === timeless(draft)) ?? draft;
 }
 
-function isOpenFor({ state, withdrawnBy }: ProposalView, keys: readonly NodeKey[]): boolean {
-  const hasWithdrawn = withdrawnBy.some(({ key }) => keys.some(({ publicKey }) => publicKey === key));
+function isOpenFor({ state, withdrawnBy }: ProposalView, keys: readonly Signer[]): boolean {
+  const hasWithdrawn = withdrawnBy.some((each) => keys.some(({ publicKey }) => publicKey === signerOf(each)));
   return (state === "open" || state === "approved") && !hasWithdrawn;
 }
 
 export function liveEntryOf(
   proposal: ProducerProposal,
   { listed }: Known,
-  keys: readonly NodeKey[],
+  keys: readonly Signer[],
 ): ProposalView | undefined {
   return entriesOf(listed, proposal).find((view) => isOpenFor(view, keys));
 }

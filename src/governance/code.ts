@@ -15,7 +15,8 @@ import type { Concern } from "./concern.ts";
 /** A producer that is about to sign a proposal, and so consents to its code. */
 export interface Signer {
   readonly dir: string;
-  readonly key: string;
+  /** Key of the node in that directory, if it has one. */
+  readonly key: string | undefined;
 }
 
 interface Standing {

@@ -5,6 +5,7 @@ import type { ProducerDifference } from "../../chain/producers/producerDifferenc
 import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
 import { isPackedFile, type Packed, packedAs, readPacked } from "../application/loading/packedFile.ts";
 import { codeFile, findCode, listedIn, moveCode, readCode, writeCode, writeList } from "../directory/codeFiles.ts";
+import { signerOf } from "../../consensus/replica/gossip/proposalBoard.ts";
 import { isLive } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure, orFail } from "../system/failure.ts";
 import { whyNotWritten } from "../system/systemError.ts";
@@ -124,7 +125,8 @@ export async function withdrawConsent(dir: string, key: string, code: string, { 
   if ([now, now.waiting, now.change].some((each) => each?.terms?.code === code)) return;
   const { proposals = [] } = (await proposalsAt(client)) ?? {};
   const isNeeded = proposals.some(
-    (view) => isLive(view) && view.difference.code?.to === code && view.approvedBy.some((each) => each.key === key),
+    (view) =>
+      isLive(view) && view.difference.code?.to === code && view.approvedBy.some((each) => signerOf(each) === key),
   );
   if (!isNeeded) takeConsentBack(dir, code);
 }

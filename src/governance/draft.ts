@@ -9,14 +9,14 @@ import { Failure } from "../system/failure.ts";
 import { printable } from "../system/shownText.ts";
 import type { Asked } from "./checks.ts";
 import { readPackedFile } from "./consent.ts";
+import { type ClauseChanges, proposedClauses } from "./proposedClauses.ts";
 import { proposedSet, type SetChanges } from "./proposedSet.ts";
 
-export interface Wanted extends SetChanges {
+export interface Wanted extends SetChanges, ClauseChanges {
   /** A packed file. */
   readonly application?: string;
   readonly upgrade?: boolean;
   readonly engine?: EngineName;
-  readonly private?: boolean;
   readonly open?: boolean;
   readonly cancelWaiting?: boolean;
   readonly force?: boolean;
@@ -31,9 +31,9 @@ export function namesChange(wanted: Wanted): boolean {
 }
 
 function namesMoreThanUpgrade(wanted: Wanted): boolean {
-  const { add = [], remove = [], replace = [], engine } = wanted;
+  const { add, remove, replace, rename, move, limit, governanceKey, bar, unbar, engine } = wanted;
   return (
-    add.length + remove.length + replace.length > 0 ||
+    [add, remove, replace, rename, move, limit, governanceKey, bar, unbar].some((list = []) => list.length > 0) ||
     (engine ?? wanted.private ?? wanted.open ?? wanted.application) !== undefined
   );
 }
@@ -51,7 +51,8 @@ export function draftOf({ now, status }: Asked, wanted: Wanted, expiresAt: numbe
   const newer = upgrade ? newerVersions(now, status.node) : {};
   if (upgrade && !namesMoreThanUpgrade(wanted) && Object.keys(newer).length === 0) throw nothingNewer(now, status.node);
   const current = now.producers.map(({ key, name, address }) => ({ key, name, address }));
-  const producers = proposedSet(current, wanted);
+  const set = proposedSet(current, wanted);
+  const producers = set.map(({ key, name, address }) => ({ key, name, address }));
   const isOtherEngine = engine !== undefined && engine !== (now.engine ?? status.consensus.engine);
   const hasNewcomers = producers.some(({ key }) => !current.some((each) => each.key === key));
   const { rules = 1 } = now.versions ?? {};
@@ -66,6 +67,7 @@ export function draftOf({ now, status }: Asked, wanted: Wanted, expiresAt: numbe
     ...accessOf(now, wanted),
     ...(wanted.force === true && hasNewcomers && rules >= NEWCOMER_RULES && { force: true }),
     ...(rules >= EXPIRY_RULES && { expiresAt }),
+    ...proposedClauses(now, set, wanted),
   };
 }
 
@@ -106,7 +108,11 @@ export function requireChange(proposal: ProducerProposal, now: Producers, wanted
   const { producers, rulesVersion, applicationVersion, engine, code } = proposal;
   const keys = new Set(now.producers.map(({ key }) => key));
   const isSame = producers.length === keys.size && producers.every(({ key }) => keys.has(key));
-  if (!isSame || (rulesVersion ?? applicationVersion ?? engine ?? proposal.private ?? code) !== undefined) return;
+  if (
+    !isSame ||
+    (rulesVersion ?? applicationVersion ?? engine ?? proposal.private ?? code ?? proposal.clauses) !== undefined
+  )
+    return;
   if (now.waiting !== undefined && (wanted.cancelWaiting === true || !namesChange(wanted))) return;
   if (wanted.cancelWaiting === true) {
     const remedy = "To withdraw a proposal that still needs approvals: cairn producers withdraw ID DIR";
@@ -115,10 +121,7 @@ export function requireChange(proposal: ProducerProposal, now: Producers, wanted
   if (wanted.private === true) throw new Failure("refused", "--private: the chain is private already");
   if (wanted.open === true) throw new Failure("refused", "--open: the chain is open already");
   if (wanted.engine !== undefined) throw new Failure("refused", `--engine: the chain already uses ${wanted.engine}`);
-  const why = "the producers would have the same keys, and a name or an address changes only together with a key";
-  const remedy =
-    "A producer that moves needs no proposal: start it with its new --listen address, and it tells the others";
-  throw new Failure("refused", `${why}\n${remedy}`);
+  throw new Failure("refused", "the proposal would change nothing; cairn producers shows what is in force");
 }
 
 /** The fields of a proposal that bring the code of `--application` into force. Throws a Failure. */

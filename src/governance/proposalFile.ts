@@ -7,6 +7,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { isUsableKey } from "../../chain/block/ed25519.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
+import { CLAUSES_MAX_BYTES } from "../../chain/producers/configuration.ts";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import {
   type Approval,
@@ -16,7 +17,8 @@ import {
   producerProposalMessage,
 } from "../../chain/producers/producerChange.ts";
 import { VERSION_MAX } from "../../chain/versions.ts";
-import type { NodeKey } from "../directory/keys.ts";
+import { signerOf } from "../../consensus/replica/gossip/proposalBoard.ts";
+import type { Signer } from "../../consensus/replica/gossip/signedProposal.ts";
 import { issueOf } from "../directory/zodIssue.ts";
 import { Failure } from "../system/failure.ts";
 import { verifySignature } from "../system/signatures.ts";
@@ -47,13 +49,13 @@ export interface Tally<P> {
 }
 
 /** Counts the approvals of a proposal by the producers of a set. */
-export function tally<P extends { readonly key: string }>(
+export function tally<P extends Parameters<typeof signerOf>[0]>(
   { approvals }: Pick<ProposalFile, "approvals">,
   set: readonly P[],
 ): Tally<P> {
   const given = new Set(approvals.map(({ producer }) => producer));
-  const open = set.filter(({ key }) => !given.has(key));
-  const members = new Set(set.map(({ key }) => key));
+  const open = set.filter((each) => !given.has(signerOf(each)));
+  const members = new Set(set.map(signerOf));
   return { have: set.length - open.length, open, foreign: [...given].filter((key) => !members.has(key)) };
 }
 
@@ -85,6 +87,11 @@ const proposalSchema = z.strictObject({
   engine: z.enum(ENGINE_NAMES).optional(),
   private: z.boolean().optional(),
   code: hex.optional(),
+  clauses: z
+    .string()
+    .max(CLAUSES_MAX_BYTES)
+    .regex(/^[\n -~]*$/, "must be lines of plain ASCII")
+    .optional(),
   force: z.boolean().optional(),
   expiresAt: z.number().int().min(0).max(Number.MAX_SAFE_INTEGER).optional(),
   approvals: z.array(approvalSchema).max(PRODUCERS_MAX),
@@ -130,7 +137,7 @@ export function parseProposal(text: string): Result<ProposalFile, string> {
 }
 
 /** Adds the approval of a key. */
-export function approved(file: ProposalFile, key: NodeKey): ProposalFile {
+export function approved(file: ProposalFile, key: Signer): ProposalFile {
   const signature = Uint8Array.from(key.sign(approvalDigest(file.chainId, file.proposal)));
   const others = file.approvals.filter(({ producer }) => producer !== key.publicKey);
   return { ...file, approvals: [...others, { producer: key.publicKey, signature }] };

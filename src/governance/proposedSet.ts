@@ -17,17 +17,50 @@ export interface SetChanges {
   readonly remove?: readonly string[];
   /** `OLD=NEW`: as in `remove`, and as in `add`. */
   readonly replace?: readonly string[];
+  /** `PRODUCER=NAME`. */
+  readonly rename?: readonly string[];
+  /** `PRODUCER=ADDRESS`. */
+  readonly move?: readonly string[];
+}
+
+export interface ProposedEntry extends ProducerEntry {
+  /** The governance key that its member file names. */
+  readonly governanceKey?: string | undefined;
+  /** The node key whose place it takes. */
+  readonly replaces?: string;
+}
+
+/** Splits the value of a flag at its first `=`. Throws a Failure. @param form what the value must look like */
+export function assignmentIn(text: string, flag: string, form: string): [name: string, value: string] {
+  const at = text.indexOf("=");
+  if (at < 1) throw new Failure("invalid", `${flag} ${text}: must be ${form}`);
+  return [text.slice(0, at), text.slice(at + 1)];
 }
 
 /** The set that these changes make of the present one. Throws a Failure. */
-export function proposedSet(current: readonly ProducerEntry[], changes: SetChanges): ProducerEntry[] {
-  let set = [...current];
-  for (const text of changes.replace ?? []) {
-    const at = text.indexOf("=");
-    if (at < 1) throw new Failure("invalid", `--replace ${text}: must be OLD=NEW`);
-    const old = memberOf(set, text.slice(0, at), "--replace");
-    const added = readEntry(text.slice(at + 1), "--replace");
-    set = set.map((each) => (each.key === old.key ? added : each));
+export function proposedSet(current: readonly ProducerEntry[], changes: SetChanges): ProposedEntry[] {
+  let set: ProposedEntry[] = [...current];
+  const edits = [
+    ["--replace", "OLD=NEW", changes.replace, (old, text) => ({ ...readEntry(text, "--replace"), replaces: old.key })],
+    ["--rename", "PRODUCER=NAME", changes.rename, (old, name) => checkedEntry({ ...old, name }, name, "--rename")],
+    [
+      "--move",
+      "PRODUCER=ADDRESS",
+      changes.move,
+      (old, address) => checkedEntry({ ...old, address }, address, "--move"),
+    ],
+  ] as const satisfies readonly (readonly [
+    string,
+    string,
+    unknown,
+    (old: ProposedEntry, text: string) => ProposedEntry,
+  ])[];
+  for (const [flag, form, given = [], edited] of edits) {
+    for (const text of given) {
+      const [producer, value] = assignmentIn(text, flag, form);
+      const old = memberOf(set, producer, flag);
+      set = set.map((each) => (each === old ? edited(each, value) : each));
+    }
   }
   for (const text of changes.remove ?? []) {
     const old = memberOf(set, text, "--remove");
@@ -48,11 +81,11 @@ export function proposedSet(current: readonly ProducerEntry[], changes: SetChang
 }
 
 /** The producer of a member file, or of `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. Throws a Failure. */
-export function readEntry(text: string, flag: string): ProducerEntry {
+export function readEntry(text: string, flag: string): ProposedEntry {
   const isFile = !/^[0-9a-f]{64}(?:,|$)/i.test(text) && (text.endsWith(".json") || existsSync(text));
   if (!isFile) return entryIn(text, flag);
-  const { key, name, address } = orFail(readMemberFile(text), "invalid");
-  return checkedEntry({ key, name, address }, text, flag);
+  const { key, name, address, governanceKey } = orFail(readMemberFile(text), "invalid");
+  return checkedEntry({ key, name, address, ...(governanceKey !== undefined && { governanceKey }) }, text, flag);
 }
 
 function entryIn(text: string, flag: string): ProducerEntry {
@@ -60,7 +93,8 @@ function entryIn(text: string, flag: string): ProducerEntry {
   return checkedEntry({ key: asHex(given), name, address: rest.join(",") }, text, flag);
 }
 
-function checkedEntry({ key, name, address }: ProducerEntry, text: string, flag: string): ProducerEntry {
+function checkedEntry(entry: ProposedEntry, text: string, flag: string): ProposedEntry {
+  const { key, name, address } = entry;
   const refuse = (what: string, why: string): never => {
     throw new Failure("invalid", `${flag} ${what}: ${why}`);
   };
@@ -69,7 +103,7 @@ function checkedEntry({ key, name, address }: ProducerEntry, text: string, flag:
   if (Buffer.byteLength(name) > 64 || !isPrintable(name)) refuse(text, "a name is printable text of at most 64 bytes");
   if (address !== "" && (Buffer.byteLength(address) > 256 || !isAddress(address)))
     refuse(text, "an address is HOST:PORT, [IPV6]:PORT or a multiaddr such as /ip4/10.0.0.1/tcp/26600");
-  return { key, name, address };
+  return entry;
 }
 
 /** The producer with this name or key, or with a key that begins so. Throws a Failure. */

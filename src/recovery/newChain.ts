@@ -25,6 +25,14 @@ import { writeWhole } from "../system/wholeFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import { type LastBlock, type LastState, withLastState } from "./lastBlock.ts";
 import { handOverNewFiles, makeDirectory } from "../system/ownership.ts";
+import {
+  CLAUSE,
+  clausesUnder,
+  governanceKeyOf,
+  keptLongerMs,
+  limitsUnder,
+  subjectsOf,
+} from "../../chain/producers/clauses.ts";
 
 export interface Recovery {
   readonly node: NodeDirectory;
@@ -44,19 +52,28 @@ export function newGenesis(
   { node: { genesis }, last, producers, nowMs }: Omit<Recovery, "out" | "application" | "lost">,
   state: ContinuedChain["state"],
 ): GenesisFile {
-  const { name, chainId, continues, limits: all } = genesis;
+  const { name, chainId, continues } = genesis;
   const { engine = genesis.engine } = last.sets.current;
-  const { limits } = genesis.value as { readonly limits?: unknown };
+  const { current } = last.sets;
+  const named = (genesis.value as { readonly limits?: unknown }).limits;
+  const limits = current.clauses === undefined ? named : limitsUnder(current, genesis);
+  const clauses = clausesUnder(current, genesis);
+  const barred = subjectsOf(clauses, CLAUSE.barred).map(([key]) => key);
+  const entryOf = ({ name, key, address }: ProducerEntry): object => {
+    const governanceKey = governanceKeyOf(clauses, key);
+    return { name, key, address, ...(governanceKey !== undefined && { governanceKey }) };
+  };
   const { rules, application: version } = last.versions;
   const terms = termsOf(last.sets.current, genesis.terms);
   const made = parseGenesis({
     name,
     // All transactions of the old chain have expired by then. So none is executed twice, and nobody needs the old blocks.
-    time: Math.max(nowMs, last.time + all.expiryAheadMs),
+    time: Math.max(nowMs, last.time + genesis.limits.expiryAheadMs + keptLongerMs(current)),
     engine,
-    producers: producers.map((each) => ({ name: each.name, key: each.key, address: each.address })),
+    producers: producers.map(entryOf),
     application: { name: genesis.application.name, version, ...(terms.code !== undefined && { code: terms.code }) },
     ...(terms.private && { private: true }),
+    ...(barred.length > 0 && { barred }),
     ...(limits === undefined ? {} : { limits }),
     continues: {
       chainId,
@@ -177,7 +194,7 @@ function earlierTransactions(
     const decoded = list && decodeList(list, bounds);
     return decoded?.ok ? elementsOf(decoded.value) : undefined;
   };
-  const horizon = last.block.header.time - limits.expiryAheadMs;
+  const horizon = last.block.header.time - limits.expiryAheadMs - keptLongerMs(last.setsAfter.current);
   let since = last.block.header.time + 1;
   for (let { height } = last; height > 0; height--) {
     const node = uncommitted[uncommitted.length - 1 - (last.height - height)];

@@ -14,7 +14,7 @@ import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { raftRecordMessage } from "../../consensus/raft/record.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
-import { checkFree, createNodeDirectory, readNodeDirectory, withinGenesis } from "../../src/directory/directory.ts";
+import { checkFree, createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis, toGenesis } from "../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { testnetCommand } from "../../src/cli/setup/init.ts";
@@ -115,17 +115,6 @@ test("readNodeDirectory names each missing file", () => {
     rmSync(join(dir, file));
     expect(code()).toEqual([expected, expect.stringContaining(file)]);
   }
-});
-
-test("withinGenesis lowers settings to the limits of the genesis", () => {
-  const dir = join(root, "limits");
-  const genesis = testGenesis({ limits: { blockBytes: 5000, transactionBytes: 4000, blockTransactions: 7 } });
-  createNodeDirectory(dir, { genesis, key, settings: {} });
-  const read = readNodeDirectory(dir, {});
-  if (!read.ok) throw new Error(read.error.messages[0]);
-  expect(read.value.config.consensus).toMatchObject({ blockBytes: 5000, blockTransactions: 7 });
-  expect(read.value.config.transactionBytes).toBe(4000);
-  expect(withinGenesis(read.value.config, testGenesis()).consensus.blockBytes).toBe(5000);
 });
 
 describe("createNetwork", () => {

@@ -30,14 +30,14 @@ export const PROPOSALS: readonly MutationSpec[] = [
   {
     ...ON_BOARD,
     name: "a stranger signs open proposals",
-    find: "!isProducer(chain.base.configuration, key)",
+    find: "!deciders.includes(key)",
     replace: "false",
   },
   { ...ON_BOARD, name: "signatures of open proposals are not checked", find: "!verify(claim)", replace: "false" },
   {
     ...ON_BOARD,
     name: "a proposer's withdrawal ends nothing",
-    find: "withdrawnBy.some(({ key }) => key === signed.proposer)",
+    find: "withdrawnBy.some((each) => signerOf(each) === signed.proposer)",
     replace: "false",
   },
   { ...ON_BOARD, name: "an open proposal never expires", find: "time > signed.expiresAt", replace: "false" },
@@ -66,7 +66,7 @@ export const PROPOSALS: readonly MutationSpec[] = [
     ...SWEPT,
     name: "a node submits a proposal that its proposer has withdrawn",
     file: `${GOSSIP}/proposalBoard.ts`,
-    find: "withdrawnBy.some(({ key }) => key === signed.proposer)",
+    find: "withdrawnBy.some((each) => signerOf(each) === signed.proposer)",
     replace: "false",
   },
   {

@@ -647,7 +647,7 @@ def check_head(chain, proof):
 
 # Members of a change that may be missing, and how they begin in an encoded Configuration.
 VERSIONS = {"rulesVersion": b"\x10", "applicationVersion": b"\x18"}
-OPTIONAL = [*VERSIONS, "engine", "private", "code"]
+OPTIONAL = [*VERSIONS, "engine", "private", "code", "clauses"]
 
 
 def check_producers(chain, proof):
@@ -672,6 +672,9 @@ def check_producers(chain, proof):
             following.decided += b"\x28" + write_varint(int(each["private"]))
         if "code" in each:
             following.decided += b"\x32\x20" + change.hash("code")
+        if "clauses" in each:
+            clauses = change.text("clauses").encode()
+            following.decided += b"\x3a" + write_varint(len(clauses)) + clauses
         newest = chain.sets[-1]
         demand(header.configuration == newest.hash and header.height >= newest.first, "of another producer set")
         demand(0 < len(following) <= 200 and len(set(following)) == len(following), "no producer set")
@@ -875,13 +878,13 @@ def kv_operations(payload):
 
 def change_in(data):
     fields = fields_of(data, {1: "bytes", 2: "bytes", 3: "bool"})
-    proposal, at, encoded = {n: [] for n in range(1, 11)}, 0, only(fields[1])
+    proposal, at, encoded = {n: [] for n in range(1, 12)}, 0, only(fields[1])
     while at < len(encoded):  # The engine may be a written 0, which `fields_of` refuses.
         tag, at = read_varint(encoded, at)
         value, at = read_varint(encoded, at)
         if tag & 7 == 2:
             value, at = encoded[at : at + value], at + value
-        demand(tag in (0x0A, 0x10, 0x1A, 0x20, 0x28, 0x30, 0x38, 0x42, 0x48, 0x50), "an unknown field")
+        demand(tag in (0x0A, 0x10, 0x1A, 0x20, 0x28, 0x30, 0x38, 0x42, 0x48, 0x50, 0x5A), "an unknown field")
         proposal[tag >> 3].append(value)
     entries = [fields_of(each, {1: "bytes", 2: "bytes", 3: "bytes"}) for each in proposal[3]]
     producers = [
@@ -896,6 +899,8 @@ def change_in(data):
         change["private"] = bool(number(proposal[7]))
     if proposal[8]:
         change["code"] = only(proposal[8]).hex()
+    if proposal[11]:
+        change["clauses"] = only(proposal[11]).decode()
     if proposal[10]:
         change["expiresAt"] = number(proposal[10])
     change |= {name: True for name, field in (("force", proposal[9]), ("confirms", fields[3])) if number(field)}

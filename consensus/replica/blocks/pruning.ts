@@ -2,6 +2,7 @@
  * Decides which irreversible blocks a node deletes when its operator wants to keep only the newest ones. All needs for old
  * blocks meet in {@link lowestKept}.
  */
+import { keptLongerAt } from "../../../chain/producers/producerSets.ts";
 
 export interface Needs {
   /** The newest block whose transactions have expired. The blocks above are needed to recognise repeated transactions. */
@@ -27,12 +28,18 @@ export function lowestKept(wanted: number, { expired, asked, proven = 0 }: Needs
 /** Time of an irreversible block that is here. */
 export type TimeAt = (height: number) => number | undefined;
 
-/** The newest block up to `high` whose time is before this one; `low` when there is none. */
-export function newestBefore(timeAt: TimeAt, time: number, low: number, high: number): number {
+/** The newest block up to `high` that has left the duplicate window by this horizon; `low` when there is none. */
+export function newestBefore(
+  timeAt: TimeAt,
+  longerMs: (height: number) => number,
+  time: number,
+  low: number,
+  high: number,
+): number {
   let [from, to] = [low, high];
   while (from < to) {
     const middle = Math.ceil((from + to) / 2);
-    if ((timeAt(middle) ?? time) < time) from = middle;
+    if ((timeAt(middle) ?? time) + longerMs(middle) < time) from = middle;
     else to = middle - 1;
   }
   return from;
@@ -43,6 +50,8 @@ export interface PruningHost {
   readonly keepBlocks: number;
   readonly expiryAheadMs: number;
   readonly timeAt: TimeAt;
+  /** The stored history of the producer sets, whose limits say how long each block is needed. */
+  readonly producerSets: () => Parameters<typeof keptLongerAt>[0];
   /** The first block that is there. */
   readonly firstHeight: () => number;
   /** See {@link Needs}. */
@@ -72,7 +81,14 @@ export class Pruning {
     const newest = timeAt(applied);
     if (newest === undefined) return;
     this.#first = firstHeight();
-    const expired = newestBefore(timeAt, newest - expiryAheadMs, this.#first, applied);
+    const sets = this.#host.producerSets();
+    const expired = newestBefore(
+      timeAt,
+      (height) => keptLongerAt(sets, height),
+      newest - expiryAheadMs,
+      this.#first,
+      applied,
+    );
     this.#target = lowestKept(applied - keepBlocks + 1, {
       expired,
       asked: lowestAsked(),

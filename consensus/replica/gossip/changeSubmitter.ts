@@ -49,8 +49,9 @@ export class ChangeSubmitter {
    * @param latest the latest expiry of the transaction, ms since the epoch
    */
   submit(payload: Uint8Array, latest: number, refuse: Refuse): void {
-    const { start, time, now } = this.#core;
-    const { chainId, limits } = start.genesis;
+    const { start, time, now, ledger } = this.#core;
+    const { chainId } = start.genesis;
+    const limits = ledger.nextLimits;
     const lifetimeMs = Math.min(SUBMITTED_MS, limits.expiryAheadMs / 2);
     const expiresAt = Math.min(latest, Math.floor(time() + lifetimeMs));
     const content = { payload, nonce: NODE_NONCE, expiresAt };

@@ -198,7 +198,7 @@ function chainFacts({ start: { genesis, firstProducers = [] }, ledger }: Core): 
   const { current, next } = setsAfter;
   const record = readProducerSetRecord(ledger.read(PRODUCER_SET_KEY, "irreversible"));
   const { changes, waiting } = record;
-  const rules = { engine, approval: limits.producerApproval, versions, terms };
+  const rules = { engine, limits, versions, terms };
   return {
     chainId,
     height,

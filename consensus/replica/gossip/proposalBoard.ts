@@ -5,12 +5,12 @@
  */
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
-import { isProducer } from "../../../chain/producers/configuration.ts";
 import {
   type Approval,
   approvalsNeeded,
   CHANGE_REFUSALS,
   type ChangeBase,
+  decidersOf,
   judgeProposal,
   type ProducerProposal,
 } from "../../../chain/producers/producerChange.ts";
@@ -40,6 +40,13 @@ export const PAST_KEPT = 20;
 interface NamedKey {
   readonly key: string;
   readonly name: string;
+  /** The key that signs for this producer in place of its node key. */
+  readonly governanceKey?: string;
+}
+
+/** The key that proposes, approves and withdraws for a producer. */
+export function signerOf({ key, governanceKey }: Omit<NamedKey, "name">): string {
+  return governanceKey ?? key;
 }
 
 /** The end of a proposal that can no longer be approved. */
@@ -122,8 +129,14 @@ export function taken(
   const claims = claimsOf(chain.chainId, id, proposal, { approvals, withdrawals });
   if (known === undefined) claims.unshift(openingClaim(id, signed));
   if (claims.length === 0) return ok({ board, held: before.value });
-  const stranger = claims.find(({ key }) => !isProducer(chain.base.configuration, key));
-  if (stranger !== undefined) return err({ why: `${stranger.key} is not a current producer`, isForged: true });
+  const deciders = decidersOf(chain.base);
+  const stranger = claims.find(({ key }) => !deciders.includes(key))?.key;
+  if (stranger !== undefined) {
+    const what = chain.base.configuration.producers.includes(stranger)
+      ? "is the node key of a producer whose governance key decides"
+      : "is not a current producer";
+    return err({ why: `${stranger} ${what}`, isForged: true });
+  }
   const held = {
     ...before.value,
     signed: { ...had, approvals: [...had.approvals, ...approvals], withdrawals: [...had.withdrawals, ...withdrawals] },
@@ -149,13 +162,18 @@ function newlyHeld(
   // No clock decides what is held, so that nodes with different clocks hold the same.
   const next = judgeProposal(proposal, { ...chain.base, time: openedAt });
   if (!next.ok) return err({ why: `${CHANGE_REFUSALS[next.error]} (${next.error})` });
+  const deciders = decidersOf(chain.base);
   return ok({
     id,
     signed: { ...signed, approvals: [], withdrawals: [] },
     position: positionOf(chain),
     height: chain.height,
     next: next.value.hash,
-    producers: chain.governed.producers.map(({ key, name }) => ({ key, name })),
+    producers: chain.governed.producers.map(({ key, name }, index) => ({
+      key,
+      name,
+      ...(deciders[index] !== key && { governanceKey: deciders[index] as string }),
+    })),
     needed: approvalsNeeded(chain.base),
     difference: proposedDifference(chain.governed, proposal, chain.base.waiting !== undefined),
   });
@@ -219,18 +237,18 @@ export function refused(board: Board, id: string, because: string): Board {
 
 export function viewOf({ id, signed, producers, needed, difference, end }: Held, time: number): HeldView {
   const among = (list: readonly { readonly producer: string }[]): Held["producers"] =>
-    producers.filter(({ key }) => list.some(({ producer }) => producer === key));
+    producers.filter((each) => list.some(({ producer }) => producer === signerOf(each)));
   const [approvedBy, withdrawnBy] = [among(approvalsIn(signed)), among(signed.withdrawals)];
   const missing = Math.max(0, needed - approvedBy.length);
   const stateOf = (): HeldView["state"] => {
-    if (withdrawnBy.some(({ key }) => key === signed.proposer)) return "withdrawn";
+    if (withdrawnBy.some((each) => signerOf(each) === signed.proposer)) return "withdrawn";
     if (time > signed.expiresAt) return "expired";
     return missing === 0 ? "approved" : "open";
   };
   return {
     id,
     ...(end ?? { state: stateOf() }),
-    proposer: producers.find(({ key }) => key === signed.proposer) ?? { key: signed.proposer, name: "" },
+    proposer: producers.find((each) => signerOf(each) === signed.proposer) ?? { key: signed.proposer, name: "" },
     expiresAt: signed.expiresAt,
     approvedBy,
     withdrawnBy,

@@ -124,6 +124,10 @@ export class LaterProducers {
   }
 }
 
-function sizeOf(steps: readonly ProducersStep[]): number {
-  return steps.reduce((sum, { certificate }) => sum + certificate.length, 0);
+/** Size of the certificates and clauses of proofs. */
+export function sizeOf(steps: readonly ProducersStep[]): number {
+  return steps.reduce(
+    (sum, { certificate, producers }) => sum + certificate.length + (producers?.clauses?.length ?? 0),
+    0,
+  );
 }

@@ -7,6 +7,7 @@ import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { branch } from "../../../chain/forkDatabase.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
+import { CLAUSE, clausesUnder, subjectsOf } from "../../../chain/producers/clauses.ts";
 import { type Configuration, contentOf } from "../../../chain/producers/configuration.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
 import { endsChange, isMember } from "../../../chain/producers/producerSets.ts";
@@ -22,7 +23,7 @@ import {
   mergeDecisions,
   type SignedDecision,
 } from "./followerList.ts";
-import { LaterProducers, type ProducersStep, STEPS_MAX_BYTES } from "./laterProducers.ts";
+import { LaterProducers, type ProducersStep, sizeOf, STEPS_MAX_BYTES } from "./laterProducers.ts";
 
 export interface MembersHost {
   readonly genesis: Pick<Genesis, "chainId" | "engine" | "terms">;
@@ -57,6 +58,8 @@ export class Members {
   /** The newest producers, whose lists count. */
   #producers: ReadonlySet<PeerKey> = new Set();
   #producersHash = "";
+  /** Nodes that the producers have barred, whoever admits them. */
+  #barred: ReadonlySet<PeerKey> = new Set();
   /** Producers of a change that waits, or whose first block is not irreversible yet. */
   #newcomers: readonly PeerKey[] = [];
   #stage = "";
@@ -104,12 +107,13 @@ export class Members {
   /** Whether a node gets links while the chain is private. */
   isAdmitted(key: PeerKey): boolean {
     if (this.#producers.has(key) || this.#newcomers.includes(key)) return true;
-    return this.#decisionsAbout(key).some(({ admitted }) => admitted);
+    return !this.#barred.has(key) && this.#decisionsAbout(key).some(({ admitted }) => admitted);
   }
 
   /** Says why a node gets no link, in words for both operators; undefined if it may have a link. */
   refusal(key: PeerKey): string | undefined {
     if (!this.#isPrivate || this.isAdmitted(key)) return undefined;
+    if (this.#barred.has(key)) return `the chain is private, and its producers have barred node ${key.slice(0, 12)}`;
     const why = this.#host.replica.ledger.isProducer(key)
       ? "was removed from its producers"
       : this.#decisionsAbout(key).length > 0
@@ -167,8 +171,8 @@ export class Members {
     const stored = this.#stored;
     for (let held; (held = changeProving(stored.at(-1)?.height ?? 0)) !== undefined;)
       stored.push(stepOf(held.height, held.certificate, held.producers));
-    let size = stored.reduce((sum, { certificate }) => sum + certificate.length, 0);
-    while (size > STEPS_MAX_BYTES) size -= (stored.shift() as ProducersStep).certificate.length;
+    let size = sizeOf(stored);
+    while (size > STEPS_MAX_BYTES) size -= sizeOf(stored.splice(0, 1));
     const steps = [...stored];
     // The disk may still lack the last block of a change.
     for (const { sets, block } of branch(oldest, irreversible)) {
@@ -249,6 +253,8 @@ export class Members {
     const { genesis } = this.#host;
     this.#producersHash = hash;
     this.#isPrivate = newest.some(([current]) => termsOf(current as Configuration, genesis.terms).private);
+    const barred = newest.flat().flatMap((set) => subjectsOf(clausesUnder(set, genesis), CLAUSE.barred));
+    this.#barred = new Set(barred.map(([key]) => key));
     this.#producers = new Set(newest.flat().flatMap(({ producers }) => producers));
     for (const producer of this.#lists.keys())
       if (!this.#producers.has(producer) && this.#lists.delete(producer)) this.#keptVersion++;

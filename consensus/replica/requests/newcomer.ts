@@ -107,7 +107,9 @@ export class Newcomer {
 
   #signed({ payload, author: { key: self, sign } }: Confirmation): Uint8Array {
     const { genesis } = this.#core.start;
-    const expiresAt = Math.floor(this.#core.time() + Math.min(LIFETIME_MS, genesis.limits.expiryAheadMs / 2));
+    const expiresAt = Math.floor(
+      this.#core.time() + Math.min(LIFETIME_MS, this.#core.ledger.nextLimits.expiryAheadMs / 2),
+    );
     // The expiry makes each attempt another transaction.
     const { digest, encode } = unsignedOf(
       genesis.chainId,

@@ -9,6 +9,10 @@ export function addCommands(program: Command, runs: Runs): void {
     .argument("<dir>", "a new or empty directory for the node")
     .requiredOption("--address <address>", "HOST:PORT at which the other organisations reach this node")
     .option("--name <name>", "name of the producer (default: the name of the directory)")
+    .option(
+      "--governance-key <key>",
+      "key that alone proposes and approves for this producer: a public key, or a key file",
+    )
     .option("--listen <address>", "address to listen on for peers (default: all interfaces, the port of --address)")
     .option("--http <address>", "address to listen on for HTTP (default: 127.0.0.1, the peer port + 1)")
     .option("--json", "print JSON")

@@ -1,4 +1,5 @@
 /** Says in plain words what a genesis means, for the people who found a chain or join it. */
+import { CLAUSE, clausesIn, subjectsOf } from "../../../chain/producers/clauses.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { quorumSize } from "../../../chain/producers/producerSets.ts";
 import { DEFAULT_LIMITS, firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
@@ -54,6 +55,10 @@ export function genesisText(genesis: GenesisFile, ownKey?: string): string {
     ["access", access],
     ["consensus", consensusText(genesis)],
     ["changes", approvalText(genesis)],
+    ...producers.flatMap((each): [string, string][] =>
+      each.governanceKey === undefined ? [] : [["governance key", `${each.name}: ${each.governanceKey}`]],
+    ),
+    ...subjectsOf(clausesIn(terms.clauses), CLAUSE.barred).map(([key]): [string, string] => ["barred", key]),
     ["application", `${application.name}, version ${application.version}${code}`],
     ["initial state", initialStateText(genesis)],
     ["limits", unusual.map(([limit, value]) => `${limit}=${value}`).join(", ") || "the defaults"],

@@ -140,9 +140,9 @@ function requireOwnEntry(member: GenesisProducer, { producers }: GenesisFile, is
       `${what}\n${remedy}\nTo join a running chain and become a producer later, add --follower`,
     );
   }
-  for (const field of ["name", "address"] as const) {
+  for (const field of ["name", "address", "governanceKey"] as const) {
     if (entry[field] === member[field]) continue;
-    const what = `the genesis has your key with the ${field} ${entry[field]}, and your member file says ${member[field]}`;
+    const what = `the genesis has your key with the ${field} ${entry[field] ?? "none"}, and your member file says ${member[field] ?? "none"}`;
     throw new CliError(EXIT.no, `${what}\n${remedy}`);
   }
 }

@@ -8,10 +8,12 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { nameOf, settingsOfFlags } from "../setup/init.ts";
 import { fields, printResult } from "../terminal.ts";
 import { requireProposable } from "./found.ts";
+import { publicKeyIn } from "../../directory/signing/signer.ts";
 
 interface MemberFlags {
   readonly address: string;
   readonly name?: string;
+  readonly governanceKey?: string;
   readonly listen?: string;
   readonly http?: string;
   readonly json?: boolean;
@@ -19,7 +21,8 @@ interface MemberFlags {
 
 export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
   const key = generateNodeKey();
-  const member = { name: flags.name ?? nameOf(dir), key: key.publicKey, address: flags.address };
+  const governed = flags.governanceKey === undefined ? {} : { governanceKey: publicKeyIn(flags.governanceKey) };
+  const member = { name: flags.name ?? nameOf(dir), key: key.publicKey, address: flags.address, ...governed };
   const parsed = producerSchema.safeParse(member);
   if (!parsed.success) {
     const { path, message } = issueOf(parsed.error, member);
@@ -42,6 +45,7 @@ export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
       fields([
         ["name", name],
         ["key", member.key],
+        ["governance key", governed.governanceKey ?? "none, so the node's key decides; see --governance-key"],
         ["address", listen === address ? address : `${address} (listens at ${listen})`],
         ["HTTP", http],
       ]),

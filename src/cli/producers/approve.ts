@@ -2,13 +2,14 @@
 import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalView } from "../../api/proposals.ts";
-import type { NodeKey } from "../../directory/keys.ts";
+import type { Signer } from "../../directory/signing/signer.ts";
 import type { Asked } from "../../governance/checks.ts";
 import { withConsent, withdrawConsent } from "../../governance/consent.ts";
 import { engineOf, factsOf, toleranceText } from "../../governance/engine.ts";
 import { approved, readProposal, writeProposal } from "../../governance/proposalFile.ts";
 import { findProposal, isProposalId, publish } from "../../governance/published.ts";
-import { keyFor } from "../../governance/signer.ts";
+import { requireDeciding, signedBy, signersFor } from "../../governance/signer.ts";
+import { signerOf } from "../../../consensus/replica/gossip/proposalBoard.ts";
 import {
   approvalsIn,
   isLive,
@@ -19,6 +20,7 @@ import { shortId } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { showBeforeAsking } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { type SignerFlags, signerOfFlags } from "../setup/keyNames.ts";
 import { print, printError, printResult } from "../terminal.ts";
 import { ask, checkProposal, tryUpgrade } from "./checks.ts";
 import { fileDifference, wholeProposalText } from "./fileDifference.ts";
@@ -26,7 +28,7 @@ import { awaitSubmitted } from "./outcome.ts";
 import { askingOwnNode } from "./ownNode.ts";
 import { approvalLines, consentSteps, differenceAt, differenceText, headline, indented } from "./shownProposals.ts";
 
-export interface ApproveFlags extends ClientFlags {
+export interface ApproveFlags extends ClientFlags, SignerFlags {
   readonly application?: string;
   readonly out?: string;
   readonly force?: boolean;
@@ -41,25 +43,35 @@ export function producersApproveCommand(proposal: string, dir: string, flags: Ap
 /** A proposal at the node of a directory, with the directory's key. */
 interface Found {
   readonly asked: Asked;
-  readonly key: NodeKey;
+  readonly key: Signer;
   readonly view: ProposalView;
   readonly proposal: ProducerProposal;
 }
 
-async function find(id: string, dir: string, flags: ClientFlags): Promise<Found> {
+function signerFor(dir: string, chainId: string, flags: SignerFlags): Signer {
+  return signersFor([dir], chainId, signerOfFlags(flags))[0] as Signer;
+}
+
+async function find(id: string, dir: string, flags: ClientFlags & SignerFlags): Promise<Found> {
   const client = clientOf(flags);
   const { chainId } = await answerOf(client.status());
-  const key = keyFor(dir, chainId);
+  const key = signerFor(dir, chainId, flags);
   const found = await answerOf(findProposal(client, chainId, id));
   return { asked: await ask(flags), key, ...found };
 }
 
 /** Throws CliError 1 unless the proposal is open, and the key is among those that decide about it. */
-function requireSay({ key, view }: Found, dir: string): void {
+function requireSay({ asked, key, view }: Found, dir: string, flags: SignerFlags): void {
   if (!isLive(view)) throw new CliError(EXIT.no, headline(view));
+  requireDeciding([key], asked.now);
   const deciding = [...view.approvedBy, ...view.withdrawnBy, ...view.undecided];
-  if (!deciding.some((each) => each.key === key.publicKey))
-    throw new CliError(EXIT.no, `the key of ${dir} is not a current producer, so it cannot approve`);
+  if (!deciding.some((each) => signerOf(each) === key.publicKey))
+    throw new CliError(
+      EXIT.no,
+      flags.key === undefined
+        ? `the key of ${dir} is not a current producer, so it cannot approve`
+        : `--key ${flags.key} decides for no current producer; cairn producers lists the governance keys`,
+    );
 }
 
 async function approvePublished(id: string, dir: string, given: ApproveFlags): Promise<ExitStatus> {
@@ -76,8 +88,8 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
     if (proposal.code !== undefined) await withConsent(proposal, [dir], { ...steps, check: () => Promise.resolve({}) });
     return awaitSubmitted({ asked, proposal, told: { difference: view.difference }, json }, view);
   }
-  requireSay(found, dir);
-  if (view.withdrawnBy.some((each) => each.key === key.publicKey))
+  requireSay(found, dir, flags);
+  if (view.withdrawnBy.some((each) => signerOf(each) === key.publicKey))
     throw new CliError(EXIT.no, `${dir} has permanently withdrawn from this proposal; propose the change again`);
   if (now.change !== null || now.config !== proposal.base || now.changes !== proposal.changesBefore)
     throw new CliError(EXIT.no, "a change of the producers is in progress; see cairn producers");
@@ -85,7 +97,9 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   showBeforeAsking(differenceText(difference, proposal.expiresAt, view.expiresAt), flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);
   const told = { ...(await withConsent(proposal, [dir], { ...steps, difference, check })), difference };
-  const { approvals } = approved({ chainId: status.chainId, proposal, approvals: [] }, key);
+  const { approvals } = await signedBy(key, (each) =>
+    approved({ chainId: status.chainId, proposal, approvals: [] }, each),
+  );
   const after = await answerOf(publish(client, withApprovals(view.signed, approvals)));
   if (after.state !== "open") return awaitSubmitted({ asked, proposal, told, json }, after);
   const content = { status: "approvals missing", ...tallyOf(after), ...told };
@@ -101,7 +115,7 @@ function tallyOf({ id, approvedBy, needed, undecided }: ProposalView): object {
 async function approveFile(file: string, dir: string, flags: ApproveFlags): Promise<ExitStatus> {
   const read = readProposal(file);
   const { chainId, proposal } = read;
-  const key = keyFor(dir, chainId);
+  const key = signerFor(dir, chainId, flags);
   const difference = await fileDifference(proposal, dir, flags);
   showBeforeAsking(difference ? differenceText(difference, proposal.expiresAt) : wholeProposalText(proposal), flags);
   const engine = engineOf(proposal);
@@ -110,7 +124,7 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
     ...consentSteps([dir], flags, difference),
     check: () => tryUpgrade(proposal, dir, flags),
   });
-  const signed = approved(read, key);
+  const signed = await signedBy(key, (each) => approved(read, each));
   const out = flags.out ?? file;
   writeProposal(out, signed);
   const approvals = signed.approvals.map(({ producer }) => producer);
@@ -124,7 +138,11 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   );
 }
 
-export async function producersWithdrawCommand(id: string, dir: string, given: ClientFlags): Promise<ExitStatus> {
+export async function producersWithdrawCommand(
+  id: string,
+  dir: string,
+  given: ClientFlags & SignerFlags,
+): Promise<ExitStatus> {
   const flags = await askingOwnNode([dir], given);
   const found = await find(id, dir, flags);
   const { asked, key, view, proposal } = found;
@@ -132,8 +150,8 @@ export async function producersWithdrawCommand(id: string, dir: string, given: C
     const remedy = "To cancel the waiting change: cairn producers propose DIR --cancel-waiting";
     throw new CliError(EXIT.no, `${headline(view)}\n${remedy}`);
   }
-  if (view.state !== "withdrawn") requireSay(found, dir);
-  const withdrawal = withWithdrawal(asked.status.chainId, view.signed, key);
+  if (view.state !== "withdrawn") requireSay(found, dir, flags);
+  const withdrawal = await signedBy(key, (each) => withWithdrawal(asked.status.chainId, view.signed, each));
   const after = view.state === "withdrawn" ? view : await answerOf(publish(asked.client, withdrawal));
   if (after.state === "accepted") throw new CliError(EXIT.no, `too late: ${headline(after)}`);
   if (proposal.code !== undefined) await answerOf(withdrawConsent(dir, key.publicKey, proposal.code, asked));

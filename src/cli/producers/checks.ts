@@ -7,7 +7,7 @@ import type { CodeChange } from "../../governance/codeChange.ts";
 import { closingConcerns } from "../../governance/closing.ts";
 import { type Concern, type CutOff, forbids, type Tried } from "../../governance/concern.ts";
 import { type EngineFacts, factsOf } from "../../governance/engine.ts";
-import { keyFor } from "../../governance/signer.ts";
+import { nodeKeyIn } from "../../governance/signer.ts";
 import { type NamedClient, trialConcerns } from "../../governance/trials.ts";
 import { answerOf, type ClientFlags, clientOf, cliErrorOf, urlsOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
@@ -42,7 +42,7 @@ export function checkProposal(
 ): Promise<Told> {
   const nodes = nodesOf(flags);
   const triers = [...nodes, ...dirs.flatMap(nodeIn)];
-  const signers = dirs.map((dir) => ({ dir, key: keyFor(dir, asked.status.chainId).publicKey }));
+  const signers = dirs.map((dir) => ({ dir, key: nodeKeyIn(dir) }));
   const { engine, force } = flags;
   return heed(concernsOf(proposal, asked, { nodes, triers, signers, engine, force }), proposal, flags);
 }

@@ -1,7 +1,7 @@
 /** Declares `cairn producers`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
-import { collect, examples, forNode, type Runs } from "../flags.ts";
+import { collect, examples, forNode, type Runs, withGovernanceKey } from "../flags.ts";
 
 export function addCommands(program: Command, runs: Runs): void {
   const commands = () => import("./producers.ts");
@@ -16,8 +16,8 @@ export function addCommands(program: Command, runs: Runs): void {
     .description("transfer leadership to another producer, for example before a restart; not under BFT")
     .addHelpText(...examples("cairn producers pass-lead --url http://127.0.0.1:26611"))
     .action(runs(commands, "producersPassLeadCommand"));
-  forNode(producers.command("propose"))
-    .description("propose new producers, another engine or an upgrade; it takes effect when enough producers approve")
+  withGovernanceKey(forNode(producers.command("propose")))
+    .description("propose new producers, other terms or an upgrade; it takes effect when enough producers approve")
     .argument("[dirs...]", "directories of the producers whose keys approve the proposal")
     .option(
       "--add <producer>",
@@ -30,6 +30,16 @@ export function addCommands(program: Command, runs: Runs): void {
       collect,
     )
     .option("--replace <old=new>", "OLD as in --remove, NEW as in --add; may be repeated", collect)
+    .option("--rename <producer=name>", "give a producer another name; may be repeated", collect)
+    .option("--move <producer=address>", "give a producer another address; may be repeated", collect)
+    .option(
+      "--governance-key <producer=key>",
+      "set the public key that decides for a producer, or none; may be repeated",
+      collect,
+    )
+    .option("--limit <name=value>", "change a limit of the chain, as in cairn found; may be repeated", collect)
+    .option("--bar <key>", "refuse links to this node key, whoever admits it; may be repeated", collect)
+    .option("--unbar <key>", "let a barred node key be admitted again; may be repeated", collect)
     .option("--upgrade", "upgrade to the newest versions of the rules and the application that the node has")
     .option(
       "--application <file>",
@@ -51,7 +61,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--expires <duration>", "how long the proposal is open, such as 12h; at most 90d (default: 14d)")
     .option("--approve <file...>", "submit the approvals in these proposal files; no other option is needed")
     .option("--out <file>", "file for a copy of the proposal while approvals are missing (default: proposal.json)")
-    .option("--yes", "sign a file of --approve without asking for confirmation")
+    .option("--yes", "do not ask before signing with --key, or a file of --approve")
     .option(
       "--force",
       "continue even if the chain could stop, nodes would halt, a migration throws, or a Byzantine producer " +
@@ -60,7 +70,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .addHelpText("after", PROPOSE_HELP)
     .action(runs(() => import("./propose.ts"), "producersProposeCommand"));
   const approvals = () => import("./approve.ts");
-  forNode(producers.command("approve"))
+  withGovernanceKey(forNode(producers.command("approve")))
     .description("show what a proposal changes, and sign it with a producer's key")
     .argument("<proposal>", "the id of an open proposal, or a proposal file")
     .argument("<dir>", "the directory of a producer")
@@ -70,7 +80,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--force", "sign even if a check fails, as with propose")
     .addHelpText("after", APPROVE_HELP)
     .action(runs(approvals, "producersApproveCommand"));
-  forNode(producers.command("withdraw"))
+  withGovernanceKey(forNode(producers.command("withdraw")))
     .description("withdraw this producer's proposal, or its approval of another proposal")
     .argument("<id>", "the id of the proposal")
     .argument("<dir>", "the directory of a producer")
@@ -113,6 +123,7 @@ Examples:
   cairn producers propose node0 --add dave.member.json           prints the id that the others approve
   cairn producers propose node0 --replace node2=KEY,node5,10.0.0.6:26600 --expires 2d
   cairn producers propose node0 node1 node2 --remove node3       in one step, if the keys are on one machine
+  cairn producers propose node0 --limit signaturesRequired=true --move node2=10.0.0.9:26600
   cairn producers propose node0 --upgrade                        once all nodes run the new release
   cairn producers propose node0 --application tickets-2.cairn    new code, which the nodes pass on to the approvers
   cairn producers propose node0 --engine bft --add KEY,node3,10.0.0.4:26600
@@ -126,6 +137,7 @@ Exit status: 0 approved; 1 not approved, or the change was not made or is not do
 Examples:
   cairn producers                                        lists the open proposals
   cairn producers approve 4f0c63a1 /var/lib/cairn
+  cairn producers approve 4f0c63a1 node --key officer.pub     with a governance key in ssh-agent
   cairn producers approve proposal.json /media/key/node1
   cairn producers propose --approve proposal.json        submits that approval`;
 

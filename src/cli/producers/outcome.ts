@@ -8,7 +8,7 @@ import type { ProposalView } from "../../api/proposals.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import type { Producers } from "../../client/answers.ts";
 import { type CairnClient, ClientError, type Outcome, type PreparedTransaction } from "../../client/index.ts";
-import type { NodeKey } from "../../directory/keys.ts";
+import type { Signer } from "../../directory/signing/signer.ts";
 import type { Asked } from "../../governance/checks.ts";
 import { skippedText } from "../../governance/draft.ts";
 import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
@@ -42,9 +42,9 @@ export interface Approved {
 }
 
 /** Submits a change, and waits for its effect. @param author signs the transaction if the chain asks for that */
-export async function submit(change: Approved, file: ProposalFile, author: NodeKey | undefined): Promise<ExitStatus> {
+export async function submit(change: Approved, file: ProposalFile, author: Signer | undefined): Promise<ExitStatus> {
   const { client } = change.asked;
-  const transaction = await prepared(client, payloadOf(file), author);
+  const transaction = await prepared(change.asked, payloadOf(file), author);
   const outcome = await explaining(client, submitted(client, transaction));
   const receipt = outcome.status === "irreversible" ? outcome.receipt : undefined;
   const code = typeof receipt === "object" && !receipt.ok ? (receipt.code ?? "") : undefined;
@@ -135,6 +135,8 @@ async function awaitEffect(
 /** Says what holds from a block on. @param isSkipped whether the chain skips the new version of the application */
 function effectLines(difference: ProducerDifference, from: number, isSkipped: boolean): string[] {
   const { joins, leaves, newKeys, reordered, engine, rules, application, code } = difference;
+  const { edited, governanceKeys, limits, barred, unbarred } = difference;
+  const hasNewTerms = edited.length > 0 || (governanceKeys ?? limits ?? barred ?? unbarred) !== undefined;
   const isNewSet = joins.length + leaves.length + newKeys.length > 0 || (reordered ?? engine) !== undefined;
   return [
     isNewSet && `new set active from block ${from}${engine ? `, under ${engine.to}` : ""}`,
@@ -142,6 +144,7 @@ function effectLines(difference: ProducerDifference, from: number, isSkipped: bo
     application && !isSkipped && `version ${application.to} of the application is in force from block ${from}`,
     code && `the application's code is ${code.to} from block ${from}`,
     difference.private && `the chain is ${difference.private.to ? "private" : "open"} from block ${from}`,
+    hasNewTerms && `the new terms are in force from block ${from}`,
   ].filter((line) => typeof line === "string");
 }
 
@@ -225,11 +228,12 @@ async function awaitActive(
 
 /** The transaction that makes a change. Its submitter signs it only where the chain asks for that. */
 async function prepared(
-  client: CairnClient,
+  { client, now }: Asked,
   payload: Uint8Array,
-  author: NodeKey | undefined,
+  author: Signer | undefined,
 ): Promise<PreparedTransaction> {
-  const { limits = {} } = await answerOf(client.genesis());
+  // Nodes of earlier releases have only the limits of the genesis.
+  const { limits = {} } = now.limits === undefined ? await answerOf(client.genesis()) : now;
   const { signaturesRequired = false, expiryAheadMs = GENESIS_DEFAULTS.expiryAheadMs } = limits as Partial<ChainLimits>;
   if (signaturesRequired && author === undefined) {
     const why = "this chain accepts only signed transactions: name a node's directory, whose key signs";

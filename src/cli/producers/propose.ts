@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalView } from "../../api/proposals.ts";
-import type { NodeKey } from "../../directory/keys.ts";
+import type { Signer } from "../../directory/signing/signer.ts";
 import { isDispensable, type Known, liveEntryOf, type NamedFile, proposalOf } from "../../governance/assembly.ts";
 import { withConsent } from "../../governance/consent.ts";
 import { draftOf, namesChange, requireChange, type Wanted } from "../../governance/draft.ts";
@@ -15,7 +15,8 @@ import {
   writeProposal,
 } from "../../governance/proposalFile.ts";
 import { entriesOf, proposalsAt, publish, submittedByNodes } from "../../governance/published.ts";
-import { keyFor } from "../../governance/signer.ts";
+import { governedProducers, requireDeciding, signedBy, signersFor } from "../../governance/signer.ts";
+import { signerOf } from "../../../consensus/replica/gossip/proposalBoard.ts";
 import {
   approvalsIn,
   LIFETIME_MAX_MS,
@@ -28,6 +29,7 @@ import { answerOf, type ClientFlags } from "../client.ts";
 import { showBeforeAsking } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { durationMs } from "../input.ts";
+import { type SignerFlags, signerOfFlags } from "../setup/keyNames.ts";
 import { colour, print, printError, printResult } from "../terminal.ts";
 import { ask, checkProposal, requireClosable } from "./checks.ts";
 import { type Approved, awaitSubmitted, submit } from "./outcome.ts";
@@ -38,7 +40,7 @@ import { consentSteps, differenceAt, differenceText, headline } from "./shownPro
 /** Name of the file if the user gives none. */
 const DEFAULT_FILE = "proposal.json";
 
-export interface ProposeFlags extends ClientFlags, Wanted {
+export interface ProposeFlags extends ClientFlags, SignerFlags, Wanted {
   readonly expires?: string;
   readonly approve?: readonly string[];
   readonly out?: string;
@@ -65,7 +67,9 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
     const why = `a change is in progress (${changeText(now.change)}); wait until cairn producers says that it is done`;
     throw new CliError(EXIT.no, why);
   }
-  const keys = dirs.map((dir) => keyFor(dir, status.chainId));
+  const keys = signersFor(dirs, status.chainId, signerOfFlags(flags));
+  // With files, a node key may be there only to sign the transaction.
+  if (files.length === 0) requireDeciding(keys, now);
   if (flags.private === true) await requireClosable(now, flags);
   const draft = namesChange(flags) ? draftOf(known, flags, known.time + lifetimeOf(flags)) : undefined;
   const unsigned = proposalOf(files, known, keys, draft);
@@ -74,20 +78,22 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const entry = liveEntryOf(proposal, known, keys);
   if (entry === undefined && files.length > 0) requireNotWithdrawn(proposal, known, flags);
   const difference = differenceAt(now, status.consensus.engine, proposal);
-  // A user who has typed the change is not asked about it.
-  const asking = { ...flags, yes: flags.yes === true || namesChange(flags) || keys.length === 0 };
+  // A user who has typed the change is not asked about it, unless a governance key signs.
+  const isTyped = namesChange(flags) && flags.key === undefined;
+  const asking = { ...flags, yes: flags.yes === true || isTyped || keys.length === 0 };
   showBeforeAsking(differenceText(difference, proposal.expiresAt), asking);
   const checked = await withConsent(proposal, dirs, {
     ...consentSteps(dirs, asking, difference),
     check: () => checkProposal(proposal, asked, dirs, flags),
   });
   const told = { ...checked, difference };
-  const signed = keys.reduce(approved, unsigned);
-  const isTakenBack = (key: string): boolean => entry?.withdrawnBy.some((each) => each.key === key) === true;
+  let signed = unsigned;
+  for (const key of keys) signed = await signedBy(key, approved.bind(undefined, signed));
+  const isTakenBack = (key: string): boolean => entry?.withdrawnBy.some((each) => signerOf(each) === key) === true;
   const file = { ...signed, approvals: signed.approvals.filter(({ producer }) => !isTakenBack(producer)) };
   const change = { asked, proposal, told, json: flags.json };
   if (entry?.state === "approved") return awaitSubmitted(change, entry);
-  if (tally(file, now.producers).have >= now.approval.needed) return submit(change, file, keys[0]);
+  if (tally(file, governedProducers(now)).have >= now.approval.needed) return submit(change, file, keys[0]);
   return collect(change, file, { entry, keys, known }, flags);
 }
 
@@ -116,7 +122,7 @@ function requireNotWithdrawn(proposal: ProducerProposal, { listed }: Known, { fo
 async function collect(
   change: Approved,
   file: ProposalFile,
-  { entry, keys, known }: { entry: ProposalView | undefined; keys: readonly NodeKey[]; known: Known },
+  { entry, keys, known }: { entry: ProposalView | undefined; keys: readonly Signer[]; known: Known },
   flags: ProposeFlags,
 ): Promise<ExitStatus> {
   const { now } = known;
@@ -130,7 +136,7 @@ async function collect(
   const isWritten = writeCopy(out, whole, view !== undefined && flags.out === undefined);
   if (view?.state === "approved") return awaitSubmitted(change, view);
   const { needed } = now.approval;
-  const { have, open, foreign } = tally(whole, now.producers);
+  const { have, open, foreign } = tally(whole, governedProducers(now));
   const content = {
     status: "approvals missing",
     proposal: view?.id ?? null,
@@ -146,7 +152,7 @@ async function collect(
       ...(view ? [`proposal ${shortId(view.id)} is open until ${timeText(view.expiresAt)}`] : []),
       `${have} of ${needed} approvals; nothing was submitted. ${needed - have} more of these must approve:`,
       ...open.map(({ key, name }) => `  ${printable(name) || "-"}  ${key}`),
-      ...foreign.map((key) => `the approval of ${key} does not count: it is not a current producer`),
+      ...foreign.map((key) => `the approval of ${key} does not count: this key decides for no current producer`),
       ...(view ? ["each on its own node, with:", `  cairn producers approve ${shortId(view.id)} DIR`] : []),
       ...(view && isWritten ? [`${out} is a copy, for offline keys`] : []),
       ...(view ? [] : ["each signs the file, and then anyone submits it:", ...byFile]),
@@ -158,15 +164,17 @@ async function collect(
 async function published(
   file: ProposalFile,
   entry: ProposalView | undefined,
-  keys: readonly NodeKey[],
+  keys: readonly Signer[],
   { client, now, listed, time }: Known,
   flags: ProposeFlags,
 ): Promise<ProposalView | undefined> {
-  const isProducer = (key: string): boolean => now.producers.some((each) => each.key === key);
+  const isProducer = (key: string): boolean => governedProducers(now).some((each) => signerOf(each) === key);
   const proposer = keys.find(({ publicKey }) => isProducer(publicKey));
   const expiresAt = Math.min(time + lifetimeOf(flags), file.proposal.expiresAt ?? Number.POSITIVE_INFINITY);
   const signed =
-    entry?.signed ?? (proposer && opened(file.chainId, file.proposal, { openedAt: time, expiresAt }, proposer));
+    entry?.signed ??
+    (proposer &&
+      (await signedBy(proposer, (key) => opened(file.chainId, file.proposal, { openedAt: time, expiresAt }, key))));
   const warn = (why: string): undefined => {
     printError(colour("yellow", `cairn: only the file has these approvals: ${why}`));
     return undefined;

@@ -31,8 +31,8 @@ export function differenceAt(
   proposal: ProducerProposal,
 ): ProducerDifference {
   const producers = now.producers.map(({ key, name, address }) => ({ key, name, address }));
-  const { versions = { rules: 1, application: 1 }, terms = {} } = now;
-  const before = { producers, engine: now.engine ?? engine, versions, terms };
+  const { versions = { rules: 1, application: 1 }, terms = {}, limits } = now;
+  const before = { producers, engine: now.engine ?? engine, versions, terms, limits };
   return proposedDifference(before, proposal, now.waiting !== undefined);
 }
 
@@ -139,16 +139,16 @@ function codeChangeText(change: CodeChange): string {
 /** The steps of `withConsent` that address the user: they say which code the directories may run, and confirm the signing. */
 export function consentSteps(
   dirs: readonly string[],
-  flags: AskFlags & { readonly application?: string },
+  flags: AskFlags & { readonly application?: string; readonly key?: string },
   difference: ProducerDifference | undefined,
-  isExplicit = false,
 ): Omit<ConsentSteps<unknown>, "check"> {
   const ask = (consent: NewConsent | undefined): Promise<void> => {
     if (consent !== undefined && flags.json !== true)
       printError(
         `cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}, which is ${TRUSTED}`,
       );
-    return confirm(`Approve this with the key of ${dirs.join(", ")}?`, "nothing was signed", flags, isExplicit);
+    const whose = flags.key ?? `of ${dirs.join(", ")}`;
+    return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags, flags.key !== undefined);
   };
   const show = (change: CodeChange): void => showBeforeAsking(codeChangeText(change), flags);
   return { application: flags.application, difference, show, confirm: ask };

@@ -1,6 +1,8 @@
 /** Declares the commands that make projects, directories and keys: `new`, `testnet`, `init`, `keys` and `config`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import {
+  KEY,
+  SIGNER,
   aliasFlag,
   APPLICATION,
   BASE_PORT,
@@ -99,6 +101,9 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--out <file>", "for a running node: file for a copy of the proposal (default: proposal.json)")
     .option("--url <url>", "for a running node: its URL (default: from its settings)")
     .option("--token <token>", "for a running node: its bearer token (default: from its settings)")
+    .option("--key <file>", `for a running node: the producer's governance key, if it has one: ${KEY}`)
+    .option("--signer <command>", SIGNER)
+    .option("--yes", "do not ask before signing with --key")
     .option("--force", "for a stopped node: rotate even if the other producers have no quorum without it")
     .option("--json", "print JSON")
     .addHelpText("after", ROTATE_HELP)

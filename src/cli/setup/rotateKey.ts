@@ -1,6 +1,6 @@
 /** `cairn keys rotate DIR`: replaces the key of a stopped node, or proposes the next key of a running producer. */
 import { prepareNextKey, type ReplacedKey, replaceKeyIfStopped } from "../../governance/keyRotation.ts";
-import { keyIn } from "../../governance/signer.ts";
+import { keyIn, requireDeciding } from "../../governance/signer.ts";
 import { shortId } from "../../system/shownText.ts";
 import { type ClientFlags, urlsOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
@@ -8,8 +8,10 @@ import { ask } from "../producers/checks.ts";
 import { askingOwnNode } from "../producers/ownNode.ts";
 import { lifetimeOf, producersProposeCommand } from "../producers/propose.ts";
 import { print, printResult } from "../terminal.ts";
+import type { SignerFlags } from "./keyNames.ts";
 
-interface RotateFlags extends ClientFlags {
+interface RotateFlags extends ClientFlags, SignerFlags {
+  readonly yes?: boolean;
   readonly force?: boolean;
   readonly expires?: string;
   readonly out?: string;
@@ -30,6 +32,7 @@ async function proposeNextKey(dir: string, { force, ...given }: RotateFlags): Pr
       EXIT.usage,
       `${urlsOf(flags).join()} is not the node that runs in ${dir}; name that node with --url`,
     );
+  if (flags.key === undefined) requireDeciding([{ publicKey: status.node.key }], now);
   const { key, name, address } = prepareNextKey(dir, now);
   if (!flags.json) {
     print(`new key  ${key}`);

@@ -21,13 +21,14 @@ import { ENGINE_RULES, VERSION_MAX } from "../../../chain/versions.ts";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
 import { CHAIN_ID, fakeSignature, KEYS } from "../../fixtures/naiveChain.ts";
+import { DEFAULT_LIMITS } from "../../../src/directory/genesisFile.ts";
 
 const entry = (key: string): ProducerEntry => ({ key, name: "", address: "" });
 const key = (n: number): string => n.toString(16).padStart(64, "0");
 const SET = makeConfiguration([key(1), key(2), key(3), key(4)]);
 const BASE: ChangeBase = {
   engine: "raft",
-  approval: "quorum",
+  limits: DEFAULT_LIMITS,
   versions: { rules: 1, application: 2 },
   configuration: SET,
   isUnderWay: false,
@@ -59,11 +60,13 @@ describe("a change of the producers", () => {
   it("A change needs the approvals of a quorum, or of one producer if the genesis says so", () => {
     expect(codeOf(payloadOf(THREE))).toBe(NEXT);
     expect(codeOf(payloadOf(THREE.slice(1)))).toBe("TOO_FEW_APPROVALS");
-    expect(codeOf(payloadOf([]), { approval: "anyProducer" })).toBe("TOO_FEW_APPROVALS");
-    expect(codeOf(payloadOf([key(4)]), { approval: "anyProducer" })).toBe(NEXT);
+    expect(codeOf(payloadOf([]), { limits: { ...DEFAULT_LIMITS, producerApproval: "anyProducer" } })).toBe(
+      "TOO_FEW_APPROVALS",
+    );
+    expect(codeOf(payloadOf([key(4)]), { limits: { ...DEFAULT_LIMITS, producerApproval: "anyProducer" } })).toBe(NEXT);
     const needed = (n: number, engine: ChangeBase["engine"]): number => {
       const configuration = makeConfiguration(Array.from({ length: n }, (_, i) => key(i + 1)));
-      return approvalsNeeded({ engine, approval: "quorum", configuration });
+      return approvalsNeeded({ engine, limits: DEFAULT_LIMITS, configuration });
     };
     expect([1, 2, 3, 4, 5, 7].map((n) => needed(n, "raft"))).toEqual([1, 2, 2, 3, 3, 4]);
     expect([1, 2, 3, 4, 5, 7].map((n) => needed(n, "vsr"))).toEqual([1, 2, 2, 3, 3, 4]);

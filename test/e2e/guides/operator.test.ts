@@ -130,6 +130,8 @@ test("A fourth producer joins, and the chain changes to BFT", async () => {
   await producers.follow("Withdraw a proposal");
   await producers.follow("Change the engine");
   expect(await producers.follow("Approve with an offline key")).toContain("under bft");
+  await settled([...PRODUCER_PORTS, 26631]);
+  expect(await producers.follow("Change limits, names and addresses")).toContain("the new terms are in force");
   await producers.follow("A Byzantine producer");
 });
 

@@ -11,7 +11,7 @@ for (let i = 1; i <= 1_000; i++) line.push(naiveChild(genesis, line.at(-1)!, { t
 function pruning(keepBlocks: number, applied: number, asked = applied, proven: number | undefined = applied) {
   const byHeight = (height: number) => line[height] && toStoredBlock(line[height].block);
   const { expiryAheadMs } = genesis.limits;
-  const chain = { file: "chain.db", firstHeight: () => 1, byHeight };
+  const chain = { file: "chain.db", firstHeight: () => 1, producerSets: () => [], byHeight };
   const made = makePruning(chain, { keepBlocks, expiryAheadMs, lowestAsked: () => asked, lowestProven: () => proven });
   expect(made.next()).toBeUndefined();
   made.look(applied);
@@ -46,7 +46,12 @@ it("blocks that go with a proven snapshot stay, and without a snapshot all block
   expect(made.first).toBe(600);
   const none = pruning(300, 1_000);
   expect(none.next()).toBe(201);
-  const chain = { file: "chain.db", firstHeight: () => 1, byHeight: (at: number) => toStoredBlock(line[at]!.block) };
+  const chain = {
+    file: "chain.db",
+    firstHeight: () => 1,
+    producerSets: () => [],
+    byHeight: (at: number) => toStoredBlock(line[at]!.block),
+  };
   const unproven = makePruning(chain, {
     keepBlocks: 1,
     expiryAheadMs: 0,

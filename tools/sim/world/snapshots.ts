@@ -158,7 +158,8 @@ function* entriesOf(state: StateDisk): Generator<{ readonly key: Uint8Array; rea
 function anchorOf(height: number, chain: ChainDisk, expiryAheadMs: number): SnapshotAnchor {
   const block = chain.blockAt(height);
   let firstHeight = height;
-  while (firstHeight > 1 && chain.blockAt(firstHeight).header.time >= block.header.time - expiryAheadMs) firstHeight--;
+  const timeAt = (at: number): number => chain.blockAt(at).header.time + chain.keptLongerMs(at);
+  while (firstHeight > 1 && timeAt(firstHeight) >= block.header.time - expiryAheadMs) firstHeight--;
   const { deletedIds } = chain;
   const log = chain.log(() => false);
   const below = log.idsFrom(deletedIds.frontier.size, firstHeight - deletedIds.frontier.size);

@@ -22,6 +22,7 @@ import { boardSchema } from "../../../../src/node/proposals/proposalsFile.ts";
 import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
 import { decoded } from "./delivery.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
+import { DEFAULT_LIMITS } from "../../../../src/directory/genesisFile.ts";
 
 const CHAIN_ID = "ab".repeat(32);
 const [A, B, C, D, STRANGER] = [1, 2, 3, 4, 5].map((fill) => nodeKeyFromSeed(new Uint8Array(32).fill(fill)));
@@ -33,7 +34,7 @@ const HOUR_MS = 3_600_000;
 
 function chainAfter(changes: number): ChainFacts {
   const rules = { engine: "raft", versions: { rules: 1, application: 1 }, terms: {} } as const;
-  const base = { ...rules, approval: "quorum", configuration: CONFIGURATION, isUnderWay: false, changes } as const;
+  const base = { ...rules, limits: DEFAULT_LIMITS, configuration: CONFIGURATION, isUnderWay: false, changes } as const;
   return {
     chainId: CHAIN_ID,
     height: changes,

@@ -1,0 +1,52 @@
+/** The difference between two texts of clauses, as data. */
+import { CLAUSE, type Clauses, clausesIn, governanceKeyOf, subjectsOf } from "./clauses.ts";
+import type { ProducerEntry } from "./producerChange.ts";
+import type { Terms } from "./terms.ts";
+
+/** Fields are absent where nothing changes. */
+export interface ClauseDifference {
+  /** null: the producer has none. */
+  readonly governanceKeys?: readonly (Shift & { readonly producer: ProducerEntry })[];
+  /** Values are spelled as in clauses. null: the value of the genesis, which the reader does not know. */
+  readonly limits?: readonly (Shift & { readonly name: string })[];
+  readonly barred?: readonly string[];
+  readonly unbarred?: readonly string[];
+}
+
+interface Shift {
+  readonly from: string | null;
+  readonly to: string | null;
+}
+
+interface Side {
+  readonly producers: readonly ProducerEntry[];
+  readonly terms: Terms;
+  /** The limits in force, if they are known. */
+  readonly limits?: object | undefined;
+}
+
+/** @param newKeys producers that get another node key, and are expected to keep their governance key */
+export function clauseDifference(
+  before: Side,
+  after: Side,
+  newKeys: readonly Record<"from" | "to", ProducerEntry>[],
+): ClauseDifference {
+  const [was, is] = [clausesIn(before.terms.clauses), clausesIn(after.terms.clauses)];
+  const governanceKeys = after.producers.flatMap((producer) => {
+    const former = newKeys.find(({ to }) => to.key === producer.key)?.from ?? producer;
+    const isKnown = before.producers.some(({ key }) => key === former.key);
+    const from = (isKnown ? governanceKeyOf(was, former.key) : undefined) ?? null;
+    const to = governanceKeyOf(is, producer.key) ?? null;
+    return from === to ? [] : { producer, from, to };
+  });
+  const limitOf = ({ limits = {} }: Side, clauses: Clauses, name: string): string | null =>
+    clauses.get(CLAUSE.limit + name) ?? (Object.hasOwn(limits, name) ? String(Reflect.get(limits, name)) : null);
+  const names = new Set([was, is].flatMap((each) => subjectsOf(each, CLAUSE.limit).map(([name]) => name)));
+  const limits = [...names]
+    .map((name) => ({ name, from: limitOf(before, was, name), to: limitOf(after, is, name) }))
+    .filter(({ from, to }) => from !== to);
+  const barredOnlyIn = (one: Clauses, other: Clauses): string[] =>
+    subjectsOf(one, CLAUSE.barred).flatMap(([key]) => (other.has(CLAUSE.barred + key) ? [] : key));
+  const all = { governanceKeys, limits, barred: barredOnlyIn(is, was), unbarred: barredOnlyIn(was, is) };
+  return Object.fromEntries(Object.entries(all).filter(([, list]) => list.length > 0));
+}

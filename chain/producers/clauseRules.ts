@@ -1,0 +1,88 @@
+/** Which clauses a proposal may bring, and the one that the chain adds. */
+import { lengthDelimitedBytes } from "../block/scan.ts";
+import { LIMIT_RANGES } from "../constants.ts";
+import { type ChainLimits, PRODUCER_APPROVALS } from "../genesis.ts";
+import {
+  CLAUSE,
+  clausesIn,
+  clausesText,
+  deciderOf,
+  keptLongerMs,
+  limitsUnder,
+  limitValue,
+  subjectsOf,
+} from "./clauses.ts";
+import { CLAUSES_MAX_BYTES } from "./configuration.ts";
+import type { Terms } from "./terms.ts";
+
+/**
+ * Smallest values to which a proposal can lower a limit. Below them the proposal that undoes it might not fit into a
+ * transaction, or expire on its way.
+ */
+const FLOORS: Readonly<Record<string, number>> = { transactionBytes: 128 * 1024, expiryAheadMs: 10_000 };
+
+/** Longest text of decided clauses. The rest is room for the clause that the chain adds. */
+const DECIDED_MAX_BYTES = CLAUSES_MAX_BYTES - 32;
+
+const isKey = (text: string): boolean => /^[0-9a-f]{64}$/.test(text);
+const isCount = (text: string): boolean => Number.isSafeInteger(limitValue(text));
+
+/** Says what is wrong with a clause of each kind; undefined or false: nothing. */
+const CLAUSE_KINDS: Readonly<
+  Record<string, (subject: string, value: string, first: ChainLimits) => string | false | undefined>
+> = {
+  [CLAUSE.barred]: (key, value) => !(isKey(key) && value === "") && "must name a key",
+  [CLAUSE.governanceKey]: (key, value) => !(isKey(key) && isKey(value)) && "must name two keys",
+  [CLAUSE.keptLongerMs]: (_, value) => !isCount(value) && "must be a number",
+  [CLAUSE.limit]: limitFault,
+  [CLAUSE.revision]: (_, value) => !isCount(value) && "must be a number",
+};
+
+function limitFault(name: string, text: string, first: ChainLimits): string | undefined {
+  const value = limitValue(text);
+  if (name === "signaturesRequired") return typeof value === "boolean" ? undefined : "must be true or false";
+  if (name === "producerApproval")
+    return PRODUCER_APPROVALS.some((each) => each === value) ? undefined : `must be ${PRODUCER_APPROVALS.join(" or ")}`;
+  if (!Object.hasOwn(LIMIT_RANGES, name)) return `is no limit; the limits are ${Object.keys(first).join(", ")}`;
+  const limit = name as keyof typeof LIMIT_RANGES;
+  const [lowest, max] = LIMIT_RANGES[limit];
+  const min = Math.min(FLOORS[name] ?? lowest, first[limit]);
+  return typeof value === "number" && value >= min && value <= max ? undefined : `must be from ${min} to ${max}`;
+}
+
+/**
+ * Says why a set of producers cannot have these clauses; undefined if it can.
+ * @param first limits of the genesis
+ */
+export function clausesFault(text: string, producers: readonly string[], first: ChainLimits): string | undefined {
+  const added = clausesIn(text).get(CLAUSE.keptLongerMs);
+  const addedBytes = added === undefined ? 0 : clausesText([[CLAUSE.keptLongerMs, added]]).length;
+  if (text.length - addedBytes > DECIDED_MAX_BYTES) return `the clauses have more than ${DECIDED_MAX_BYTES} bytes`;
+  const clauses = clausesIn(text);
+  if (clausesText(clauses) !== text) return "the clauses are not lines NAME=VALUE in the order of their names";
+  for (const [name, value] of clauses) {
+    const kind = name.slice(0, name.indexOf("/") + 1) || name;
+    const subject = name.slice(kind.length);
+    const fault = Object.hasOwn(CLAUSE_KINDS, kind) ? CLAUSE_KINDS[kind]?.(subject, value, first) : "is unknown";
+    if (fault) return `${subject || name} ${fault}`;
+  }
+  const barred = producers.find((key) => clauses.has(CLAUSE.barred + key));
+  if (barred !== undefined) return `the producer ${barred} would be barred`;
+  const governanceKeys = subjectsOf(clauses, CLAUSE.governanceKey).map(([, key]) => key);
+  const deciders = producers.map((key) => deciderOf(clauses, key));
+  const shared =
+    governanceKeys.find((key) => producers.includes(key)) ??
+    deciders.find((key, index) => deciders.indexOf(key) < index);
+  if (shared !== undefined) return `the governance key ${shared} is also another key of a producer`;
+  const { transactionBytes, blockBytes } = limitsUnder({ clauses: text }, { limits: first });
+  if (lengthDelimitedBytes(transactionBytes) <= blockBytes) return undefined;
+  return `a transaction of ${transactionBytes} bytes would not fit a block of ${blockBytes} bytes`;
+}
+
+/** Sets the clause of {@link keptLongerMs} in decided clauses, whatever they say about it. */
+export function withWindow(decided: string, before: Terms, first: ChainLimits): string {
+  const { expiryAheadMs } = limitsUnder({ clauses: decided }, { limits: first });
+  const longerMs = Math.max(keptLongerMs(before), expiryAheadMs - first.expiryAheadMs);
+  const others = [...clausesIn(decided)].filter(([name]) => name !== CLAUSE.keptLongerMs);
+  return clausesText(longerMs === 0 ? others : [...others, [CLAUSE.keptLongerMs, String(longerMs)]]);
+}

@@ -1,0 +1,91 @@
+/**
+ * Clauses: the terms of a chain that have no field of their own. They are one text, with a line `NAME=VALUE` for each
+ * clause in the order of the names. Configurations, proposals and proofs carry that text without reading it, so a new kind
+ * of clause needs only a row in `CLAUSE_KINDS` (`clauseRules.ts`) and a reader.
+ */
+import type { ChainLimits } from "../genesis.ts";
+import type { Terms } from "./terms.ts";
+
+export type Clauses = ReadonlyMap<string, string>;
+
+/** Names of clauses. One that ends with a slash is followed by its subject. */
+export const CLAUSE = {
+  /** A node key that gets no links on a private chain. The value is empty. */
+  barred: "barred/",
+  /** The governance key of the producer with this node key. */
+  governanceKey: "governanceKey/",
+  /** See {@link keptLongerMs}. The chain sets this clause itself. */
+  keptLongerMs: "keptLongerMs",
+  /** A limit that replaces the one of the genesis. */
+  limit: "limit/",
+  /** Names and addresses are not part of a configuration. This number makes a new one when only they change. */
+  revision: "revision",
+} as const;
+
+/** Terms of the genesis, which hold until producers decide about others. */
+interface First {
+  readonly terms?: Terms | undefined;
+}
+
+export function clausesText(clauses: Iterable<readonly [string, string]>): string {
+  const sorted = [...new Map(clauses)].sort(([one], [other]) => (one < other ? -1 : 1));
+  return sorted.map(([name, value]) => `${name}=${value}\n`).join("");
+}
+
+/** The text that was read last. A chain reads the same one for each block. */
+let last: { readonly text: string; readonly clauses: Clauses } = { text: "", clauses: new Map() };
+
+export function clausesIn(text = ""): Clauses {
+  if (text !== last.text) {
+    const lines = text.split("\n").filter((line) => line.includes("="));
+    const cut = (line: string, at = line.indexOf("=")): [string, string] => [line.slice(0, at), line.slice(at + 1)];
+    last = { text, clauses: new Map(lines.map((line) => cut(line))) };
+  }
+  return last.clauses;
+}
+
+/** The clauses that are in force under a configuration. */
+export function clausesUnder(configuration: Terms, { terms }: First): Clauses {
+  return clausesIn(configuration.clauses ?? terms?.clauses);
+}
+
+/** Subjects and values of the clauses whose names begin with a prefix. */
+export function subjectsOf(clauses: Clauses, prefix: string): [subject: string, value: string][] {
+  return [...clauses].flatMap(([name, value]) => (name.startsWith(prefix) ? [[name.slice(prefix.length), value]] : []));
+}
+
+export function governanceKeyOf(clauses: Clauses, producer: string): string | undefined {
+  return clauses.get(CLAUSE.governanceKey + producer);
+}
+
+/** The key that proposes, approves and withdraws for a producer: its governance key, or else its node key. */
+export function deciderOf(clauses: Clauses, producer: string): string {
+  return governanceKeyOf(clauses, producer) ?? producer;
+}
+
+/** The value of a limit that a clause spells. */
+export function limitValue(text: string): boolean | number | string {
+  if (text === "true" || text === "false") return text === "true";
+  return /^(?:0|[1-9]\d*)$/.test(text) ? Number(text) : text;
+}
+
+const LIMITS = new WeakMap<Terms, { readonly first: ChainLimits; readonly limits: ChainLimits }>();
+
+/** The limits that are in force under a configuration. A genesis has no clauses about limits. */
+export function limitsUnder(configuration: Terms, { limits: first }: { readonly limits: ChainLimits }): ChainLimits {
+  if (configuration.clauses === undefined) return first;
+  const known = LIMITS.get(configuration);
+  if (known?.first === first) return known.limits;
+  const changed = subjectsOf(clausesIn(configuration.clauses), CLAUSE.limit);
+  const limits = { ...first, ...Object.fromEntries(changed.map(([name, value]) => [name, limitValue(value)])) };
+  LIMITS.set(configuration, { first, limits });
+  return limits;
+}
+
+/**
+ * Time by which the blocks under a configuration stay in the duplicate window longer than the genesis says, ms. It grows with
+ * `expiryAheadMs` and never falls, so blocks leave the window in their order, and no node needs a block that it has deleted.
+ */
+export function keptLongerMs({ clauses }: Terms): number {
+  return clauses === undefined ? 0 : Number(clausesIn(clauses).get(CLAUSE.keptLongerMs) ?? 0);
+}

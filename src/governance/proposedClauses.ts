@@ -1,0 +1,92 @@
+/** The clauses that result from wanted changes of limits, governance keys and barred nodes. */
+import { isUsableKey } from "../../chain/block/ed25519.ts";
+import { clausesFault } from "../../chain/producers/clauseRules.ts";
+import { CLAUSE, clausesIn, clausesText, governanceKeyOf, subjectsOf } from "../../chain/producers/clauses.ts";
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { CLAUSE_RULES } from "../../chain/versions.ts";
+import type { Producers } from "../client/answers.ts";
+import { publicKeyIn } from "../directory/signing/signer.ts";
+import { Failure } from "../system/failure.ts";
+import { asHex } from "../system/shownText.ts";
+import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
+
+export interface ClauseChanges {
+  /** `NAME=VALUE`. */
+  readonly limit?: readonly string[];
+  /** `PRODUCER=KEY` with a public key or a key file, or `PRODUCER=none`. */
+  readonly governanceKey?: readonly string[];
+  /** Node keys. */
+  readonly bar?: readonly string[];
+  readonly unbar?: readonly string[];
+  readonly private?: boolean;
+}
+
+/**
+ * The field `clauses` of a proposal, unless they stay. Throws a Failure.
+ * @param set the producers that the proposal brings
+ */
+export function proposedClauses(
+  now: Producers,
+  set: readonly ProposedEntry[],
+  changes: ClauseChanges,
+): Pick<ProducerProposal, "clauses"> {
+  const before = now.terms?.clauses ?? "";
+  const clauses = new Map(clausesIn(before));
+  setGovernanceKeys(clauses, set, changes.governanceKey ?? []);
+  for (const text of changes.limit ?? []) {
+    const [name, value] = assignmentIn(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
+    if (String(Reflect.get(now.limits ?? {}, name)) === value)
+      throw new Failure("refused", `--limit ${text}: the chain has this value already`);
+    clauses.set(CLAUSE.limit + name, value);
+  }
+  for (const key of changes.unbar ?? [])
+    if (!clauses.delete(CLAUSE.barred + keyIn(key, "--unbar")))
+      throw new Failure("refused", `--unbar ${key}: this key is not barred`);
+  for (const key of changes.bar ?? []) {
+    if (now.terms?.private !== true && changes.private !== true)
+      throw new Failure("refused", "--bar: on an open chain a barred node returns with a new key; add --private");
+    clauses.set(CLAUSE.barred + keyIn(key, "--bar"), "");
+  }
+  if (isOnlyEdited(now, set)) clauses.set(CLAUSE.revision, String(now.changes + 1));
+  const text = clausesText(clauses);
+  if (text !== before && (now.limits === undefined || (now.versions?.rules ?? 1) < CLAUSE_RULES)) {
+    const what = "limits, governance keys, barred nodes, names and addresses";
+    const remedy = "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade";
+    throw new Failure("refused", `${what} can be changed from version ${CLAUSE_RULES} of the rules on\n${remedy}`);
+  }
+  const keys = set.map(({ key }) => key);
+  const fault = now.limits && clausesFault(text, keys, now.limits);
+  if (fault !== undefined) throw new Failure("invalid", fault);
+  return text === before ? {} : { clauses: text };
+}
+
+/** Leaves exactly the governance keys of the new set. A node key that replaces another one inherits its governance key. */
+function setGovernanceKeys(
+  clauses: Map<string, string>,
+  set: readonly ProposedEntry[],
+  given: readonly string[],
+): void {
+  const keys = new Map(
+    set.map(({ key, governanceKey, replaces = key }) => [key, governanceKey ?? governanceKeyOf(clauses, replaces)]),
+  );
+  for (const text of given) {
+    const [producer, key] = assignmentIn(text, "--governance-key", "PRODUCER=KEY or PRODUCER=none");
+    keys.set(memberOf(set, producer, "--governance-key").key, key === "none" ? undefined : publicKeyIn(key));
+  }
+  for (const [producer] of subjectsOf(clauses, CLAUSE.governanceKey)) clauses.delete(CLAUSE.governanceKey + producer);
+  for (const [producer, key] of keys) if (key !== undefined) clauses.set(CLAUSE.governanceKey + producer, key);
+}
+
+/** Whether the same keys stay in their order, and one of them gets another name or address. */
+function isOnlyEdited({ producers }: Producers, set: readonly ProposedEntry[]): boolean {
+  if (set.length !== producers.length || set.some(({ key }, index) => key !== producers[index]?.key)) return false;
+  return set.some(
+    ({ name, address }, index) => name !== producers[index]?.name || address !== producers[index].address,
+  );
+}
+
+function keyIn(text: string, flag: string): string {
+  const key = asHex(text);
+  if (/^[0-9a-f]{64}$/.test(key) && isUsableKey(key)) return key;
+  throw new Failure("invalid", `${flag} ${text}: a public key is 64 hex digits; cairn keys show prints it`);
+}

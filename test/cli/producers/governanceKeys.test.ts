@@ -1,0 +1,140 @@
+/** Three real nodes of a private chain have governance keys. Their terms change, and a thief gets one node's key. */
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
+import { opened, proposalIn, withWithdrawal } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { EXIT } from "../../../src/cli/error.ts";
+import { CairnClient } from "../../../src/client/index.ts";
+import { LightClient } from "../../../src/client/light/index.ts";
+import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { approved } from "../../../src/governance/proposalFile.ts";
+import { keyIn } from "../../../src/governance/signer.ts";
+import { SILENT, startHttp, startNode } from "../../../src/index.ts";
+import { answerOf } from "../../fixtures/commandLine.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+
+const root = scratchDirectory();
+const NAMES = ["north", "south", "west"];
+const PATIENCE = { timeout: 60_000, interval: 20 };
+const nodes = {};
+let basePort;
+
+const cairn = (line) => answerOf(line.split(" "), root);
+async function json(line) {
+  const { status, out, err } = await cairn(`${line} --json`);
+  expect(status, err).toBe(EXIT.ok);
+  return JSON.parse(out);
+}
+const as = (name) => `${name} --key ${name}.key --yes`;
+const genesis = () => JSON.parse(readFileSync(join(root, "genesis.json"), "utf8"));
+
+async function start(name) {
+  const dir = join(root, name);
+  const { value: read } = readNodeDirectory(dir, {});
+  const onFatal = (error) => {
+    throw error;
+  };
+  const node = await startNode({ ...read, dir, log: SILENT, onFatal });
+  const http = await startHttp(node.api, { ...read.config.http, log: SILENT });
+  nodes[name] = { api: node.api, url: http.url, stop: () => http.close().then(() => node.stop()) };
+}
+
+async function stop(name) {
+  await nodes[name].stop();
+  delete nodes[name];
+}
+
+const allVote = () =>
+  vi.waitUntil(() => Object.values(nodes).every(({ api }) => api.status().consensus.quorum?.voting === 3), PATIENCE);
+
+/** Lets north propose a change and south approve it. */
+async function decide(change) {
+  const { proposal } = await json(`producers propose ${as("north")} ${change}`);
+  return json(`producers approve ${proposal} ${as("south")}`);
+}
+
+beforeAll(async () => {
+  basePort = await reservePorts();
+  for (const [index, name] of NAMES.entries()) {
+    await json(`keys generate ${name}.key`);
+    await json(
+      `member ${name} --address 127.0.0.1:${basePort + 10 * index} --listen 127.0.0.1:${basePort + 10 * index} --governance-key ${name}.key`,
+    );
+  }
+  await json(`found ${NAMES.map((name) => `${name}/${name}.member.json`).join(" ")} --name trade --engine raft`);
+});
+afterAll(() => Promise.all(Object.keys(nodes).map(stop)));
+
+test("A member refuses a genesis from which the founder has left out its governance key", async () => {
+  const altered = genesis();
+  delete altered.producers[0].governanceKey;
+  writeFileSync(join(root, "altered.json"), JSON.stringify(altered));
+  const refused = { status: EXIT.no, err: expect.stringContaining("governanceKey none") };
+  expect(await cairn("join north altered.json --yes")).toMatchObject(refused);
+  for (const name of NAMES) await json(`join ${name} genesis.json --yes`);
+  await Promise.all(NAMES.map(start));
+  await allVote();
+});
+
+test("A proposal changes a limit and a name, and a light client follows it", async () => {
+  const { difference } = await decide("--limit blockTransactions=50 --rename west=sunset");
+  expect(difference.limits).toEqual([{ name: "blockTransactions", from: "20000", to: "50" }]);
+  expect((await decide("--rename sunset=west")).difference.edited).toMatchObject([{ to: { name: "west" } }]);
+  const { url } = nodes.north;
+  expect((await cairn(`producers --url ${url}`)).out).toMatch(
+    /governance key +west: [0-9a-f]{64}\nlimit +blockTransactions=50/,
+  );
+  await json(`kv put greeting hello --url ${url}`);
+  const light = await LightClient.open(genesis(), [url]);
+  expect(Buffer.from((await light.get("greeting")).value).toString()).toBe("hello");
+});
+
+test("A governance key signs only after a yes, and needs no more than the genesis beside it", async () => {
+  mkdirSync(join(root, "officer"));
+  cpSync(join(root, "genesis.json"), join(root, "officer/genesis.json"));
+  const line = `producers propose officer --key west.key --limit blockTransactions=60 --url ${nodes.north.url}`;
+  expect(await cairn(line)).toMatchObject({ status: EXIT.no, err: expect.stringContaining("--yes") });
+  const { proposal } = await json(`${line} --yes`);
+  expect(await json(`producers withdraw ${proposal} west --key west.key`)).toMatchObject({ status: "withdrawn" });
+});
+
+test("A thief of a node key can neither propose, approve nor withdraw, and the member replaces the key", async () => {
+  const stolen = keyIn(join(root, "west"));
+  const { api, url } = nodes.north;
+  const { chainId } = api.genesis;
+  const refused = { status: EXIT.no, err: expect.stringContaining("decides by its governance key") };
+  expect(await cairn("producers propose west --remove north")).toMatchObject(refused);
+
+  await stop("west");
+  const { key, replace } = await json("keys rotate west");
+  await json(`followers admit north ${key}`);
+  await start("west");
+  await vi.waitUntil(() => nodes.west.api.status().sync.state === "synced", PATIENCE);
+  const { proposal: id } = await json(`producers propose ${as("west")} --replace ${replace}`);
+  const { signed } = await vi.waitUntil(() => api.proposals().find((each) => each.id === id), PATIENCE);
+
+  const proposal = proposalIn(signed);
+  const times = { openedAt: signed.openedAt, expiresAt: signed.expiresAt };
+  for (const forged of [withWithdrawal(chainId, signed, stolen), opened(chainId, proposal, times, stolen)])
+    expect(api.publishProposal(forged)).toMatchObject({ error: expect.stringContaining("governance key decides") });
+  const { approvals } = [stolen, keyIn(join(root, "north"))].reduce(approved, { chainId, proposal, approvals: [] });
+  const client = new CairnClient([url]);
+  const outcome = await client.submit(await client.preparePayload(encodeProducerChange({ proposal, approvals })));
+  expect(outcome).toMatchObject({ code: "TOO_FEW_APPROVALS" });
+
+  const { difference } = await json(`producers approve ${id} ${as("north")}`);
+  expect(difference).toMatchObject({ newKeys: [{ to: { key } }] });
+  expect(difference.governanceKeys).toBeUndefined();
+  await allVote();
+  expect(api.producerSet().terms.clauses).toContain(`governanceKey/${key}=${genesis().producers[2].governanceKey}`);
+});
+
+test("The other producers replace a lost governance key, and require signatures", async () => {
+  await json("keys generate second.key");
+  await decide("--governance-key west=second.key --limit signaturesRequired=true");
+  expect((await cairn(`kv put a b --url ${nodes.south.url}`)).out).toContain("requires signatures");
+  const { proposal } = await json(`producers propose ${as("north")} --limit signaturesRequired=false`);
+  expect((await cairn(`producers approve ${proposal} ${as("west")}`)).err).toContain("decides for no current producer");
+  expect(await json(`producers approve ${proposal} west --key second.key --yes`)).toMatchObject({ status: "active" });
+});

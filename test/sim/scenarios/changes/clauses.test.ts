@@ -1,0 +1,84 @@
+/** Changed limits and barred nodes take effect between two blocks, on every kind of node. */
+import { describe, expect, it } from "vitest";
+import { hexBytes, utf8 } from "../../../../base/bytes.ts";
+import { encodeTransaction } from "../../../../chain/block/transaction.ts";
+import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
+import { CLAUSE_RULES } from "../../../../chain/versions.ts";
+import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+const SYNC = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
+
+function open(options) {
+  const cluster = Cluster.open(4, { rules: CLAUSE_RULES, changes: "proposed", ...options });
+  const decide = (clauses) => {
+    const before = cluster.head(0).setsAfter.hash;
+    cluster.simulation.proposeClauses(0, clauses);
+    const isDone = (index) => {
+      const { hash, next } = cluster.node(index).replica.ledger.irreversible.setsAfter;
+      return hash !== before && next === undefined;
+    };
+    cluster.until("the producers have the new clauses", () => [0, 1, 2, 3].every(isDone), 20_000);
+  };
+  return { cluster, decide };
+}
+
+describe.each(ENGINE_NAMES)("Under %s", (engine) => {
+  it("a lowered limit bounds the next blocks, and a raised one frees them", () => {
+    const { cluster, decide } = open({ engine });
+    const blocksFor = (count) => {
+      const ids = cluster.submit(0, count);
+      cluster.until("all are irreversible", () => ids.every((id) => cluster.placeOf(id)), 20_000);
+      return new Set(ids.map((id) => cluster.placeOf(id).height)).size;
+    };
+    decide({ "limit/blockTransactions": "2" });
+    expect(blocksFor(20)).toBeGreaterThanOrEqual(10);
+    decide({});
+    expect(blocksFor(20)).toBeLessThan(10);
+    cluster.settle();
+  });
+});
+
+it("A barred follower loses its links although a producer admits it, and returns when it is unbarred", () => {
+  const { cluster, decide } = open({ private: true, followers: 1 });
+  const { gates, network } = cluster.simulation;
+  const links = () => cluster.others(4).filter((index) => network.isLinked(index, 4)).length;
+  gates.decide(0, [4], true);
+  cluster.until("it links", () => links() > 0, 10_000);
+  decide({ [`barred/${cluster.node(4).key}`]: "" });
+  gates.decide(1, [4], true);
+  cluster.advance(15_000);
+  expect(links()).toBe(0);
+  decide({});
+  cluster.until("it links again", () => links() > 0, 60_000);
+});
+
+it("A transaction with a raised expiry is not executed twice after the expiry is lowered, a restart, pruning or a snapshot", () => {
+  const options = { followers: 1, syncLimits: SYNC, snapshots: true, prunes: () => 1 };
+  const { cluster, decide } = open({ ...options, limits: { expiryAheadMs: 10_000 } });
+  cluster.crash(4);
+  cluster.grow(0, 30);
+  cluster.advance(11_000);
+  decide({ "limit/expiryAheadMs": "200000" });
+  const payload = encodeKvPayload([{ kind: "put", key: utf8("once"), value: utf8("1") }]);
+  const expiresAt = cluster.head(0).block.header.time + 190_000;
+  const bytes = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt });
+  const [id] = cluster.simulation.workload.submit(cluster.node(0), [bytes]);
+  cluster.until("it is irreversible", () => cluster.placeOf(id) !== undefined, 5_000);
+  decide({});
+  for (let round = 0; round < 6; round++) {
+    cluster.advance(10_000);
+    cluster.grow(0, 10);
+  }
+  cluster.crash(1);
+  for (const index of [1, 4]) cluster.start(index);
+  cluster.until(
+    "all have caught up",
+    () => [1, 4].every((index) => cluster.height(index) === cluster.height(0)),
+    60_000,
+  );
+  expect(cluster.simulation.oracles.snapshots.joined).toBe(1);
+  expect(cluster.node(0).disk.firstHeight).toBeGreaterThan(20);
+  const places = cluster.up.map((index) => cluster.node(index).replica.ledger.findTransaction(hexBytes(id)));
+  expect(places).toEqual(Array(5).fill(cluster.placeOf(id)));
+});
