@@ -310,7 +310,8 @@ export const ERRORS = {
   },
   QUERY_FAILED: {
     status: 400,
-    meaning: "The application's query failed.",
+    meaning:
+      "The application's query threw. After `fail`, the code is that of the application, also in `details.applicationCode`.",
     example: "list: it failed",
   },
   QUERY_TOO_LARGE: {

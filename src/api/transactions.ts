@@ -99,6 +99,14 @@ const searchQuery = z.strictObject({
     description: "words that are all in the payload, in any order and any case",
     example: "Hello",
   }),
+  request: z
+    .string()
+    .regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits")
+    .optional()
+    .meta({
+      description: "accounts: a request that the transaction has opened, approved or ended",
+      example: ID,
+    }),
   before: z
     .string()
     .regex(/^\d{1,15}(\.\d{1,5})?$/, "must be a height, or the next of the previous response")

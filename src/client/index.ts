@@ -10,6 +10,8 @@ export type { KvEntry, KvGetOptions, KvRange, KvRangeOptions, KvReadOptions, KvV
 export type { Outcome, Placed, Receipt, Refusal, Unknown, WaitFor } from "./submit/outcome.ts";
 export type { Platform } from "./request/platform.ts";
 export type { ReadOptions } from "./request/reads.ts";
+export type { RequestHistory } from "./requestHistory.ts";
+export { type RequestStep, requestStepsOf, type Waiting } from "../application/requestSteps.ts";
 export { saltedHash, sha256 } from "../application/saltedHash.ts";
 export { newSalt } from "./salt.ts";
 export { newSigner, type Signer, signerOf } from "./submit/signer.ts";

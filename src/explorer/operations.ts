@@ -3,6 +3,7 @@
  * application are told by their name and the main fields of their input.
  */
 import { changeText } from "../application/producerChangeJson.ts";
+import { type RequestStep, requestStepsOf, stepText } from "../application/requestSteps.ts";
 import { hadEffect, isObject } from "../client/shape.ts";
 import type { BytesJson } from "../kv/kvJson.ts";
 import { addressOf } from "./address.ts";
@@ -37,9 +38,34 @@ export function headline(content: Content, receipt: unknown, isFinal: boolean): 
       ...operationLines(content),
     ];
   }
+  const steps = requestStepsOf(receipt);
+  if (steps.length > 0) return requestHeadline(content, steps, isFinal);
   const [first, ...others] = effectSentences(content);
   const kind = effect === true && isFinal ? "outcome good" : "outcome";
   return [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", kind, other))];
+}
+
+/** Tells what has happened to requests, since the operations of the transaction may only have asked for something. */
+function requestHeadline(content: Content, steps: readonly RequestStep[], isFinal: boolean): HTMLElement[] {
+  const ordered = [...steps].sort((a, b) => RANKS.indexOf(b.status) - RANKS.indexOf(a.status));
+  const [{ status }] = ordered as [RequestStep];
+  const sent = element("div", "faint", "The transaction has:", ...operationLines(content));
+  const sentences = shortened(ordered, (step) => stepSentence(step as RequestStep));
+  // A change of an account can end requests in passing, and is itself executed.
+  const isInPassing = status === "void" || status === "expired";
+  const [first, ...others] = isInPassing ? [...effectSentences(content), ...sentences] : sentences;
+  const kind = isFinal && (isInPassing || status === "executed") ? "outcome good" : "outcome";
+  const lines = [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", "", other))];
+  return isInPassing ? lines : [...lines, sent];
+}
+
+/** The later a status is here, the more it says about a transaction. */
+const RANKS: readonly RequestStep["status"][] = ["withdrawn", "declined", "executed", "waiting"];
+
+function stepSentence(step: RequestStep): Child[] {
+  const input = step.status === "waiting" ? undefined : step.input;
+  const [name, , ...fields] = namedValue({ [step.operation]: input }, "");
+  return [step.status === "waiting" ? "Waiting: " : "", name as Child, " ", nameText(stepText(step)), ...fields];
 }
 
 /** Tells in sentences what a transaction did: "`invoice/2026-117` was set to `paid`". */
@@ -89,7 +115,8 @@ export function eventLines(receipt: unknown): HTMLElement[] {
 export function operationsText(content: ShownContent, receipt: unknown, key?: string): HTMLElement {
   const failure =
     hadEffect(receipt) === false ? [element("div", "bad", "no effect: ", ...reasonOf(content, receipt))] : [];
-  return element("div", "does", ...operationLines(content, key), ...failure);
+  const steps = shortened(requestStepsOf(receipt), (step) => stepSentence(step as RequestStep));
+  return element("div", "does", ...operationLines(content, key), ...failure, ...steps);
 }
 
 /** Operations in short: "`invoice/2026-117` = `paid`". */

@@ -54,6 +54,21 @@ CREATE TABLE cairn_position (
   block_id text NOT NULL
 );`;
 
+/** The view reads the event `approvalGiven` of accounts, as `requestSteps.ts` does. */
+const OUTCOMES = `
+DO $$ BEGIN IF to_regclass('cairn_outcomes') IS NULL THEN
+  CREATE VIEW cairn_outcomes AS
+  SELECT height, transaction_index, id,
+    CASE WHEN NOT ok THEN 'failed' WHEN given IS NULL THEN 'done'
+      WHEN given -> 'missing' > '0' THEN 'waiting' ELSE 'executed' END AS outcome,
+    given ->> 'request' AS request,
+    given ->> 'operation' AS operation
+  FROM transactions
+  LEFT JOIN LATERAL jsonb_path_query(receipt, '$.events[*].approvalGiven ? (@.missing.type() == "number")') AS given ON true;
+END IF;
+-- A role that may only write rows goes on without the view.
+EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
+
 /**
  * Writes a batch in one statement: that is one transaction, and one way to the server and back. It writes nothing unless the
  * tables end where the batch begins.
@@ -125,6 +140,7 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string):
     }
     try {
       const stored = await readPosition(client, chainId);
+      await client.query(OUTCOMES);
       const query: Query = (text, values) => client.query(text, values).then(({ rows }) => rows, refuse);
       return {
         ...stored,

@@ -49,6 +49,17 @@ CREATE TABLE cairn_position (
   block_id TEXT NOT NULL
 ) STRICT;`;
 
+/** The view reads the event `approvalGiven` of accounts, as `requestSteps.ts` does. */
+const OUTCOMES = `
+CREATE VIEW IF NOT EXISTS cairn_outcomes AS
+SELECT height, transaction_index, transactions.id,
+  CASE WHEN NOT ok THEN 'failed' WHEN event.value IS NULL THEN 'done'
+    WHEN event.value ->> '$.approvalGiven.missing' > 0 THEN 'waiting' ELSE 'executed' END AS outcome,
+  event.value ->> '$.approvalGiven.request' AS request,
+  event.value ->> '$.approvalGiven.operation' AS operation
+FROM transactions LEFT JOIN json_each(receipt, '$.events') AS event
+  ON json_type(event.value, '$.approvalGiven.missing') = 'integer'`;
+
 const CLEAR_KEYS = "DELETE FROM keys WHERE EXISTS (SELECT 1 FROM cairn_position WHERE block_id = ?)";
 
 /** Longest wait for other programs that write into the file. */
@@ -66,6 +77,7 @@ export async function openSqlite(file: string, chainId: string): Promise<Target>
       connection.pragma("synchronous = NORMAL");
       connection.pragma(`cache_size = -${CACHE_KIB}`);
       const stored = connection.transaction(() => readPosition(connection, chainId)).immediate();
+      connection.exec(OUTCOMES);
       const write = writerOf(connection);
       return {
         ...stored,

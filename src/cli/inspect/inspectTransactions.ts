@@ -2,6 +2,7 @@
 import type { TransactionAnswer } from "../../api/transactions.ts";
 import { changeText } from "../../application/producerChangeJson.ts";
 import { outcomeText } from "../../client/lostBlockText.ts";
+import { requestStepsOf, stepLine, waitingIn } from "../../application/requestSteps.ts";
 import { hadEffect } from "../../client/shape.ts";
 import { missingHistory, missingReceipts } from "../../inspect/source/gaps.ts";
 import {
@@ -53,6 +54,7 @@ export async function inspectTx(source: Source, digits: string, flags: InspectFl
     if (blockId !== undefined) lines.push(["block", blockId]);
     if (height !== undefined)
       lines.push(["receipt", receipt === undefined ? "not held" : printable(JSON.stringify(receipt))]);
+    for (const step of requestStepsOf(receipt)) lines.push(["outcome", printable(stepLine(step))]);
     if (transaction === undefined) return fields(lines);
     const { author = "nobody has signed it", operations, producerChange, payload } = transaction;
     return fields([
@@ -150,8 +152,14 @@ export function transactionsTable(
     shortId(id),
     timeText(time),
     authorName === undefined ? shortId(transaction.author ?? "-") : printable(authorName),
-    receipt === undefined ? "unknown" : hadEffect(receipt) === false ? "no effect" : "ok",
+    resultText(receipt),
     doesText(contentOf(transaction)),
   ]);
   return table(["HEIGHT", "TRANSACTION", "TIME", "AUTHOR", "RESULT", "DOES"], rows);
+}
+
+function resultText(receipt: unknown): string {
+  if (receipt === undefined) return "unknown";
+  if (hadEffect(receipt) === false) return "no effect";
+  return waitingIn(receipt).waiting === undefined ? "ok" : "waiting";
 }

@@ -3,6 +3,7 @@
  * the node starts again, and its chain is made anew: the new code executes the same transactions. An empty chain begins with the
  * seed of the project.
  */
+import { waitingIn } from "../../application/requestSteps.ts";
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
@@ -222,7 +223,8 @@ async function printActivity(url: string, logFile: string, signal: AbortSignal):
 function activityText(activity: Activity): string {
   if (activity.kind === "error") return colour("red", printable(activity.text));
   const { operations, receipt, author, authorName } = activity;
-  const verdict = typeof receipt !== "object" || receipt.ok ? colour("green", "done  ") : colour("red", "failed");
+  const success = waitingIn(receipt).waiting === undefined ? colour("green", "done  ") : "waiting";
+  const verdict = typeof receipt !== "object" || receipt.ok ? success : colour("red", "failed");
   const texts = [operations, receipt, author].map((value) => withNames(printable(JSON.stringify(value) ?? "")));
   const [what, outcome = "", by = ""] = texts;
   const signer = [...(authorName ? [printable(authorName)] : []), ...(by.startsWith("@") ? [by] : [])];

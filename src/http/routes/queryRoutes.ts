@@ -23,8 +23,9 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
     let time = "";
     const asked = api.ask(name, input, query.at, (now) => (time = `,"now":${now}`));
     if (!asked.ok) {
-      const { code, message } = asked.error;
-      throw new HttpError({ statusCode: code === "UNKNOWN_QUERY" ? 404 : 400, code, message });
+      const { code, message, applicationCode } = asked.error;
+      const details = applicationCode !== undefined && { details: { applicationCode } };
+      throw new HttpError({ statusCode: code === "UNKNOWN_QUERY" ? 404 : 400, code, message, ...details });
     }
     const readAt = api.status()[query.at].height;
     const result = JSON.stringify(asked.value) ?? 'null,"isUndefined":true';

@@ -39,6 +39,7 @@ describe("exports of package.json", () => {
       "./client/light",
       "./application",
       "./accounts/v1",
+      "./accounts/v2",
       "./testing",
       "./package.json",
     ]);

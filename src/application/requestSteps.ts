@@ -1,0 +1,72 @@
+/**
+ * What a receipt says about requests for approval. Both versions of accounts emit the event `approvalGiven`, and version 2 also
+ * `requestEnded`. The names are fixed, so a tool or a saved proof needs no code of the application to read them.
+ */
+
+/** The transaction has opened or approved a request, and the operation has not run. */
+export interface Waiting {
+  readonly status: "waiting";
+  readonly request: string;
+  readonly operation: string;
+  /** Number of approvals that were still needed. */
+  readonly missing: number;
+}
+
+/** The transaction has ended a request. With the status `executed`, it has run the operation. */
+export interface Ended {
+  readonly status: "executed" | "declined" | "withdrawn" | "expired" | "void";
+  readonly request: string;
+  readonly operation: string;
+  /** Input of an executed operation. Under version 1 of accounts, only the transaction that opened the request has it. */
+  readonly input?: unknown;
+  /** The account for which the operation ran, or would have run; absent under version 1. */
+  readonly requester?: string;
+}
+
+export type RequestStep = Waiting | Ended;
+
+const ENDINGS: readonly unknown[] = ["executed", "declined", "withdrawn", "expired", "void"];
+
+const fieldsOf = (value: unknown) => Object(value) as Readonly<Record<string, unknown>>;
+
+/** The last step of each request in the JSON of a receipt. */
+export function requestStepsOf(receipt: unknown): RequestStep[] {
+  const { events } = fieldsOf(receipt);
+  if (!Array.isArray(events)) return [];
+  const steps = events.flatMap((event) => stepOf(fieldsOf(event)) ?? []);
+  return [...new Map(steps.map((step) => [step.request, step])).values()];
+}
+
+function stepOf({ approvalGiven, requestEnded }: Readonly<Record<string, unknown>>): RequestStep | undefined {
+  const { request, operation, missing, status, input, requester } = fieldsOf(approvalGiven ?? requestEnded);
+  if (typeof request !== "string" || !/^[0-9a-f]{64}$/.test(request) || typeof operation !== "string") return undefined;
+  if (approvalGiven !== undefined) {
+    if (typeof missing !== "number") return undefined;
+    return missing > 0
+      ? { status: "waiting", request, operation, missing }
+      : { status: "executed", request, operation };
+  }
+  if (!ENDINGS.includes(status) || typeof requester !== "string") return undefined;
+  return { status: status as Ended["status"], request, operation, requester, ...(input !== undefined && { input }) };
+}
+
+/** The field `waiting` for the outcome of a transaction; no field if the receipt leaves no request waiting. */
+export function waitingIn(receipt: unknown): { readonly waiting?: readonly Waiting[] } {
+  const waiting = requestStepsOf(receipt).filter((step) => step.status === "waiting");
+  return waiting.length === 0 ? {} : { waiting };
+}
+
+/** Tells what a step means for its operation: "has not run: it needs 1 more approval". */
+export function stepText(step: RequestStep): string {
+  if (step.status === "waiting")
+    return `has not run: it needs ${step.missing} more approval${step.missing === 1 ? "" : "s"}`;
+  if (step.status === "executed") return `was executed${step.requester === undefined ? "" : ` for ${step.requester}`}`;
+  return `will not run: its request ${ENDING_TEXTS[step.status]}`;
+}
+
+/** Tells a step in a line of its own: "waiting: transfer has not run: it needs 1 more approval (request 4f0c...)". */
+export function stepLine(step: RequestStep): string {
+  return `${step.status === "waiting" ? "waiting: " : ""}${step.operation} ${stepText(step)} (request ${step.request})`;
+}
+
+const ENDING_TEXTS = { declined: "was declined", withdrawn: "was withdrawn", expired: "has expired", void: "is void" };

@@ -1,0 +1,62 @@
+/** Finds the transactions of a request for approval: the one that has opened it, and the one that has ended it. */
+import type { SearchAnswer } from "../api/transactions.ts";
+import { type RequestStep, requestStepsOf } from "../application/requestSteps.ts";
+import { isHeight, isObject, isText } from "./shape.ts";
+
+/** What a node says about a request. To rely on it, verify the proofs of the transactions. */
+export interface RequestHistory {
+  readonly request: string;
+  /** `unknown`: the chain has no record of the request, as under version 1 of accounts, and no transaction has executed it. */
+  readonly status: RequestStep["status"] | "unknown";
+  /** Ids of the transactions; absent if there is none, or if the search has not reached it. */
+  readonly requestedIn?: string;
+  readonly endedIn?: string;
+  /** The operation with its input, such as `{ transfer: { lot: "a" } }`; absent without `requestedIn`. */
+  readonly operation?: Readonly<Record<string, unknown>>;
+}
+
+/** Most searches for one request. Each looks at up to 2,000 blocks. */
+const SEARCHES_MAX = 25;
+
+/**
+ * @param get returns the JSON of a node's answer
+ * @param hasNoRecords tells whether an error of `get` means that the application lacks the query `requestStatus`
+ */
+export async function requestHistory(
+  request: string,
+  get: (path: string) => Promise<unknown>,
+  hasNoRecords: (error: unknown) => boolean,
+): Promise<RequestHistory> {
+  const asked = get(`/v1/query/requestStatus?input=${encodeURIComponent(JSON.stringify({ request }))}`);
+  const answer = await asked.catch((error: unknown) =>
+    hasNoRecords(error) ? undefined : Promise.reject(error as Error),
+  );
+  const record = isObject(answer) && isObject(answer["result"]) ? answer["result"] : {};
+  const { status, height, endHeight } = record;
+  let history: RequestHistory = { request, status: isText(status) ? (status as RequestStep["status"]) : "unknown" };
+
+  /** @returns the place at which the search goes on; null at its end */
+  const search = async (before: string): Promise<string | null> => {
+    const page = (await get(
+      `/v1/transactions?request=${request}&limit=100${before && `&before=${before}`}`,
+    )) as SearchAnswer;
+    for (const { id, receipt, transaction } of page.transactions) {
+      const step = requestStepsOf(receipt).find((each) => each.request === request);
+      if (step === undefined) continue;
+      if (step.status !== "waiting") history = { ...history, status: step.status, endedIn: id };
+      // The id is a hash of the opening operation, so only the later transactions can have it in their input.
+      if (JSON.stringify(transaction.operations ?? []).includes(request)) continue;
+      const named = (transaction.operations ?? []).filter((each) => isObject(each) && step.operation in each);
+      if (step.status !== "waiting" || named.length === 0) continue;
+      const isOnly = named.length === 1;
+      history = { ...history, requestedIn: id, ...(isOnly && { operation: named[0] as Record<string, unknown> }) };
+    }
+    return page.next;
+  };
+
+  if (isHeight(endHeight)) await search(String(endHeight + 1));
+  let next: string | null = isHeight(height) ? String(height + 1) : "";
+  for (let left = SEARCHES_MAX; left > 0 && next !== null && history.requestedIn === undefined; left--)
+    next = await search(next);
+  return history;
+}

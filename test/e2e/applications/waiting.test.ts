@@ -1,0 +1,115 @@
+/** Every tool tells a transaction that waits for approvals from one that has executed its operation, under both versions of accounts. */
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import Database from "better-sqlite3";
+import { expect, onTestFinished, test } from "vitest";
+import { type ApplicationClient, CairnClient, newSigner } from "../../../src/client/index.ts";
+import { CAIRN, NetworkProcesses, runProgram } from "../../../tools/network/processes.ts";
+import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { POSTGRES, PostgresServer } from "../../fixtures/postgres.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+
+const REPOSITORY = join(CAIRN, "..", "..");
+const OUTCOMES = "SELECT id, outcome, request, operation FROM cairn_outcomes ORDER BY height";
+
+type Call = { input: object; result: { request: string } };
+type Lots = {
+  name: "lots";
+  types: { parts: {}; operations: Record<"sell" | "approve" | "note", Call>; queries: { owner: Call } };
+};
+
+const sourceOf = (version: number, admins: object, policy: string): string => `
+import { accounts, approvedBy } from "cairn-ledger/accounts/v${version}";
+import { application, fail } from "cairn-ledger/application";
+import { z } from "zod";
+export default application("lots", {})
+  .use(accounts({ organisations: { north: { title: "North", admins: ${JSON.stringify(admins)} } } }))
+  .operation("sell", z.object({ lot: z.string() }), approvedBy(${policy}), () => "sold")
+  .operation("note", z.object({ request: z.string() }), (input) => input)
+  .query("owner", z.object({}), () => fail("NO_LOT_7", "there is no such lot"));
+`;
+
+test.for([
+  { version: 1, policy: '2, "admin"', ran: "sell was executed" },
+  { version: 2, policy: '{ role: "admin", count: 2 }', ran: "sell was executed for north/ann" },
+])(
+  "Tools show a request of accounts/v$version as waiting, and lead to its execution",
+  async ({ version, policy, ran }) => {
+    const [dir, port] = [scratchDirectory(), await reservePorts()];
+    const url = `http://127.0.0.1:${port + 1}`;
+    const cairn = (line: string) =>
+      runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, env: { CAIRN_URL: url } });
+    const signers = { ann: await newSigner(), bob: await newSigner() };
+    mkdirSync(join(dir, "node_modules"));
+    symlinkSync(REPOSITORY, join(dir, "node_modules", "cairn-ledger"));
+    symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(dir, "node_modules", "zod"));
+    writeFileSync(join(dir, "package.json"), '{"type":"module"}');
+    writeFileSync(
+      join(dir, "lots.ts"),
+      sourceOf(version, { ann: signers.ann.publicKey, bob: signers.bob.publicKey }, policy),
+    );
+    await cairn("pack ./lots.ts --out lots.cairn");
+    await cairn(`testnet net --producers 1 --base-port ${port} --application lots.cairn`);
+    const network = NetworkProcesses.in(join(dir, "net"), port);
+    onTestFinished(async () => void (await network.endAll("SIGKILL")));
+    await network.startAll();
+    await network.awaitLeader();
+    const client = new CairnClient(url);
+    const as = (name: "ann" | "bob"): ApplicationClient<Lots> => client.for<Lots>("lots", { signer: signers[name] });
+
+    expect(
+      as("ann").codeOf(
+        await as("ann")
+          .query.owner()
+          .catch((error: unknown) => error),
+      ),
+    ).toBe("NO_LOT_7");
+
+    const opened = await as("ann").submit.sell({ lot: "a" });
+    const { request } = opened.result;
+    expect(opened.waiting).toEqual([{ status: "waiting", request, operation: "sell", missing: 1 }]);
+    const history = { request, requestedIn: opened.id, operation: { sell: { lot: "a" } } };
+    expect(await client.requestHistory(request)).toEqual({ ...history, status: version === 1 ? "unknown" : "waiting" });
+    const last = await as("bob").submit.approve({ request });
+    expect(last.waiting).toBeUndefined();
+    // A transaction that only mentions the request does not belong to it.
+    const note = await as("bob").submit.note({ request });
+    expect(await client.requestHistory(request)).toEqual({ ...history, status: "executed", endedIn: last.id });
+
+    expect(await cairn(`tx show ${opened.id}`)).toMatch(new RegExp(`waiting: sell has not run[^]*ended +${last.id}`));
+    expect(await cairn(`tx show ${last.id}`)).toMatch(new RegExp(`${ran}[^]*opened ${opened.id} +\\{"sell"`));
+    const verify = async (id: string): Promise<string> => {
+      writeFileSync(join(dir, "proof.json"), await cairn(`tx show ${id} --proof`));
+      return cairn("tx verify proof.json --genesis net/node0/genesis.json");
+    };
+    expect(await verify(opened.id)).toContain("but its operation was left waiting");
+    expect(await verify(last.id)).toContain(`${ran} (request ${request})`);
+
+    const outcomes = [
+      { id: opened.id, outcome: "waiting", request, operation: "sell" },
+      { id: last.id, outcome: "executed", request, operation: "sell" },
+      { id: note.id, outcome: "done", request: null, operation: null },
+    ];
+    await cairn("follow --to copy.db --once");
+    const copy = new Database(join(dir, "copy.db"), { readonly: true });
+    expect(copy.prepare(OUTCOMES).all()).toEqual(outcomes);
+    copy.close();
+    if (POSTGRES !== undefined && version === 2) {
+      const postgres = new PostgresServer();
+      onTestFinished(() => postgres.remove());
+      await postgres.start();
+      await cairn(`follow --to ${postgres.url("postgres")} --once`);
+      expect(await postgres.query("postgres", OUTCOMES)).toEqual(outcomes);
+    }
+
+    if (CHROMIUM === undefined) return;
+    const browser = await openBrowser();
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    await page.goto(`${url}/#/tx/${opened.id}`);
+    expect(await page.innerText("h2.outcome:not(.good)")).toBe("Waiting: sell has not run: it needs 1 more approval");
+    await page.click(`main a[href="#/tx/${last.id}"]`);
+    expect(await page.innerText("h2.outcome.good")).toContain(ran);
+    await page.waitForSelector(`main a[href="#/tx/${opened.id}"]`);
+  },
+);
