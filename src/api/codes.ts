@@ -12,6 +12,10 @@ type Meanings<Code extends string> = Readonly<Record<Code, string>>;
 const TRANSACTION = {
   NOT_AN_OPERATION: "The payload is not a transaction of this application.",
   INVALID_INPUT: "The input does not match the operation's schema in the version that executes it.",
+  INVALID_SCHEDULE:
+    "An operation has scheduled a call with a wrong key, time, name or input, or the chain's rules are before version 6.",
+  TOO_MANY_SCHEDULED: "A transaction has scheduled more than 1,000 calls, or 100,000 calls without priority wait.",
+  NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
   NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
   INVALID_KEY: "The application has used an invalid key for a collection.",
   NOT_JSON: "A result or an event has a value that JSON cannot represent.",

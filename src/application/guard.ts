@@ -1,12 +1,22 @@
 /** Contexts of operations, and guards: functions that stand before an operation and decide whether it runs. */
-import type { ExecutionContext } from "../../chain/execution/application.ts";
+import { type ExecutionContext, TransactionFailed } from "../../chain/execution/application.ts";
 import type { StateOf, ViewOf } from "./parts.ts";
 
 /** Information about the block and the author that an operation gets besides its input and the state. */
-export interface OperationContext extends Omit<ExecutionContext, "author" | "version" | "rules"> {
+export interface OperationContext extends Omit<ExecutionContext, "author" | "version" | "rules" | "scheduler"> {
   /** Public key that signed the transaction, hex. Reading it fails an unsigned transaction. */
   readonly author: string;
   readonly isSigned: boolean;
+  /** Whether the chain runs this transaction because an operation has scheduled it. It is not signed then. */
+  readonly isScheduled: boolean;
+  /**
+   * Has the chain run an operation once, in the first block at or after a time, before the submitted transactions of that block.
+   * @param key names the call, such as `close/${id}`. It replaces a waiting call with the same key
+   * @param at milliseconds since the epoch. A time that has passed means the next block
+   */
+  readonly schedule: (key: string, at: number, name: string, input: unknown) => void;
+  /** Cancels the scheduled call with this key. @returns whether one was waiting */
+  readonly cancel: (key: string) => boolean;
 }
 
 /** The whole context of an operation. */
@@ -67,3 +77,13 @@ export interface Guard<P, Input, Added extends object, Result = never> {
   /** Type for clients; the field does not exist at run time. */
   readonly result?: Result;
 }
+
+function refuseSubmitted(): never {
+  throw new TransactionFailed("NOT_SCHEDULED", "only the chain runs this operation, when it was scheduled");
+}
+
+/** The guard of an operation that nobody may submit. It runs only as a scheduled call, or within one. */
+export const onlyScheduled: Guard<unknown, unknown, {}> = {
+  admit: refuseSubmitted,
+  run: (_call, _state, { isScheduled }, next) => (isScheduled ? next({}) : refuseSubmitted()),
+};

@@ -162,7 +162,9 @@ function resultText(shown: SavedVerdict, chainOf: GenesisJson): HTMLElement[] {
       const facts: [string, Child][] = [
         ["result", element("strong", "", "proven: the transaction is irreversible")],
         ["time", fullTime(proven.header.time)],
-        ["author", content.author === undefined ? "none (unsigned)" : element("code", "", content.author)],
+        content.scheduledFor !== undefined
+          ? ["scheduled for", fullTime(content.scheduledFor)]
+          : ["author", content.author === undefined ? "none (unsigned)" : element("code", "", content.author)],
         ...(named === undefined
           ? []
           : [

@@ -10,6 +10,8 @@ interface Host {
   readonly fact: (name: "time" | "now" | "producers") => string;
   readonly propose: (keys: string) => string;
   readonly hash: (data: string, salt: string) => string;
+  /** @param call time, a space and the payload; empty to cancel @returns JSON of the scheduler's answer */
+  readonly schedule: (key: string, call: string) => string;
   readonly log: (text: string) => void;
   readonly refuse: (what: "Date.now()" | "Math.random()") => never;
 }

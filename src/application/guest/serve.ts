@@ -1,6 +1,6 @@
 /** Answers the calls of a node with an application. `../isolation/isolatedApplication.ts` is the other side. */
 import { err } from "../../../base/result.ts";
-import type { ExecutionContext, QueryContext, StateAccess } from "../../../chain/execution/application.ts";
+import type { ExecutionContext, QueryContext, Scheduler, StateAccess } from "../../../chain/execution/application.ts";
 import { DefinedApplication } from "../define.ts";
 import { defineGlobals, host } from "./host.ts";
 import { warmUp } from "./warmUp.ts";
@@ -26,6 +26,11 @@ const state: StateAccess = {
   },
 };
 
+const scheduler: Scheduler = {
+  schedule: (key, at, payload) => (parse(host.schedule(key, `${at} ${payload}`)) as never) ?? undefined,
+  cancel: (key) => key.isWellFormed() && host.schedule(key, "") === "true",
+};
+
 class BlockContext implements ExecutionContext {
   declare readonly version: number;
   declare readonly height: number;
@@ -33,6 +38,7 @@ class BlockContext implements ExecutionContext {
   declare readonly author: string | undefined;
   declare readonly view: number;
   declare readonly rules: number;
+  declare readonly isScheduled: boolean;
 
   constructor(facts: Facts) {
     this.version = facts[0];
@@ -41,6 +47,11 @@ class BlockContext implements ExecutionContext {
     this.author = facts[3] ?? undefined;
     this.view = facts[4] as never;
     this.rules = facts[5] as never;
+    this.isScheduled = facts[6] === true;
+  }
+
+  get scheduler(): Scheduler {
+    return scheduler;
   }
 
   get producers(): ExecutionContext["producers"] {

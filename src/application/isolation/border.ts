@@ -20,6 +20,8 @@ const RANGE_MAX = 100;
 const HASH_STEPS = 5_000;
 /** Steps for a proposal of producers, which hashes up to two sets of them. */
 const PROPOSAL_STEPS = 100_000;
+/** Steps for scheduling or cancelling a call, which reads and writes several entries. */
+const SCHEDULE_STEPS = 20_000;
 const KEY_MAX_BYTES = 4_096;
 const VALUE_MAX_BYTES = 1024 * 1024;
 /** Most bytes that a migration writes. They stay in memory until its block is irreversible. */
@@ -38,6 +40,7 @@ export interface Reach {
   readonly write?: StateAccess;
   readonly producers?: ExecutionContext["producers"];
   readonly proposeProducers?: ExecutionContext["proposeProducers"] | undefined;
+  readonly scheduler?: ExecutionContext["scheduler"];
   readonly query?: QueryContext;
   /** Takes the lines of `console`. */
   readonly print?: ((line: string) => void) | undefined;
@@ -87,6 +90,15 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
       case "propose":
         charge(PROPOSAL_STEPS);
         return JSON.stringify(need("proposeProducers", name)(keysFrom(jsonFrom(first))));
+      case "schedule": {
+        charge(SCHEDULE_STEPS + first.length + second.length);
+        const scheduler = need("scheduler", name);
+        if (second === "") return String(scheduler.cancel(first));
+        const space = second.indexOf(" ");
+        return JSON.stringify(
+          scheduler.schedule(first, Number(second.slice(0, space)), second.slice(space + 1)) ?? null,
+        );
+      }
       case "hash":
         charge(HASH_STEPS + first.length + second.length);
         return hash(first, second);

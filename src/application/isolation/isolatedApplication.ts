@@ -176,15 +176,15 @@ class Isolated {
   }
 
   #execute(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
-    const { version, height, time, author, view, rules } = context;
+    const { version, height, time, author, view, rules, isScheduled = false, scheduler } = context;
     const operations = this.#watcher && readOperations(decodeJson(payload));
     const watcher = operations?.ok === true ? this.#watcher : undefined;
     let isDone = false;
     if (operations?.ok === true) watcher?.begins(operations.value);
     try {
-      const facts = [version, height, time, author, view, rules];
+      const facts = [version, height, time, author, view, rules, isScheduled];
       const proposeProducers = this.#isolated.changesProducers ? context.proposeProducers.bind(context) : undefined;
-      const reach = { read: state, write: state, producers: context.producers, proposeProducers };
+      const reach = { read: state, write: state, producers: context.producers, proposeProducers, scheduler };
       const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach);
       requireReceipt(receipt);
       isDone = true;

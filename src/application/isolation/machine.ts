@@ -12,7 +12,18 @@ import { engineFault, notDeterministic, Stopped, tooDeep, tooManySteps, tooMuchM
 import { type Imports, Instance, Module, RuntimeError } from "./webAssembly.ts";
 
 /** Functions that an application finds in the global object `cairnHost`. Each takes up to two texts. */
-const HOST_FUNCTIONS = ["get", "put", "delete", "range", "fact", "propose", "hash", "log", "refuse"] as const;
+const HOST_FUNCTIONS = [
+  "get",
+  "put",
+  "delete",
+  "range",
+  "fact",
+  "propose",
+  "hash",
+  "log",
+  "refuse",
+  "schedule",
+] as const;
 export type HostFunction = (typeof HOST_FUNCTIONS)[number];
 
 /** Answers the calls of an application. Bytes arrive there as text. An exception ends the whole call. */

@@ -104,9 +104,16 @@ class Pair {
           )),
       execute: (payload, state, context) =>
         this.#both(state, (each, taped, tape) => {
+          const once = <T>(question: readonly unknown[], ask: () => T): T =>
+            each === isolated ? tape.record(question, ask) : tape.replay(question);
           const proposeProducers: ExecutionContext["proposeProducers"] = (keys) =>
-            each === isolated ? tape.record([keys], () => context.proposeProducers(keys)) : tape.replay([keys]);
-          return each.execute(payload, taped, { ...context, proposeProducers });
+            once([keys], () => context.proposeProducers(keys));
+          const real = context.scheduler;
+          const scheduler: ExecutionContext["scheduler"] = real && {
+            schedule: (...call) => once([{ call }], () => real.schedule(...call)),
+            cancel: (key) => once([{ key }], () => real.cancel(key)),
+          };
+          return each.execute(payload, taped, { ...context, proposeProducers, scheduler });
         }),
       ask: (name, input, state, context) =>
         this.#both(state, (each, taped) => (each.ask as NonNullable<Application["ask"]>)(name, input, taped, context)),

@@ -56,10 +56,10 @@ export async function inspectTx(source: Source, digits: string, flags: InspectFl
       lines.push(["receipt", receipt === undefined ? "not held" : printable(JSON.stringify(receipt))]);
     for (const step of requestStepsOf(receipt)) lines.push(["outcome", printable(stepLine(step))]);
     if (transaction === undefined) return fields(lines);
-    const { author = "nobody has signed it", operations, producerChange, payload } = transaction;
+    const { author = "nobody has signed it", operations, producerChange, payload, scheduledFor } = transaction;
     return fields([
       ...lines,
-      ["author", author],
+      scheduledFor === undefined ? ["author", author] : ["scheduled for", new Date(scheduledFor).toISOString()],
       ...(found.authorName === undefined ? [] : [["name", printable(found.authorName)] as [string, string]]),
       ["does", printable(JSON.stringify(producerChange ?? operations) ?? payload)],
     ]);

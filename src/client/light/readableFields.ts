@@ -89,12 +89,21 @@ function transactionRules(proven: ProvenTransaction, application: string | undef
   const { id, index, blockId, transaction: bytes, failure } = proven;
   const decoded = decodeTransaction(bytes);
   const { nonce, expiresAt, signature } = decoded.ok ? decoded.value : {};
-  const { payload, author, operations, producerChange } = provenContent(bytes);
+  const { payload, author, scheduledFor, operations, producerChange } = provenContent(bytes);
   const receipt = provenReceipt(proven);
   // An application may have a JSON form of its own, which only its nodes know.
   const isOwnForm = application !== "kv";
   const content = has({
-    ...each({ bytes, nonce: nonce && toHex(nonce), expiresAt, payload, author, signature, producerChange }),
+    ...each({
+      bytes,
+      nonce: nonce && toHex(nonce),
+      expiresAt,
+      payload,
+      author,
+      signature,
+      producerChange,
+      scheduledFor,
+    }),
     operations: isOwnForm && (operations ?? producerChange) === undefined ? UNPROVEN : is(operations),
   });
   // Receipts of earlier releases have no `applicationCode`.

@@ -16,6 +16,7 @@ export class TransactionOracle {
   /** Transactions that were reported as expired or refused, with the node that said so. */
   readonly #dead = new Map<string, { readonly node: number; readonly status: string }>();
   #acknowledged = 0;
+  #calls = 0;
 
   get acknowledged(): number {
     return this.#acknowledged;
@@ -28,6 +29,16 @@ export class TransactionOracle {
   }
 
   submitted(id: string): void {
+    this.#submitted.add(id);
+  }
+
+  /** Number of scheduled calls in the chain. */
+  get calls(): number {
+    return this.#calls;
+  }
+
+  scheduled(id: string): void {
+    this.#calls++;
     this.#submitted.add(id);
   }
 

@@ -2,11 +2,18 @@
 import type { Block } from "../../../../chain/block/block.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
-import { type ClusterOptions, toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import {
+  type Cluster,
+  type ClusterOptions,
+  toolkitOf,
+  openBftCluster,
+} from "../../../../tools/sim/scenarios/cluster.ts";
 
-export function withFaultyLeader(options: ClusterOptions = {}) {
+/** @param before runs while the leader is still honest */
+export function withFaultyLeader(options: ClusterOptions = {}, before?: (cluster: Cluster) => void) {
   const cluster = openBftCluster(4, { rules: RULES_VERSION, ...options });
   cluster.commit(cluster.others(cluster.leader)[0] as number, 3);
+  before?.(cluster);
   cluster.settle();
   cluster.advance(5_000);
   const byzantine = cluster.leader;

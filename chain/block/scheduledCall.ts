@@ -1,0 +1,45 @@
+/**
+ * A scheduled call as a block contains it [Q1]: an unsigned transaction whose expiry is a mark, and whose nonce says when it
+ * was due and who scheduled it. Receipts, proofs and all readers therefore treat it like any transaction, and nobody can submit
+ * one, because it has expired.
+ */
+import { NONCE_BYTES } from "../constants.ts";
+import type { Transaction } from "./transaction.ts";
+
+export const SCHEDULED_EXPIRY = 1;
+/** Latest time that the nonce can hold, ms. It is in the year 10889. */
+export const SCHEDULED_TIME_MAX = 2 ** 48 - 1;
+
+/** The place at which a call was scheduled. */
+export interface CallOrigin {
+  /** Height as the application sees it, which goes on after a recovery. */
+  readonly height: number;
+  /** Index of the transaction in its block, and of the call among those of the transaction. */
+  readonly index: number;
+  readonly ordinal: number;
+}
+
+/** Nonces sort in the order in which calls run: by their times, and then as they were scheduled. */
+export function scheduledNonce(at: number, { height, index, ordinal }: CallOrigin): Uint8Array {
+  const nonce = new Uint8Array(NONCE_BYTES);
+  const view = new DataView(nonce.buffer);
+  for (const [offset, value] of [
+    [0, at],
+    [6, height],
+  ] as const) {
+    view.setUint16(offset, Math.floor(value / 2 ** 32));
+    view.setUint32(offset + 2, value % 2 ** 32);
+  }
+  view.setUint16(12, index);
+  view.setUint16(14, ordinal);
+  return nonce;
+}
+
+export function timeInNonce(nonce: Uint8Array): number {
+  return nonce.subarray(0, 6).reduce((time, byte) => 256 * time + byte, 0);
+}
+
+/** Time for which a transaction of a block was scheduled, ms; undefined if it was submitted. */
+export function scheduledTimeOf({ nonce, expiresAt }: Pick<Transaction, "nonce" | "expiresAt">): number | undefined {
+  return expiresAt === SCHEDULED_EXPIRY ? timeInNonce(nonce) : undefined;
+}

@@ -1,0 +1,113 @@
+/**
+ * The calls that wait for their time (docs/design/protocol.md, section 4, "Scheduled calls"). They are part of the state, so
+ * the state hash covers them, and fork switches, snapshots, backups and recoveries need no code for them.
+ *
+ *     PREFIX n              numbers of the calls in the two queues; absent if both are empty
+ *     PREFIX 0 NONCE        a call with priority
+ *     PREFIX 1 NONCE        a call without priority
+ *     PREFIX k KEY          queue and nonce of the call with this key
+ *
+ * All values are JSON, like those of collections.
+ */
+import { fromBinaryString, fromUtf8, toBinaryString, utf8 } from "../../base/bytes.ts";
+import { SCHEDULED_EXPIRY, timeInNonce } from "../block/scheduledCall.ts";
+import { encodeTransaction } from "../block/transaction.ts";
+import { NONCE_BYTES } from "../constants.ts";
+import { SCHEDULE_RULES } from "../versions.ts";
+import type { Application, StateAccess, StateView } from "./application.ts";
+
+/** Beginning of all keys of the schedule. No application may write them. */
+export const SCHEDULE_PREFIX = "\0cairn/schedule/";
+const COUNTS_KEY = `${SCHEDULE_PREFIX}n`;
+
+/** Calls with priority are in the queue 0, and the others in the queue 1. */
+export type Queue = 0 | 1;
+const QUEUES = [0, 1] as const;
+
+export interface WaitingCall {
+  /** The name by which the application replaces or cancels it. */
+  readonly key: string;
+  /** JSON of an operation. */
+  readonly payload: string;
+  /** The call has priority if this is above 0 [Q3]. */
+  readonly credit: number;
+  readonly nonce: Uint8Array;
+}
+
+export function hasSchedule({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
+  return rules >= SCHEDULE_RULES && usesAllKeys !== true;
+}
+
+export function queueOf({ credit }: Pick<WaitingCall, "credit">): Queue {
+  return credit > 0 ? 0 : 1;
+}
+
+export function transactionOf({ payload, nonce }: WaitingCall): Uint8Array {
+  return encodeTransaction({ payload: utf8(payload), nonce, expiresAt: SCHEDULED_EXPIRY });
+}
+
+/** Numbers of the waiting calls, by queue. */
+export function countsIn(state: StateView): [number, number] {
+  const counts = jsonAt(state.get(COUNTS_KEY));
+  return Array.isArray(counts) ? [Number(counts[0]), Number(counts[1])] : [0, 0];
+}
+
+/** The first calls of each queue. A state without calls costs one read, and no range. */
+export function waitingCalls(state: StateView, limit: number): WaitingCall[] {
+  const counts = countsIn(state);
+  return QUEUES.flatMap((queue) => {
+    const start = `${SCHEDULE_PREFIX}${queue}`;
+    const rows = counts[queue] > 0 ? state.range(start, `${SCHEDULE_PREFIX}${queue + 1}`, limit) : [];
+    return rows.flatMap((row) => {
+      const { key, payload, credit } = Object(jsonAt(row.value)) as Partial<WaitingCall>;
+      const nonce = fromBinaryString(row.key.slice(start.length));
+      // Under earlier rules an application with its own keys could write anything here.
+      const isCall = typeof key === "string" && typeof credit === "number" && nonce.length === NONCE_BYTES;
+      return isCall && typeof payload === "string" && payload.startsWith("{") ? [{ key, payload, credit, nonce }] : [];
+    });
+  });
+}
+
+/** Time of the earliest call, ms; Infinity if none waits. */
+export function nextCallTime(state: StateView): number {
+  return Math.min(...waitingCalls(state, 1).map(({ nonce }) => timeInNonce(nonce)));
+}
+
+/** Adds a call whose key no other has. */
+export function addCall(state: StateAccess, { nonce, key, payload, credit }: WaitingCall): void {
+  const queue = queueOf({ credit });
+  const place = `${queue}${toBinaryString(nonce)}`;
+  state.put(SCHEDULE_PREFIX + place, utf8(JSON.stringify({ key, payload, credit })));
+  state.put(keyOfName(key), utf8(JSON.stringify(place)));
+  count(state, queue, 1);
+}
+
+/** @returns whether a call with this key was waiting */
+export function removeCall(state: StateAccess, key: string): boolean {
+  const place = jsonAt(state.get(keyOfName(key)));
+  if (typeof place !== "string") return false;
+  state.delete(SCHEDULE_PREFIX + place);
+  state.delete(keyOfName(key));
+  count(state, place.startsWith("0") ? 0 : 1, -1);
+  return true;
+}
+
+function count(state: StateAccess, queue: Queue, more: number): void {
+  const counts = countsIn(state);
+  counts[queue] += more;
+  if (counts[0] + counts[1] === 0) state.delete(COUNTS_KEY);
+  else state.put(COUNTS_KEY, utf8(JSON.stringify(counts)));
+}
+
+function keyOfName(key: string): string {
+  return `${SCHEDULE_PREFIX}k${toBinaryString(utf8(key))}`;
+}
+
+function jsonAt(value: Uint8Array | undefined): unknown {
+  if (value === undefined) return undefined;
+  try {
+    return JSON.parse(fromUtf8(value) ?? "") as unknown;
+  } catch {
+    return undefined;
+  }
+}
