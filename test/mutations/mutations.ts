@@ -15,6 +15,7 @@ import { SYNC } from "./sync.ts";
 import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
 import { BACKUPS } from "./backup.ts";
+import { SCHEDULE } from "./schedule.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
@@ -40,6 +41,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...STORAGE,
   ...BACKUPS,
   ...TIME,
+  ...SCHEDULE,
   ...TRANSACTIONS,
   ...APPLICATIONS,
   ...ISOLATION,

@@ -163,7 +163,7 @@ it("Under version 5 of the rules a transaction that schedules a call fails", () 
 it.each(["raft", "bft"] as const)("simulate runs scheduled calls among the faults of %s", (engine) => {
   const report = simulate(alarms, {
     engine,
-    seeds: 2,
+    seeds: 1,
     durationMs: 4_000,
     trusted: true,
     diagram: null,

@@ -1,0 +1,116 @@
+/** The bounds of scheduled calls in one block, and the keys and payloads that stay the chain's own. */
+import { expect, it } from "vitest";
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { scheduledNonce } from "../../../chain/block/scheduledCall.ts";
+import { transactionId } from "../../../chain/block/transaction.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import { SCHEDULE_LIMITS } from "../../../chain/execution/blockSchedule.ts";
+import { BlockExecution } from "../../../chain/execution/execution.ts";
+import { decodeFailure } from "../../../chain/execution/failure.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { addCall, SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
+import type { ChainLimits } from "../../../chain/genesis.ts";
+import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { RULES_VERSION } from "../../../chain/versions.ts";
+import { makeSetting } from "../../fixtures/memoryLedger.ts";
+import { makeTransaction, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
+import { metered } from "../../fixtures/toyApplication.ts";
+
+const CODE = "a".repeat(64);
+const sets = singleSet(testGenesis().configuration);
+
+interface Given {
+  /** Credits of the calls that are due. */
+  readonly credits?: readonly number[];
+  readonly steps?: number;
+  readonly payload?: string;
+  readonly limits?: Partial<ChainLimits>;
+  readonly application?: Partial<Application>;
+}
+
+function open({ credits = [], steps = 1, payload = "{}", limits = {}, application: given }: Given) {
+  const { setting } = makeSetting(testGenesis());
+  const { state } = setting;
+  state.beginBlock(1);
+  for (const [ordinal, credit] of credits.entries()) {
+    const nonce = scheduledNonce(START_TIME, { height: 1, index: 0, ordinal });
+    addCall(state, { key: `${ordinal}`, payload, credit, nonce });
+  }
+  state.commitTransaction();
+  state.endBlock();
+  const plain = { ...setting.application, execute: () => utf8("done"), ...given };
+  const block = new BlockExecution(
+    {
+      ...setting,
+      application: { ...metered(plain, () => steps), code: CODE },
+      terms: { code: CODE },
+      limits: {
+        ...setting.limits,
+        blockTransactions: 1_000,
+        blockBytes: 4_000_000,
+        transactionBytes: 100_000,
+        ...limits,
+      },
+      versions: { rules: RULES_VERSION, application: 1 },
+    },
+    { height: 2, time: START_TIME + 10, view: 1, sets, setsBefore: sets },
+  );
+  const apply = (bytes: Uint8Array): string => {
+    const applied = block.apply(bytes, transactionId(bytes), 0);
+    return applied.ok ? (decodeFailure(applied.value)?.message ?? fromUtf8(applied.value) ?? "") : applied.error.code;
+  };
+  return {
+    /** Runs all calls that the block takes. @returns their number */
+    runCalls: (): number => {
+      for (let call = block.nextCall(); call !== undefined && apply(call.bytes) === "done"; call = block.nextCall());
+      return block.count;
+    },
+    submit: () => apply(makeTransaction("put k 1", 1)),
+  };
+}
+
+const many = (credit: number): number[] => Array.from({ length: 50 }, () => credit);
+
+it.each([
+  ["light calls", { credits: many(0) }, SCHEDULE_LIMITS.blockCalls],
+  ["calls that each take all steps", { credits: many(0), steps: CALL_STEPS_MAX }, 1],
+  ["a small block", { credits: many(0), limits: { blockTransactions: 10 } }, 5],
+  ["a chain that requires signatures", { credits: [0, 8], limits: { signaturesRequired: true } }, 2],
+])("Calls without priority leave room for submitted transactions: %s", (_, given: Given, count) => {
+  const { runCalls, submit } = open(given);
+  expect(runCalls()).toBe(count);
+  expect(submit()).toBe(given.limits?.signaturesRequired ? "AUTHOR_MISSING" : "done");
+});
+
+it("Calls with priority end at the block's limit of steps, and no submitted transaction follows them", () => {
+  const { runCalls, submit } = open({ credits: many(1), steps: CALL_STEPS_MAX / 4 });
+  expect([runCalls(), submit()]).toEqual([2, "CALL_LEFT_OUT"]);
+});
+
+it("A call that lowered limits no longer admit runs without its payload", () => {
+  const execute: Application["execute"] = (payload) => utf8(payload.length === 2 ? "done" : "whole");
+  const given = { credits: [8], payload: "{".repeat(500), limits: { blockBytes: 400 }, application: { execute } };
+  const { runCalls, submit } = open(given);
+  expect(runCalls()).toBe(1);
+  expect(submit()).toBe("whole");
+});
+
+it("An application cannot write the keys of the schedule, unless it has all keys and no schedule", () => {
+  const execute: Application["execute"] = (_, state) => (state.put(`${SCHEDULE_PREFIX}n`, utf8("[]")), utf8("done"));
+  expect(open({ application: { execute } }).submit()).toMatch(/^RESERVED_KEY/);
+  expect(open({ credits: [8], application: { execute, usesAllKeys: true } }).submit()).toBe("done");
+});
+
+it.each([
+  ["a payload of the chain itself", 1, "\0cairn/producers", "INVALID_SCHEDULE"],
+  ["the largest payload", 1, "{".repeat(SCHEDULE_LIMITS.payloadBytes), "done"],
+  ["a larger payload", 1, "{".repeat(SCHEDULE_LIMITS.payloadBytes + 1), "INVALID_SCHEDULE"],
+  ["too many calls", SCHEDULE_LIMITS.transactionCalls + 1, "{}", "TOO_MANY_SCHEDULED"],
+])("The scheduler judges %s", (_, count, payload, code) => {
+  const execute: Application["execute"] = (_payload, _state, { scheduler }) => {
+    const refusals = Array.from({ length: count }, (__, key) => scheduler?.schedule(`${key}`, 0, payload));
+    return utf8(refusals.at(-1)?.code ?? "done");
+  };
+  const limits = { executionOperations: 100_000, executionBytes: 1_000_000 };
+  expect(open({ application: { execute }, limits }).submit()).toBe(code);
+});

@@ -1,0 +1,63 @@
+/** The auction of docs/guides/deadlines.md as isolated code: in `testChain`, and on real nodes with their readers. */
+import { copyFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import Database from "better-sqlite3";
+import { expect, test } from "vitest";
+import { newSigner } from "../../../src/client/index.ts";
+import { writeProject } from "../../../tools/bench/project.ts";
+import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { blocksOf, readGuide } from "../guides/page.ts";
+import { start } from "./startedNode.ts";
+
+const BASE_PORT = await reservePorts();
+const root = scratchDirectory();
+const [source = "", check = ""] = blocksOf(readGuide("deadlines")).map(({ text }) => text);
+writeProject(root, source);
+
+const node = (...args: readonly string[]) => runProgram(process.execPath, args, { cwd: root, withinMs: 120_000 });
+const cairn = (line: string) => node(CAIRN, ...line.split(" "));
+
+test("The test of the guide passes in the engine", async () => {
+  // A warning would say that the application runs as trusted code, or has other results there.
+  const warned = 'process.on("warning", ({ message }) => console.log(message));';
+  writeFileSync(join(root, "check.ts"), `${warned}\n${check}\nconsole.log("passed");`);
+  expect(await node("check.ts")).toBe("passed\n");
+});
+
+test("A call that waits during a recovery runs on the new chain, and every reader shows it", async () => {
+  await cairn("pack application.ts");
+  await cairn(`testnet net --producers 2 --base-port ${BASE_PORT} --application auctions-1.cairn`);
+  const [first, second] = await Promise.all([start(join(root, "net/node0")), start(join(root, "net/node1"))]);
+  const seller = first.client.for("auctions", { signer: await newSigner() });
+  const endsAt = Date.now() + 8_000;
+  await seller.outcome([{ offer: { id: "lamp", endsAt } }, { bid: { id: "lamp", price: 7 } }]);
+  await Promise.all([first.stop(), second.stop()]);
+
+  await cairn("recover net/node0 --lost node1 --producer node0 --confirm");
+  await cairn(
+    "init new --genesis recovered/genesis.json --key net/node0/node.key --vote-record first --application auctions-1.cairn",
+  );
+  copyFileSync(join(root, "net/node0/config.toml"), join(root, "new/config.toml"));
+  const { client, url, stop } = await start(join(root, "new"));
+  const events = client.for("auctions").events({ from: 0 });
+  const { value: sold } = await events.next();
+  await events.return();
+  expect(sold).toMatchObject({ name: "sold", data: { id: "lamp", price: 7 } });
+
+  const id = sold?.transactionId;
+  const shown = await cairn(`tx show ${id} --proof --json --url ${url}`);
+  expect(JSON.parse(shown).transaction).toMatchObject({
+    scheduledFor: endsAt,
+    operations: [{ close: { id: "lamp" } }],
+  });
+  writeFileSync(join(root, "proof.json"), shown);
+  expect(await cairn("tx verify proof.json --genesis recovered/genesis.json")).toContain("scheduled for");
+
+  await cairn(`follow --to copy.sqlite --once --url ${url}`);
+  const copy = new Database(join(root, "copy.sqlite"), { readonly: true });
+  expect(copy.prepare("SELECT id, ok, author FROM transactions").all()).toEqual([{ id, ok: 1, author: null }]);
+  copy.close();
+  await stop();
+  await cairn("inspect new verify");
+}, 240_000);
