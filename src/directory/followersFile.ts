@@ -1,6 +1,7 @@
 /**
- * The two files of a node's directory about admitted nodes. Commands write `followers.json`, the decisions of this
- * node's operator. The node writes `admissions.json`, the signed lists of all producers and the proofs of later
+ * The files of a node's directory about admitted nodes. Commands write `followers.json`, the decisions of this node's
+ * operator, and its copy `followers.last.json`, which stays when the operator puts a saved file back.
+ * The node writes `admissions.json`, the signed lists of all producers and the proofs of later
  * producers. So each file has one writer.
  */
 import { join } from "node:path";
@@ -15,6 +16,7 @@ import {
   DECISIONS_MAX,
   FOLLOWER_NAME_BYTES,
   type FollowerList,
+  mergeDecisions,
 } from "../../consensus/replica/membership/followerList.ts";
 import { gateFrameMessage } from "../../consensus/replica/membership/memberGate.ts";
 import { isPrintable } from "../../base/printable.ts";
@@ -24,6 +26,7 @@ import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
 import { issueOf } from "./zodIssue.ts";
 
 export const FOLLOWERS_FILE = "followers.json";
+const LAST_FILE = "followers.last.json";
 export const ADMISSIONS_FILE = "admissions.json";
 
 /** Longest file. The largest lists of 200 producers and the longest proof are shorter. */
@@ -73,10 +76,22 @@ export function readDecisions(dir: string): Result<readonly OwnDecision[], strin
   return read.ok ? ok(read.value?.followers ?? []) : read;
 }
 
+/** Adds the decisions that were made in this directory, and that a restored `followers.json` lacks. */
+export function withLastDecisions(dir: string, inFile: readonly OwnDecision[]): OwnDecision[] {
+  const last = readJson(join(dir, LAST_FILE), followersSchema);
+  return mergeDecisions(inFile, (last.ok && last.value?.followers) || []);
+}
+
 /** Throws the system's error if nothing has changed. */
 export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): void {
   const followers = decisions.map(({ key, name, at, admitted, height }) => ({ key, name, at, admitted, height }));
-  writeWhole(join(dir, FOLLOWERS_FILE), jsonFileText({ followers }, FILE_MAX_BYTES));
+  const text = jsonFileText({ followers }, FILE_MAX_BYTES);
+  writeWhole(join(dir, FOLLOWERS_FILE), text);
+  try {
+    writeWhole(join(dir, LAST_FILE), text);
+  } catch {
+    // The decisions are made. Without the copy, a restore leaves them to the signed lists.
+  }
 }
 
 /** Reads the frames that the node's gate has kept; none if there is no file. The gate checks their signatures. */
@@ -90,12 +105,21 @@ export function writeAdmissions(dir: string, frames: readonly Uint8Array[]): voi
   writeWhole(join(dir, ADMISSIONS_FILE), jsonFileText({ frames: frames.map(toBase64Url) }, FILE_MAX_BYTES));
 }
 
-/** The producers' lists of followers, as the node has last written them down. */
-export function readFollowerLists(dir: string): Result<FollowerList[], string> {
+/** The lists of the producers, or of former producers, as the node has last written them down. */
+export function readFollowerLists(dir: string, kind: "list" | "formerList" = "list"): Result<FollowerList[], string> {
   const read = readAdmissions(dir);
   if (!read.ok) return read;
   const frames = read.value.map((bytes) => gateFrameMessage.decode(bytes));
-  return ok(frames.flatMap((frame) => (frame.ok ? (frame.value.list ?? []) : [])));
+  return ok(frames.flatMap((frame) => (frame.ok ? (frame.value[kind] ?? []) : [])));
+}
+
+/** The admissions of some lists, the oldest of each list first. */
+export function admissionsIn(lists: readonly { readonly producer: string; readonly decisions: readonly Decision[] }[]) {
+  return lists.flatMap(({ producer, decisions }) =>
+    decisions
+      .flatMap(({ key, name, at, admitted }) => (admitted ? [{ key, name, producer, since: at }] : []))
+      .reverse(),
+  );
 }
 
 function readJson<T>(file: string, schema: z.ZodType<T>): Result<T | undefined, string> {

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
-import type { SetsFrom } from "../../chain/producers/producerSets.ts";
+import { configurationsOf, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import { termsOf } from "../../chain/producers/terms.ts";
 import {
   type Decision,
@@ -13,28 +13,38 @@ import {
   mergeDecisions,
 } from "../../consensus/replica/membership/followerList.ts";
 import {
+  CLOCK_AHEAD_MS,
+  predecessorsOf,
+  replacedBy,
+  type SetHistory,
+  withRevocations,
+} from "../../consensus/replica/membership/succession.ts";
+import {
+  admissionsIn,
   decisionsInForce,
   FOLLOWERS_FILE,
   isFollowerName,
   type OwnDecision,
   readDecisions,
   readFollowerLists,
+  withLastDecisions,
   writeDecisions,
 } from "../directory/followersFile.ts";
+import { NODE_FILES } from "../directory/directory.ts";
+import { readPublicKey } from "../directory/keys.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
 import { Failure, orFail } from "../system/failure.ts";
 import { nameOrKey, printable } from "../system/shownText.ts";
 import { whyNotWritten } from "../system/systemError.ts";
-import { keyIn } from "./signer.ts";
 
 /** Longest wait for a running node, which reads the file every second. */
 const SIGNED_WITHIN_MS = 15_000;
 const LOOK_EVERY_MS = 50;
 
 /** The files about admitted nodes in a node's directory. */
-interface Known {
+export interface Known {
   readonly dir: string;
   readonly self: string;
   readonly isPrivate: boolean;
@@ -46,6 +56,7 @@ interface Known {
   readonly height: number;
   /** The signed lists of all producers. */
   readonly lists: readonly FollowerList[];
+  readonly formerLists: readonly FollowerList[];
 }
 
 /** An admission by one producer. */
@@ -129,30 +140,54 @@ export async function revokeFollower(dir: string, text: string, node = text): Pr
 
 /** Writes a decision down, and waits until a running producer has signed it. */
 async function decide(known: Known, content: Omit<Decision, "at">): Promise<AccessChange> {
-  const { dir } = known;
-  const own = ownDecisions(known);
   const { key, name, admitted } = content;
-  // The clock may have been set back since the last decision.
-  const lastAt = own.find((each) => each.key === key)?.at ?? 0;
-  const at = Math.min(Number.MAX_SAFE_INTEGER, Math.max(Date.now(), lastAt + 1));
-  const decision: OwnDecision = { ...content, at, height: known.height };
-  // The oldest decision leaves a full list, and that must not be an admission.
-  const isStillAdmitted = (each: Decision): boolean =>
-    each.key !== key && each.admitted && own.some((newest) => newest.key === each.key && newest.admitted);
-  const renewed = own.length < DECISIONS_MAX ? [] : known.inFile.filter(isStillAdmitted);
-  try {
-    writeDecisions(dir, mergeDecisions([decision, ...renewed.map((each) => ({ ...each, at }))], known.inFile));
-  } catch (error) {
-    throw new Failure("unavailable", `${whyNotWritten(join(dir, FOLLOWERS_FILE), error)}; nothing has changed`);
-  }
-  const inForce = isProducer(known) && isRunning(dir);
-  const current = inForce ? await awaitSigned(known, decision) : known;
+  const decision: OwnDecision = { ...content, at: nextTime(known, [key]), height: known.height };
+  const { current, inForce } = await record(known, [decision]);
   if (hasEnded(current, decision)) return decide(current, content);
   const alsoAdmittedBy = followersOf(known)
     .filter((each) => each.key === key && each.producer.key !== known.self)
     .map(({ producer }) => producer);
   const isMember = current.producers.some((each) => each.key === key);
   return { key, name, admitted, inForce, alsoAdmittedBy, private: known.isPrivate, isProducer: isMember };
+}
+
+/** A time that is later than the decisions about these keys, although a clock may have been set back since. */
+export function nextTime(known: Known, keys: readonly string[]): number {
+  const now = Date.now();
+  // A decision that is older than all the others would find no room in a full list.
+  const before = ownDecisions(known).filter(({ key, at }) => keys.includes(key) || at <= now + CLOCK_AHEAD_MS);
+  return Math.min(Number.MAX_SAFE_INTEGER, Math.max(now, ...before.map(({ at }) => at + 1)));
+}
+
+/** Writes decisions down, and waits until a running producer has signed them. Rejects with a Failure. */
+export async function record(
+  known: Known,
+  decisions: readonly OwnDecision[],
+): Promise<{ readonly current: Known; readonly inForce: boolean }> {
+  const { dir, inFile } = known;
+  const own = ownDecisions(known);
+  // The oldest decision leaves a full list, and that must not be an admission.
+  const isStillAdmitted = (each: Decision): boolean =>
+    each.admitted &&
+    decisions.every(({ key }) => key !== each.key) &&
+    own.some((newest) => newest.key === each.key && newest.admitted);
+  const at = nextTime(known, []);
+  const isFull = own.length + decisions.length > DECISIONS_MAX;
+  const made = isFull ? decisions.map((each) => ({ ...each, at: Math.max(at, each.at) })) : decisions;
+  const renewed = isFull ? inFile.filter(isStillAdmitted).map((each) => ({ ...each, at })) : [];
+  // The file catches up with the revocations that this key has signed.
+  const revoked = own.filter(
+    ({ key, admitted }) => !admitted && inFile.some((each) => each.key === key && each.admitted),
+  );
+  try {
+    writeDecisions(dir, mergeDecisions([...made, ...renewed, ...revoked.filter((each) => each.at <= at)], inFile));
+  } catch (error) {
+    throw new Failure("unavailable", `${whyNotWritten(join(dir, FOLLOWERS_FILE), error)}; nothing has changed`);
+  }
+  const inForce = isProducer(known) && isRunning(dir);
+  let current = known;
+  if (inForce) for (const decision of made) current = await awaitSigned(known, decision);
+  return { current, inForce };
 }
 
 /**
@@ -179,7 +214,7 @@ async function awaitSigned({ dir, self }: Known, decision: OwnDecision): Promise
   throw new Failure("refused", `${why}; see cairn status. Releases before 0.3.0 do not read this file`);
 }
 
-function knownIn(dir: string): Known {
+export function knownIn(dir: string): Known {
   let chain: ChainDirectory | undefined;
   try {
     chain = ChainDirectory.open(dir);
@@ -187,13 +222,14 @@ function knownIn(dir: string): Known {
     if (!lists.ok) throw new Failure("unavailable", `${lists.error}; delete it, and start the node again`);
     return {
       dir,
-      self: keyIn(dir).publicKey,
+      self: orFail(readPublicKey(join(dir, NODE_FILES.key))),
       isPrivate: termsOf(chain.nextSets().current, chain.genesis.terms).private,
       producers: chain.producers(),
-      inFile: orFail(readDecisions(dir)),
+      inFile: withLastDecisions(dir, orFail(readDecisions(dir))),
       history: chain.producerSets(),
       height: chain.tree().head.block.height,
       lists: lists.value,
+      formerLists: orFail(readFollowerLists(dir, "formerList")),
     };
   } catch (error) {
     throw error instanceof StorageError ? new Failure("unavailable", error.message) : error;
@@ -203,19 +239,33 @@ function knownIn(dir: string): Known {
 }
 
 /** The newest decisions of this node's operator, whether the node has signed them or not. */
-function ownDecisions({ self, inFile, history, lists }: Known): Decision[] {
-  const signed = lists.find(({ producer }) => producer === self)?.decisions ?? [];
-  return mergeDecisions<Decision>(signed, decisionsInForce(inFile, history));
+export function ownDecisions(known: Known): Decision[] {
+  const { self, inFile, history } = known;
+  const earlier = predecessorsOf(setHistory(known), self).map((key) => listOf(known, key));
+  return mergeDecisions(listOf(known, self), withRevocations(decisionsInForce(inFile, history), earlier, Date.now()));
+}
+
+/** The decisions that the key of a present or former producer has signed. */
+export function listOf({ lists, formerLists }: Known, key: string): readonly Decision[] {
+  return [...lists, ...formerLists].find(({ producer }) => producer === key)?.decisions ?? [];
+}
+
+/** The keys that this directory's key has replaced among the producers. */
+export function replacedKeys(known: Known): string[] {
+  return replacedBy(setHistory(known), known.self);
+}
+
+function setHistory({ history }: Known): SetHistory {
+  return history.flatMap(({ sets }) => configurationsOf(sets)).map(({ producers }) => producers);
 }
 
 function followersOf(known: Known): Follower[] {
   const { self, producers, lists } = known;
   const own = isProducer(known) ? [{ producer: self, decisions: ownDecisions(known) }] : [];
-  return [...own, ...lists.filter(({ producer }) => producer !== self)].flatMap(({ producer: by, decisions }) => {
-    const producer = { key: by, name: producers.find(({ key }) => key === by)?.name ?? "" };
-    const admitted = (decisions as readonly Decision[]).filter((each) => each.admitted).reverse();
-    return admitted.map(({ key, name, at }) => ({ key, name, producer, since: at }));
-  });
+  return admissionsIn([...own, ...lists.filter(({ producer }) => producer !== self)]).map((each) => ({
+    ...each,
+    producer: { key: each.producer, name: producers.find(({ key }) => key === each.producer)?.name ?? "" },
+  }));
 }
 
 function isProducer({ self, producers }: Known): boolean {

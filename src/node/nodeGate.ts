@@ -8,15 +8,19 @@ import type { Replica } from "../../consensus/replica/replica.ts";
 import type { OtherKey } from "../../consensus/replica/start.ts";
 import type { BlockLog } from "../../consensus/sync/bestChain.ts";
 import type { Gate, GateConnection, GateLink } from "../../net/gate.ts";
+import type { Admission } from "../api/node.ts";
 import {
   ADMISSIONS_FILE,
+  admissionsIn,
   decisionsInForce,
   FOLLOWERS_FILE,
   type OwnDecision,
   readAdmissions,
   readDecisions,
+  withLastDecisions,
   writeAdmissions,
 } from "../directory/followersFile.ts";
+import { toGenesis } from "../directory/genesisFile.ts";
 import { verifySignature } from "../system/signatures.ts";
 import { whyNotWritten } from "../system/systemError.ts";
 import { type AccessFacts, accessOf } from "./health/access.ts";
@@ -27,7 +31,7 @@ export class NodeGate implements Gate {
   readonly #options: StartOptions;
   readonly #history: () => readonly SetsFrom[];
   #inFile: readonly OwnDecision[] = [];
-  /** The decisions in force, and the file and the producer sets from which they follow. */
+  /** The decisions in force by that file, and the file and the producer sets from which they follow. */
   #decisions: readonly Decision[] = [];
   #decidedFor: readonly [readonly OwnDecision[], readonly SetsFrom[]] | undefined;
   /** The version of `followers.json` that was read last, and why it could not be used. */
@@ -49,10 +53,11 @@ export class NodeGate implements Gate {
     const kept = readAdmissions(dir);
     if (!kept.ok) log.write("warn", "net", `${kept.error}; the admissions are fetched from other nodes again`);
     this.#gate = new MemberGate({
-      genesis,
+      genesis: toGenesis(genesis),
       self: key.publicKey,
       sign: (digest) => key.sign(digest),
       verify: verifySignature,
+      time: Date.now,
       otherKey,
       replica,
       changeProving: (height) => blockLog.changeProving(height),
@@ -78,6 +83,10 @@ export class NodeGate implements Gate {
   /** Whether a node gets links while the chain is private. */
   isAdmitted(key: string): boolean {
     return this.#gate.members.isAdmitted(key);
+  }
+
+  admissions(): Admission[] {
+    return admissionsIn(this.#gate.members.lists);
   }
 
   access(): AccessFacts {
@@ -113,7 +122,7 @@ export class NodeGate implements Gate {
     if (this.#decidedFor?.[0] === inFile && this.#decidedFor[1] === history) return;
     this.#decidedFor = [inFile, history];
     this.#decisions = decisionsInForce(inFile, history);
-    this.#gate.decide(this.#decisions);
+    this.#gate.decide(decisionsInForce(withLastDecisions(this.#options.dir, inFile), history));
   }
 
   #readDecisions(): void {

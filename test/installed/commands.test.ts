@@ -125,6 +125,8 @@ test("Every command runs", limit, async () => {
   await cairn(`blocks accept ${id}`);
   await cairn(`followers admit net/node0 ${key} --name new`);
   expect(await cairn("followers list net/node0")).toContain(key);
+  await cairn("followers keep net/node1 node0");
+  await cairn("followers drop net/node1 node0");
   await cairn("followers revoke net/node0 new");
   await cairn("producers show");
   await cairn("producers prove");

@@ -6,6 +6,7 @@ const MEMBERS = "consensus/replica/membership/members.ts";
 const LATER = "consensus/replica/membership/laterProducers.ts";
 const tag = "private";
 const tests = ["test/sim/scenarios/network/privateChains.test.ts"];
+const DRAWN = ["test/sim/scenarios/network/followerDecisions.test.ts"];
 const REAL_NODES = ["test/node/private/privateChain.test.ts"];
 const SWEEP = { private: "on", changes: "on", followers: "2..3", maxSeeds: 30 } as const;
 
@@ -44,18 +45,34 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
   },
   {
     tag,
-    name: "the list of a node that is not a producer counts",
+    name: "a new key signs without the revocations of the key that it replaces",
     file: MEMBERS,
-    find: "if (!this.#producers.has(producer)) return true;",
-    replace: "",
-    tests,
+    find: "...after(earlier)]",
+    replace: "...after([])]",
+    tests: DRAWN,
+  },
+  {
+    tag,
+    name: "the next key of a rotation signs without the revocations of the present key",
+    file: MEMBERS,
+    find: "...after([self])]",
+    replace: "...after([])]",
+    tests: DRAWN,
+  },
+  {
+    tag,
+    name: "producers keep the lists of former producers to themselves",
+    file: MEMBERS,
+    find: "? this.formerLists : []",
+    replace: "? [] : []",
+    tests: DRAWN,
   },
   {
     tag,
     name: "the list of a removed producer counts",
     file: MEMBERS,
-    find: "if (!this.#producers.has(producer) && this.#lists.delete(producer))",
-    replace: "if (producer === '')",
+    find: ".filter(({ producer }) => this.#producers.has(producer))",
+    replace: "",
     tests,
   },
   {

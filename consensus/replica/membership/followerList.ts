@@ -15,6 +15,8 @@ export const FOLLOWERS_MAX = 64;
  */
 export const DECISIONS_MAX = 96;
 export const FOLLOWER_NAME_BYTES = 64;
+/** The time with which the next key of a rotation admits the present key. Only the final revocation is later. */
+export const ROTATED_KEY_AT = Number.MAX_SAFE_INTEGER - 1;
 
 export interface Decision {
   readonly key: PeerKey;

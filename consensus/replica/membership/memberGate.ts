@@ -30,6 +30,8 @@ export const gateFrameMessage = message("GateFrame", {
   admits: optional(bool(3)),
   /** True if the sender wants all lists again, because it has learned of other producers. */
   asks: bool(4),
+  /** The list of a former producer, on the disk. Links carry it as `list`, which release 0.3.0 decodes. */
+  formerList: optional(nested(5, followerListMessage)),
 });
 export type GateFrame = Decoded<typeof gateFrameMessage>;
 
@@ -116,7 +118,8 @@ export class MemberGate implements Gate {
     if (this.#keptVersion !== members.keptVersion) {
       this.#keptVersion = members.keptVersion;
       const steps = members.laterSteps.map((step) => encodeFrame({ step }));
-      this.#host.keep([...steps, ...members.lists.map((list) => encodeFrame({ list }))]);
+      const former = members.formerLists.map((formerList) => encodeFrame({ formerList }));
+      this.#host.keep([...steps, ...former, ...members.lists.map((list) => encodeFrame({ list }))]);
     }
     if (this.#version === members.version) return;
     this.#version = members.version;
@@ -176,7 +179,7 @@ export class MemberGate implements Gate {
   }
 
   /** @returns false if a signature is wrong */
-  #learn({ step, list }: GateFrame, from?: Connection): boolean {
+  #learn({ step, formerList, list = formerList }: GateFrame, from?: Connection): boolean {
     return (step === undefined || this.members.addStep(step)) && (list === undefined || this.#learnList(list, from));
   }
 
@@ -189,7 +192,7 @@ export class MemberGate implements Gate {
       return true;
     }
     const { version } = members;
-    const isSigned = members.addList(list);
+    const isSigned = members.addList(list, from?.link.peer);
     if (members.version !== version) this.#listChanges.set(list.producer, changes + 1);
     return isSigned;
   }

@@ -21,15 +21,19 @@ import {
   decisionDigest,
   type FollowerList,
   mergeDecisions,
+  ROTATED_KEY_AT,
   type SignedDecision,
 } from "./followerList.ts";
 import { LaterProducers, type ProducersStep, sizeOf, STEPS_MAX_BYTES } from "./laterProducers.ts";
+import { formerProducers, predecessorsOf, type SetHistory, withRevocations } from "./succession.ts";
 
 export interface MembersHost {
-  readonly genesis: Pick<Genesis, "chainId" | "engine" | "terms">;
+  readonly genesis: Pick<Genesis, "chainId" | "configuration" | "engine" | "terms">;
   readonly self: PeerKey;
   readonly sign: (digest: Uint8Array) => Uint8Array;
   readonly verify: (claim: SignatureClaim) => boolean;
+  /** The present time, ms since the epoch. */
+  readonly time: () => number;
   /** The second key of a node that rotates its key. */
   readonly otherKey?: () => OtherKey | undefined;
   readonly replica: {
@@ -43,7 +47,7 @@ export interface MembersHost {
 export class Members {
   readonly #host: MembersHost;
   readonly #later: LaterProducers;
-  /** Lists of followers, by producer. A list that changes is replaced by another object. */
+  /** Lists of followers, by present or former producer. A list that changes is replaced by another object. */
   readonly #lists = new Map<PeerKey, FollowerList>();
   /** Decisions of this node's operator. They are signed while this node is a producer. */
   #ownDecisions: readonly Decision[] = [];
@@ -60,6 +64,9 @@ export class Members {
   #producersHash = "";
   /** Nodes that the producers have barred, whoever admits them. */
   #barred: ReadonlySet<PeerKey> = new Set();
+  /** Former producers whose lists are kept for their successors, and the sets from which that follows. */
+  #former: readonly PeerKey[] = [];
+  #history: SetHistory = [];
   /** Producers of a change that waits, or whose first block is not irreversible yet. */
   #newcomers: readonly PeerKey[] = [];
   #stage = "";
@@ -80,7 +87,7 @@ export class Members {
   get version(): number {
     return this.#version;
   }
-  /** A number that grows whenever {@link laterSteps} or {@link lists} have changed. */
+  /** A number that grows whenever {@link laterSteps}, {@link lists} or {@link formerLists} have changed. */
   get keptVersion(): number {
     return this.#keptVersion;
   }
@@ -93,11 +100,17 @@ export class Members {
     return this.#producersHash;
   }
   get lists(): FollowerList[] {
-    return [...this.#lists.values()];
+    return [...this.#lists.values()].filter(({ producer }) => this.#producers.has(producer));
+  }
+  /** The last lists of former producers. They admit nobody. */
+  get formerLists(): FollowerList[] {
+    return [...this.#lists.values()].filter(({ producer }) => !this.#producers.has(producer));
   }
   /** The lists for other nodes, which may know that this node's next key is a producer. */
   get shownLists(): FollowerList[] {
-    return this.#nextList === undefined ? this.lists : [...this.lists, this.#nextList];
+    const former = this.#producers.has(this.#host.self) ? this.formerLists : [];
+    // A successor needs the revocations before anybody can use what it has signed without them.
+    return [...former, ...this.lists, ...(this.#nextList === undefined ? [] : [this.#nextList])];
   }
   /** Proofs of changes that this node's own chain does not have yet. */
   get laterSteps(): ProducersStep[] {
@@ -147,10 +160,16 @@ export class Members {
     return outcome !== "forged";
   }
 
-  /** Takes the new decisions of a list, if its producer is in the set. @returns false if a signature is wrong */
-  addList({ producer, decisions }: FollowerList): boolean {
-    if (!this.#producers.has(producer)) return true;
-    const { genesis, verify } = this.#host;
+  /**
+   * Takes the new decisions of a producer's list. Only a producer is believed about the list of a former one, whose key
+   * anybody may have.
+   * @param from the sender; undefined: this node's own disk
+   * @returns false if a signature is wrong
+   */
+  addList({ producer, decisions }: FollowerList, from?: PeerKey): boolean {
+    const isBelieved = this.#former.includes(producer) && (from === undefined || this.#producers.has(from));
+    if (!this.#producers.has(producer) && !isBelieved) return true;
+    const { genesis, self, verify } = this.#host;
     const news = this.#newsFor(producer, decisions);
     const isSigned = (decision: SignedDecision): boolean =>
       verify({ key: producer, digest: decisionDigest(genesis.chainId, decision), signature: decision.signature });
@@ -160,6 +179,8 @@ export class Members {
       producer,
       news.map((decision) => ({ ...decision, signature: new Uint8Array(decision.signature) })),
     );
+    if (news.length > 0 && (producer === self || predecessorsOf(this.#history, self).includes(producer)))
+      this.#signOwn();
     return true;
   }
 
@@ -204,20 +225,23 @@ export class Members {
   }
 
   /**
-   * Signs the operator's decisions. A node that rotates its key learns by its links that the new key has taken over. So
+   * Signs the operator's decisions, and the revocations of its earlier keys. A node that rotates its key learns by its links that the new key has taken over. So
    * the new key admits the old key until the node has switched, and then revokes it for good.
    */
   #signOwn(): void {
-    const { self, sign, otherKey } = this.#host;
+    const { self, sign, otherKey, time } = this.#host;
     const other = otherKey?.();
-    const own = this.#ownDecisions;
+    const listOf = (key: PeerKey): readonly Decision[] => this.#lists.get(key)?.decisions ?? [];
+    const after = (keys: readonly PeerKey[]): Decision[] =>
+      withRevocations(this.#ownDecisions, keys.map(listOf), time());
+    const earlier = predecessorsOf(this.#history, self);
     const former =
       other?.role === "former" ? [{ key: other.key, name: "", at: Number.MAX_SAFE_INTEGER, admitted: false }] : [];
-    if (this.#producers.has(self)) this.#merge(self, this.#signed({ key: self, sign }, [...former, ...own]));
+    if (this.#producers.has(self)) this.#merge(self, this.#signed({ key: self, sign }, [...former, ...after(earlier)]));
     this.#nextList = undefined;
     if (other?.role !== "next") return;
-    const present = { key: self, name: "rotated key", at: Number.MAX_SAFE_INTEGER - 1, admitted: true };
-    const decisions = this.#signed(other, [present, ...own]);
+    const present = { key: self, name: "rotated key", at: ROTATED_KEY_AT, admitted: true };
+    const decisions = this.#signed(other, [present, ...after([self])]);
     if (this.#producers.has(other.key)) this.#merge(other.key, decisions);
     else this.#nextList = { producer: other.key, decisions };
   }
@@ -256,8 +280,12 @@ export class Members {
     const barred = newest.flat().flatMap((set) => subjectsOf(clausesUnder(set, genesis), CLAUSE.barred));
     this.#barred = new Set(barred.map(([key]) => key));
     this.#producers = new Set(newest.flat().flatMap(({ producers }) => producers));
+    const proven = this.steps().flatMap(({ producers }) => producers ?? []);
+    this.#history = [genesis.configuration, ...proven, ...newest.flat()].map(({ producers }) => producers);
+    this.#former = formerProducers(this.#history, this.#producers);
+    if (this.#lists.size > 0) this.#keptVersion++;
     for (const producer of this.#lists.keys())
-      if (!this.#producers.has(producer) && this.#lists.delete(producer)) this.#keptVersion++;
+      if (!this.#producers.has(producer) && !this.#former.includes(producer)) this.#lists.delete(producer);
   }
 
   #readNewcomers(): PeerKey[] {

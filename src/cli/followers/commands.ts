@@ -31,6 +31,25 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--json", "print JSON")
     .addHelpText(...examples("cairn followers revoke node auditor"))
     .action(runs(() => import("./followers.ts"), "followersRevokeCommand"));
+  ofFormerKey(followers.command("keep"))
+    .description("admit the followers that your former key, or another producer, has admitted and not revoked")
+    .addHelpText(...examples("cairn followers keep node", "cairn followers keep node south"))
+    .action(runs(() => import("./followers.ts"), "followersKeepCommand"));
+  ofFormerKey(followers.command("drop"))
+    .description("revoke all followers of your former key, also those that followers.json has brought along")
+    .addHelpText(...examples("cairn followers drop node"))
+    .action(runs(() => import("./followers.ts"), "followersDropCommand"));
+}
+
+function ofFormerKey(command: Command) {
+  return command
+    .argument("<dir>", "the directory of your node")
+    .argument(
+      "[producer]",
+      "a producer's name, or 8 or more digits of a key (default: the key that yours has replaced)",
+    )
+    .option("--yes", "do not ask for confirmation")
+    .option("--json", "print JSON");
 }
 
 const FOLLOWERS_HELP = `

@@ -2,7 +2,9 @@
 import { isUsableKey } from "../../../chain/block/ed25519.ts";
 import { readMemberFile } from "../../directory/memberFile.ts";
 import { type AccessChange, admitFollower, listFollowers, revokeFollower } from "../../governance/followers.ts";
+import { planHandover } from "../../governance/formerFollowers.ts";
 import { nameOrKey, printable, shortId, timeText } from "../../system/shownText.ts";
+import { type AskFlags, confirm, showBeforeAsking } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { printResult, table } from "../terminal.ts";
 
@@ -40,6 +42,37 @@ export async function followersAdmitCommand(
 export async function followersRevokeCommand(dir: string, node: string, flags: JsonFlag): Promise<ExitStatus> {
   const text = node.endsWith(".json") ? readNode(node).key : node;
   return printChange(dir, await revokeFollower(dir, text, node), flags);
+}
+
+export function followersKeepCommand(dir: string, producer: string | undefined, flags: AskFlags): Promise<ExitStatus> {
+  return handOver(dir, producer, "keep", flags);
+}
+
+export function followersDropCommand(dir: string, producer: string | undefined, flags: AskFlags): Promise<ExitStatus> {
+  return handOver(dir, producer, "drop", flags);
+}
+
+async function handOver(
+  dir: string,
+  producer: string | undefined,
+  choice: "keep" | "drop",
+  flags: AskFlags,
+): Promise<ExitStatus> {
+  const { followers, carryOut } = planHandover(dir, producer, choice);
+  if (followers.length > 0) {
+    const rows = followers.map(({ name, key, since }) => [printable(name) || "-", key, timeText(since)]);
+    showBeforeAsking(`${table(["NAME", "KEY", "SINCE"], rows)}\n`, flags);
+    const question =
+      choice === "keep" ? "Do you know all of these, and shall they be admitted?" : "Revoke all of these?";
+    await confirm(question, "nothing has changed", flags);
+  }
+  const inForce = await carryOut();
+  return printResult(flags, { followers, admitted: choice === "keep", inForce }, () =>
+    [
+      `${choice === "keep" ? "kept" : "dropped"} ${followers.length} ${followers.length === 1 ? "follower" : "followers"}`,
+      ...(inForce || followers.length === 0 ? [] : [`This takes effect as soon as ${dir} runs as a producer`]),
+    ].join("\n"),
+  );
 }
 
 function printChange(dir: string, { isProducer, ...change }: AccessChange, flags: JsonFlag): ExitStatus {

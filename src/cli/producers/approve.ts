@@ -23,9 +23,10 @@ import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { type SignerFlags, signerOfFlags } from "../setup/keyNames.ts";
 import { print, printError, printResult } from "../terminal.ts";
 import { ask, checkProposal, tryUpgrade } from "./checks.ts";
-import { fileDifference, wholeProposalText } from "./fileDifference.ts";
+import { answeringNode, fileDifference, wholeProposalText } from "./fileDifference.ts";
 import { awaitSubmitted } from "./outcome.ts";
 import { askingOwnNode } from "./ownNode.ts";
+import { showDependents } from "./shownDependents.ts";
 import { approvalLines, consentSteps, differenceAt, differenceText, headline, indented } from "./shownProposals.ts";
 
 export interface ApproveFlags extends ClientFlags, SignerFlags {
@@ -95,8 +96,9 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
     throw new CliError(EXIT.no, "a change of the producers is in progress; see cairn producers");
   const difference = differenceAt(now, status.consensus.engine, proposal);
   showBeforeAsking(differenceText(difference, proposal.expiresAt, view.expiresAt), flags);
+  const shown = await showDependents(proposal, difference, { client, dir }, flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);
-  const told = { ...(await withConsent(proposal, [dir], { ...steps, difference, check })), difference };
+  const told = { ...(await withConsent(proposal, [dir], { ...steps, difference, check })), difference, ...shown };
   const { approvals } = await signedBy(key, (each) =>
     approved({ chainId: status.chainId, proposal, approvals: [] }, each),
   );
@@ -116,8 +118,10 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   const read = readProposal(file);
   const { chainId, proposal } = read;
   const key = signerFor(dir, chainId, flags);
-  const difference = await fileDifference(proposal, dir, flags);
+  const client = await answeringNode(dir, flags);
+  const difference = await fileDifference(proposal, dir, client);
   showBeforeAsking(difference ? differenceText(difference, proposal.expiresAt) : wholeProposalText(proposal), flags);
+  const shown = await showDependents(proposal, difference, { client, dir }, flags);
   const engine = engineOf(proposal);
   if (engine !== undefined) printError(`cairn: ${toleranceText(proposal.producers, engine)}`);
   const tried = await withConsent(proposal, [dir], {
@@ -128,7 +132,7 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   const out = flags.out ?? file;
   writeProposal(out, signed);
   const approvals = signed.approvals.map(({ producer }) => producer);
-  const told = { ...factsOf(proposal.producers, engine), ...tried };
+  const told = { ...factsOf(proposal.producers, engine), ...tried, ...shown };
   return printResult(flags, { file: out, approvals, ...told, difference: difference ?? null }, () =>
     [
       `approved: this set in place of ${shortId(proposal.base)}, on chain ${shortId(chainId)}`,

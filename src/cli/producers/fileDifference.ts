@@ -5,7 +5,7 @@
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { type ProducerDifference, proposedDifference } from "../../../chain/producers/producerDifference.ts";
-import { ClientError } from "../../client/index.ts";
+import { type CairnClient, ClientError } from "../../client/index.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { engineOf } from "../../governance/engine.ts";
 import { genesisIn } from "../../governance/signer.ts";
@@ -23,13 +23,13 @@ const ANSWER_MS = 2_500;
 export async function fileDifference(
   proposal: ProducerProposal,
   dir: string,
-  flags: ClientFlags,
+  client: CairnClient | undefined,
 ): Promise<ProducerDifference | undefined> {
   const genesis = genesisIn(dir);
   const first = makeConfiguration(genesis.producers.map(({ key }) => key));
   const difference =
     (proposal.changesBefore === 0 ? against(first, genesis.producers, genesis, proposal) : undefined) ??
-    (await atNode(proposal, genesis, flags.url === undefined ? interfaceOf(dir) : flags)) ??
+    (await atNode(proposal, genesis, client)) ??
     (await inDatabase(proposal, genesis, dir));
   if (difference !== undefined) return difference;
   const why = `${dir} does not have the set ${shortId(proposal.base)} in force, which this proposal replaces`;
@@ -51,15 +51,25 @@ function against(
   return proposedDifference(governedBy(configuration, genesis, entryOf), proposal);
 }
 
+/** A client of the node that `--url` or the directory names; undefined if no node of this chain answers there. */
+export async function answeringNode(dir: string, flags: ClientFlags): Promise<CairnClient | undefined> {
+  const node = flags.url === undefined ? interfaceOf(dir) : flags;
+  try {
+    const client = node && clientOf(node);
+    return (await client?.status({ timeoutMs: ANSWER_MS }))?.chainId === genesisIn(dir).chainId ? client : undefined;
+  } catch (error) {
+    if (error instanceof ClientError) return undefined;
+    throw error;
+  }
+}
+
 async function atNode(
   proposal: ProducerProposal,
-  { engine, chainId }: GenesisFile,
-  node: ClientFlags | undefined,
+  { engine }: GenesisFile,
+  client: CairnClient | undefined,
 ): Promise<ProducerDifference | undefined> {
-  if (node === undefined) return undefined;
+  if (client === undefined) return undefined;
   try {
-    const client = clientOf(node);
-    if ((await client.status({ timeoutMs: ANSWER_MS })).chainId !== chainId) return undefined;
     const now = await client.producers({ timeoutMs: ANSWER_MS });
     return now.config === proposal.base && now.change === null ? differenceAt(now, engine, proposal) : undefined;
   } catch (error) {

@@ -35,6 +35,7 @@ import { ask, checkProposal, requireClosable } from "./checks.ts";
 import { type Approved, awaitSubmitted, submit } from "./outcome.ts";
 import { askingOwnNode } from "./ownNode.ts";
 import { changeText } from "./producers.ts";
+import { showDependents } from "./shownDependents.ts";
 import { consentSteps, differenceAt, differenceText, headline } from "./shownProposals.ts";
 
 /** Name of the file if the user gives none. */
@@ -82,11 +83,12 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const isTyped = namesChange(flags) && flags.key === undefined;
   const asking = { ...flags, yes: flags.yes === true || isTyped || keys.length === 0 };
   showBeforeAsking(differenceText(difference, proposal.expiresAt), asking);
+  const shown = await showDependents(proposal, difference, { client, dir: dirs[0] }, asking);
   const checked = await withConsent(proposal, dirs, {
     ...consentSteps(dirs, asking, difference),
     check: () => checkProposal(proposal, asked, dirs, flags),
   });
-  const told = { ...checked, difference };
+  const told = { ...checked, difference, ...shown };
   let signed = unsigned;
   for (const key of keys) signed = await signedBy(key, approved.bind(undefined, signed));
   const isTakenBack = (key: string): boolean => entry?.withdrawnBy.some((each) => signerOf(each) === key) === true;

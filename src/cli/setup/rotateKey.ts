@@ -1,13 +1,14 @@
 /** `cairn keys rotate DIR`: replaces the key of a stopped node, or proposes the next key of a running producer. */
+import { unlistedFollowers } from "../../governance/formerFollowers.ts";
 import { prepareNextKey, type ReplacedKey, replaceKeyIfStopped } from "../../governance/keyRotation.ts";
 import { keyIn, requireDeciding } from "../../governance/signer.ts";
-import { shortId } from "../../system/shownText.ts";
+import { nameOrKey, shortId } from "../../system/shownText.ts";
 import { type ClientFlags, urlsOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { ask } from "../producers/checks.ts";
 import { askingOwnNode } from "../producers/ownNode.ts";
 import { lifetimeOf, producersProposeCommand } from "../producers/propose.ts";
-import { print, printResult } from "../terminal.ts";
+import { print, printError, printResult } from "../terminal.ts";
 import type { SignerFlags } from "./keyNames.ts";
 
 interface RotateFlags extends ClientFlags, SignerFlags {
@@ -34,6 +35,11 @@ async function proposeNextKey(dir: string, { force, ...given }: RotateFlags): Pr
     );
   if (flags.key === undefined) requireDeciding([{ publicKey: status.node.key }], now);
   const { key, name, address } = prepareNextKey(dir, now);
+  const unlisted = unlistedFollowers(dir).map(nameOrKey).join(", ");
+  if (unlisted !== "") {
+    printError(`cairn: the present key admits followers that followers.json lacks, and they lose access: ${unlisted}`);
+    printError(`cairn: if you have admitted them, keep them with: cairn followers keep ${dir}`);
+  }
   if (!flags.json) {
     print(`new key  ${key}`);
     print("The node votes with its current key until the change is approved, and then switches automatically.\n");
@@ -54,6 +60,7 @@ function printReplaced({ producer, ...replaced }: ReplacedKey, flags: RotateFlag
             `start the node; it follows until the producers have changed. Then, with the directory of another producer:`,
             `  cairn producers propose DIR --replace ${change}`,
             `On a private chain, that producer first admits the new key: cairn followers admit DIR ${key}`,
+            `After the change, keep or drop the followers of the old key: cairn followers keep DIR, or drop`,
             `Delete the old key when all producers are active`,
           ]),
     ].join("\n"),

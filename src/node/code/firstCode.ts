@@ -137,6 +137,7 @@ function gateAtGenesis({ genesis: file, key }: StartOptions): MemberGate {
     self: key.publicKey,
     sign: (digest) => key.sign(digest),
     verify: verifySignature,
+    time: Date.now,
     replica: { ledger, newestCertificate: undefined },
     changeProving: () => undefined,
     kept: [],

@@ -85,7 +85,8 @@ test("approve runs the safety checks, and points out that a new key takes an exi
 }, 60_000);
 
 test("A withdrawn proposal can be neither approved by its id nor submitted from its file", async () => {
-  const { proposal: id } = await json("producers propose net/node0 --remove node1");
+  const { proposal: id, dependents } = await json("producers propose net/node0 --remove node1");
+  expect(dependents.proposals).toEqual([{ id: nodes[0]?.api.proposals().at(-2)?.id, summary: expect.any(String) }]);
   expect((await cairn(`producers withdraw ${id} net/node0`)).out).toContain("was withdrawn by its proposer");
   await everywhere((api) => api.proposals().at(-1)?.state === "withdrawn");
   const refused = { status: EXIT.no, err: expect.stringContaining("was withdrawn") };

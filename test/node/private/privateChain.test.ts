@@ -227,6 +227,8 @@ test("An admission ends when its follower becomes a producer, unless it was a pr
 
 test("A follower stays admitted when its producer rotates its key, and the old key does not", async () => {
   const old = keyOf("second");
+  // The operator has put back a file from before the admission.
+  writeFileSync(join(root, "second/followers.json"), '{"followers": []}');
   await cairn("keys rotate second");
   await vi.waitUntil(
     () =>
@@ -270,11 +272,29 @@ test("A node finds a chain whose producers have all got other keys at the addres
 
 test("A producer that has lost its files learns its decisions from its followers, and revokes nobody", async () => {
   await stop("second");
-  for (const file of ["followers.json", "admissions.json"]) rmSync(join(root, "second", file));
+  for (const file of ["followers.json", "followers.last.json", "admissions.json"]) rmSync(join(root, "second", file));
   await start("second");
   expect((await awaitProblem("second", "FOLLOWERS_DIFFER")).message).toContain(keyOf("late").slice(0, 12));
   await put("second", "lost");
   await vi.waitUntil(() => has("late", "lost"), WAIT);
+}, 120_000);
+
+test("A rotation names a follower that the lost file had, and one command keeps or drops it afterwards", async () => {
+  const followersAt = async (name: Name) => JSON.parse(await cairn(`followers ${name} --json`)).followers;
+  const old = keyOf("second");
+  const { status, out, err } = await run("keys rotate second");
+  expect([status, err]).toEqual([0, expect.stringContaining("they lose access: late")]);
+  expect(out).toMatch(/loses access +follower late \(\w{12}\) of second, unless/);
+  await vi.waitUntil(() => keyOf("second") !== old && problemOf("late", "LOCKED_OUT"), WAIT);
+  expect(await cairn("followers keep second")).toMatch(/late +\w{64}[^]*kept 1 follower\n$/);
+  expect(apiOf("second").admissions()).toMatchObject([{ name: "late", producer: keyOf("second") }]);
+  expect(await cairn("followers drop second")).toContain("dropped 1 follower");
+  expect(await cairn("followers keep second")).toContain("kept 0 followers");
+  expect(await followersAt("second")).toEqual([]);
+  expect((await run("followers keep second nobody")).err).toContain(`${old.slice(0, 12)} (a former producer): late`);
+  await cairn(`followers admit second ${keyOf("late")}`);
+  await put("second", "back");
+  await vi.waitUntil(() => has("late", "back"), WAIT);
 }, 120_000);
 
 test("A chain that continues a private chain is private", async () => {

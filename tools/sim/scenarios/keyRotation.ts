@@ -22,11 +22,14 @@ export function prepareRotation({ simulation }: Cluster, producer: number, spare
   const rotation = { holder: producer, isSwitching: false, isRetired: false };
   simulation.crash(spare);
   old.otherKey = { role: "next", key: next.key };
+  // The next key admits the old one until the switch.
+  simulation.gates?.everAdmitted.add(old.key);
   oracles.sharesRecord(old, next);
   const switchKeys = (): void => {
     simulation.crash(producer);
     Object.assign(next, { disk: old.disk, stateDisk: old.stateDisk, snapshotDisk: old.snapshotDisk });
     next.otherKey = { role: "former", key: old.key };
+    simulation.gates?.handOver(producer, spare);
     oracles.tookOver(old, next);
     Object.assign(rotation, { holder: spare, isSwitching: true });
     queue.schedule(queue.now + 1_000 * restartMs, () => {
@@ -38,7 +41,7 @@ export function prepareRotation({ simulation }: Cluster, producer: number, spare
     stepped: (node, _, effects) => {
       const { life } = node;
       for (const effect of effects) {
-        if (effect.kind !== "rotateKey" || (node !== old && node !== next)) continue;
+        if (effect.kind !== "rotateKey" || rotation.isRetired || (node !== old && node !== next)) continue;
         if (effect.step === "switch") queue.schedule(queue.now, () => node.life === life && switchKeys());
         else [node.otherKey, rotation.isRetired] = [undefined, true];
       }

@@ -60,6 +60,23 @@ export class Gates implements LinkGuard {
     if (nodes[by]?.isUp) this.of(by).decide(decisions);
   }
 
+  /** The decisions of a node's operator, as a backup has them. */
+  saved(index: number): readonly Decision[] {
+    return this.#decisions.get(index) ?? [];
+  }
+
+  /** Gives a node saved decisions in place of its own. The node may be down. */
+  restore(index: number, decisions: readonly Decision[]): void {
+    this.#decisions.set(index, decisions);
+    if (this.#world.nodes[index]?.isUp) this.of(index).decide(decisions);
+  }
+
+  /** Gives both files of a node to another node, which is down and stands for the next key in that directory. */
+  handOver(from: number, to: number): void {
+    this.#kept.set(to, this.#kept.get(from) ?? []);
+    this.restore(to, this.saved(from));
+  }
+
   /** Lets a node that is down forget all lists and proofs. */
   forget(index: number): void {
     this.#kept.delete(index);
@@ -75,6 +92,7 @@ export class Gates implements LinkGuard {
       self: key,
       sign: (digest) => keys.sign(key, digest),
       verify: (claim) => keys.verify(claim),
+      time: () => this.#decided,
       otherKey: () => {
         const other = node.otherKey;
         return other && { ...other, sign: (digest) => keys.sign(other.key, digest) };

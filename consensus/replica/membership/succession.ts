@@ -1,0 +1,62 @@
+/**
+ * What a producer's key takes over from the keys before it. Its operator's file may be an old copy, so their revocations
+ * count, too. Their admissions do not, because a thief may have signed them.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import { type Decision, DECISIONS_MAX, mergeDecisions } from "./followerList.ts";
+
+/** Number of former producers whose last lists a node keeps. */
+const FORMER_LISTS_MAX = 16;
+/** Size up to which a list takes inherited revocations. A rotation needs the rest for its decisions about keys. */
+const ROOM = DECISIONS_MAX - 2;
+/** Distance by which the clock of a former key's machine may be ahead, ms. */
+export const CLOCK_AHEAD_MS = 86_400_000;
+
+/** The keys of each producer set of a chain, oldest first. */
+export type SetHistory = readonly (readonly PeerKey[])[];
+
+/** The keys that have left the producers last. */
+export function formerProducers(history: SetHistory, current: ReadonlySet<PeerKey>): PeerKey[] {
+  return [...new Set(history.flat().reverse())].filter((key) => !current.has(key)).slice(0, FORMER_LISTS_MAX);
+}
+
+/** The keys that left the producers in the change by which a key first joined them. */
+export function replacedBy(history: SetHistory, key: PeerKey): PeerKey[] {
+  const joined = history.findIndex((set) => set.includes(key));
+  return (history[joined - 1] ?? []).filter((each) => !history[joined]?.includes(each));
+}
+
+/** The keys whose operator a key may have. One that replaced nobody may belong to any member that had left before. */
+export function predecessorsOf(history: SetHistory, key: PeerKey): PeerKey[] {
+  const replaced = replacedBy(history, key);
+  const joined = history.findIndex((set) => set.includes(key));
+  return replaced.length > 0 ? replaced : formerProducers(history.slice(0, joined + 1), new Set(history[joined]));
+}
+
+/**
+ * Adds the revocations of earlier keys to a key's own decisions. A thief of such a key cannot use this to shut a follower out
+ * for good: a date in the future does not count, and no own decision has to make room.
+ * @param earlier the lists of the earlier keys
+ * @param time ms since the epoch
+ */
+export function withRevocations(
+  own: readonly Decision[],
+  earlier: readonly (readonly Decision[])[],
+  time: number,
+): Decision[] {
+  const all = new Map(own.map((each) => [each.key, each]));
+  const take = (revocation: Decision): void => {
+    const held = all.get(revocation.key);
+    if (revocation.at > Math.max(time + CLOCK_AHEAD_MS, (held?.at ?? 0) + 1)) return;
+    if (held === undefined ? all.size < ROOM : revocation.at >= held.at) all.set(revocation.key, revocation);
+  };
+  for (const list of earlier) {
+    for (const { key, name, at, admitted } of list) if (!admitted) take({ key, name, at, admitted });
+    // Admissions are renewed before they leave a full list, so one that is older than all of it was revoked.
+    const oldestAt = list[DECISIONS_MAX - 1]?.at ?? 0;
+    for (const each of own)
+      if (each.admitted && each.at < oldestAt && !list.some(({ key }) => key === each.key))
+        take({ ...each, at: oldestAt, admitted: false });
+  }
+  return mergeDecisions([...all.values()], []);
+}

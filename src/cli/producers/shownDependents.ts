@@ -1,0 +1,41 @@
+/** Tells the signer of a proposal what ends with it. */
+import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
+import { type Dependents, dependentsOf, type LosingFollower, type Sources } from "../../governance/dependents.ts";
+import { shortId } from "../../system/shownText.ts";
+import { type AskFlags, showBeforeAsking } from "../confirm.ts";
+import { indented } from "./shownProposals.ts";
+
+const SUBJECTS = { followers: "followers", proposals: "open proposals", requests: "approval requests" } as const;
+
+/** @returns the same as a field of the printed JSON; none if the difference is unknown */
+export async function showDependents(
+  proposal: ProducerProposal,
+  difference: ProducerDifference | undefined,
+  sources: Sources,
+  flags: AskFlags,
+): Promise<{ readonly dependents?: Dependents }> {
+  if (difference === undefined) return {};
+  const dependents = await dependentsOf(proposal, difference, sources);
+  const { followers, proposals, requests, incomplete } = dependents;
+  const lines = [
+    ...followers.map((each) => ["loses access", followerText(each)] as const),
+    ...proposals.map(({ id, summary }) => ["becomes void", `proposal ${shortId(id)}: ${summary}`] as const),
+    ...requests.map(
+      ({ id, operation, requester }) =>
+        ["becomes void", `approval request ${shortId(id)}: ${operation}, by ${requester}`] as const,
+    ),
+    ...incomplete.map((each) => ["unknown", `further ${SUBJECTS[each]} may end, too`] as const),
+  ];
+  const remedy = followers.some(({ producer }) => producer !== undefined)
+    ? "A producer keeps such followers with: cairn followers keep DIR [PRODUCER]\n"
+    : "";
+  if (lines.length > 0) showBeforeAsking(`When it takes effect:\n${indented(lines)}\n${remedy}`, flags);
+  return { dependents };
+}
+
+function followerText({ key, name, producer, hasNewKey }: LosingFollower): string {
+  const follower = `follower ${name === "" ? key : `${name} (${shortId(key)})`}`;
+  if (producer === undefined) return `${follower}, which is barred`;
+  return `${follower} of ${producer}${hasNewKey ? ", unless the new key's followers.json admits it" : ""}`;
+}

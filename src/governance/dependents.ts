@@ -1,0 +1,123 @@
+/** What depends on a proposal: the followers, open proposals and approval requests that end when it takes effect. */
+import { z } from "zod";
+import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
+import { differenceSummary, type ProducerDifference } from "../../chain/producers/producerDifference.ts";
+import { encodedProposal, isLive } from "../../consensus/replica/gossip/signedProposal.ts";
+import { type Admission, followersRoute } from "../api/node.ts";
+import { call } from "../client/call.ts";
+import { type CairnClient, ClientError } from "../client/index.ts";
+import { admissionsIn, readFollowerLists } from "../directory/followersFile.ts";
+import { proposalsAt } from "./published.ts";
+
+/** Number of pages of approval requests that are read. Accounts give 100 on a page. */
+const PAGES_MAX = 10;
+const PAGE = 100;
+
+export interface LosingFollower {
+  readonly key: string;
+  readonly name: string;
+  /** Name or key of the leaving producer that admits it; absent if the proposal bars the follower. */
+  readonly producer?: string;
+  /** True if that producer stays under a new key, which can admit the follower again. */
+  readonly hasNewKey: boolean;
+}
+
+export interface Dependents {
+  readonly followers: readonly LosingFollower[];
+  readonly proposals: readonly { readonly id: string; readonly summary: string }[];
+  readonly requests: readonly { readonly id: string; readonly operation: string; readonly requester: string }[];
+  /** The lists that may be incomplete, because no source had them or they are too long. */
+  readonly incomplete: readonly ("followers" | "proposals" | "requests")[];
+}
+
+export interface Sources {
+  readonly client: CairnClient | undefined;
+  /** A node's directory. It knows the followers if no node tells them. */
+  readonly dir: string | undefined;
+}
+
+export async function dependentsOf(
+  proposal: ProducerProposal,
+  difference: ProducerDifference,
+  { client, dir }: Sources,
+): Promise<Dependents> {
+  const [followers, proposals, requests] = await Promise.all([
+    losingFollowers(proposal, difference, { client, dir }),
+    client && orUnknown(otherProposals(proposal, client)),
+    // Accounts of all versions end a request when the application gets its next version.
+    difference.application === undefined ? [] : client && orUnknown(pendingRequests(client)),
+  ]);
+  const incomplete = [
+    ...(followers === undefined ? (["followers"] as const) : []),
+    ...(proposals === undefined ? (["proposals"] as const) : []),
+    ...(requests === undefined || requests.length >= PAGES_MAX * PAGE ? (["requests"] as const) : []),
+  ];
+  return { followers: followers ?? [], proposals: proposals ?? [], requests: requests ?? [], incomplete };
+}
+
+async function losingFollowers(
+  { producers }: ProducerProposal,
+  { leaves, newKeys, barred = [] }: ProducerDifference,
+  sources: Sources,
+): Promise<LosingFollower[] | undefined> {
+  const leaving = [...leaves, ...newKeys.map(({ from }) => from)];
+  if (leaving.length + barred.length === 0) return [];
+  const admissions = await admissionsAt(sources);
+  const stays = (key: string): boolean => producers.some((each) => each.key === key);
+  const staying = new Set(admissions?.filter(({ producer }) => stays(producer)).map(({ key }) => key));
+  const losing = admissions?.flatMap(({ key, name, producer }): LosingFollower[] => {
+    if (stays(key) || leaving.some((each) => each.key === key && !leaves.includes(each))) return [];
+    if (barred.includes(key)) return [{ key, name, hasNewKey: false }];
+    const by = leaving.find((each) => each.key === producer);
+    if (by === undefined || staying.has(key)) return [];
+    return [{ key, name, producer: by.name || by.key, hasNewKey: !leaves.includes(by) }];
+  });
+  return losing && [...new Map(losing.map((each) => [each.key, each])).values()];
+}
+
+async function admissionsAt({ client, dir }: Sources): Promise<readonly Admission[] | undefined> {
+  const answer = client && (await orUnknown(call(client, followersRoute, {})));
+  if (answer !== undefined || dir === undefined) return answer?.followers;
+  const lists = readFollowerLists(dir);
+  return lists.ok ? admissionsIn(lists.value) : undefined;
+}
+
+/** Every proposal names the set that it replaces, so the first one that takes effect voids the others. */
+async function otherProposals(proposal: ProducerProposal, client: CairnClient): Promise<Dependents["proposals"]> {
+  const own = encodedProposal(proposal);
+  return ((await proposalsAt(client))?.proposals ?? [])
+    .filter((each) => isLive(each) && each.signed.proposal !== own)
+    .map(({ id, difference }) => ({ id, summary: differenceSummary(difference) }));
+}
+
+const pageSchema = z.array(
+  z.object({
+    request: z.string(),
+    operation: z.string(),
+    proposer: z.string().optional(),
+    requester: z.string().optional(),
+  }),
+);
+
+/** An application without accounts lacks the query, or answers something else, and has no such requests. */
+async function pendingRequests(client: CairnClient): Promise<Dependents["requests"]> {
+  const requests: Dependents["requests"][number][] = [];
+  for (let pages = 0; pages < PAGES_MAX && requests.length === pages * PAGE; pages++) {
+    const input = encodeURIComponent(JSON.stringify({ after: requests.at(-1)?.id }));
+    const answer = await client.get(`/v1/query/pendingApprovals?input=${input}`).catch((error: unknown) => {
+      if (!(error instanceof ClientError) || error.details.httpStatus !== 404) throw error;
+    });
+    for (const each of pageSchema.safeParse((answer as { result?: unknown } | undefined)?.result).data ?? [])
+      requests.push({ id: each.request, operation: each.operation, requester: each.requester ?? each.proposer ?? "" });
+  }
+  return requests;
+}
+
+async function orUnknown<T>(answer: Promise<T>): Promise<T | undefined> {
+  try {
+    return await answer;
+  } catch (error) {
+    if (error instanceof ClientError) return undefined;
+    throw error;
+  }
+}

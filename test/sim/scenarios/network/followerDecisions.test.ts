@@ -1,0 +1,12 @@
+/** The newest decision about a follower wins (docs/design/network.md, "Private chains"). */
+import { expect, test } from "vitest";
+import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
+import { drawFollowerDecisions } from "../../../../tools/sim/scenarios/followerDecisions.ts";
+
+const SEEDS = Number(process.env["SEEDS"] ?? 8);
+
+test.each(ENGINE_NAMES)("Under %s, no order of restores, rotations and replacements undoes a decision", (engine) => {
+  const first = 1_000 * ENGINE_NAMES.indexOf(engine);
+  const steps = Array.from({ length: SEEDS }, (_, i) => drawFollowerDecisions(first + i, engine)).flat();
+  expect(new Set(steps).size).toBe(7);
+});
