@@ -1,16 +1,17 @@
 /** Text of files as editors and shells save it: UTF-8 or UTF-16, with or without a byte order mark. */
 import { fromUtf8 } from "./bytes.ts";
 
-/**
- * Returns undefined for text in another encoding, since its bytes do not tell which one it is. Files for Cairn begin with
- * an ASCII character, so in UTF-16 one of the first two bytes is 0.
- */
+/** Files for Cairn begin with an ASCII character, so in UTF-16 one of the first two bytes is 0. */
+export function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
+  if (first === undefined || second === undefined) return "utf-8";
+  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
+  return (first === 0xfe && second === 0xff) || (first === 0 && second !== 0) ? "utf-16be" : "utf-8";
+}
+
+/** Returns undefined for text in another encoding, since its bytes do not tell which one it is. */
 export function fileText(bytes: Uint8Array): string | undefined {
-  const [first, second] = bytes;
-  if (first === undefined || second === undefined) return fromUtf8(bytes);
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return fromUtf16(bytes, "utf-16le");
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return fromUtf16(bytes, "utf-16be");
-  return fromUtf8(bytes);
+  const encoding = encodingOf(bytes);
+  return encoding === "utf-8" ? fromUtf8(bytes) : fromUtf16(bytes, encoding);
 }
 
 function fromUtf16(bytes: Uint8Array, encoding: "utf-16le" | "utf-16be"): string | undefined {

@@ -32,6 +32,8 @@ export const SANDBOX_RULES = 5;
 
 /** First rules by which the code that a chain names can be isolated. */
 export const ISOLATION_RULES = 6;
+/** From this version on, a genesis can name a file with its initial state. */
+export const STATE_FILE_RULES = 6;
 
 /** First rules by which a chain has clauses: governance keys, changed limits and barred nodes. */
 export const CLAUSE_RULES = 6;

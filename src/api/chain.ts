@@ -97,6 +97,7 @@ export const genesisRoute = route({
   operationId: "genesis",
   tag: "chain",
   summary: "The genesis file as the node read it",
+  description: "With Accept: application/json; initial-state=omit, the answer lacks application.initialState.",
   answer: genesisSchema,
   example: {
     name: "devnet",

@@ -23,7 +23,7 @@ export interface BackupSource {
   /** The directory or URL, for messages. */
   readonly name: string;
   readonly genesis: GenesisFile;
-  /** File with the first state of a chain that continues another one. It may be missing. */
+  /** File with the first state, if the genesis names one. It may be missing. */
   readonly firstState: string | undefined;
   /** Height of the oldest block that the node has; 1 if it has all blocks. */
   readonly firstHeight: number;

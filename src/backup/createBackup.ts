@@ -101,9 +101,9 @@ function refuseFirstBackup(source: BackupSource, folder: string): void {
 }
 
 function firstStateOf({ name, genesis, firstState }: BackupSource): string | undefined {
-  if (genesis.continues === undefined) return undefined;
+  if (genesis.firstState === undefined) return undefined;
   if (firstState !== undefined && existsSync(firstState)) return firstState;
-  const why = `this chain continues another one, and ${name} does not give the state with which it began`;
+  const why = `${name} does not give the state with which its chain began`;
   throw new BackupError(`${why}; name a genesis.json with --genesis that has ${FIRST_STATE_FILE} beside it`);
 }
 
@@ -121,9 +121,9 @@ function beginBackup(source: BackupSource, folder: string): Backup {
   writeManifest(folder, manifest);
   writeWhole(join(folder, NODE_FILES.genesis), genesisFileText(genesis));
   const firstState = firstStateOf(source);
-  if (firstState !== undefined && genesis.continues !== undefined) {
+  if (firstState !== undefined && genesis.firstState !== undefined) {
     rmSync(join(folder, FIRST_STATE_FILE), { force: true });
-    copyFirstState(firstState, folder, genesis.continues);
+    copyFirstState(firstState, folder, genesis.firstState);
     syncFile(join(folder, FIRST_STATE_FILE));
   }
   return { folder, manifest, genesis };
@@ -160,7 +160,7 @@ function refuseGap({ name, firstHeight }: BackupSource, height: number): void {
 /** Reads the earlier parts, because new blocks are worthless after a damaged part. */
 async function checkEarlier(backup: Backup, onProgress: OnProgress): Promise<void> {
   const { folder, manifest, genesis } = backup;
-  if (genesis.continues !== undefined) checkFirstState(join(folder, FIRST_STATE_FILE), genesis.continues);
+  if (genesis.firstState !== undefined) checkFirstState(join(folder, FIRST_STATE_FILE), genesis.firstState);
   const total = manifest.parts.reduce((sum, { bytes }) => sum + bytes, 0);
   let done = 0;
   await checkParts(backup, (bytes) => onProgress({ step: "checks", done: (done += bytes), total }));

@@ -23,7 +23,7 @@ export interface Log {
   readonly name: string;
   readonly genesis: GenesisFile;
   readonly application: Application;
-  /** File with the first state of a chain that continues another one. */
+  /** File with the first state, if the genesis names one. */
   readonly firstState: string;
   /** Blocks from height 0 or 1 on. */
   readonly blocks: AsyncIterable<ReadBlock>;

@@ -1,5 +1,5 @@
 /** The question that precedes a step which cannot be undone, such as a signature. */
-import { fstatSync, writeFileSync } from "node:fs";
+import { closeSync, fstatSync, openSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { harmless } from "../system/shownText.ts";
 import { CliError, EXIT } from "./error.ts";
@@ -72,7 +72,14 @@ function pipedAnswer(prompt: string, isExplicit: boolean): Promise<string | unde
 /** Writes to the person at the terminal, also if the command's output goes elsewhere. */
 function tell(text: string): void {
   try {
-    if (!process.stderr.isTTY) return writeFileSync("/dev/tty", harmless(text), { flag: "r+" });
+    if (!process.stderr.isTTY) {
+      const terminal = openSync("/dev/tty", "r+");
+      try {
+        return void writeSync(terminal, harmless(text));
+      } finally {
+        closeSync(terminal);
+      }
+    }
   } catch {
     // The process has no controlling terminal.
   }

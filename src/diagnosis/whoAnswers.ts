@@ -24,6 +24,8 @@ export interface Answering {
   readonly last: BlockRank | undefined;
   /** Why `last` is undefined. */
   readonly why?: string;
+  /** Address at which it was dialed, as a multiaddr; undefined: it has dialed, or refuses the link. */
+  readonly reachedAt?: string | undefined;
 }
 
 /** The node that asks, and what it knows. */
@@ -35,6 +37,8 @@ export interface Asking {
   readonly engine: EngineName;
   readonly irreversibleHeight: number;
   readonly producers: readonly ProducerEntry[];
+  /** Keys of the producers that should answer. They get time to dial this node, since a firewall may hide them. */
+  readonly expected: readonly PeerKey[];
 }
 
 const NO_HELLO = "it sends no hello";
@@ -53,31 +57,52 @@ export async function whoAnswers({
   engine,
   irreversibleHeight,
   producers,
+  expected,
 }: Asking): Promise<Answering[]> {
   const { dir, config, genesis, key } = node;
   const answering = new Map<PeerKey, Answering>();
   const startedAt = Date.now();
   const features = featuresOf(knownVersions({ version }));
   const init = initOf({ chainId: genesis.chainId, features, name: config.name, irreversibleHeight });
-  const link = await LinkLayer.start(
-    { privateKeySeed: key.seed, listen: "127.0.0.1:0", init, maxPeers: config.p2p.maxPeers, log: () => undefined },
-    {
-      up: (peer, { name }) => void answering.set(peer, { key: peer, name, last: undefined, why: NO_HELLO }),
-      refused: (peer, reason, detail) => {
-        if (peer === undefined || NOBODY.has(reason) || answering.has(peer)) return;
-        answering.set(peer, { key: peer, name: "", last: undefined, why: `${reason}: ${detail}` });
+  const isProducer = (peer: PeerKey): boolean => producers.some((each) => each.key === peer);
+  let isDialed = (_: PeerKey): boolean => false;
+  const start = (listen: string): Promise<LinkLayer> =>
+    LinkLayer.start(
+      { privateKeySeed: key.seed, listen, init, maxPeers: config.p2p.maxPeers, log: () => undefined },
+      {
+        up: (peer, { name }, { direction, address }) => {
+          // Anybody can dial, so only a producer counts then.
+          if (direction === "inbound" && !isProducer(peer)) return;
+          const reachedAt = direction === "outbound" ? address : answering.get(peer)?.reachedAt;
+          answering.set(peer, { key: peer, name, last: undefined, why: NO_HELLO, reachedAt });
+        },
+        refused: (peer, reason, detail) => {
+          if (peer === undefined || NOBODY.has(reason) || answering.has(peer)) return;
+          if (!isProducer(peer) && !isDialed(peer)) return;
+          answering.set(peer, { key: peer, name: "", last: undefined, why: `${reason}: ${detail}` });
+        },
+        down: () => undefined,
+        message: (peer, lane, payload) => {
+          const known = answering.get(peer);
+          const message = lane === "chain" && isHello(payload) ? decodeSyncMessage(payload) : undefined;
+          if (known === undefined || message?.ok !== true || message.value.kind !== "hello") return;
+          const { head, certified } = message.value.hello;
+          answering.set(peer, {
+            key: peer,
+            name: known.name,
+            reachedAt: known.reachedAt,
+            last: engine === "bft" ? certified : head,
+          });
+        },
+        drained: () => undefined,
       },
-      down: () => undefined,
-      message: (peer, lane, payload) => {
-        const known = answering.get(peer);
-        const message = lane === "chain" && isHello(payload) ? decodeSyncMessage(payload) : undefined;
-        if (known === undefined || message?.ok !== true || message.value.kind !== "hello") return;
-        const { head, certified } = message.value.hello;
-        answering.set(peer, { key: peer, name: known.name, last: engine === "bft" ? certified : head });
-      },
-      drained: () => undefined,
-    },
-  );
+    );
+  const link = await start(config.p2p.listen).catch((error: unknown) => {
+    // The directory may be a copy on another machine, where that address is not free.
+    if (error instanceof LinkError) return start("127.0.0.1:0");
+    throw error;
+  });
+  isDialed = (peer) => link.refusals().some((each) => each.key === peer && each.direction === "outbound");
   try {
     const others = producers.filter((producer) => producer.key !== key.publicKey);
     for (const { key: producer, address } of others) dial(() => link.setTarget(address, producer));
@@ -88,7 +113,8 @@ export async function whoAnswers({
     const isDone = ({ peer, failures }: TargetInfo): boolean =>
       failures >= DIALS || (peer !== undefined && isHeard(answering.get(peer)));
     const end = startedAt + ANSWER_WITHIN_MS;
-    while (Date.now() < end && !link.stats().targets.every(isDone)) await sleep(LOOK_EVERY_MS);
+    const areHeard = (): boolean => expected.every((peer) => isHeard(answering.get(peer)));
+    while (Date.now() < end && !(link.stats().targets.every(isDone) && areHeard())) await sleep(LOOK_EVERY_MS);
     return [...answering.values()];
   } finally {
     await link.stop();

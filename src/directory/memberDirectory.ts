@@ -10,11 +10,12 @@ import { ok, type Result } from "../../base/result.ts";
 import { readJson, readJsonValue } from "../system/textFile.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 import { checkFree, type DirectoryError, NODE_FILES, UNUSED_KEY_FILE, writeFiles } from "./directory.ts";
-import { type GenesisProducer, producerSchema } from "./genesisFile.ts";
+import { type GenesisProducer } from "./genesisFile.ts";
 import { type NodeKey, nodeKeyPem } from "./keys.ts";
 import { configTemplate, type SettingName, type SettingValue } from "./settings.ts";
+import { type Member, memberSchema } from "./memberFile.ts";
 
-const unusedKeySchema = z.object({ member: producerSchema, keyFile: z.string() });
+const unusedKeySchema = z.object({ member: memberSchema, keyFile: z.string() });
 
 export function memberFileName(member: GenesisProducer): string {
   return `${member.name.replaceAll(/[^\p{L}\w-]/gu, "-").replace(/^-/, "_")}.member.json`;
@@ -23,7 +24,7 @@ export function memberFileName(member: GenesisProducer): string {
 /** @returns the path of the member file */
 export function createMemberDirectory(
   dir: string,
-  member: GenesisProducer,
+  member: Member,
   key: NodeKey,
   settings: Partial<Record<SettingName, SettingValue>>,
 ): Result<string, DirectoryError> {
@@ -41,7 +42,7 @@ export function createMemberDirectory(
 
 export interface UnusedKey {
   /** The entry that the member has handed out. */
-  readonly member: GenesisProducer;
+  readonly member: Member;
   /** False for a copy of the directory. */
   readonly isOriginal: boolean;
 }

@@ -1,4 +1,9 @@
-/** `NAME.member.json`: the public file by which an organisation names its node. It is one producer of a genesis. */
+/**
+ * `NAME.member.json`: the public file by which an organisation names its node. It is one producer of a genesis, and
+ * may name the administrators of the organisation's accounts.
+ */
+import { z } from "zod";
+import { isPrintable } from "../../base/printable.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readJsonValue, whyNoJson } from "../system/textFile.ts";
 import { type GenesisProducer, producerSchema } from "./genesisFile.ts";
@@ -6,16 +11,40 @@ import { issueOf } from "./zodIssue.ts";
 
 const MEMBER_MAX_BYTES = 16 * 1024;
 
-/** Reads a member file. The error is a sentence that names the file. */
+/** An organisation as the library of accounts takes it from an initial state. */
+export const organisationSchema = z.strictObject({
+  title: z.string().min(1).max(200).refine(isPrintable, "must be printable text"),
+  admins: z.record(z.string(), producerSchema.shape.key),
+  encryptionKey: z
+    .string()
+    .regex(/^age1[02-9ac-hj-np-z]{58}$/, "must be an age recipient, age1...")
+    .optional(),
+});
+export type Organisation = z.output<typeof organisationSchema>;
+
+export const memberSchema = producerSchema.extend({ organisation: organisationSchema.optional() });
+export type Member = GenesisProducer & { readonly organisation?: Organisation | undefined };
+
+export function producerOf({ organisation: _, ...producer }: Member): GenesisProducer {
+  return producer;
+}
+
+/** Reads the producer of a member file. The error is a sentence that names the file. */
 export function readMemberFile(file: string): Result<GenesisProducer, string> {
+  const member = readMember(file);
+  return member.ok ? ok(producerOf(member.value)) : member;
+}
+
+/** Reads all of a member file. */
+export function readMember(file: string): Result<Member, string> {
   let value: unknown;
   try {
     value = readJsonValue(file, MEMBER_MAX_BYTES);
   } catch (error) {
     return err(whyNoJson(file, error));
   }
-  const parsed = producerSchema.safeParse(value);
+  const parsed = memberSchema.safeParse(value);
   if (parsed.success) return ok(parsed.data);
-  const { path, message } = issueOf(parsed.error, value, producerSchema);
+  const { path, message } = issueOf(parsed.error, value, memberSchema);
   return err(`${file} is not a member file: ${path === "" ? message : `${path}: ${message}`}`);
 }

@@ -1,6 +1,6 @@
 /** The genesis of a new chain, as `found`, `init`, `testnet` and `devnet` write it. */
 import { err, type Result } from "../../base/result.ts";
-import type { EngineName } from "../../chain/genesis.ts";
+import type { EngineName, StateFile } from "../../chain/genesis.ts";
 import { ISOLATION_RULES } from "../../chain/versions.ts";
 import { type ChosenApplication, genesisApplication } from "./chosenApplication.ts";
 import {
@@ -21,6 +21,8 @@ export interface ChainPlan {
   readonly application?: ChosenApplication | undefined;
   /** Default: the initial state that comes with the application. */
   readonly initialState?: unknown;
+  /** The content of `genesis.state`, in place of an initial state. */
+  readonly stateFile?: StateFile | undefined;
   /** Limits that differ from the defaults. They are checked here. */
   readonly limits?: Readonly<Record<string, unknown>> | undefined;
   /** Default: the first version, so that older releases can take part. */
@@ -30,18 +32,20 @@ export interface ChainPlan {
 
 /** The genesis names all limits, so that other defaults of a later release do not change the chain. */
 export function newGenesis(plan: ChainPlan): Result<GenesisFile, GenesisError> {
-  const { name, time, engine, producers, initialState, rules } = plan;
+  const { name, time, engine, producers, stateFile, rules } = plan;
   if (plan.application?.packed?.isIsolated === true && (rules ?? 1) < ISOLATION_RULES) {
     const why = `${plan.application.module} is isolated code, which needs version ${ISOLATION_RULES} of the rules`;
     const message = `${why}; leave --rules out, or pack the application with: cairn pack --trusted`;
     return err({ code: "GENESIS_INVALID", path: "rules", message });
   }
+  const { initialState: usual, ...application } = genesisApplication(plan.application);
+  const { initialState = usual } = plan;
   return parseGenesis({
     name,
     time,
     engine,
     producers,
-    application: { ...genesisApplication(plan.application), ...(initialState !== undefined && { initialState }) },
+    application: { ...application, ...(stateFile === undefined ? { initialState } : { stateFile }) },
     ...(plan.isPrivate === true && { private: true }),
     limits: { ...DEFAULT_LIMITS, ...plan.limits },
     ...(rules !== undefined && { rules }),

@@ -18,6 +18,7 @@ import { findView } from "./search.ts";
 import { followTrail, moveOn, returnTo } from "./trail.ts";
 import { transactionView } from "./transaction.ts";
 import { transactionsView } from "./transactions.ts";
+import { WITHOUT_INITIAL_STATE } from "../client/request/reads.ts";
 
 /** Times between two requests for the node's status, and for the content of a view, ms. */
 const STATUS_EVERY_MS = 1_000;
@@ -145,7 +146,7 @@ async function refresh(): Promise<void> {
 
 /** Renames the tab "Keys" for an application that has collections in place of keys, and learns of an earlier chain. */
 async function readGenesis(): Promise<void> {
-  const genesis = await ask("/v1/genesis");
+  const genesis = await ask("/v1/genesis", undefined, WITHOUT_INITIAL_STATE);
   rememberGenesis(genesis as Parameters<typeof rememberGenesis>[0]);
   if (genesis.application.name === "kv") return;
   const entry = pageElement("state") as HTMLAnchorElement;

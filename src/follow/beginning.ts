@@ -55,18 +55,18 @@ export function initialKeys({ application }: GenesisAnswer): KeyRow[] {
 }
 
 /**
- * Writes the keys of `kv` that were last written before the first block of the tables: up to a late start, or in the chain that
- * this one continues. Their versions tell them from the keys that the blocks bring. Then moves the tables to their start.
+ * Writes the keys of `kv` that were last written before the first block of the tables: up to a late start, or in
+ * `genesis.state`. Their versions tell them from the keys that the blocks bring. Then moves the tables to their start.
  * @returns the height from which on the tables equal the state, once they have the blocks up to it
  */
 export async function copyEarlierKeys(
   client: CairnClient,
   into: Target,
-  { continues }: GenesisAnswer,
+  { continues, application }: GenesisAnswer,
   start: Position | undefined,
   signal: AbortSignal,
 ): Promise<number> {
-  const hasEarlierKeys = continues !== undefined || start !== undefined;
+  const hasEarlierKeys = continues !== undefined || "stateFile" in application || start !== undefined;
   if (!hasEarlierKeys && into.position.id === into.chainId) return 0;
   // The position names this run meanwhile. A second run that deletes the keys makes the next write of this run fail.
   const claim = { height: -1, id: randomUUID() };

@@ -13,6 +13,7 @@ import type { Concern, LackingVersion } from "./concern.ts";
 import { engineConcerns, engineOf } from "./engine.ts";
 import {
   absentProducers,
+  hiddenProducers,
   type NetworkView,
   quorumFaults,
   runningSet,
@@ -69,7 +70,8 @@ export async function* concernsOf(
   const faults = quorumFaults(running, view, engine);
   if (faults.length > 0) yield { code: "NO_QUORUM", faults };
   if (options.force !== true) {
-    const absent = await findAbsent(running, view, status);
+    const { absent, hidden } = await findAbsent(running, view, status);
+    if (hidden.length > 0) yield { code: "PRODUCERS_HIDDEN", producers: hidden };
     if (absent.length > 0) yield { code: "PRODUCERS_ABSENT", faults: absent };
     // Chains with earlier rules would depend on such a producer at once.
     const unfit = unfitProducers(running, await problemsOf(client, statuses));
@@ -93,19 +95,19 @@ function lackingVersions(
   });
 }
 
-/** Describes the new producers that run nowhere, or that the others could not reach: a typo is enough for either. */
+/** Finds the new producers that run nowhere, and those that run and cannot be dialed: a typo is enough for either. */
 async function findAbsent(
   next: readonly ProducerEntry[],
   view: NetworkView,
   { chainId, node }: NodeStatus,
-): Promise<string[]> {
+): Promise<{ readonly absent: readonly string[]; readonly hidden: readonly ProducerEntry[] }> {
   const dialed = toBeDialed(next, view).filter(({ key }) => key !== node.key);
   const { understands = { rules: 1, application: 1 } } = node;
   const found =
     dialed.length === 0
       ? new Set<string>()
       : await (await import("../diagnosis/whoAnswers.ts")).findNodes(dialed, { chainId, understands });
-  return absentProducers(next, view, dialed, found);
+  return { absent: absentProducers(next, view, dialed, found), hidden: hiddenProducers(view, dialed, found) };
 }
 
 /** Codes of the problems that nodes report of themselves, by key: to their neighbours, or in these statuses. */

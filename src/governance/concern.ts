@@ -23,6 +23,8 @@ export type Concern =
   | { readonly code: "TRIED"; readonly trials: readonly Tried[] }
   | { readonly code: "NO_QUORUM"; readonly faults: readonly string[] }
   | { readonly code: "PRODUCERS_ABSENT"; readonly faults: readonly string[] }
+  /** They run, and do not answer at their addresses. */
+  | { readonly code: "PRODUCERS_HIDDEN"; readonly producers: readonly ProducerEntry[] }
   | { readonly code: "PRODUCERS_UNFIT"; readonly faults: readonly string[] }
   /** `outdated` are the nodes that lack the rules of private chains. */
   | { readonly code: "PRIVATE_NEEDS_RULES"; readonly rules: number; readonly outdated: Peers["peers"] }
@@ -45,6 +47,7 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   TRIED: "notice",
   NO_QUORUM: "unsafe",
   PRODUCERS_ABSENT: "unsafe",
+  PRODUCERS_HIDDEN: "notice",
   PRODUCERS_UNFIT: "unsafe",
   PRIVATE_NEEDS_RULES: "fatal",
   CUT_OFF: "notice",

@@ -70,18 +70,35 @@ function sameAddress(one: string, other: string): boolean {
   return one === other || (isAddress(one) && isAddress(other) && parseAddress(one).text === parseAddress(other).text);
 }
 
-/** New producers that no node runs, as far as the asked node knows, or that were dialed in vain. */
-export function absentProducers(
-  next: readonly ProducerEntry[],
+/** Producers that were dialed in vain, and that run all the same: the asked node has a link with them, or hears them. */
+export function hiddenProducers(
   { producers, peers }: NetworkView,
   dialed: readonly ProducerEntry[],
   found: ReadonlySet<string>,
+): ProducerEntry[] {
+  const isHeard = (key: string): boolean =>
+    peers.peers.some((each) => each.key === key) ||
+    producers.producers.some((each) => each.key === key && each.state === "active");
+  return dialed.filter(({ key }) => !found.has(key) && isHeard(key));
+}
+
+/** New producers that no node runs, as far as the asked node and a dial from this machine can tell. */
+export function absentProducers(
+  next: readonly ProducerEntry[],
+  view: NetworkView,
+  dialed: readonly ProducerEntry[],
+  found: ReadonlySet<string>,
 ): string[] {
+  const { producers, peers } = view;
+  const hidden = hiddenProducers(view, dialed, found);
   return next.flatMap(({ key, name, address }) => {
+    if (hidden.some((each) => each.key === key)) return [];
     const isNew = !producers.producers.some((each) => each.key === key);
     const who = `${printable(name) || "the producer"} (${key.slice(0, 12)})`;
     if (dialed.some((each) => each.key === key) && !found.has(key))
-      return [`${who} does not answer at ${address}, dialed from this machine`];
+      return [
+        `${who} does not answer at ${address}, dialed from this machine, and has no link with the node that was asked`,
+      ];
     const isKnown = found.has(key) || peers.peers.some((each) => each.key === key);
     return isNew && address === "" && !isKnown ? [`${who} is not a peer of the node that was asked`] : [];
   });

@@ -23,7 +23,7 @@ export interface EntryChange {
 interface Chain {
   readonly genesis: Genesis;
   readonly application: Application;
-  /** File with the first state of a chain that continues another one. */
+  /** File with the first state, if the genesis names one. */
   readonly firstState: string;
   /** Blocks from height 1 on. */
   readonly blocks: AsyncIterable<Block>;

@@ -69,6 +69,7 @@ export async function surveyNodes({ node, application, last, lost }: Recovery): 
     engine: last.sets.current.engine ?? node.genesis.engine,
     irreversibleHeight: last.height - last.uncommitted,
     producers: last.producers,
+    expected: last.producers.map(({ key }) => key).filter((key) => key !== node.key.publicKey && !lost.includes(key)),
   });
   return { nodes: nodesOf(node, last, lost, answering), refusal: checkAnswers(node, last, lost, answering) };
 }
@@ -104,6 +105,8 @@ export interface FoundNode {
   readonly state: "this directory" | "answers" | "no answer" | "lost";
   /** Height of the block that a new chain from this node would continue; undefined: the node did not tell it. */
   readonly height: number | undefined;
+  /** Address at which it has answered, as a multiaddr. */
+  readonly reachedAt?: string | undefined;
 }
 
 function nodesOf(
@@ -115,7 +118,8 @@ function nodesOf(
   const found = ({ key: of, name }: ProducerEntry | Answering, role: FoundNode["role"]): FoundNode => {
     if (of === key.publicKey) return { name, key: of, role, state: "this directory", height };
     const answer = answering.find((each) => each.key === of);
-    if (answer !== undefined) return { name, key: of, role, state: "answers", height: answer.last?.height };
+    if (answer !== undefined)
+      return { name, key: of, role, state: "answers", height: answer.last?.height, reachedAt: answer.reachedAt };
     return { name, key: of, role, state: lost.includes(of) ? "lost" : "no answer", height: undefined };
   };
   const others = answering.filter((each) => producers.every((producer) => producer.key !== each.key));

@@ -20,6 +20,7 @@ import { chainGenesis, makeChain, PRODUCER_KEYS } from "../fixtures/makeChain.ts
 import { ChainFiller } from "../../tools/network/chainFiller.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { withSettings } from "../../src/directory/config.ts";
 
 const BASE_PORT = await reservePorts();
 const TIME = 1_700_000_000_000;
@@ -136,6 +137,33 @@ describe("cairn recover refuses after it has asked the other nodes", () => {
   });
 });
 
+test("recover finds a producer that has moved, and gives it the address at which it answers", async () => {
+  for (const name of ["node3", "node4"])
+    cpSync(join(root, "net", name), join(root, "moved", name), { recursive: true });
+  const [old, moved] = [`127.0.0.1:${BASE_PORT + 30}`, `127.0.0.1:${BASE_PORT + 35}`];
+  const edit = (name: string, settings: Parameters<typeof withSettings>[1]): void => {
+    const file = join(root, "moved", name, "config.toml");
+    writeFileSync(file, withSettings(readFileSync(file, "utf8"), settings));
+  };
+  edit("node3", { "p2p.listen": moved });
+  const flags = ["recover", "moved/node4", ...LOST, "--producer", "node3", "--producer", "node4", "--out", "moved/out"];
+
+  // Nothing tells node4 the new address, so node3 is known only by dialing in.
+  await run("moved/node3");
+  const dialedIn = await answerOf(flags, root);
+  expect(dialedIn.err).toContain(
+    `node3 does not answer at ${old}, its address in the old chain; the new genesis keeps`,
+  );
+
+  await running.pop()?.stop();
+  edit("node4", { "p2p.peers": [moved], "p2p.listen": `127.0.0.1:${BASE_PORT + 45}` });
+  await run("moved/node3");
+  const made = await answerOf([...flags, "--confirm"], root);
+  expect(made.err).toContain(`node4 is not set up for 127.0.0.1:${BASE_PORT + 40}`);
+  const { producers } = JSON.parse(readFileSync(join(root, "moved/out/genesis.json"), "utf8"));
+  expect(producers[0]).toMatchObject({ name: "node3", address: moved });
+}, 60_000);
+
 describe("The new chain", () => {
   const flags = [...LOST, "--producer", "node4"];
 
@@ -217,7 +245,7 @@ describe("The new chain", () => {
     for (const name of ["state.db", "genesis.state"]) rmSync(join(dir, name));
     await isWhole(false); // by the snapshot
     for (const name of ["state.db", "snapshots"]) rmSync(join(dir, name), { recursive: true });
-    await expect(run("new")).rejects.toThrow(/genesis.state is missing: this chain continues another one/);
+    await expect(run("new")).rejects.toThrow(/genesis.state is missing: this chain began with/);
   });
 
   test("A node of a recovered chain is refused if its first state does not match the genesis", async () => {
@@ -318,7 +346,7 @@ test("After a change from BFT to Raft, recover keeps an uncommitted block, and t
   const refused = await recoverFrom("changed/node0", "node2", "node3");
   expect([refused.status, refused.err]).toEqual([1, expect.stringContaining("node1 has block 15 of view")]);
   await node.stop();
-  expect(await recoverFrom("changed/node1", "node0", "node2", "node3")).toMatchObject({ status: 0, err: "" });
+  expect(await recoverFrom("changed/node1", "node0", "node2", "node3")).toMatchObject({ status: 0 });
   const made = JSON.parse(readFileSync(join(root, "changed/new/genesis.json"), "utf8"));
   expect(made).toMatchObject({ engine: "raft", continues: { height: 15, rules: ENGINE_RULES } });
 });

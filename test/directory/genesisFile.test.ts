@@ -165,7 +165,10 @@ test("A misspelt or misplaced field is answered with the field that was meant", 
 
 /** Returns a valid genesis from which one field, such as `producers[].key`, is removed. */
 function without(field: string): unknown {
-  const value = structuredClone({ ...VALUE, application: { name: "kv" }, continues: CONTINUES });
+  const first = field.startsWith("application.stateFile")
+    ? { application: { name: "kv", stateFile: CONTINUES.state }, rules: 6 }
+    : { application: { name: "kv" }, continues: CONTINUES };
+  const value = structuredClone({ ...VALUE, ...first });
   const path = field.replace("[]", ".0").split(".");
   const parent = path.slice(0, -1).reduce((object, name) => Reflect.get(object, name) as object, value as object);
   Reflect.deleteProperty(parent, path.at(-1) as string);

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { sha256Hex } from "../../../base/hash.ts";
 import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
-import { meter, type MeterExports } from "./meter.ts";
+import { CHAIN_ROOM, meter, type MeterExports, type Room } from "./meter.ts";
 import { patched } from "./patches.ts";
 import { type Global, type Memory, Module } from "./webAssembly.ts";
 
@@ -42,14 +42,19 @@ export interface EngineExports extends MeterExports {
   qjs_free_value(value: Address): void;
 }
 
-export function engineBinary(): Uint8Array {
-  return meter(patched(readFileSync(createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm"))));
+export function engineBinary(room = CHAIN_ROOM): Uint8Array {
+  return meter(patched(readFileSync(createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm"))), room);
 }
 
 let compiled: object | undefined;
 
 /** Throws if the installed package gives another engine than the rules name. */
-export function engineModule(): object {
+export function engineModule(room: Room = CHAIN_ROOM): object {
+  const checked = checkedModule();
+  return room === CHAIN_ROOM ? checked : new Module(engineBinary(room));
+}
+
+function checkedModule(): object {
   if (compiled !== undefined) return compiled;
   const binary = engineBinary();
   const hash = sha256Hex(binary);

@@ -20,6 +20,7 @@ import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { type GuestModule, modulesOf } from "./guestModules.ts";
 import { type Host, Machine } from "./machine.ts";
 import { engineFault, Stopped, tooManySteps } from "./stops.ts";
+import { FOUNDER_ROOM } from "./meter.ts";
 
 export interface IsolatedCode {
   readonly name: string;
@@ -64,6 +65,8 @@ export interface IsolationOptions {
   readonly print?: (line: string) => void;
   /** Whether the error of a stopped call gets the application's stack. That takes time which no step counts. */
   readonly tracesStops?: boolean;
+  /** Whether it runs in {@link FOUNDER_ROOM}. No block may be executed so. */
+  readonly isFounding?: boolean;
 }
 
 /**
@@ -106,6 +109,7 @@ class Isolated {
   readonly #descriptions = new Map<number, ApplicationDescription>();
   #watcher: OperationWatcher | undefined;
   #usedSteps = 0;
+  #foundingMachine: Machine | undefined;
 
   constructor(isolated: IsolatedCode, options: IsolationOptions) {
     this.#isolated = isolated;
@@ -149,12 +153,18 @@ class Isolated {
   }
 
   #call(kind: string, input: string, facts: readonly unknown[], reach: Reach, steps = CALL_STEPS_MAX): string {
-    const machine = machineOf(this.#isolated);
+    const machine = this.#options.isFounding === true ? this.#forFounding() : machineOf(this.#isolated);
     try {
       return this.#callIn(machine, [kind, input, JSON.stringify(facts)], this.#hostOf(machine, reach), steps);
     } finally {
       machine.reset();
     }
+  }
+
+  #forFounding(): Machine {
+    const { entry, modules } = this.#isolated;
+    const host = hostOf({}, () => undefined);
+    return (this.#foundingMachine ??= Machine.load(modulesOf(entry, modules), host, FOUNDER_ROOM));
   }
 
   #hostOf(machine: Machine, reach: Reach): Host {

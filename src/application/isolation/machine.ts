@@ -7,7 +7,7 @@ import { isUtf8 } from "node:buffer";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { LOAD_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { type Address, type EngineExports, engineModule } from "./engine.ts";
-import { IMAGE_AT, LIMIT, MEMORY_BYTES, PAGE_BYTES } from "./meter.ts";
+import { CHAIN_ROOM, imageStart, LIMIT, PAGE_BYTES, type Room } from "./meter.ts";
 import { engineFault, notDeterministic, Stopped, tooDeep, tooManySteps, tooMuchMemory } from "./stops.ts";
 import { type Imports, Instance, Module, RuntimeError } from "./webAssembly.ts";
 
@@ -66,6 +66,7 @@ interface Places {
 export class Machine {
   /** Steps of the last call. */
   usedSteps = 0;
+  readonly #room: Room;
   readonly #engine: EngineExports;
   readonly #memory: Buffer;
   readonly #image: Buffer;
@@ -78,10 +79,11 @@ export class Machine {
   #host: Host | undefined;
   #stepsMax = 0;
 
-  private constructor() {
-    this.#engine = instanceWith((module) => this.#importsFor(module));
+  private constructor(room: Room) {
+    this.#room = room;
+    this.#engine = instanceWith(room, (module) => this.#importsFor(module));
     this.#memory = Buffer.from(this.#engine.memory.buffer);
-    this.#image = Buffer.from(this.#engine.shadow.buffer, IMAGE_AT);
+    this.#image = Buffer.from(this.#engine.shadow.buffer, imageStart(room));
   }
 
   #importsFor(engine: object): Imports {
@@ -117,8 +119,8 @@ export class Machine {
   }
 
   /** Evaluates the modules of an application. Throws Stopped if they throw or reach a limit. */
-  static load(modules: Modules, host: Host): Machine {
-    const machine = new Machine();
+  static load(modules: Modules, host: Host, room = CHAIN_ROOM): Machine {
+    const machine = new Machine(room);
     machine.#modules = modules;
     machine.#limited(LOAD_STEPS_MAX, host, () => machine.#start(modules));
     machine.#modules = undefined;
@@ -128,7 +130,7 @@ export class Machine {
 
   /** Another machine with the same image. */
   copy(): Machine {
-    const copy = new Machine();
+    const copy = new Machine(this.#room);
     copy.#places = this.#places;
     this.#image.copy(copy.#memory, 0, 0, this.#imagePages * PAGE_BYTES);
     copy.#engine.pages.value = this.#imagePages;
@@ -182,7 +184,7 @@ export class Machine {
   reset(): void {
     const engine = this.#engine;
     // Some CPUs write a part of a store that crosses the end of the memory, before they trap.
-    engine.mark(MEMORY_BYTES - 1, 1);
+    engine.mark(this.#memory.length - 1, 1);
     engine.reset();
     engine.pages.value = this.#imagePages;
     engine.__stack_pointer.value = this.#imageStackPointer;
@@ -255,13 +257,14 @@ export class Machine {
   #causeOfTrap(): Stopped {
     const { limit, __stack_pointer: stackPointer } = this.#engine;
     if (limit.value === LIMIT.steps) return tooManySteps(this.#stepsMax);
-    if (limit.value === LIMIT.memory) return tooMuchMemory();
+    if (limit.value === LIMIT.memory) return tooMuchMemory(this.#memory.length);
     // The stack of the engine's C code ends at address 0.
     return limit.value === LIMIT.stack || stackPointer.value < 0 ? tooDeep() : engineFault("the engine has crashed");
   }
 
   /** Takes steps for work of the host. */
   charge(steps: number): void {
+    if (!this.#room.countsSteps) return;
     const left = this.#engine.steps.value - steps;
     this.#engine.steps.value = Math.max(0, left);
     if (left < 0) throw tooManySteps(this.#stepsMax);
@@ -293,7 +296,7 @@ export class Machine {
 
   /** Returns the address if so many bytes from there lie within the memory. */
   #within(at: Address, length: number): Address {
-    if (at <= 0 || at + length > MEMORY_BYTES) throw engineFault("the engine has given a wrong address");
+    if (at <= 0 || at + length > this.#memory.length) throw engineFault("the engine has given a wrong address");
     return at;
   }
 
@@ -316,7 +319,7 @@ export class Machine {
   /** Writes UTF-8 and a zero byte into newly allocated memory. */
   #write(data: string | Uint8Array): { readonly at: Address; readonly length: number } {
     const length = typeof data === "string" ? Buffer.byteLength(data) : data.length;
-    if (length >= MEMORY_BYTES) throw tooMuchMemory();
+    if (length >= this.#memory.length) throw tooMuchMemory(this.#memory.length);
     this.charge(BYTE_STEPS * length);
     const at = this.#within(this.#engine.malloc(length + 1), length + 1);
     this.#engine.mark(at, length + 1);
@@ -362,9 +365,9 @@ function elementsIn(memory: Uint8Array, from: Address, length: number): number {
 }
 
 /** Whatever keeps the engine from starting concerns only this node. */
-function instanceWith(imports: (module: object) => Imports): EngineExports {
+function instanceWith(room: Room, imports: (module: object) => Imports): EngineExports {
   try {
-    const module = engineModule();
+    const module = engineModule(room);
     return new Instance(module, imports(module)).exports as EngineExports;
   } catch (error) {
     throw new NodeFault(`the engine for isolated code cannot start: ${(error as Error).message}`, { cause: error });

@@ -23,13 +23,24 @@ import {
 import type { Global, Memory } from "./webAssembly.ts";
 
 export const PAGE_BYTES = 65_536;
-const PAGES = 512;
-export const MEMORY_BYTES = PAGES * PAGE_BYTES;
+
+/** What a metered module may use. */
+export interface Room {
+  readonly pages: number;
+  readonly countsSteps: boolean;
+}
+
+/** The room that the rules give. */
+export const CHAIN_ROOM: Room = { pages: 512, countsSteps: true };
+/** The room in which a founder makes `genesis.state`, 1.5 GiB. No node repeats that work, so the rules do not bound it. */
+export const FOUNDER_ROOM: Room = { pages: 24_576, countsSteps: false };
+
+export const MEMORY_BYTES = CHAIN_ROOM.pages * PAGE_BYTES;
 /** A store marks the card in which it begins: 256 bytes of the memory. */
 const CARD_BITS = 8;
 const CARD_BYTES = 1 << CARD_BITS;
 /** Start of the image in the second memory, which the module's own code cannot address. Before it, each card has a byte. */
-export const IMAGE_AT = MEMORY_BYTES / CARD_BYTES;
+export const imageStart = ({ pages }: Room): number => (pages * PAGE_BYTES) / CARD_BYTES;
 const VECTOR_BYTES = 16;
 /** Copying or filling 32 bytes is a step. */
 const BYTES_A_STEP_BITS = 5;
@@ -55,8 +66,10 @@ export interface MeterExports {
   readonly reset: () => void;
 }
 
-/** Indexes of the added globals and functions. */
-type Added = Readonly<Record<"steps" | "stack" | "limit" | "pages" | "grow" | "mark", number>>;
+/** Indexes of the added globals and functions, and the room that they enforce. */
+type Added = Readonly<Record<"steps" | "stack" | "limit" | "pages" | "grow" | "mark", number>> & {
+  readonly room: Room;
+};
 
 interface Signature {
   readonly parameters: Uint8Array;
@@ -78,7 +91,7 @@ const CARD_OF: Code = [int(CARD_BITS), OP.shiftRight];
 const SET_MARK: Code = [int(1), OP.store8, inShadow()];
 
 /** Throws if the module has an instruction or an import that the meter does not know. */
-export function meter(binary: Uint8Array): Uint8Array {
+export function meter(binary: Uint8Array, room = CHAIN_ROOM): Uint8Array {
   const sections = new Sections(binary);
   const types = sections.read(SECTION.type, (reader): Signature => {
     reader.byte();
@@ -89,7 +102,7 @@ export function meter(binary: Uint8Array): Uint8Array {
   const [firstPages = 0] = sections.read(SECTION.memory, (reader) => (reader.byte(), reader.number()));
 
   const fixed = (pages: number): Code => [1, unsigned(pages), unsigned(pages)];
-  sections.replace(SECTION.memory, [fixed(PAGES), fixed(IMAGE_AT / PAGE_BYTES + PAGES)]);
+  sections.replace(SECTION.memory, [fixed(room.pages), fixed(imageStart(room) / PAGE_BYTES + room.pages)]);
   const mutable = (value: number): Code => [TYPE.i32, 1, int(value), OP.end];
   const steps = sections.append(SECTION.global, [0, 0, LIMIT.none, firstPages].map(mutable));
   const type = sections.append(SECTION.type, [
@@ -98,7 +111,7 @@ export function meter(binary: Uint8Array): Uint8Array {
     [TYPE.function, 0, 0],
   ]);
   const grow = imports + sections.append(SECTION.function, [type, type + 1, type + 2].map(unsigned));
-  const added: Added = { steps, stack: steps + 1, limit: steps + 2, pages: steps + 3, grow, mark: grow + 1 };
+  const added: Added = { steps, stack: steps + 1, limit: steps + 2, pages: steps + 3, grow, mark: grow + 1, room };
   const named = (name: keyof MeterExports, kind: number, index: number): Code => [
     sized(utf8(name)),
     kind,
@@ -113,7 +126,7 @@ export function meter(binary: Uint8Array): Uint8Array {
   const bodies = sections.read(SECTION.code, (reader, index) =>
     new MeteredFunction(reader.take(), signatures[index] as Signature, added).encode(),
   );
-  sections.replace(SECTION.code, [...bodies, growBody(added), markBody(), resetBody()].map(sized));
+  sections.replace(SECTION.code, [...bodies, growBody(added), markBody(), resetBody(imageStart(room))].map(sized));
   return sections.encode();
 }
 
@@ -130,6 +143,7 @@ function stopAt(limit: number, added: Added): Code {
 }
 
 function charge(name: "steps" | "stack", amount: Code, added: Added): Code {
+  if (name === "steps" && !added.room.countsSteps) return [];
   const left = getGlobal(added[name]);
   return [left, amount, OP.subtract, setGlobal(added[name]), left, int(0), OP.lessSigned, stopAt(LIMIT[name], added)];
 }
@@ -264,7 +278,7 @@ function unknownInstruction(op: number): RangeError {
 /** `grow(more): before`, in pages. */
 function growBody(added: Added): Code {
   const pages = getGlobal(added.pages);
-  const check = [get(0), int(PAGES), pages, OP.subtract, OP.greater, stopAt(LIMIT.memory, added)];
+  const check = [get(0), int(added.room.pages), pages, OP.subtract, OP.greater, stopAt(LIMIT.memory, added)];
   return [0, check, pages, pages, get(0), OP.add, setGlobal(added.pages), OP.end];
 }
 
@@ -277,17 +291,17 @@ function markBody(): Code {
 }
 
 /** `reset()`. It skips unmarked cards in groups of 16. */
-function resetBody(): Code {
+function resetBody(imageAt: number): Code {
   const [card, at] = [0, 1];
   const copyVector = (offset: number): Code => [
-    [get(at), get(at), OP.vector, VECTOR.load, inShadow(IMAGE_AT + offset)],
+    [get(at), get(at), OP.vector, VECTOR.load, inShadow(imageAt + offset)],
     [OP.vector, VECTOR.store, 0, unsigned(offset)],
   ];
   const restoreCard = [
     [get(card), int(0), OP.store8, inShadow(), get(card), int(CARD_BITS), OP.shiftLeft, set(at)],
     Array.from({ length: CARD_BYTES / VECTOR_BYTES }, (_, index) => copyVector(index * VECTOR_BYTES)),
     // A store can reach into the next card.
-    [get(card), int(IMAGE_AT - 1), OP.less, when(copyVector(CARD_BYTES))],
+    [get(card), int(imageAt - 1), OP.less, when(copyVector(CARD_BYTES))],
   ];
   const restoreGroup = repeat(
     [get(card), OP.load8, inShadow(), when(restoreCard)],
@@ -296,7 +310,7 @@ function resetBody(): Code {
   const skipGroup = [get(card), int(VECTOR_BYTES), OP.add, set(card)];
   const groups = repeat(
     [get(card), OP.vector, VECTOR.load, inShadow(), OP.vector, VECTOR.anyTrue, when(restoreGroup, OP.else, skipGroup)],
-    [get(card), int(IMAGE_AT), OP.less],
+    [get(card), int(imageAt), OP.less],
   );
   return [1, 2, TYPE.i32, groups, OP.end];
 }

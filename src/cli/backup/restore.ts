@@ -130,8 +130,8 @@ function readFailure(name: string, error: unknown): unknown {
 }
 
 function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> {
-  if (log.genesis.continues !== undefined && !existsSync(log.firstState))
-    throw new BackupError(`${log.firstState} is missing: this chain continues another one, and began with that state`);
+  if (log.genesis.firstState !== undefined && !existsSync(log.firstState))
+    throw new BackupError(`${log.firstState} is missing: this chain began with that state`);
   const textOf = (counts: Counts, seconds: number): string => {
     const [done, total] = log.share(counts);
     const share = total === 0 ? "" : `: ${shareText(done, total, seconds)}`;

@@ -11,10 +11,17 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--name <name>", "name of the producer (default: the name of the directory)")
     .option(
       "--governance-key <key>",
-      "key that alone proposes and approves for this producer: a public key, or a key file",
+      "key that alone proposes and approves for this producer: a public key, a key file, or NAME for NAME.key, which is made if it is missing",
     )
     .option("--listen <address>", "address to listen on for peers (default: all interfaces, the port of --address)")
     .option("--http <address>", "address to listen on for HTTP (default: 127.0.0.1, the peer port + 1)")
+    .option(
+      "--admin <name[=key]>",
+      "an administrator of your organisation's accounts, with a public key or a key file (default: NAME.key, which is made if it is missing); may be repeated",
+      collect,
+    )
+    .option("--title <text>", "full name of the organisation in the accounts (default: its name)")
+    .option("--encryption-key <recipient>", "age recipient of the organisation, for applications with accounts/v2")
     .option("--json", "print JSON")
     .addHelpText("after", MEMBER_HELP)
     .action(runs(() => import("./member.ts"), "memberCommand"));
@@ -29,7 +36,10 @@ export function addCommands(program: Command, runs: Runs): void {
         .default("bft"),
     )
     .option("--application <module>", APPLICATION)
-    .option("--initial-state <json>", "initial state of the application: a JSON file, or inline JSON")
+    .option(
+      "--initial-state <json>",
+      "initial state of the application: inline JSON, a JSON file, or a .jsonl file of any size",
+    )
     .option(
       "--limit <name=value>",
       "set a limit of the chain (see docs/reference/genesis.md); may be repeated",
@@ -74,16 +84,20 @@ export function addCommands(program: Command, runs: Runs): void {
 }
 
 const MEMBER_HELP = `
-Run it on the machine of the node: the private key never has to leave it. DIR/NAME.member.json has only the name, the public
-key and the address. Send that file to whoever runs cairn found, or to a producer of a running chain.
+Run it on the machine of the node: the private key never has to leave it. DIR/NAME.member.json has only names, public
+keys and the address. Send that file to whoever runs cairn found, or to a producer of a running chain.
 
 Examples:
   cairn member node --name acme --address cairn.acme.example:26600
+  cairn member node --name acme --address cairn.acme.example:26600 --admin ann --admin bob=bob.pub
   cairn member node --name acme --address 203.0.113.7:443 --listen 0.0.0.0:26600   behind a NAT, or in a container`;
 
 const FOUND_HELP = `
 One organisation runs it, and needs no key for it. Send the genesis to all members. Each of them runs cairn join, and compares
 the fingerprint with all others over another channel, such as a call. BFT needs four producers to tolerate one failure.
+
+Administrators in the member files become "organisations" of the initial state. An initial state above 1 MiB, or a .jsonl file,
+becomes the file genesis.state beside the genesis. Send both.
 
 Examples:
   cairn found acme.member.json bolt.member.json cora.member.json --name trade

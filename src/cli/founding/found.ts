@@ -1,29 +1,32 @@
 /** `cairn found`: makes a genesis from public member files. No private key is needed. */
-import { basename } from "node:path";
+import { existsSync, rmSync } from "node:fs";
+import { basename, resolve } from "node:path";
 import { err } from "../../../base/result.ts";
+import type { Application } from "../../../chain/execution/application.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
-import { TERMS_RULES } from "../../../chain/versions.ts";
+import { STATE_FILE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import { initialRecord } from "../../directory/directory.ts";
 import { findApplication } from "../../directory/findApplication.ts";
-import {
-  GENESIS_MAX_BYTES,
-  type GenesisFile,
-  genesisFileText,
-  type GenesisProducer,
-} from "../../directory/genesisFile.ts";
-import { readMemberFile } from "../../directory/memberFile.ts";
-import { newGenesis } from "../../directory/newGenesis.ts";
+import { type GenesisFile, genesisFileText, type GenesisProducer } from "../../directory/genesisFile.ts";
+import { type Member, producerOf, readMember } from "../../directory/memberFile.ts";
+import { type ChainPlan, newGenesis } from "../../directory/newGenesis.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
 import { systemCode, whyNotWritten } from "../../system/systemError.ts";
-import { jsonFault, readJson } from "../../system/textFile.ts";
+import { TooLarge } from "../../system/textFile.ts";
 import { writeNew } from "../../system/wholeFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { rulesOf } from "../setup/init.ts";
 import { forGenesis } from "../setup/keyNames.ts";
 import { chosenApplication } from "../setup/project.ts";
-import { printResult } from "../terminal.ts";
+import { printError, printResult } from "../terminal.ts";
 import { genesisFacts, genesisText } from "./genesisSummary.ts";
-import { parseJsonText } from "../../../base/jsonText.ts";
+import { type ChosenApplication, genesisApplication } from "../../directory/chosenApplication.ts";
+import { firstStateBeside } from "../../directory/firstStateFile.ts";
+import { isolatedApplication } from "../../application/isolation/isolatedApplication.ts";
+import { printerFor } from "../../application/isolation/printer.ts";
+import { MODES } from "../../system/ownership.ts";
+import { fitsGenesis, type InitialState, readInitialState, withFirstValue, writeStateFile } from "./initialState.ts";
+import { organisationsOf, withOrganisations } from "./organisations.ts";
 
 interface FoundFlags {
   readonly name: string;
@@ -39,32 +42,37 @@ interface FoundFlags {
 
 export function foundCommand(files: readonly string[], flags: FoundFlags): ExitStatus {
   const { name, engine, out } = flags;
-  const producers = readMembers(files);
+  const members = readMembers(files);
+  const producers = members.map(producerOf);
   const { rules } = rulesOf(flags);
   const isPrivate = flags.open !== true;
   if (isPrivate && (rules ?? 1) < TERMS_RULES)
     throw new CliError(EXIT.usage, `--rules: a private chain needs version ${TERMS_RULES} or later; or add --open`);
   const chosen = chosenApplication(flags.application);
-  const initialState = initialStateOf(flags.initialState);
-  const application = initialState === undefined ? forGenesis(chosen, "production") : chosen;
+  const isKv = (chosen?.packed?.name ?? chosen?.application.name ?? "kv") === "kv";
+  const takesFile = (rules ?? 1) >= STATE_FILE_RULES;
+  const given = flags.initialState === undefined ? undefined : readInitialState(flags.initialState, isKv && takesFile);
+  const state = withMembers(given, chosen, members, isKv);
   const limits = limitsOf(flags.limit ?? []);
-  const plan = { name, time: Date.now(), engine, producers, application, initialState, limits, rules, isPrivate };
-  const genesis = orThrow(newGenesis(plan), EXIT.usage);
-  const code = application?.application ?? orThrow(findApplication(genesis.application.name, undefined, "."));
-  const started = initialRecord(genesis, code);
-  if (!started.ok && started.error.code === "INITIAL_STATE_INVALID")
-    orThrow(err({ ...started.error, messages: [...started.error.messages, "--initial-state sets the initial state"] }));
-  orThrow(started);
-  writeGenesis(out, genesis);
-  const packedFile = application?.packed && basename(application.module);
-  const needsFlag = application !== undefined && application.packed?.isIsolated !== true;
+  const plan = { name, time: Date.now(), engine, producers, application: chosen, limits, rules, isPrivate };
+  const code = chosen?.application ?? orThrow(findApplication("kv", undefined, "."));
+  const isInGenesis = state.kind === "whole" && (!takesFile || fitsGenesis(state.value));
+  if (!isInGenesis && !takesFile)
+    throw new CliError(EXIT.usage, `--rules: a .jsonl file needs version ${STATE_FILE_RULES} or later`);
+  const genesis = isInGenesis
+    ? foundWithValue({ ...plan, initialState: state.value }, code, out)
+    : foundWithFile(plan, state, code, out);
+  const packedFile = chosen?.packed && basename(chosen.module);
+  const stateFile = genesis.firstState && firstStateBeside(out);
+  const sent = new Intl.ListFormat("en-GB").format(["it", stateFile ?? [], packedFile ?? []].flat());
+  const needsFlag = chosen !== undefined && chosen.packed?.isIsolated !== true;
   const flag = needsFlag ? ` --application ${packedFile ?? "FILE"}` : "";
-  return printResult(flags, { file: out, ...genesisFacts(genesis) }, () =>
+  return printResult(flags, { file: out, stateFile, ...genesisFacts(genesis) }, () =>
     [
       genesisText(genesis),
       "",
       `wrote ${out}`,
-      `next: send ${packedFile ? `it and ${packedFile}` : "it"} to every member. Each runs: cairn join DIR ${out}${flag}`,
+      `next: send ${sent} to every member. Each runs: cairn join DIR ${out}${flag}`,
       "Compare the fingerprint with all members over another channel, such as a call.",
     ].join("\n"),
   );
@@ -79,8 +87,8 @@ export function requireProposable({ name, address }: GenesisProducer): void {
     throw new CliError(EXIT.usage, `the address of ${name} is longer than 256 bytes`);
 }
 
-function readMembers(files: readonly string[]): GenesisProducer[] {
-  const members = files.map((file) => orThrow(readMemberFile(file), EXIT.usage));
+function readMembers(files: readonly string[]): Member[] {
+  const members = files.map((file) => orThrow(readMember(file), EXIT.usage));
   for (const [index, member] of members.entries()) {
     requireProposable(member);
     for (const field of ["key", "name"] as const) {
@@ -94,13 +102,64 @@ function readMembers(files: readonly string[]): GenesisProducer[] {
   return members;
 }
 
-function initialStateOf(given: string | undefined): unknown {
-  if (given === undefined) return undefined;
-  if (!/^\s*(?:[[{"]|null$)/.test(given)) return readJson(given, GENESIS_MAX_BYTES);
+/** The initial state with the organisations of the members. These replace those of `package.json`, which are for development. */
+function withMembers(
+  given: InitialState | undefined,
+  chosen: ChosenApplication | undefined,
+  members: readonly Member[],
+  isKv: boolean,
+): InitialState {
+  const organisations = organisationsOf(members);
+  const isNamed = Object.keys(organisations).length > 0;
+  if (isNamed && isKv)
+    printError("warning: the application kv has no accounts, so the members' administrators are left out");
+  const areAdded = isNamed && !isKv;
+  if (given !== undefined)
+    return areAdded ? withFirstValue(given, (value) => withOrganisations(value, organisations, given.name)) : given;
+  const name = "initialState of package.json";
+  const ofProject =
+    chosen && areAdded
+      ? { ...chosen, initialState: { ...withOrganisations(chosen.initialState, {}, name), organisations } }
+      : chosen;
+  return { kind: "whole", name, value: genesisApplication(forGenesis(ofProject, "production")).initialState };
+}
+
+function foundWithValue(plan: ChainPlan, code: Application, out: string): GenesisFile {
+  const genesis = orThrow(newGenesis(plan), EXIT.usage);
+  const started = initialRecord(genesis, code);
+  if (!started.ok && started.error.code === "INITIAL_STATE_INVALID") {
+    const remedy = "--initial-state sets the initial state, and cairn member --admin names administrators";
+    orThrow(err({ ...started.error, messages: [...started.error.messages, remedy] }));
+  }
+  orThrow(started);
+  writeGenesis(out, genesis);
+  return genesis;
+}
+
+function foundWithFile(plan: ChainPlan, state: InitialState, code: Application, out: string): GenesisFile {
+  const file = firstStateBeside(out);
+  // Whatever can be refused is refused before the long work.
+  orThrow(newGenesis({ ...plan, initialState: null }), EXIT.usage);
+  if (existsSync(out)) throw existsAlready(out);
+  if (existsSync(file) || resolve(file) === resolve(out))
+    throw new CliError(
+      EXIT.usage,
+      `${file} is needed for the initial state; move it away, or name another folder with --out`,
+    );
+  const packed = plan.application?.packed;
+  const writer =
+    packed?.isIsolated === true && state.kind === "whole"
+      ? isolatedApplication(packed, { print: printerFor(packed.name), isFounding: true })
+      : code;
+  const mode = plan.isPrivate === true ? MODES.ownerOnly : MODES.shared;
+  const stateFile = writeStateFile(state, writer, { file, mode, rules: plan.rules ?? 1 });
   try {
-    return parseJsonText(given);
+    const genesis = orThrow(newGenesis({ ...plan, stateFile }), EXIT.usage);
+    writeGenesis(out, genesis);
+    return genesis;
   } catch (error) {
-    throw new CliError(EXIT.usage, `--initial-state ${jsonFault(error)}`);
+    rmSync(file, { force: true });
+    throw error;
   }
 }
 
@@ -119,10 +178,15 @@ function writeGenesis(file: string, genesis: GenesisFile): void {
   try {
     writeNew(file, genesisFileText(genesis));
   } catch (error) {
-    if (systemCode(error) !== "EEXIST") throw new CliError(EXIT.unreachable, whyNotWritten(file, error));
-    throw new CliError(
-      EXIT.usage,
-      `${file} exists already, and each run creates a different chain; delete it, or use --out`,
-    );
+    if (systemCode(error) === "EEXIST") throw existsAlready(file);
+    const remedy = error instanceof TooLarge ? "; leave --rules out, so that the state gets a file of its own" : "";
+    throw new CliError(EXIT.unreachable, whyNotWritten(file, error) + remedy);
   }
+}
+
+function existsAlready(file: string): CliError {
+  return new CliError(
+    EXIT.usage,
+    `${file} exists already, and each run creates a different chain; delete it, or use --out`,
+  );
 }

@@ -32,7 +32,12 @@ export function genesisFacts(genesis: GenesisFile): object {
     rules: firstVersions(genesis).rules,
     producers,
     tolerates: toleranceOf(producers.length, engine),
-    application: { name: application.name, version: application.version, code: terms.code },
+    application: {
+      name: application.name,
+      version: application.version,
+      code: terms.code,
+      stateFile: application.stateFile,
+    },
     limits,
   };
 }
@@ -89,6 +94,8 @@ function approvalText(genesis: GenesisFile): string {
 
 function initialStateText({ continues, application }: GenesisFile): string {
   if (continues !== undefined) return `the state of chain ${continues.chainId} after block ${continues.height}`;
+  if (application.stateFile !== undefined)
+    return `genesis.state, up to ${application.stateFile.parts} MiB with the root ${application.stateFile.root}`;
   const text = JSON.stringify(application.initialState ?? null);
   if (text === "null" || text === "{}") return "empty";
   if (text.length <= SHOWN_STATE) return text;

@@ -28,6 +28,7 @@ import {
 import { applicationToJoin } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import { FINGERPRINT_DIGITS, fingerprintOf, genesisFacts, genesisText } from "./genesisSummary.ts";
+import { requireOwnOrganisation } from "./organisations.ts";
 
 interface JoinFlags {
   readonly fingerprint?: string;
@@ -57,6 +58,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
   const own = genesis.producers.find((producer) => producer.key === key.publicKey);
   const role = own === undefined ? "follower" : "producer";
   if (unused !== undefined) requireOwnEntry(unused.member, genesis, flags.follower === true);
+  if (unused !== undefined && own !== undefined) requireOwnOrganisation(unused.member, genesis);
   if (own !== undefined && flags.follower)
     throw new CliError(
       EXIT.usage,

@@ -1,4 +1,5 @@
 /** `cairn member`: an organisation makes the key of its producer, and the public file that it hands to the others. */
+import { existsSync } from "node:fs";
 import { producerSchema } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { createMemberDirectory } from "../../directory/memberDirectory.ts";
@@ -6,11 +7,14 @@ import { addressFault, hostAndPort, listenAddressFor } from "../../directory/pub
 import { issueOf } from "../../directory/zodIssue.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { nameOf, settingsOfFlags } from "../setup/init.ts";
-import { fields, printResult } from "../terminal.ts";
+import { fields, printError, printResult } from "../terminal.ts";
 import { requireProposable } from "./found.ts";
 import { publicKeyIn } from "../../directory/signing/signer.ts";
+import { type OrganisationFlags, organisationOf } from "./organisations.ts";
+import { checkFree } from "../../directory/directory.ts";
+import { publicKeyOf } from "../setup/keyNames.ts";
 
-interface MemberFlags {
+interface MemberFlags extends OrganisationFlags {
   readonly address: string;
   readonly name?: string;
   readonly governanceKey?: string;
@@ -21,8 +25,7 @@ interface MemberFlags {
 
 export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
   const key = generateNodeKey();
-  const governed = flags.governanceKey === undefined ? {} : { governanceKey: publicKeyIn(flags.governanceKey) };
-  const member = { name: flags.name ?? nameOf(dir), key: key.publicKey, address: flags.address, ...governed };
+  const member = { name: flags.name ?? nameOf(dir), key: key.publicKey, address: flags.address };
   const parsed = producerSchema.safeParse(member);
   if (!parsed.success) {
     const { path, message } = issueOf(parsed.error, member);
@@ -38,8 +41,12 @@ export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
   if (port === 0) throw new CliError(EXIT.usage, `--listen ${listen}: a producer needs a fixed port`);
   const http = flags.http ?? `127.0.0.1:${port === 65_535 ? port - 1 : port + 1}`;
   const settings = { ...given, "http.listen": http, "p2p.announce": [address] };
-  const file = orThrow(createMemberDirectory(dir, member, key, settings));
-  return printResult(flags, { dir, file, ...member, listen, http }, () =>
+  orThrow(checkFree(dir));
+  const organisation = organisationOf(name, flags);
+  const governed = flags.governanceKey === undefined ? {} : { governanceKey: governanceKeyOf(flags.governanceKey) };
+  const whole = { ...member, ...governed, ...(organisation && { organisation }) };
+  const file = orThrow(createMemberDirectory(dir, whole, key, settings));
+  return printResult(flags, { dir, file, ...whole, listen, http }, () =>
     [
       `made ${dir}: its private key stays on this machine`,
       fields([
@@ -48,10 +55,20 @@ export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
         ["governance key", governed.governanceKey ?? "none, so the node's key decides; see --governance-key"],
         ["address", listen === address ? address : `${address} (listens at ${listen})`],
         ["HTTP", http],
+        ...Object.entries(organisation?.admins ?? {}).map(([admin, its]): [string, string] => [`admin ${admin}`, its]),
       ]),
       `next: send ${file} to the founder of the chain. With the genesis that you get back: cairn join ${dir} ` +
         "genesis.json",
       "If the chain runs already, send the file to one of its producers, and add --follower",
     ].join("\n"),
   );
+}
+
+/** A word that is neither a file nor a key names the file `WORD.key`, which is made if it is missing. */
+function governanceKeyOf(given: string): string {
+  const isName = /^[\w-]+$/.test(given) && !/^[0-9a-f]{16,}$/i.test(given) && !existsSync(given);
+  if (!isName) return publicKeyIn(given);
+  const key = publicKeyOf(given);
+  printError(`keep ${given}.key away from the node's machine: whoever has it decides for this producer`);
+  return key;
 }

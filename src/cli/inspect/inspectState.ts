@@ -134,7 +134,7 @@ async function changesOf(
     return err("the application's code is needed: name it with --application, or inspect a node's directory");
   const beside = flags.genesis === undefined ? undefined : firstStateBeside(flags.genesis);
   const firstState = (directory ? join(directory.dir, FIRST_STATE_FILE) : beside) ?? "";
-  if (genesis.value.continues !== undefined && !existsSync(firstState))
+  if (genesis.value.firstState !== undefined && !existsSync(firstState))
     return err(
       `the initial state is needed: inspect a directory that has ${FIRST_STATE_FILE}, or name its genesis with ` +
         "--genesis",

@@ -104,7 +104,18 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
       return { ...unsafe(faults, "The chain could stop. Start the missing producers first,"), warnings };
     }
     case "PRODUCERS_ABSENT":
-      return unsafe(concern.faults, "Start it as a follower first, and check its key and address;");
+      return unsafe(
+        concern.faults,
+        "It must run as a follower first, admitted if the chain is private. Check that, its key and its address;",
+      );
+    case "PRODUCERS_HIDDEN":
+      return {
+        warnings: concern.producers.map(
+          (each) =>
+            `cairn: ${nameOrKey(each)} runs, but does not answer at ${each.address}, dialed from this machine. ` +
+            "That works if it only dials out, as long as it reaches other producers; otherwise correct the address",
+        ),
+      };
     case "PRODUCERS_UNFIT":
       return unsafe(concern.faults, "Create the node again with a new key (cairn join), and propose that key;");
     case "PRIVATE_NEEDS_RULES": {

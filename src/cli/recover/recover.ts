@@ -26,7 +26,8 @@ import { StorageError } from "../../storage/types.ts";
 import { printable, timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { fields, print, printJson, table } from "../terminal.ts";
+import { fields, print, printError, printJson, table } from "../terminal.ts";
+import { presentAddresses } from "../../recovery/addresses.ts";
 
 interface RecoverFlags {
   /** Names or keys of the lost producers. */
@@ -64,8 +65,7 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
   };
   const lost = lostOf(last, flags);
   refuse(checkLoss({ node, last, lost }));
-  const producers = newProducers(last, flags);
-  const recovery = { node, application, last, lost, producers, nowMs: Date.now(), out };
+  const recovery = { node, application, last, lost, producers: newProducers(last, flags), nowMs: Date.now(), out };
   checkProducers(recovery);
   refuse(checkFirstRecovery(dir));
   orThrow(checkFree(out));
@@ -73,16 +73,18 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
   const { height, id, time, uncommitted, unproven, damaged } = last;
   const { engine = genesis.engine } = last.sets.current;
   const { nodes, refusal } = await surveyNodes(recovery);
-  if (!json) print(`${findings(node, last, nodes)}\n\nthe new chain: ${toleranceText(producers, engine)}`);
+  if (!json) print(`${findings(node, last, nodes)}\n\nthe new chain: ${toleranceText(recovery.producers, engine)}`);
   else if (!confirm)
     printJson({ chainId: genesis.chainId, height, id, time, undecided: uncommitted, unproven, damaged, nodes });
   refuse(refusal);
+  const { producers, notes } = await presentAddresses(recovery, nodes);
+  for (const note of notes) printError(`warning: ${note}`);
   if (!confirm) {
     const next = "read --help, compare with the other operators, then add --confirm";
     throw new CliError(EXIT.usage, `nothing was done: ${next}`);
   }
 
-  const made = await recover(recovery).catch((error: unknown) => {
+  const made = await recover({ ...recovery, producers }).catch((error: unknown) => {
     if (error instanceof Error && "syscall" in error) throw new CliError(EXIT.unreachable, whyNotWritten(out, error));
     throw error;
   });
@@ -157,7 +159,8 @@ function refusalText(dir: string, refusal: RecoveryRefusal): string {
       return `${nameOrKey(refusal.node)} answers, so it is not lost`;
     case "PRODUCER_SILENT": {
       const remedy = "start it, so that it can report its height, or name it with --lost if it is permanently lost";
-      return `${nameOrKey(refusal.node)} does not answer: ${remedy}`;
+      const hidden = "If it runs and only dials out, restart it and try again at once, or recover from its directory";
+      return `${nameOrKey(refusal.node)} does not answer: ${remedy}\n${hidden}`;
     }
     case "HEIGHT_UNKNOWN":
       return `${nameOrKey(refusal.node)} does not report its height (${refusal.why}): restart it, and try again`;

@@ -13,6 +13,7 @@ import { classifyFailure } from "../request/refusals.ts";
 import type { ServerSentEvent } from "./sse.ts";
 import { isHeight, isObject, isText, parseJson } from "../shape.ts";
 import type { Turns } from "./turns.ts";
+import { WITHOUT_INITIAL_STATE } from "../request/reads.ts";
 
 /** Time without any byte after which a connection counts as dead. Nodes send something every 15 s. */
 const SILENT_MS = 40_000;
@@ -202,7 +203,13 @@ async function isOfOther(
   }
   caller.nodes.succeeded(node); // the node answers, whatever its chain
   if (place.ended.has(chainId)) return true;
-  const asking = { path: "/v1/genesis", timeoutMs: Math.min(timeoutMs, GENESIS_MS), maxBytes: GENESIS_BYTES, signal };
+  const asking = {
+    path: "/v1/genesis",
+    accept: WITHOUT_INITIAL_STATE,
+    timeoutMs: Math.min(timeoutMs, GENESIS_MS),
+    maxBytes: GENESIS_BYTES,
+    signal,
+  };
   const answer = await caller.exchange(node, asking);
   const genesis = answer.kind === "answer" && answer.status === 200 ? parseJson(answer.text) : undefined;
   if (!isObject(genesis)) return true; // try again later

@@ -1,12 +1,13 @@
 /** A person's key, wherever it is kept: in a file, in ssh-agent, or behind a program such as the tool of a PKCS #11 token. */
 import { createPublicKey } from "node:crypto";
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { isUsableKey } from "../../../chain/block/ed25519.ts";
 import { Failure, orFail } from "../../system/failure.ts";
 import { verifySignature } from "../../system/signatureCheck.ts";
 import { KEY_FILE_MAX_BYTES, readNodeKey, readPublicKey } from "../keys.ts";
 import { signWithProgram } from "./signingProgram.ts";
 import { signWithAgent, sshKeyBlob } from "./sshAgent.ts";
+import { readBytes } from "../../system/textFile.ts";
 
 export interface Signer {
   /** Ed25519 public key, hex. */
@@ -74,8 +75,7 @@ function ofSpki(content: Buffer): string | undefined {
 /** A file that cannot be read counts as empty here. The reader of private keys then says what is wrong with it. */
 function smallFile(file: string): Buffer {
   try {
-    const stats = statSync(file);
-    return stats.isFile() && stats.size <= KEY_FILE_MAX_BYTES ? readFileSync(file) : Buffer.alloc(0);
+    return statSync(file).isFile() ? readBytes(file, KEY_FILE_MAX_BYTES) : Buffer.alloc(0);
   } catch {
     return Buffer.alloc(0);
   }

@@ -8,9 +8,11 @@ export function addChainRoutes(app: FastifyInstance, node: ChainReports): void {
 
   serve(app, lostBlocksRoute, () => ({ blocks: node.lostBlocks() }));
 
-  serve(
-    app,
-    genesisRoute, // The value as it was read: saved to a file, it is the chain's genesis.json.
-    () => node.genesis.value as GenesisAnswer,
-  );
+  serve(app, genesisRoute, ({ headers }, reply) => {
+    void reply.header("vary", "accept");
+    // The value as it was read: saved to a file, it is the chain's genesis.json.
+    const genesis = node.genesis.value as GenesisAnswer;
+    if (headers.accept?.includes("initial-state=omit") !== true) return genesis;
+    return { ...genesis, application: { ...genesis.application, initialState: undefined } };
+  });
 }

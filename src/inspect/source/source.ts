@@ -297,7 +297,7 @@ export function nodeSource(client: CairnClient): Source {
     const now = await ifThere(call(client, producersRoute, {}));
     const members = now?.change === null ? now.producers.map(({ key }) => key) : [];
     const sets = [{ from: now?.activeFrom ?? 0, engine: consensus.engine, members, changing: false }];
-    const named = [...(await genesis()).producers, ...consensus.producers];
+    const named = [...(await client.genesis({ initialState: false })).producers, ...consensus.producers];
     return { sets, producers: [...new Map(named.map(({ key, name }) => [key, { key, name }])).values()] };
   }
 
@@ -305,7 +305,7 @@ export function nodeSource(client: CairnClient): Source {
     async summary() {
       const { chainId, name, consensus, head, irreversible, firstHeight = null, firstReceiptHeight } = await status();
       const { engine, engines, producers } = consensus;
-      const application = (await genesis()).application.name;
+      const application = (await client.genesis({ initialState: false })).application.name;
       const branches = leaves(await forks());
       const known = { chainId, name, engine, ...(engines && { engines }), application, producers };
       return { ...known, head, irreversible, branches, firstHeight, firstReceiptHeight, record: null };

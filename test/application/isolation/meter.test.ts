@@ -2,7 +2,14 @@ import { expect, it } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
 import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
 import { engineBinary } from "../../../src/application/isolation/engine.ts";
-import { IMAGE_AT, LIMIT, MEMORY_BYTES, meter, type MeterExports } from "../../../src/application/isolation/meter.ts";
+import {
+  CHAIN_ROOM,
+  imageStart,
+  LIMIT,
+  MEMORY_BYTES,
+  meter,
+  type MeterExports,
+} from "../../../src/application/isolation/meter.ts";
 import { bytesOf, type Code, OP, SECTION, signed, sized, TYPE } from "../../../src/application/isolation/wasmFormat.ts";
 import { Instance, type Memory, Module, RuntimeError } from "../../../src/application/isolation/webAssembly.ts";
 
@@ -51,7 +58,10 @@ it.each([
   ["a filled range", [int(255), int(1), int(5_000), OP.miscellaneous, 11, 0]],
 ])("A reset undoes %s", (_, body) => {
   const exports = metered(body);
-  const [memory, image] = [Buffer.from(exports.memory.buffer), Buffer.from(exports.shadow.buffer, IMAGE_AT)];
+  const [memory, image] = [
+    Buffer.from(exports.memory.buffer),
+    Buffer.from(exports.shadow.buffer, imageStart(CHAIN_ROOM)),
+  ];
   exports.run();
   expect(memory.equals(image)).toBe(false);
   exports.reset();

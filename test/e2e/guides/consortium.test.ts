@@ -1,5 +1,5 @@
 /** The commands of docs/guides/consortium.md, taken from its text. Files move between folders only where it hands them over. */
-import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { copyFileSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -17,39 +17,45 @@ const guide = new Guide("consortium", organisations)
   .learn("HASH", /^code +([0-9a-f]{64})/m)
   .learn("TRANSACTION", /^([0-9a-f]{64}) /m);
 
+const suspend = (suspended: boolean) =>
+  of("south").type(`cairn call suspend '{"id": "south/1", "suspended": ${suspended}}' --key ann`);
+
 test("Three organisations found a private BFT chain, and see the same fingerprint", async () => {
-  const keys = (await guide.follow("Found the chain", 1)).match(/^[0-9a-f]{64}$/gm) ?? [];
-  const admins = ["ANN", "BOB"].flatMap((admin) => ["NORTH", "SOUTH", "WEST"].map((name) => `${name}_${admin}`));
-  for (const [i, key] of keys.entries()) guide.values.set(admins[i] as string, key);
-  writeFileSync(join(of("north").dir, "state.json"), guide.text("Found the chain", "json"));
   const said = await guide.follow("Found the chain");
   const fingerprints = said.match(/^fingerprint .*/gm);
   expect(fingerprints).toEqual(Array.from({ length: 4 }, () => fingerprints?.[0]));
   expect(said).toMatch(/access +private/);
   expect(said).toMatch(/consensus +bft/);
-  expect(said).toMatch(new RegExp(`initial state .*${guide.values.get("WEST_BOB")}`));
+  const bob = (await of("west").type("cairn keys show bob.key")).trim();
+  expect(said).toMatch(new RegExp(`initial state .*"west".*"bob":"${bob}"`));
   expect(said).toContain("send it and registry-1.cairn to every member");
 });
 
 test("A certificate is valid on another organisation's node, and an outsider checks its proof", async () => {
+  const governing = { ...organisations.effort };
   const said = await guide.follow("Issue and verify a certificate");
+  // Using the application is no part of the effort of governing.
+  Object.assign(organisations.effort, governing);
   expect(said).toMatch(/"status": "valid"/);
   expect(said).toContain("south/office");
 });
 
 test("One producer admits a follower", async () => {
   await guide.follow("Add a follower");
+  await of("auditor").type("cairn wait");
   expect(await of("auditor").type(`cairn query certificate '{"id": "south/1"}'`)).toContain("Diploma in welding");
 });
 
 test("A fourth producer votes", async () => {
-  expect(await guide.follow("Add a producer")).toContain("east: votes");
+  await guide.follow("Add a producer");
+  expect(await of("east").type("cairn wait --until votes")).toContain("east: votes");
   // Each approver has dialed east with a key for that one use.
   expect(await of("east").type("cairn status")).not.toContain("followers admit");
 });
 
 test("All nodes change to the second version of the application", async () => {
   const said = await guide.follow("Upgrade the application");
+  await suspend(true);
   expect(said).toContain("version 2 of the application is in force");
   expect(said).toMatch(/new operations +suspend/);
   expect(readFileSync(join(of("south").dir, "changes"), "utf8")).toContain('"suspend"');
@@ -61,6 +67,7 @@ test("All nodes change to the second version of the application", async () => {
 
 test("A producer votes with its new key", async () => {
   const [, key] = /^new key +(\w+)/m.exec(await guide.follow("Rotate a key")) ?? [];
+  await of("west").type("cairn wait --until votes");
   expect((await of("west").status())?.node).toMatchObject({ key, role: "producer" });
 });
 
@@ -70,7 +77,11 @@ test("A removed member and an outsider get no block, and have no link", async ()
   await outsider.type("cairn member node --name $ME --address $ADDRESS");
   await outsider.type("cairn join node genesis.json --application registry-2.cairn --follower");
   await outsider.type("cairn start node 2>>cairn.log &");
-  expect(await guide.follow("Remove a member")).toMatch(/"status": "valid"/);
+  await guide.follow("Remove a member");
+  await suspend(false);
+  expect(await of("auditor").type(`cairn query certificate '{"id": "south/1"}' --linearizable`)).toMatch(
+    /"status": "valid"/,
+  );
 
   for (const name of ["east", "outsider"]) {
     const problems = async () => (await of(name).status())?.problems?.map(({ code }) => code);
@@ -81,6 +92,11 @@ test("A removed member and an outsider get no block, and have no link", async ()
   expect(await of("east").type(`cairn query certificate '{"id": "south/1"}' --at head`)).toMatch(
     /"status": "suspended"/,
   );
+});
+
+test("Founding and governing take at most 36 commands and 8 hand-overs in all", () => {
+  expect(organisations.effort.commands).toBeLessThanOrEqual(36);
+  expect(organisations.effort.handOvers).toBeLessThanOrEqual(8);
 });
 
 test("No private key is in the folders of two organisations", async () => {

@@ -25,7 +25,7 @@ export const NOT_RUN: readonly NotRun[] = [
   },
   {
     guide: "operate",
-    commands: ["useradd ", "install ", "runuser ", 'cp "$(npm root -g)', "systemctl "],
+    commands: ["useradd ", "install ", "cairn join /var/lib/cairn ", 'cp "$(npm root -g)', "systemctl "],
     reason: "These commands need root and a running systemd. The other test lets systemd check the unit.",
     coveredBy: "test/installed/packaging.test.ts",
   },

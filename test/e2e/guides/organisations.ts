@@ -29,6 +29,8 @@ export class Organisation extends Terminal {
 }
 
 export class Organisations implements Reader {
+  /** A command counts once for each organisation that types it, and a hand-over once for each sender and receiver. */
+  readonly effort = { commands: 0, handOvers: 0 };
   readonly #all: ReadonlyMap<string, Organisation>;
   #typists: readonly string[] = [];
 
@@ -51,16 +53,18 @@ export class Organisations implements Reader {
     }
     if (this.#typists.length === 0) throw new Error(`no comment says who types ${line}`);
     let said = "";
-    // Status 1 of diff means that the files differ.
-    for (const name of this.#typists)
-      said += await this.of(name).type(line.replace(/^diff .*/, "$& >changes; test $? = 1"));
+    // Status 1 of diff means that the files differ. A script answers questions by --yes.
+    const typed = line.replace(/^diff .*/, "$& >changes; test $? = 1").replace(/ --key governance$/, "$& --yes");
+    for (const name of this.#typists) said += await this.of(name).type(typed);
+    this.effort.commands += this.#typists.length;
     return said;
   }
 
   #handOver(comment: string): void {
-    const lists = (comment.split(", with ")[0] as string).split(/ sends? | to /).map((list) => list.split(", "));
+    const lists = comment.split(/ sends? | to /).map((list) => list.split(", "));
     const [senders = [], files = [], receivers = []] = lists;
     if (lists.length !== 3) throw new Error(`this comment is neither a list of names nor a hand-over: ${comment}`);
+    this.effort.handOvers += senders.length * receivers.length;
     for (const from of senders)
       for (const file of files.map((each) => each.replace("$ME", from)))
         for (const to of receivers) copyFileSync(join(this.of(from).dir, file), join(this.of(to).dir, basename(file)));

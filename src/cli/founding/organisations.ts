@@ -1,0 +1,89 @@
+/** The organisations of an application with accounts. Member files carry them into the initial state. */
+import { isDeepStrictEqual } from "node:util";
+import { type Member, type Organisation, organisationSchema } from "../../directory/memberFile.ts";
+import type { GenesisFile } from "../../directory/genesisFile.ts";
+import { publicKeyIn } from "../../directory/signing/signer.ts";
+import { CliError, EXIT } from "../error.ts";
+import { publicKeyOf } from "../setup/keyNames.ts";
+import { printError } from "../terminal.ts";
+
+export interface OrganisationFlags {
+  /** `NAME`, or `NAME=KEY`. */
+  readonly admin?: readonly string[];
+  readonly title?: string;
+  readonly encryptionKey?: string;
+}
+
+/** The names that the library of accounts takes. */
+const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
+const NAME_RULE = "has up to 40 lower-case letters, digits and hyphens, and does not begin with a hyphen";
+
+/** The organisation that the flags of `cairn member` describe. Missing key files are made. Throws CliError or a Failure. */
+export function organisationOf(
+  name: string,
+  { admin = [], title, encryptionKey }: OrganisationFlags,
+): Organisation | undefined {
+  const refuse = (why: string): never => {
+    throw new CliError(EXIT.usage, why);
+  };
+  if (admin.length === 0)
+    return (title ?? encryptionKey) === undefined ? undefined : refuse("--title and --encryption-key need --admin");
+  if (!NAME.test(name)) refuse(`--name ${name}: the name of an organisation ${NAME_RULE}; --title takes any text`);
+  const given = admin.map((text) => text.split(/=(.*)/s) as [name: string, key?: string]);
+  for (const [index, [each]] of given.entries()) {
+    if (!NAME.test(each)) refuse(`--admin ${each}: the name of an account ${NAME_RULE}`);
+    if (given.findIndex(([other]) => other === each) < index) refuse(`--admin ${each} is given twice`);
+  }
+  const described = { title: title ?? name, ...(encryptionKey !== undefined && { encryptionKey }) };
+  const [issue] = organisationSchema.safeParse({ ...described, admins: {} }).error?.issues ?? [];
+  if (issue !== undefined) refuse(`${issue.path[0] === "title" ? "--title" : "--encryption-key"}: ${issue.message}`);
+  const admins = given.map(([each, key]) => [each, key === undefined ? publicKeyOf(each) : publicKeyIn(key)] as const);
+  if (new Set(admins.map(([, key]) => key)).size < admins.length)
+    refuse("--admin: two administrators have the same key");
+  return { ...described, admins: Object.fromEntries(admins) };
+}
+
+export function organisationsOf(members: readonly Member[]): Readonly<Record<string, Organisation>> {
+  return Object.fromEntries(members.flatMap(({ name, organisation }) => (organisation ? [[name, organisation]] : [])));
+}
+
+/** Adds organisations to those of an initial state. Throws CliError 2 if it has one of their names with other content. */
+export function withOrganisations(
+  state: unknown,
+  added: Readonly<Record<string, Organisation>>,
+  source: string,
+): object {
+  const { organisations = {}, ...rest } = objectOr(state ?? {}, source);
+  const given = objectOr(organisations, `organisations in ${source}`);
+  const twice = Object.keys(added).find(
+    (name) => Object.hasOwn(given, name) && !isDeepStrictEqual(given[name], added[name]),
+  );
+  if (twice !== undefined)
+    throw new CliError(
+      EXIT.usage,
+      `the organisation ${twice} is in its member file and in ${source}; remove it from ${source}`,
+    );
+  return { ...rest, organisations: { ...added, ...given } };
+}
+
+function objectOr(value: unknown, what: string): Readonly<Record<string, unknown>> {
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Record<string, unknown>;
+  throw new CliError(EXIT.usage, `${what} must be an object, because member files add organisations to it`);
+}
+
+/** Throws CliError 1 unless the genesis has the organisation of a founder as its member file has it. */
+export function requireOwnOrganisation({ name, organisation }: Member, { application }: GenesisFile): void {
+  if (organisation === undefined || application.name === "kv") return;
+  if (application.stateFile !== undefined) {
+    const check = "run cairn found with the founder's files, and compare the root of the state";
+    return printError(`warning: your administrators are in genesis.state, where join cannot check them; ${check}`);
+  }
+  const { organisations } = Object(application.initialState) as { readonly organisations?: unknown };
+  const found: unknown = Object.getOwnPropertyDescriptor(Object(organisations), name)?.value;
+  if (isDeepStrictEqual(found, organisation)) return;
+  const what =
+    found === undefined
+      ? `the genesis lacks the organisation ${name} of your member file`
+      : `the genesis has the organisation ${name} as ${JSON.stringify(found)}, and your member file says ${JSON.stringify(organisation)}`;
+  throw new CliError(EXIT.no, `${what}\nNothing was changed. Ask the founder for a genesis with your member file`);
+}

@@ -1,0 +1,58 @@
+/** The addresses of old producers in a new chain. A producer may have moved since the old chain named its address. */
+import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
+import { knownVersions } from "../../chain/versions.ts";
+import { isAddress, parseAddress } from "../../net/link/address.ts";
+import { findNodes } from "../diagnosis/whoAnswers.ts";
+import { addressFault, hostAndPort } from "../directory/publicAddress.ts";
+import type { Recovery } from "./newChain.ts";
+import type { FoundNode } from "./safety.ts";
+
+export interface Addressed {
+  readonly producers: readonly ProducerEntry[];
+  /** A sentence for each address that was replaced, or at which its producer is not. */
+  readonly notes: readonly string[];
+}
+
+/** Replaces each address of the old chain at which its producer is not by one at which it is. Rejects with a LinkError. */
+export async function presentAddresses(recovery: Recovery, nodes: readonly FoundNode[]): Promise<Addressed> {
+  const { node, application, last, lost } = recovery;
+  const own = node.key.publicKey;
+  // The operator has typed the other entries.
+  const taken = recovery.producers.filter((each) => last.producers.includes(each) && !lost.includes(each.key));
+  const reachedAt = (key: string): string | undefined => nodes.find((each) => each.key === key)?.reachedAt;
+  const doubted = taken.filter(({ key, address }) => key !== own && !isSame(address, reachedAt(key)));
+  const chain = { chainId: node.genesis.chainId, understands: knownVersions(application) };
+  const found = doubted.length === 0 ? new Set<string>() : await findNodes(doubted, chain);
+  const { announce, listen } = node.config.p2p;
+  const isHere = (address: string): boolean =>
+    announce.length > 0 ? announce.some((each) => isSame(address, each)) : portOf(address) === portOf(listen);
+
+  const producers = [...recovery.producers];
+  const notes: string[] = [];
+  for (const entry of taken) {
+    const { key, name, address } = entry;
+    if (key === own ? isHere(address) : !doubted.includes(entry) || found.has(key)) continue;
+    const present = key === own ? announce[0] : reachedAt(key);
+    const moved = { ...entry, address: present === undefined ? address : shortForm(present) };
+    const at = producers.indexOf(entry);
+    const isUsable = present !== undefined && !addressFault(producers.with(at, moved), (each) => each === moved);
+    if (isUsable) producers[at] = moved;
+    const what = `${name} ${key === own ? "is not set up for" : "does not answer at"} ${address}, its address in the old chain`;
+    const remedy = `to choose another address: --producer ${key},${name},ADDRESS`;
+    notes.push(`${what}; the new genesis ${isUsable ? `names ${moved.address}` : "keeps that"} (${remedy})`);
+  }
+  return { producers, notes };
+}
+
+function isSame(one: string, other = ""): boolean {
+  return isAddress(one) && isAddress(other) && parseAddress(one).text === parseAddress(other).text;
+}
+
+function portOf(address: string): number | undefined {
+  return isAddress(address) ? hostAndPort(address).port : undefined;
+}
+
+function shortForm(address: string): string {
+  const { host, port } = hostAndPort(address);
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}

@@ -1,0 +1,109 @@
+/** Cuts JSON files of any size into pieces that are parsed one at a time. The encodings are those of `textFile.ts`. */
+import { closeSync, openSync, readSync } from "node:fs";
+import { encodingOf } from "../../base/fileText.ts";
+import { notUtf8 } from "./textFile.ts";
+
+const CHUNK_BYTES = 256 * 1024;
+const [NEWLINE, QUOTE, COMMA, BACKSLASH] = [0x0a, 0x22, 0x2c, 0x5c];
+const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
+
+export interface JsonPiece {
+  /** Text that is JSON if the file is right. */
+  readonly text: string;
+  /** Number of its first line in the file. */
+  readonly line: number;
+}
+
+/** The lines of a file that are not blank. Throws the system's error, or one whose message follows the file's name. */
+export function* jsonLines(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
+  let [line, rest] = [1, ""];
+  for (const chunk of textChunks(file)) {
+    const lines = (rest + chunk).split("\n");
+    rest = lines.pop() as string;
+    for (const text of lines) {
+      if (text.length > maxLength) throw tooLong(line, maxLength);
+      if (text.trim() !== "") yield { text, line };
+      line++;
+    }
+    if (rest.length > maxLength) throw tooLong(line, maxLength);
+  }
+  if (rest.trim() !== "") yield { text: rest, line };
+}
+
+/** Each member of a file that is one object, as an object of its own. Throws as {@link jsonLines}. */
+export function* jsonMembers(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
+  let [line, depth, members] = [1, 0, 0];
+  let [isInString, isEscaped, hasEnded] = [false, false, false];
+  /** The part of the open member that earlier chunks had, and the line of its first character; 0: it has none yet. */
+  let [begun, firstLine] = ["", 0];
+  for (const chunk of textChunks(file)) {
+    let from = 0;
+    for (let at = 0; at < chunk.length; at++) {
+      const code = chunk.charCodeAt(at);
+      if (code === NEWLINE) line++;
+      if (isInString) {
+        isInString = isEscaped || code !== QUOTE;
+        isEscaped = !isEscaped && code === BACKSLASH;
+      } else if (isSpace(code)) continue;
+      else if (depth === 0) {
+        if (hasEnded || code !== OPEN_OBJECT) throw new Error(`it is not one JSON object (line ${line})`);
+        depth = 1;
+      } else if (depth === 1 && (code === COMMA || code === CLOSE_OBJECT)) {
+        if (firstLine !== 0) yield { text: `{${begun}${chunk.slice(from, at)}}`, line: firstLine };
+        else if (code === COMMA || members > 0) throw new Error(`it has a comma too many (line ${line})`);
+        [begun, firstLine, members] = ["", 0, members + 1];
+        if (code === CLOSE_OBJECT) [depth, hasEnded] = [0, true];
+      } else {
+        if (firstLine === 0) [from, firstLine] = [at, line];
+        if (code === QUOTE) isInString = true;
+        else if (code === OPEN_OBJECT || code === OPEN_ARRAY) depth++;
+        else if (depth > 1 && (code === CLOSE_OBJECT || code === CLOSE_ARRAY)) depth--;
+      }
+    }
+    if (firstLine !== 0) begun += chunk.slice(from);
+    if (begun.length > maxLength) throw tooLong(firstLine, maxLength);
+  }
+  if (!hasEnded) throw new Error(`it ends before its object does (line ${line})`);
+}
+
+function isSpace(code: number): boolean {
+  return code === 0x20 || code === NEWLINE || code === 0x0d || code === 0x09;
+}
+
+function tooLong(line: number, maxLength: number): Error {
+  return new Error(`an entry has more than ${maxLength} characters (line ${line})`);
+}
+
+function* textChunks(file: string): Generator<string, void, undefined> {
+  const descriptor = openSync(file, "r");
+  try {
+    const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+    const next = (): Buffer => buffer.subarray(0, readSync(descriptor, buffer));
+    let bytes = next();
+    const decoder = new TextDecoder(encodingOf(bytes), { fatal: true });
+    for (let line = 1; ; bytes = next()) {
+      let text: string;
+      try {
+        text = decoder.decode(bytes, { stream: bytes.length > 0 });
+      } catch {
+        // The chunk may begin in the middle of a character that is right.
+        const [good = ""] = new TextDecoder(decoder.encoding)
+          .decode(bytes)
+          .replace(/^\ufffd+/, "")
+          .split("\ufffd", 1);
+        throw notUtf8(line + newlinesIn(good));
+      }
+      yield text;
+      if (bytes.length === 0) return;
+      line += newlinesIn(text);
+    }
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function newlinesIn(text: string): number {
+  let count = 0;
+  for (let at = text.indexOf("\n"); at !== -1; at = text.indexOf("\n", at + 1)) count++;
+  return count;
+}
