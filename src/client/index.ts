@@ -19,5 +19,13 @@ export type { StreamOptions } from "./stream/stream.ts";
 export type { SubmitOptions } from "./submit/submission.ts";
 export type { Bytes, BytesJson, KvOperation, PreparedTransaction, TransactionInput } from "./submit/transactions.ts";
 export type { TransactionContent, TransactionState } from "./submit/transactionState.ts";
-export type { ApplicationOutcome, Done, LiveOptions, QueryOptions, TypedApplication } from "./typedApplication.ts";
+export type {
+  ApplicationOutcome,
+  Done,
+  DryRun,
+  DryRunOptions,
+  LiveOptions,
+  QueryOptions,
+  TypedApplication,
+} from "./typedApplication.ts";
 export type { KvChange } from "./stream/watch.ts";

@@ -23,6 +23,13 @@ let left = Number.POSITIVE_INFINITY;
 /** Steps that there were at the beginning. */
 let allowed = left;
 
+/** Steps of all code that has run with a limit. */
+let taken = 0;
+
+export function countedSteps(): number {
+  return taken;
+}
+
 export function step(): void {
   if (--left < 0) tooMany();
 }
@@ -103,6 +110,7 @@ export function counted<T>(run: () => T, stepsMax = STEPS_MAX): T {
     return value;
   } finally {
     Error.prepareStackTrace = prepareStackTrace;
+    if (left < allowed) taken += allowed - Math.max(left, 0);
     left = Number.POSITIVE_INFINITY;
   }
 }

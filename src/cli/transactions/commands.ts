@@ -75,7 +75,13 @@ function addTransactions(program: Command, runs: Runs): void {
     .description("submit an operation of the chain's application")
     .argument("<operation>", "name of the operation")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
-    .addHelpText(...examples(`cairn call open '{"id": "a", "title": "It leaks"}' --key me.key`))
+    .option("--dry-run", "show what it would do, and submit nothing; --key may be a public key")
+    .addHelpText(
+      ...examples(
+        `cairn call open '{"id": "a", "title": "It leaks"}' --key me.key`,
+        `cairn call close '{"id": "a"}' --key me.key --dry-run`,
+      ),
+    )
     .action(runs(() => import("./kv.ts"), "callCommand"));
   reading(program.command("query"))
     .description("run a query of the chain's application")

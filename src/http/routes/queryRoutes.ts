@@ -1,12 +1,15 @@
-/** `/v1/query`: queries of an application that is not built in. The input is in the URL, or in the body if it is long. */
+/** Queries and dry runs of an application that is not built in. A query's input is in the URL, or in the body if it is long. */
 import type { FastifyInstance, FastifyReply } from "fastify";
+import { dryRunRoute } from "../../api/dryRun.ts";
 import { queryRoute, queryWithBodyRoute } from "../../api/query.ts";
 import type { Received } from "../../api/route.ts";
+import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { parseJson } from "../../application/parseJson.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
-import type { HttpContext } from "../context.ts";
+import { type HttpContext, isKv } from "../context.ts";
 import { HttpError, httpError, JSON_TYPE } from "../errors.ts";
 import { takeBody } from "../guards/bodies.ts";
+import { Nonces, transactionFromJson } from "../json/transactionJson.ts";
 import { serve } from "../serve.ts";
 import { needLinearizable } from "./kvRoutes.ts";
 
@@ -43,6 +46,31 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
       throw httpError("UNSUPPORTED_MEDIA_TYPE", "the body must be the input of the query, as application/json");
     return answer(request.params.name, input, request.query, reply);
   });
+
+  const nonces = new Nonces(api.json);
+  serve(app, dryRunRoute, async (request, reply) => {
+    const { author, at, linearizable } = request.query;
+    const payload = payloadOf(takeBody(request), context, nonces);
+    if (linearizable) await needLinearizable(api, at);
+    const ran = api.dryRun({ payload, author, transactionBytes: context.transactionBytes }, at);
+    if (!ran.ok) throw new HttpError({ statusCode: 400, ...ran.error });
+    const text = JSON.stringify({ ...ran.value, height: api.status()[at].height });
+    if (text.length > LIST_BYTES) throw httpError("QUERY_TOO_LARGE", "the dry run: its changes are too long to show");
+    context.answers.hold(reply, text.length);
+    return reply.type(JSON_TYPE).send(text);
+  });
+}
+
+/** The payload of the transaction in a body. Throws HttpError. */
+function payloadOf(body: unknown, context: HttpContext, nonces: Nonces): Uint8Array {
+  if (isKv(context)) throw httpError("NO_COLLECTIONS", "the built-in application has no dry runs");
+  if (body === undefined || Buffer.isBuffer(body))
+    throw httpError("UNSUPPORTED_MEDIA_TYPE", 'the body must be application/json, such as {"open":{"id":"a"}}');
+  const bytes = transactionFromJson(body, nonces, 1);
+  if (!bytes.ok) throw new HttpError({ statusCode: 400, code: bytes.error.code, message: bytes.error.message });
+  const decoded = decodeTransaction(bytes.value);
+  if (!decoded.ok) throw httpError("INVALID_REQUEST", "the body is not a transaction");
+  return decoded.value.payload;
 }
 
 /** The input of a query, from the text of its parameter. */

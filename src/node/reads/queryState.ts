@@ -10,7 +10,7 @@ const ENTRIES_MAX = 10_000;
 /** Bytes that a query may read: as many as a transaction by default. */
 const BYTES_MAX = 64 * 1024 * 1024;
 
-class QueryTooLarge extends Error {
+export class QueryTooLarge extends Error {
   readonly code = "QUERY_TOO_LARGE";
 }
 

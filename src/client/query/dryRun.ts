@@ -1,0 +1,18 @@
+/** Dry runs: a node runs a transaction without submitting it. */
+import type { Caller } from "../request/httpRequest.ts";
+import { type Begun, read, type ReadResult } from "../request/reads.ts";
+import { isHeight, isObject } from "../shape.ts";
+import type { DryRun, DryRunOptions } from "../typedApplication.ts";
+
+/** Asks one node after another until an answer is recent enough. Throws ClientError. */
+export function askDryRun(operations: unknown, options: DryRunOptions & Begun, caller: Caller): Promise<DryRun> {
+  const { author, at = "irreversible", linearizable = false, minHeight = caller.writtenHeight } = options;
+  const take = (body: unknown): ReadResult<DryRun> => {
+    if (!isObject(body) || typeof body["ok"] !== "boolean" || !isHeight(body["height"])) return { kind: "invalid" };
+    const height = body["height"];
+    return height < minHeight ? { kind: "behind", height, minHeight } : { kind: "value", value: body as never };
+  };
+  const signed = author === undefined ? "" : `&author=${encodeURIComponent(author)}`;
+  const path = `/v1/dry-run?at=${at}${linearizable ? "&linearizable=true" : ""}${signed}`;
+  return read(path, { ...options, method: "POST", body: JSON.stringify(operations) }, caller, take);
+}

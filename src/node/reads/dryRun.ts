@@ -1,0 +1,163 @@
+/** Runs a transaction as if it were alone in the next block, on a layer above the state that is thrown away. */
+import { equalBytes } from "../../../base/bytes.ts";
+import { err, ok, type Result } from "../../../base/result.ts";
+import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
+import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import type { Application, ApplicationRefusal, StateView } from "../../../chain/execution/application.ts";
+import { applicationUnder } from "../../../chain/execution/code.ts";
+import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
+import {
+  BlockExecution,
+  type BlockPlace,
+  type ExecutionSetting,
+  readTransaction,
+} from "../../../chain/execution/execution.ts";
+import { decodeFailure } from "../../../chain/execution/failure.ts";
+import { NodeFault } from "../../../chain/nodeFault.ts";
+import { versionsInForce } from "../../../chain/producers/producerChange.ts";
+import { State } from "../../../chain/state/state.ts";
+import type { DryRunAnswer } from "../../api/dryRun.ts";
+import { withApplicationCode } from "../../application/failureCode.ts";
+import { decodeJson, type DoneReceipt } from "../../application/json.ts";
+import { decodeKey } from "../../application/key.ts";
+import { countedSteps } from "../../application/loading/steps.ts";
+import { tooLargeText } from "../../application/tooLarge.ts";
+import { boundedForQuery, QueryTooLarge } from "./queryState.ts";
+
+export interface DryRunSetting extends Pick<
+  ExecutionSetting,
+  "application" | "engine" | "limits" | "versions" | "terms" | "applicationHeight"
+> {
+  readonly state: StateView;
+  /** The block that would come next, with the producers and versions of the block before: no migration runs. */
+  readonly next: Pick<BlockPlace, "height" | "time" | "view" | "sets">;
+}
+
+export interface DryRunRequest {
+  readonly payload: Uint8Array;
+  /** Public key that would sign the transaction; undefined: nobody. */
+  readonly author: string | undefined;
+  /** Size of the largest transaction that the node takes. */
+  readonly transactionBytes: number;
+}
+
+export type DryRun = Omit<DryRunAnswer, "height">;
+
+/** @returns an error if the node cannot tell what the transaction would do */
+export function dryRun(setting: DryRunSetting, request: DryRunRequest): Result<DryRun, ApplicationRefusal> {
+  const application = applicationUnder(setting.application, setting.next.sets, setting);
+  if (!application.ok) return err({ code: "QUERY_FAILED", message: application.error });
+  const state = boundedForQuery(setting.state);
+  try {
+    const outcome = run({ ...setting, application: application.value }, state, request);
+    // The application may have caught the error of a read. Every later read throws it again.
+    state.get("");
+    return ok(outcome);
+  } catch (error) {
+    const cause = error instanceof NodeFault ? error.cause : error;
+    if (cause instanceof QueryTooLarge) return err({ code: cause.code, message: `the dry run: ${cause.message}` });
+    throw error;
+  }
+}
+
+function run(setting: DryRunSetting, bounded: StateView, { payload, author, transactionBytes }: DryRunRequest): DryRun {
+  const { application, next, applicationHeight = 0 } = setting;
+  const state = new State(bounded, next.height - 1);
+  const scheduled = new Map<string, DryRun["scheduled"][number]>();
+  let thrown: unknown;
+  const block = new BlockExecution(
+    {
+      ...setting,
+      application: noting(application, scheduled),
+      state,
+      duplicates: new DuplicateWindow(0),
+      isTrial: true,
+      threw: (error) => (thrown = error),
+    },
+    { ...next, setsBefore: next.sets },
+  );
+  const signed = author !== undefined && { author, signature: new Uint8Array(SIGNATURE_BYTES) };
+  const bytes = encodeTransaction({ payload, nonce: new Uint8Array(NONCE_BYTES), expiresAt: next.time, ...signed });
+  if (bytes.length > transactionBytes) {
+    const message = tooLargeText(bytes.length, transactionBytes, block.limits.transactionBytes);
+    return failed({ code: "TRANSACTION_TOO_LARGE", message });
+  }
+  const transaction = readTransaction(bytes, block.limits);
+  if (!transaction.ok) return failed({ code: transaction.error.code, message: transaction.error.detail });
+
+  const { application: version, rules } = versionsInForce(next.sets, setting.versions, state);
+  const facts = { author, height: applicationHeight + next.height, time: next.time, version, rules };
+  const checked = application.screen?.(payload, state, facts) ?? application.check(payload, state, version, rules);
+  if (!checked.ok) return failed(checked.error);
+  const warning = checked.value === undefined ? {} : { warning: checked.value };
+
+  const stepsSoFar = application.usedSteps ?? countedSteps;
+  const stepsBefore = stepsSoFar();
+  const receipt = block.attempt(transaction.value, transactionId(bytes));
+  const steps = Math.ceil(stepsSoFar() - stepsBefore) || null;
+  const failure = decodeFailure(receipt);
+  if (failure !== undefined) {
+    // A receipt has only the name of such an error, because its words may differ among nodes.
+    const words = thrown instanceof Error && { ...failure, message: `${thrown.name}: ${thrown.message}` };
+    return { ...failed(failure), ...(words && { error: words }), steps, ...warning };
+  }
+  const { result, events = [] } = Object(decodeJson(receipt)) as DoneReceipt;
+  const changes = changesOf(
+    state.transactionChanges(),
+    boundedForQuery(setting.state),
+    application.describe?.(version).collections,
+  );
+  const calls = [...scheduled.values()];
+  return { ok: true, ...(result !== undefined && { result }), events, changes, scheduled: calls, steps, ...warning };
+}
+
+function failed(error: ApplicationRefusal): DryRun {
+  return { ok: false, error: withApplicationCode(error), events: [], changes: [], scheduled: [], steps: null };
+}
+
+/** The application without its migration. The calls that it schedules are noted by their keys. */
+function noting(application: Application, scheduled: Map<string, unknown>): Application {
+  const { name, version, code, usesAllKeys, usedSteps } = application;
+  const execute: Application["execute"] = (payload, state, { scheduler, ...context }) =>
+    application.execute(payload, state, {
+      ...context,
+      scheduler: scheduler && {
+        schedule: (key, at, call) => {
+          const refusal = scheduler.schedule(key, at, call);
+          const due = Math.max(Math.ceil(at), context.time + 1);
+          if (refusal === undefined) scheduled.set(key, { key, at: due, operation: decodeJson(Buffer.from(call)) });
+          return refusal;
+        },
+        cancel: (key) => (scheduled.delete(key), scheduler.cancel(key)),
+      },
+    });
+  return {
+    name,
+    version,
+    code,
+    usesAllKeys,
+    usedSteps,
+    execute,
+    initialize: () => undefined,
+    check: () => ok(undefined),
+  };
+}
+
+function changesOf(
+  written: ReadonlyMap<string, Uint8Array | null>,
+  state: StateView,
+  collections: readonly string[] = [],
+): DryRun["changes"] {
+  return [...written.keys()].sort().flatMap((place) => {
+    const collection = place.slice(0, place.indexOf("\0"));
+    if (!collections.includes(collection)) return [];
+    const [before, after] = [state.get(place), written.get(place) ?? undefined];
+    if (before === after || (before && after && equalBytes(before, after))) return [];
+    return {
+      collection,
+      key: decodeKey(place.slice(collection.length + 1)),
+      ...(before && { before: decodeJson(before) }),
+      ...(after && { after: decodeJson(after) }),
+    };
+  });
+}
