@@ -1,6 +1,6 @@
 /**
- * The folder of a backup, in the format `cairn-backup/1` (docs/guides/backup.md). Parts never change. The manifest lists them, and
- * is replaced last, so a run that fails leaves the earlier backup whole.
+ * The folder of a backup, in the format `cairn-backup/1` or `/2` (docs/guides/backup.md). Only damaged parts change. The manifest
+ * lists them, and is replaced last, so a run that fails leaves the earlier backup whole.
  */
 import { createHash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
@@ -17,6 +17,9 @@ import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
 import { RepeatedName } from "../../base/jsonText.ts";
 
 export const BACKUP_FORMAT = "cairn-backup/1";
+/** Format of a backup that begins with a snapshot. Other backups keep the first format, which earlier releases read. */
+export const BASED_FORMAT = "cairn-backup/2";
+export const BASE_FILE = "base.snapshot";
 export const MANIFEST_FILE = "backup.json";
 /** Size limit of a manifest. A part takes about 300 bytes in it, so this is a backup every minute for a year and a half. */
 const MANIFEST_MAX_BYTES = 256 * 1024 * 1024;
@@ -39,10 +42,12 @@ const partSchema = z.strictObject({
 export const evidenceSchema = z.array(z.object({ producer: hash, kind: z.string(), evidence: z.base64url() }));
 
 const manifestSchema = z.strictObject({
-  format: z.literal(BACKUP_FORMAT),
+  format: z.enum([BACKUP_FORMAT, BASED_FORMAT]),
   chainId: hash,
   /** Time at which the last run ended; null until the first run has ended. */
   completedAt: z.iso.datetime().nullable(),
+  /** The snapshot after which the parts begin. */
+  base: partSchema.optional(),
   parts: z.array(partSchema),
   evidence: evidenceSchema,
   /** Hashes of the packed applications that the chain has named, oldest first. `code/` has the files that a node gave. */
@@ -64,6 +69,7 @@ export class BackupError extends Error {
 }
 
 const REPAIR = "take that file from another copy of this backup, or make a new backup in another folder";
+const MEND = "cairn backup create mends it from a node, or take that file from another copy of this backup";
 
 /** Throws BackupError, or the system's error. */
 export function readManifest(folder: string): Manifest {
@@ -76,9 +82,9 @@ export function readManifest(folder: string): Manifest {
     throw error instanceof SyntaxError ? damaged(file, "it is not JSON") : error;
   }
   const { format } = Object(value) as { readonly format?: unknown };
-  if (typeof format === "string" && format !== BACKUP_FORMAT && /^cairn-backup\/\d+$/.test(format))
+  if (typeof format === "string" && /^cairn-backup\/(?![12]$)\d+$/.test(format))
     throw new BackupError(
-      `${file} has the format ${format}, and this release reads ${BACKUP_FORMAT}: use a later release`,
+      `${file} has the format ${format}, and this release reads up to ${BASED_FORMAT}: use a later release`,
     );
   const read = manifestSchema.safeParse(value);
   if (read.success) return read.data;
@@ -91,7 +97,7 @@ export function writeManifest(folder: string, manifest: Manifest): void {
   writeWhole(join(folder, MANIFEST_FILE), jsonFileText(manifest, MANIFEST_MAX_BYTES));
 }
 
-/** Opens a backup whose parts are all there. Their content is checked when they are read. Throws as {@link readManifest}. */
+/** Opens a backup. Its parts are checked when they are read. Throws as {@link readManifest}. */
 export function openBackup(folder: string): Backup {
   const file = join(folder, NODE_FILES.genesis);
   if (!existsSync(join(folder, MANIFEST_FILE))) {
@@ -103,15 +109,9 @@ export function openBackup(folder: string): Backup {
   if (manifest.completedAt === null)
     throw new BackupError(`${folder}: its first backup was never completed; run cairn backup create again`);
   const genesis = readGenesisFile(file);
-  if (!genesis.ok) throw new BackupError(`${genesis.error.message}; ${REPAIR}`);
+  if (!genesis.ok) throw new BackupError(`${genesis.error.message}; ${MEND}`);
   if (genesis.value.chainId !== manifest.chainId)
-    throw damaged(file, `it is not the genesis of chain ${manifest.chainId}`);
-  for (const [index, { bytes }] of manifest.parts.entries()) {
-    const part = partFile(folder, index);
-    const size = statSync(part, { throwIfNoEntry: false })?.size;
-    if (size === undefined) throw new BackupError(`${part} is missing; ${REPAIR}`);
-    if (size !== bytes) throw damaged(part, `it has ${size} bytes instead of ${bytes}`);
-  }
+    throw damaged(file, `it is not the genesis of chain ${manifest.chainId}`, MEND);
   return { folder, manifest, genesis: genesis.value };
 }
 
@@ -126,13 +126,26 @@ export function encodeRecord(kind: keyof typeof TAGS, ...content: readonly Uint8
   return withLength(Buffer.concat([Uint8Array.of(TAGS[kind]), ...content]));
 }
 
-/** Reads all parts and compares their checksums. Rejects with a BackupError, or the system's error. */
-export async function checkParts({ folder, manifest }: Backup, onRead: (bytes: number) => void): Promise<void> {
-  for (const [index, part] of manifest.parts.entries())
-    for await (const chunk of chunksOf(partFile(folder, index), part)) onRead(chunk.length);
+/** The newest block of a backup; undefined if it has only the genesis. */
+export function endOf({ base, parts }: Manifest): Part | undefined {
+  return parts.at(-1) ?? base;
 }
 
-/** The blocks of a backup from height 1 on, each with its own certificate. Throws BackupError, or the system's error. */
+/** Whether a file has the size and checksum of its entry. Rejects with the system's error. */
+export async function isIntact(file: string, part: Part, onRead: (bytes: number) => void): Promise<boolean> {
+  try {
+    for await (const chunk of chunksOf(file, part)) onRead(chunk.length);
+    return true;
+  } catch (error) {
+    if (error instanceof BackupError) return false;
+    throw error;
+  }
+}
+
+/**
+ * The blocks of a backup after its genesis or snapshot, each with its own certificate. The blocks before a damage come first.
+ * Throws BackupError, or the system's error.
+ */
 export async function* blocksOf({ folder, manifest }: Backup): AsyncGenerator<ReadBlock, void, undefined> {
   // A block waits for the next record, which may be its certificate, also in the next part.
   let held: ReadBlock | undefined;
@@ -147,28 +160,38 @@ export async function* blocksOf({ folder, manifest }: Backup): AsyncGenerator<Re
         }
         const block = record[0] === TAGS.block ? decodeBlock(content) : undefined;
         if (block?.ok !== true)
-          throw damaged(file, `the record after block ${held?.block.header.height ?? 0} is wrong`);
+          throw damaged(file, `the record after block ${held?.block.header.height ?? 0} is wrong`, MEND);
         if (held !== undefined) yield held;
         held = { block: block.value, certificate: undefined };
       }
+      if (held?.block.id !== part.id || held.block.header.height !== part.height)
+        throw damaged(file, `it does not end with block ${part.height} ${part.id}, as ${MANIFEST_FILE} says`, MEND);
     } catch (error) {
-      throw error instanceof MessageStreamError ? damaged(file, error.message) : error;
+      if (held !== undefined) yield held;
+      throw error instanceof MessageStreamError ? damaged(file, error.message, MEND) : error;
     }
-    if (held?.block.id !== part.id || held.block.header.height !== part.height)
-      throw damaged(file, `it does not end with block ${part.height} ${part.id}, as ${MANIFEST_FILE} says`);
   }
   if (held !== undefined) yield held;
 }
 
-async function* chunksOf(file: string, { sha256 }: Part): AsyncGenerator<Uint8Array, void, undefined> {
-  const digest = createHash("sha256");
-  for await (const chunk of readChunks(file)) {
-    digest.update(chunk);
-    yield chunk;
-  }
-  if (digest.digest("hex") !== sha256) throw damaged(file, "its checksum is wrong");
+/** The snapshot with which a backup begins. Throws BackupError, or the system's error. */
+export function baseOf({ folder }: Backup, base: Part): AsyncIterable<Uint8Array> {
+  return chunksOf(join(folder, BASE_FILE), base, REPAIR);
 }
 
-function damaged(file: string, why: string): BackupError {
-  return new BackupError(`${file} is damaged: ${why}; ${REPAIR}`);
+async function* chunksOf(file: string, part: Part, remedy = MEND): AsyncGenerator<Uint8Array, void, undefined> {
+  if (!existsSync(file)) throw new BackupError(`${file} is missing; ${remedy}`);
+  const digest = createHash("sha256");
+  let bytes = 0;
+  for await (const chunk of readChunks(file)) {
+    digest.update(chunk);
+    bytes += chunk.length;
+    yield chunk;
+  }
+  if (bytes !== part.bytes) throw damaged(file, `it has ${bytes} bytes instead of ${part.bytes}`, remedy);
+  if (digest.digest("hex") !== part.sha256) throw damaged(file, "its checksum is wrong", remedy);
+}
+
+export function damaged(file: string, why: string, remedy = REPAIR): BackupError {
+  return new BackupError(`${file} is damaged: ${why}; ${remedy}`);
 }

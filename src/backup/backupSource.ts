@@ -11,6 +11,8 @@ import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { nodeWithin } from "../directory/nodeWithin.ts";
 import { refuseForeignFile } from "../inspect/chainDirectory.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
+import type { SnapshotRecord } from "../snapshot/snapshotFile.ts";
+import { bestSnapshot } from "../snapshot/takeSnapshot.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { STORE_EVERY_MS } from "../storage/chain/chainStore.ts";
 import { journalsOf } from "../storage/chain/journal.ts";
@@ -33,6 +35,8 @@ export interface BackupSource {
   readonly evidence: Manifest["evidence"];
   /** Irreversible blocks from a height on. The blocks end early if one is missing. */
   blocks(from: number): AsyncIterable<ReadBlock> | Iterable<ReadBlock>;
+  /** The newest snapshot that producers have signed, or else the present state. */
+  snapshot(): AsyncIterable<SnapshotRecord>;
   /** A packed application by its hash; undefined if the node does not have it. */
   code(hash: string): Promise<Packed | undefined>;
   close(): void;
@@ -70,6 +74,7 @@ export async function directorySource(dir: string): Promise<BackupSource> {
           yield { block: decodeStored(chain.file, stored), certificate: chain.certificateFor(height)?.certificate };
         }
       },
+      snapshot: () => bestSnapshot(dir),
       code: async (hash) => findCode(dir, hash),
       close: () => chain.close(),
     };

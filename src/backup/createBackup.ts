@@ -1,39 +1,43 @@
-/** Makes a backup, or adds the blocks to it that have become irreversible since its last run. */
-import { createHash } from "node:crypto";
+/** Makes a backup, or mends one and adds the blocks to it that have become irreversible since its last run. */
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { encodeBlockParts } from "../../chain/block/block.ts";
 import { readCode, writeCode } from "../directory/codeFiles.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { checkFirstState, copyFirstState, FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
-import { inChunks } from "../inspect/exportChain.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { syncFile } from "../system/diskSync.ts";
-import { writeNewFile } from "../system/streamedFile.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 import {
   type Backup,
   BACKUP_FORMAT,
   BackupError,
-  checkParts,
-  encodeRecord,
+  BASE_FILE,
+  BASED_FORMAT,
+  baseOf,
+  endOf,
+  isIntact,
   type Manifest,
   MANIFEST_FILE,
-  openBackup,
-  type Part,
   partFile,
   readManifest,
   writeManifest,
 } from "./backupFolder.ts";
 import type { BackupSource } from "./backupSource.ts";
-import { ownCertificate } from "./certifiedBlock.ts";
-import { genesisFileText } from "../directory/genesisFile.ts";
+import { writeBase, writePart } from "./writePart.ts";
+import { genesisFileText, readGenesisFile } from "../directory/genesisFile.ts";
 import { makeDirectory } from "../system/ownership.ts";
 
 export interface Added {
   readonly blocks: number;
   readonly transactions: number;
   readonly bytes: number;
+}
+
+export interface Created {
+  readonly manifest: Manifest;
+  readonly added: Added;
+  /** Damaged files that were written again. */
+  readonly mended: readonly string[];
 }
 
 export interface BackupProgress {
@@ -45,7 +49,6 @@ export interface BackupProgress {
 
 type OnProgress = (progress: BackupProgress) => void;
 
-const NOTHING_ADDED: Added = { blocks: 0, transactions: 0, bytes: 0 };
 /** Names that a folder may have before its first backup. */
 const NAMES_OF_EMPTY_FOLDER: ReadonlySet<string> = new Set([
   "lock",
@@ -58,23 +61,28 @@ const NAMES_OF_EMPTY_FOLDER: ReadonlySet<string> = new Set([
  * Rejects with a BackupError, a StorageError (LOCKED while another run writes to the folder), the system's error, or the
  * error of the source. The backup is as it was before then.
  */
-export async function createBackup(
-  source: BackupSource,
-  folder: string,
-  onProgress: OnProgress,
-): Promise<{ readonly manifest: Manifest; readonly added: Added }> {
+export async function createBackup(source: BackupSource, folder: string, onProgress: OnProgress): Promise<Created> {
   if (!existsSync(join(folder, MANIFEST_FILE))) {
     refuseFirstBackup(source, folder);
     makeDirectory(folder, source.genesis.terms.private);
   }
   const lock = acquireLock(folder);
   try {
-    const isBegun = existsSync(join(folder, MANIFEST_FILE)) && readManifest(folder).completedAt !== null;
-    const backup = isBegun ? openBackup(folder) : beginBackup(source, folder);
-    refuseUnfitting(source, backup);
-    await checkEarlier(backup, onProgress);
-    const code = [...backup.manifest.code];
-    const { part, added } = await addPart(source, backup, code, onProgress);
+    const before = existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined;
+    const begun = before === undefined || before.completedAt === null ? await beginBackup(source, folder) : before;
+    const found = { folder, manifest: begun, genesis: source.genesis };
+    refuseUnfitting(source, found);
+    const mended: string[] = [];
+    const backup = await mend(source, found, mended, onProgress);
+    const after = endOf(backup.manifest);
+    const start = after?.height ?? 0;
+    const to = { height: Math.max(start, source.irreversibleHeight) };
+    const written = await writePart(source, partFile(folder, backup.manifest.parts.length), { after, to }, (height) =>
+      onProgress({ step: "copies", done: height - start, total: to.height - start }),
+    );
+    const { part, transactions = 0 } = written ?? {};
+    const added = { blocks: (part?.height ?? start) - start, transactions, bytes: part?.bytes ?? 0 };
+    const code = [...backup.manifest.code, ...(written?.code ?? [])].filter((hash, at, all) => hash !== all[at - 1]);
     await addCode(source, folder, code);
     const { parts, evidence } = backup.manifest;
     const pieces = new Map([...evidence, ...source.evidence].map((each) => [`${each.producer} ${each.kind}`, each]));
@@ -86,7 +94,7 @@ export async function createBackup(
       code,
     };
     writeManifest(folder, manifest);
-    return { manifest, added };
+    return { manifest, added, mended };
   } finally {
     lock.release();
   }
@@ -96,8 +104,7 @@ export async function createBackup(
 function refuseFirstBackup(source: BackupSource, folder: string): void {
   if (existsSync(folder) && readdirSync(folder).some((name) => !NAMES_OF_EMPTY_FOLDER.has(name)))
     throw new BackupError(`${folder} is not empty, and has no ${MANIFEST_FILE}; choose a new or empty folder`);
-  refuseGap(source, 0);
-  firstStateOf(source);
+  if (source.firstHeight === 1) firstStateOf(source);
 }
 
 function firstStateOf({ name, genesis, firstState }: BackupSource): string | undefined {
@@ -107,29 +114,33 @@ function firstStateOf({ name, genesis, firstState }: BackupSource): string | und
   throw new BackupError(`${why}; name a genesis.json with --genesis that has ${FIRST_STATE_FILE} beside it`);
 }
 
-/** Writes the files of the genesis. The manifest comes first, so that a run after a crash knows the folder as its own. */
-function beginBackup(source: BackupSource, folder: string): Backup {
-  const { genesis } = source;
+/**
+ * Writes the manifest, so that a run after a crash knows the folder as its own. For a node that lacks the first blocks it
+ * also writes a snapshot.
+ */
+async function beginBackup(source: BackupSource, folder: string): Promise<Manifest> {
+  const { name, genesis, firstHeight } = source;
+  const code = genesis.terms.code === undefined ? [] : [genesis.terms.code];
   const manifest: Manifest = {
     format: BACKUP_FORMAT,
     chainId: genesis.chainId,
     completedAt: null,
     parts: [],
     evidence: [],
-    code: genesis.terms.code === undefined ? [] : [genesis.terms.code],
+    code,
   };
   writeManifest(folder, manifest);
-  writeWhole(join(folder, NODE_FILES.genesis), genesisFileText(genesis));
-  const firstState = firstStateOf(source);
-  if (firstState !== undefined && genesis.firstState !== undefined) {
-    rmSync(join(folder, FIRST_STATE_FILE), { force: true });
-    copyFirstState(firstState, folder, genesis.firstState);
-    syncFile(join(folder, FIRST_STATE_FILE));
-  }
-  return { folder, manifest, genesis };
+  if (firstHeight === 1) return manifest;
+  const base = await writeBase(source, join(folder, BASE_FILE));
+  if (base !== undefined) return { ...manifest, format: BASED_FORMAT, base: base.part, code: [...code, ...base.code] };
+  const why = `${name} lacks blocks 1 to ${firstHeight - 1}, and has no snapshot that producers have signed`;
+  throw new BackupError(
+    `${why}\nBack up a node that has these blocks, or try again when this node has such a snapshot`,
+  );
 }
 
-function refuseUnfitting(source: BackupSource, { folder, manifest: { chainId, parts } }: Backup): void {
+function refuseUnfitting(source: BackupSource, { folder, manifest }: Backup): void {
+  const { chainId } = manifest;
   const { name, genesis, irreversibleHeight } = source;
   if (genesis.chainId !== chainId) {
     const remedy =
@@ -140,8 +151,9 @@ function refuseUnfitting(source: BackupSource, { folder, manifest: { chainId, pa
       `${folder} is a backup of chain ${chainId}, but ${name} belongs to ${genesis.chainId}; ${remedy}`,
     );
   }
-  const height = parts.at(-1)?.height ?? 0;
-  if (irreversibleHeight < height) {
+  const height = endOf(manifest)?.height ?? 0;
+  // A snapshot that was just taken may be newer than the height that was read before it.
+  if (irreversibleHeight < height && manifest.completedAt !== null) {
     const why = `${name} has irreversible blocks only up to ${irreversibleHeight}, and the backup has blocks up to ${height}`;
     throw new BackupError(`${why}; let the node catch up, or back up another node`);
   }
@@ -153,17 +165,65 @@ function refuseGap({ name, firstHeight }: BackupSource, height: number): void {
   if (firstHeight <= height + 1) return;
   const why = `${name} lacks blocks ${height + 1} to ${firstHeight - 1}: it has pruned them, or began with a snapshot`;
   const remedy = `Back up a node that has these blocks; after that, ${name} can continue the same backup`;
-  const otherwise = "If no node has them, cairn snapshot create keeps the state without the history";
+  const otherwise = "If no node has them, choose a new folder, whose backup then begins with a snapshot";
   throw new BackupError(`${why}\n${remedy}. ${otherwise}`);
 }
 
-/** Reads the earlier parts, because new blocks are worthless after a damaged part. */
-async function checkEarlier(backup: Backup, onProgress: OnProgress): Promise<void> {
-  const { folder, manifest, genesis } = backup;
-  if (genesis.firstState !== undefined) checkFirstState(join(folder, FIRST_STATE_FILE), genesis.firstState);
-  const total = manifest.parts.reduce((sum, { bytes }) => sum + bytes, 0);
+/**
+ * Reads all earlier files, because new blocks are worthless after a damaged part, and writes those again that are damaged or missing.
+ * @param mended gets their paths, unless the backup is new
+ */
+async function mend(source: BackupSource, backup: Backup, mended: string[], onProgress: OnProgress): Promise<Backup> {
+  const { folder, manifest } = backup;
+  const { base } = manifest;
+  const rewritten = mendGenesis(source, backup);
+  if (manifest.completedAt !== null) mended.push(...rewritten);
+  const parts = [...manifest.parts];
+  const total = parts.reduce((sum, { bytes }) => sum + bytes, base?.bytes ?? 0);
   let done = 0;
-  await checkParts(backup, (bytes) => onProgress({ step: "checks", done: (done += bytes), total }));
+  const onRead = (bytes: number): void => onProgress({ step: "checks", done: (done += bytes), total });
+  if (base !== undefined) for await (const chunk of baseOf(backup, base)) onRead(chunk.length);
+  for (const [index, part] of parts.entries()) {
+    const file = partFile(folder, index);
+    if (await isIntact(file, part, onRead)) continue;
+    const after = parts[index - 1] ?? base;
+    const good = after?.height ?? 0;
+    if (source.firstHeight > good + 1) {
+      const why = `${file} is damaged or missing, and ${source.name} lacks blocks from ${good + 1} on to mend it`;
+      const remedy = "Back up a node that has them, take the file from another copy, or choose a new folder";
+      throw new BackupError(`${why}\n${remedy}. cairn backup verify names the last good block`);
+    }
+    const written = await writePart(source, file, { after, to: part }, () => undefined);
+    if (written === undefined) throw new BackupError(`${file} is damaged, and ${source.name} lacks its certificate`);
+    parts[index] = written.part;
+    writeManifest(folder, { ...manifest, parts });
+    mended.push(file);
+  }
+  return { ...backup, manifest: { ...manifest, parts } };
+}
+
+/** Writes the files of the genesis that are missing or damaged. @returns their paths */
+function mendGenesis(source: BackupSource, { folder, manifest, genesis }: Backup): string[] {
+  const written: string[] = [];
+  const file = join(folder, NODE_FILES.genesis);
+  const read = readGenesisFile(file);
+  if (!read.ok || read.value.chainId !== genesis.chainId) {
+    writeWhole(file, genesisFileText(genesis));
+    written.push(file);
+  }
+  if (genesis.firstState === undefined || manifest.base !== undefined) return written;
+  const own = join(folder, FIRST_STATE_FILE);
+  try {
+    checkFirstState(own, genesis.firstState);
+    return written;
+  } catch {
+    const good = firstStateOf(source) as string;
+    checkFirstState(good, genesis.firstState);
+    rmSync(own, { force: true });
+    copyFirstState(good, folder, genesis.firstState);
+    syncFile(own);
+    return [...written, own];
+  }
 }
 
 /** Copies the packed applications that the folder lacks or has in a damaged file, as far as the node has them. */
@@ -172,67 +232,4 @@ async function addCode(source: BackupSource, folder: string, code: readonly stri
     const packed = readCode(folder, "installed", hash).ok ? undefined : await source.code(hash);
     if (packed !== undefined) writeCode(folder, "installed", packed);
   }
-}
-
-/** Writes the next part, unless nothing is new. @param code gets the hashes of the code that the new blocks name */
-async function addPart(
-  source: BackupSource,
-  { folder, manifest: { parts } }: Backup,
-  code: string[],
-  onProgress: OnProgress,
-): Promise<{ readonly part: Part | undefined; readonly added: Added }> {
-  const before = parts.at(-1);
-  const start = before?.height ?? 0;
-  let { height, id, time, certifiedHeight } = before ?? { height: 0, id: undefined, time: 0, certifiedHeight: 0 };
-  let transactions = 0;
-  const records = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-    // The newest block of the backup is read again: it shows a fork, and may have got its certificate since.
-    for await (const read of source.blocks(Math.max(start, source.firstHeight))) {
-      const { block } = read;
-      const { header } = block;
-      const isNew = header.height !== height;
-      if (isNew && header.height !== height + 1) break;
-      const found = isNew ? header.parent : block.id;
-      if (id !== undefined && found !== id) {
-        const why = `block ${height} is ${id} in the backup, and ${found} on ${source.name}: they are on different forks`;
-        throw new BackupError(`${why}. Keep this backup, and compare both with other nodes`);
-      }
-      if (isNew) {
-        yield encodeRecord("block", ...encodeBlockParts(block));
-        ({ height, time } = header);
-        ({ id } = block);
-        transactions += block.transactions.count;
-        const named = block.nextConfiguration?.code;
-        if (named !== undefined && named !== code.at(-1)) code.push(named);
-      }
-      const certificate = ownCertificate(read);
-      if (certificate !== undefined && height > certifiedHeight) {
-        yield encodeRecord("certificate", certificate);
-        certifiedHeight = height;
-      }
-      onProgress({ step: "copies", done: height - start, total: source.irreversibleHeight - start });
-    }
-    if (height < source.irreversibleHeight)
-      throw new BackupError(`${source.name} does not give block ${height + 1}; back up another node`);
-  };
-  const chunks = inChunks(records());
-  let next = await chunks.next();
-  if (next.done === true) return { part: undefined, added: NOTHING_ADDED };
-  const file = partFile(folder, parts.length);
-  rmSync(file, { force: true }); // of a run that ended before it wrote the manifest
-  const digest = createHash("sha256");
-  let bytes = 0;
-  await writeNewFile(
-    file,
-    async (sink) => {
-      for (; next.done !== true; next = await chunks.next()) {
-        digest.update(next.value);
-        bytes += next.value.length;
-        await sink(next.value);
-      }
-    },
-    { unfinished: `${file}.unfinished` },
-  );
-  const part = { bytes, sha256: digest.digest("hex"), height, id: id as string, time, certifiedHeight };
-  return { part, added: { blocks: height - start, transactions, bytes } };
 }

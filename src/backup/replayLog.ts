@@ -15,6 +15,7 @@ import { ChainVerifier } from "../inspect/chainVerifier.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
 import { type Counts, FaultFound } from "../inspect/report.ts";
 import { producerEntryOf } from "../../chain/producers/governed.ts";
+import { fromBase } from "./base.ts";
 import { ownCertificate } from "./certifiedBlock.ts";
 import { RestoredChain } from "./restoredChain.ts";
 
@@ -25,7 +26,9 @@ export interface Log {
   readonly application: Application;
   /** File with the first state, if the genesis names one. */
   readonly firstState: string;
-  /** Blocks from height 0 or 1 on. */
+  /** A snapshot that producers have signed, if the log begins with one. */
+  readonly base?: { readonly height: number; readonly bytes: AsyncIterable<Uint8Array> } | undefined;
+  /** Blocks from height 0 or 1 on, or those after the snapshot. */
   readonly blocks: AsyncIterable<ReadBlock>;
   readonly evidence: readonly StoredEvidence[];
   /** A block that the log must have. */
@@ -66,7 +69,27 @@ export async function replayLog(
   dir: string | undefined,
   onProgress: (counts: Counts) => void,
 ): Promise<Replayed> {
-  const verifier = await ChainVerifier.start(toGenesis(log.genesis), log.application, log.firstState, dir);
+  const { genesis, application, base, trusted } = log;
+  if (base === undefined)
+    return replayBlocks(
+      log,
+      await ChainVerifier.start(toGenesis(genesis), application, log.firstState, dir),
+      dir,
+      onProgress,
+    );
+  if (trusted !== undefined && trusted.height < base.height)
+    throw new FaultFound("chain row", `the blocks begin after the trusted block ${trusted.height}`, {
+      height: base.height,
+    });
+  return fromBase(log, base.bytes, dir, (verifier) => replayBlocks(log, verifier, dir, onProgress));
+}
+
+async function replayBlocks(
+  log: Log,
+  verifier: ChainVerifier,
+  dir: string | undefined,
+  onProgress: (counts: Counts) => void,
+): Promise<Replayed> {
   let chain: RestoredChain | undefined;
   try {
     chain = dir === undefined ? undefined : new RestoredChain(dir);
@@ -141,7 +164,7 @@ async function* committedBlocks(log: Log, waiting: Block[]): AsyncGenerator<Read
   for await (const read of blocks) {
     const { block } = read;
     const { height, irreversibleHeight } = block.header;
-    if (isFirst && height > 1) {
+    if (isFirst && height > 1 && log.base === undefined) {
       const detail = "the blocks begin here, and a node is made from all blocks from height 1 on";
       throw new FaultFound("chain row", detail, { height });
     }

@@ -65,6 +65,14 @@ export function openReader(file: string, cacheBytes: number): Connection {
   return connection;
 }
 
+/** Opens a file that has fewer pages than its header says, without its log. It is never written. Throws SqliteError. */
+export function openTruncated(file: string): Connection {
+  const connection = new Database(`${pathToFileURL(file).href}?immutable=1`, { fileMustExist: true, readonly: true });
+  // With a writable schema, SQLite takes the number of pages from the size of the file.
+  connection.unsafeMode(true).pragma("writable_schema = ON");
+  return connection;
+}
+
 /** Is the database closed? Then the files of its write-ahead log are gone. */
 function isAtRest(file: string): boolean {
   if (!existsSync(file)) return false;

@@ -90,13 +90,13 @@ describe("cairn backup create", () => {
     );
   });
 
-  test("A pruned node continues a backup that reaches its first block, and neither begins one nor leaves a gap", async () => {
+  test("A pruned node continues a backup that reaches its first block, and leaves no gap", async () => {
     const [pruned, folder] = [copyOf("node"), copyOf("first")];
     deleteBlocks(at(pruned), 13);
     expect(await cairn(`backup create ${pruned} none`)).toMatchObject(
       refusal(1, /lacks blocks 1 to 12[^]*Back up a node/),
     );
-    expect(existsSync(at("none"))).toBe(false);
+    expect(await cairn("backup verify none")).toMatchObject(refusal(1, /never completed/));
     await cairn(`backup create ${pruned} ${folder}`);
     expect(filesOf(folder)[1]).toEqual(filesOf("whole")[1]);
     deleteBlocks(at(pruned), 15);
@@ -154,23 +154,69 @@ describe("cairn backup create", () => {
   });
 });
 
-describe("A damaged backup is not verified, restored or continued", () => {
+describe("A damaged backup", () => {
   const flip = (file: string): void => {
     const bytes = readFileSync(file);
     bytes[bytes.length - 5]! ^= 1;
     writeFileSync(file, bytes);
   };
+  const cut = (file: string): void => truncateSync(file, readFileSync(file).length - 10);
   test.each([
-    ["A missing first part", "000001.blocks", rmSync, /000001.blocks is missing/],
-    ["A missing last part", "000002.blocks", rmSync, /000002.blocks is missing/],
-    ["A truncated last part", "000002.blocks", (file: string) => truncateSync(file, 500), /has 500 bytes/],
-    ["A flipped bit", "000001.blocks", flip, /000001.blocks is damaged/],
+    ["a missing first part", "000001.blocks", rmSync, /000001.blocks is missing/, undefined],
+    ["a missing last part", "000002.blocks", rmSync, /000002.blocks is missing/, 12],
+    ["ten missing bytes", "000002.blocks", cut, /000002.blocks is damaged/, 25],
+    [
+      "half a part",
+      "000002.blocks",
+      (file: string) => truncateSync(file, readFileSync(file).length >> 1),
+      /000002.blocks is damaged/,
+      expect.any(Number),
+    ],
+    ["a flipped bit", "000001.blocks", flip, /000001.blocks is damaged/, 11],
+    ["a missing genesis", "genesis.json", rmSync, /genesis.json.*create mends it/, undefined],
+  ])(
+    "With %s, the good blocks can be restored, and the next run mends the folder",
+    async (_, name, damage, words, lastGood) => {
+      const folder = copyOf("whole");
+      damage(at(folder, name));
+      expect(await cairn(`backup restore ${folder} never`)).toMatchObject(refusal(1, words));
+      expect(existsSync(at("never"))).toBe(false);
+      const { ok, lastGood: named } = await json(`backup verify ${folder}`);
+      expect([ok, named]).toEqual([false, lastGood]);
+      if (named !== undefined)
+        expect(await json(`backup restore ${folder} ${folder}-node --to ${named}`)).toMatchObject({
+          ok: true,
+          height: named,
+        });
+      expect((await json(`backup create node ${folder}`)).mended).toEqual([expect.stringContaining(name)]);
+      expect(await json(`backup verify ${folder}`)).toMatchObject({ ok: true, irreversibleHeight: 25 });
+    },
+  );
+
+  test("A part is not mended from another fork, or from a node that has pruned its blocks", async () => {
+    await makeChain(at("rival"), { ...SHAPE, valueBytes: 22 });
+    const [folder, pruned] = [copyOf("whole"), copyOf("node")];
+    deleteBlocks(at(pruned), 13);
+    cut(at(folder, "000001.blocks"));
+    const before = filesOf(folder);
+    expect(await cairn(`backup create rival ${folder}`)).toMatchObject(refusal(1, /block 12 .* different forks/));
+    expect(await cairn(`backup create ${pruned} ${folder}`)).toMatchObject(
+      refusal(1, /lacks blocks from 1 on to mend/),
+    );
+    expect(filesOf(folder)).toEqual(before);
+  });
+
+  test("A height that the backup does not reach is refused", async () => {
+    expect(await cairn("backup verify whole --to 26")).toMatchObject(refusal(1, /ends with block 25/));
+  });
+
+  test.each([
     ["A truncated manifest", "backup.json", (file: string) => truncateSync(file, 99), /backup.json is damaged/],
     ["A missing manifest", "backup.json", rmSync, /has no backup.json/],
     [
       "A later format",
       "backup.json",
-      (file: string) => writeFileSync(file, '{"format":"cairn-backup/2"}'),
+      (file: string) => writeFileSync(file, '{"format":"cairn-backup/3"}'),
       /later release/,
     ],
   ])("%s is named", async (_, name, damage, words) => {
@@ -180,6 +226,21 @@ describe("A damaged backup is not verified, restored or continued", () => {
       expect(await cairn(`backup ${line}`)).toMatchObject(refusal(1, words));
     expect(existsSync(at("never"))).toBe(false);
   });
+});
+
+test("The blocks before the damage of a truncated chain.db can be shown, verified, exported and imported", async () => {
+  await makeChain(at("long"), { ...SMALL_CHAIN, firstPort: SHAPE.firstPort, blocks: 60, valueBytes: 2_000 });
+  const file = at("long", "chain.db");
+  truncateSync(file, readFileSync(file).length >> 1);
+  const { status, err } = await cairn("inspect long");
+  const good = Number(/last good block is (\d+)/.exec(err)?.[1]);
+  expect([status, good > 5 && good < 60]).toEqual([1, true]);
+  expect(await json("inspect long block 5")).toMatchObject({ height: 5 });
+  expect(await cairn(`inspect long block ${good + 1}`)).toMatchObject({ status: 1 });
+  expect(await json(`inspect long verify --to ${good}`)).toMatchObject({ ok: true, blocks: good });
+  expect(await cairn(`inspect long export --format protobuf --to ${good} --out saved`)).toMatchObject({ status: 0 });
+  expect(await json("import saved rescued --genesis long/genesis.json")).toMatchObject({ height: good });
+  expect(await cairn("backup create long of-long")).toMatchObject(refusal(1, /last good block/));
 });
 
 describe("cairn backup restore", () => {

@@ -1,5 +1,5 @@
 /** The columns of the table: everything that reads a chain from a node. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { blocksOf, openBackup } from "../../src/backup/backupFolder.ts";
@@ -203,16 +203,21 @@ export const COLUMNS: readonly Column[] = [
   command("inspect DIR votes --json", [], pick("verdict")),
   command("inspect DIR verify --json", [], verified),
   command("inspect URL verify --genesis {genesis} --json", ["old blocks"], verified),
+  command("inspect WHERE verify --to 1 --genesis {genesis} --json", ["old blocks"], verified),
   command("inspect DIR verify --against {fullDir} --json", ["old blocks"], verified),
 
   // Exports and backups
   command("inspect WHERE export", OLD, lines),
   command("inspect WHERE export --from {top} --to head --limit 1", NEW, lines),
   command("inspect WHERE export --format protobuf --to irreversible --out {out}", ["old blocks"], exportedIds),
-  command("backup create WHERE {out} --genesis {genesis}", ["old blocks"], async (_, { out }) => ({
-    files: readdirSync(String(out)),
-    ids: await idsOf(blocksOf(openBackup(String(out)))),
-  })),
+  command(
+    "backup create WHERE {out} --genesis {genesis}",
+    ["first blocks and a signed snapshot"],
+    async (_, { out }) => {
+      const backup = openBackup(String(out));
+      return (await idsOf(blocksOf(backup))).at(-1) ?? backup.manifest.base?.id;
+    },
+  ),
 
   // Readers of running nodes
   follow("keys", []),

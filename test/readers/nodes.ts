@@ -103,7 +103,7 @@ const empty = (name: string, flags: string) => cairn(`init ${name} --genesis idl
 
 /**
  * The rows are made from these directories: `idle` has the chain, and `earlier` a beginning of it. `signed` has a signed
- * snapshot, too. The snapshot of `young` has all blocks, as that of a chain in its first minute has.
+ * snapshot, too, and `middle` one of a longer beginning. The snapshot of `young` has all blocks, as that of a chain in its first minute has.
  */
 export const ROWS: readonly Row[] = [
   { kind: "has all blocks", make: (name, flags) => followerOn("idle", name, flags) },
@@ -124,6 +124,17 @@ export const ROWS: readonly Row[] = [
     },
   },
   {
+    kind: "was restored from a backup that begins with a snapshot",
+    make: async (name, flags) => {
+      deleteBlocks(at("middle"), 10);
+      await cairn("backup create middle based");
+      await cairn("backup create idle based");
+      await cairn("backup verify based");
+      await cairn(`backup restore based ${name} --genesis idle/genesis.json ${flags}`);
+    },
+    lacks: ["old blocks"],
+  },
+  {
     kind: "was restored from a signed snapshot",
     make: restoredSnapshot("signed", " --signed"),
     lacks: ["old blocks"],
@@ -137,7 +148,11 @@ export const ROWS: readonly Row[] = [
     lacksWhileIdle: ["newest receipts"],
     lacksAtFirst: ["certificate"],
   },
-  { kind: "was restored from an unsigned snapshot", make: restoredSnapshot("idle", ""), lacks: ["old blocks"] },
+  {
+    kind: "was restored from an unsigned snapshot",
+    make: restoredSnapshot("idle", ""),
+    lacks: ["old blocks", "first blocks and a signed snapshot"],
+  },
   {
     kind: "is pruned",
     make: async (name, flags) => {

@@ -41,11 +41,11 @@ const SHAPE: Omit<ChainShape, "blocks"> = {
   ],
 };
 const LAST_PRODUCERS = [0, 1, 2, 4];
-const HEIGHTS = { earlier: 6, old: 8, idle: 27, later: 31 };
+const HEIGHTS = { earlier: 6, old: 8, middle: 22, idle: 27, later: 31 };
 
 /** Further blocks do not change what old blocks contain, and a second verification of them would cost much. */
 const AFTER_FURTHER_BLOCKS = COLUMNS.filter(
-  ({ question }) => /proof/.test(question) || !/\{old|verify --(against|genesis)/.test(question),
+  ({ question }) => /proof/.test(question) || !/\{old|verify --(against|genesis|to)/.test(question),
 );
 
 const rows = ROWS.map((row, index) => ({ ...row, name: `row${index}` }));
@@ -109,10 +109,11 @@ async function refer(full: string, old = HEIGHTS.old): Promise<void> {
 let source: string;
 
 beforeAll(async () => {
-  for (const name of ["earlier", "idle", "later"] as const)
+  for (const name of ["earlier", "middle", "idle", "later"] as const)
     await makeChain(at(name), { ...SHAPE, blocks: HEIGHTS[name] });
   for (const name of ["signed", "young"]) cpSync(at("idle"), at(name), { recursive: true });
   await signSnapshot("signed", HEIGHTS.idle, LAST_PRODUCERS);
+  await signSnapshot("middle", HEIGHTS.middle, LAST_PRODUCERS);
   await signSnapshot("young", HEIGHTS.idle, LAST_PRODUCERS, 3_600_000);
   source = await reserveAddress();
   await followerOn("signed", "source", `--listen ${source}`);

@@ -7,6 +7,7 @@ const GENESIS = "the genesis to trust (default: the genesis in the backup)";
 function withCheckFlags<Flags extends OptionValues>(command: Command<[], Flags>) {
   return command
     .option("--trust <block>", "HEIGHT:ID of an irreversible block that the chain must have")
+    .option("--to <height>", "end with this block, for example the last good one before a damage")
     .option(
       "--application <module>",
       "file or package of the chain's application; for verify, also a node's directory (default: from " +
@@ -26,7 +27,7 @@ function addBackup(program: Command, runs: Runs): void {
     .description("back up the whole history of a chain, verify the backup, or restore a node from it");
   backup
     .command("create")
-    .description("write all irreversible blocks to a folder; later runs are incremental")
+    .description("write all irreversible blocks to a folder; later runs are incremental, and mend damaged parts")
     .argument("<where>", "a node's directory, running or stopped, or its URL")
     .argument("<folder>", "a new or empty folder, or an earlier backup of the same chain")
     .option("--genesis <file>", "the genesis that the node must have; a genesis.state beside it is backed up too")

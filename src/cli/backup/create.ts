@@ -1,6 +1,6 @@
 /** `cairn backup create`. */
 import { join } from "node:path";
-import { BackupError, evidenceSchema } from "../../backup/backupFolder.ts";
+import { BackupError, endOf, evidenceSchema } from "../../backup/backupFolder.ts";
 import { type BackupSource, directorySource } from "../../backup/backupSource.ts";
 import { type BackupProgress, createBackup } from "../../backup/createBackup.ts";
 import { readCode } from "../../directory/codeFiles.ts";
@@ -15,6 +15,9 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { isUrlOf, openSource } from "../inspect/openSource.ts";
 import { printError, printResult } from "../terminal.ts";
 import { shareText, withProgress } from "./progressLine.ts";
+import { recordsOf } from "./snapshot.ts";
+import { withLastGoodBlock } from "../../inspect/lastGoodBlock.ts";
+import { SnapshotError } from "../../snapshot/snapshotFile.ts";
 
 interface CreateFlags {
   readonly genesis?: string;
@@ -27,10 +30,10 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
   try {
     source = isUrlOf(where) ? await urlSource(where, flags) : await directorySource(where);
     const trusted = withTrustedGenesis(source, flags.genesis);
-    const { manifest, added } = await withProgress((show) =>
+    const { manifest, added, mended } = await withProgress((show) =>
       createBackup(trusted, folder, (progress) => show((seconds) => progressText(progress, seconds))),
     );
-    const { height = 0, id = null, time = null, certifiedHeight = 0 } = manifest.parts.at(-1) ?? {};
+    const { height = 0, id = null, time = null, certifiedHeight = 0 } = endOf(manifest) ?? {};
     if (certifiedHeight < height) {
       const blocks = `blocks ${certifiedHeight + 1} to ${height}`;
       printError(
@@ -53,28 +56,42 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
         `warning: ${what}. A restore then needs a later file as --application, and fails if that gives other results; ${remedy}`,
       );
     }
-    const made = { folder, chainId: manifest.chainId, height, id, time, certifiedHeight, added };
+    const { base } = manifest;
+    const made = {
+      folder,
+      chainId: manifest.chainId,
+      height,
+      id,
+      time,
+      certifiedHeight,
+      added,
+      mended,
+      ...(base && { baseHeight: base.height }),
+    };
     return printResult(flags, made, () => {
       const news = `added ${added.blocks} blocks with ${added.transactions} transactions, ${added.bytes} bytes`;
+      const begin =
+        base === undefined ? "blocks 1" : `a signed snapshot at height ${base.height}, and the blocks from there`;
       const all =
-        time === null ? "the genesis; the chain has no blocks yet" : `blocks 1 to ${height}, up to ${timeText(time)}`;
-      return `${added.bytes === 0 ? "nothing is new" : news}\n${folder} has ${all}`;
+        time === null ? "the genesis; the chain has no blocks yet" : `${begin} to ${height}, up to ${timeText(time)}`;
+      const repairs = mended.map((file) => `${file} was damaged or missing, and is mended\n`).join("");
+      return `${repairs}${added.bytes === 0 ? "nothing is new" : news}\n${folder} has ${all}`;
     });
   } catch (error) {
-    throw failureOf(error, folder);
+    throw failureOf(error, where, folder);
   } finally {
     source?.close();
   }
 }
 
-function failureOf(error: unknown, folder: string): unknown {
-  if (error instanceof BackupError) return new CliError(EXIT.no, error.message);
+function failureOf(error: unknown, where: string, folder: string): unknown {
+  if (error instanceof BackupError || error instanceof SnapshotError) return new CliError(EXIT.no, error.message);
   if (error instanceof StorageError) {
     if (error.code === "LOCKED" && error.file === join(folder, "lock"))
       return new CliError(EXIT.unreachable, `another backup is writing to ${folder}; wait until it has ended`);
     return new CliError(
       error.code === "DAMAGED" || error.code === "TRUNCATED" ? EXIT.no : EXIT.unreachable,
-      error.message,
+      withLastGoodBlock(error, where),
     );
   }
   if (!(error instanceof Error && "syscall" in error)) return cliErrorOf(error);
@@ -112,6 +129,9 @@ async function urlSource(url: string, flags: CreateFlags): Promise<BackupSource>
         if (!isIrreversible) return;
         yield read();
       }
+    },
+    async *snapshot() {
+      yield* await recordsOf(url, flags);
     },
     code: (hash) =>
       fetchCode(hash, { url, token: flags.token }).catch((error: unknown) => {

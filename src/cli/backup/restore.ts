@@ -2,7 +2,7 @@
 import { existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Backup, BackupError, blocksOf, openBackup } from "../../backup/backupFolder.ts";
+import { type Backup, BackupError, baseOf, blocksOf, endOf, openBackup } from "../../backup/backupFolder.ts";
 import { type Log, type Replayed, replayLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
@@ -10,13 +10,13 @@ import { FIRST_STATE_FILE, firstStateBeside } from "../../directory/firstStateFi
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { makeRestoredNode } from "../../directory/restoredNode.ts";
-import { ExportError, readExport } from "../../inspect/exportChain.ts";
-import { type Counts, FaultFound, faultText } from "../../inspect/report.ts";
+import { ExportError, type ReadBlock, readExport } from "../../inspect/exportChain.ts";
+import { type Counts, type Fault, FaultFound, faultText } from "../../inspect/report.ts";
 import { StorageError } from "../../storage/types.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { whyNotRead, whyNotWritten } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { nameOfInput } from "../input.ts";
+import { nameOfInput, wholeNumber } from "../input.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
 import { chosenApplication } from "../setup/project.ts";
 import { colour, fields, printError, printJson, printResult } from "../terminal.ts";
@@ -24,12 +24,14 @@ import { codeOfLog, type LogCode } from "./logCode.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 import { readChunks } from "../../system/textFile.ts";
 
-type VerifyFlags = Pick<InitFlags, "genesis" | "trust" | "application" | "json">;
+type VerifyFlags = Pick<InitFlags, "genesis" | "trust" | "application" | "json"> & { readonly to?: string };
 type RestoreFlags = VerifyFlags & Pick<InitFlags, "listen" | "peer" | "http" | "name">;
 type ImportFlags = RestoreFlags & { readonly genesis: string };
 
 /** A log, and how much of it has been read: `done` of `total`; a total of 0 is unknown. */
 interface OpenLog extends Log, LogCode {
+  /** Height of the last block that is wanted; default: all. */
+  readonly to: number | undefined;
   readonly share: (counts: Counts) => readonly [done: number, total: number];
 }
 
@@ -64,7 +66,9 @@ function backupLog(folder: string, flags: VerifyFlags): OpenLog {
     throw new BackupError(
       `${folder} is a backup of chain ${genesis.chainId}, but ${flags.genesis} is the genesis of ${chainId}`,
     );
-  const height = manifest.parts.at(-1)?.height ?? 0;
+  const { base } = manifest;
+  const to = flags.to === undefined ? undefined : wholeNumber("--to", flags.to, base?.height ?? 1);
+  const height = to ?? endOf(manifest)?.height ?? 0;
   return {
     name: folder,
     genesis,
@@ -73,7 +77,9 @@ function backupLog(folder: string, flags: VerifyFlags): OpenLog {
       backup: { ...backup, isTrusted: flags.genesis !== undefined },
     }),
     firstState: join(folder, FIRST_STATE_FILE),
+    base: base && { height: base.height, bytes: reading(folder, baseOf(backup, base)) },
     blocks: reading(folder, blocksOf(backup)),
+    to,
     evidence: manifest.evidence.map(({ evidence, ...rest }) => ({
       ...rest,
       bytes: Buffer.from(evidence, "base64url"),
@@ -102,6 +108,7 @@ function exportLog(file: string, flags: ImportFlags): OpenLog {
     ...codeOfLog(genesis, flags.application, { beside: [flags.genesis, file === "-" ? undefined : file] }),
     firstState: firstStateBeside(flags.genesis),
     blocks: reading(name, readExport(chunks())),
+    to: flags.to === undefined ? undefined : wholeNumber("--to", flags.to, 1),
     evidence: [],
     trusted: trustedOf(flags),
     share: () => [done, total],
@@ -129,15 +136,62 @@ function readFailure(name: string, error: unknown): unknown {
   return new CliError(EXIT.unreachable, whyNotRead("path" in error ? String(error.path) : name, error));
 }
 
-function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> {
-  if (log.genesis.firstState !== undefined && !existsSync(log.firstState))
+async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> {
+  if (log.base === undefined && log.genesis.firstState !== undefined && !existsSync(log.firstState))
     throw new BackupError(`${log.firstState} is missing: this chain began with that state`);
   const textOf = (counts: Counts, seconds: number): string => {
     const [done, total] = log.share(counts);
     const share = total === 0 ? "" : `: ${shareText(done, total, seconds)}`;
     return `checking block ${counts.blocks}, ${counts.transactions} transactions${share}`;
   };
-  return withProgress((show) => replayLog(log, dir, (counts) => show((seconds) => textOf(counts, seconds))));
+  // The blocks before a damage are checked, too, so that the error can name the last good one.
+  let damage: BackupError | undefined;
+  const blocks = async function* (): AsyncGenerator<ReadBlock, void, undefined> {
+    try {
+      if (log.to !== undefined && log.to === log.base?.height) return;
+      for await (const read of log.blocks) {
+        yield read;
+        if (read.block.header.height === log.to) return;
+      }
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error;
+      damage = error;
+    }
+  };
+  const shortened = {
+    ...log,
+    blocks: blocks(),
+    // Evidence may be against producers that come after the last block.
+    get evidence() {
+      return (log.to ?? damage) === undefined ? log.evidence : [];
+    },
+  };
+  const replayed = await withProgress((show) =>
+    replayLog(shortened, dir, (counts) => show((seconds) => textOf(counts, seconds))),
+  ).catch((error: unknown) => {
+    if (!(error instanceof FaultFound)) throw error;
+    const { kind, height = 0 } = error.fault;
+    // A log that lacks the trusted block has no good part.
+    const lastGood = kind === "block id" || kind === "chain row" ? 0 : height - 1;
+    throw new Damaged(damage?.message ?? wrongText(error), lastGood, error.fault);
+  });
+  if (damage !== undefined) throw new Damaged(damage.message, replayed.blocks);
+  if (replayed.blocks < (log.to ?? 0))
+    throw new BackupError(`--to ${log.to}: ${log.name} ends with block ${replayed.blocks}`);
+  return replayed;
+}
+
+/** A log that is right up to a block, and wrong or unreadable after it. */
+class Damaged extends BackupError {
+  /** Fields of the printed JSON. */
+  readonly facts: object;
+
+  constructor(why: string, lastGood: number, fault?: Fault) {
+    super(
+      lastGood < 1 ? why : `${why}\nThe last good block is ${lastGood}; with --to ${lastGood} the command ends there`,
+    );
+    this.facts = { ...(lastGood > 0 && { lastGood }), ...(fault && { fault }) };
+  }
 }
 
 async function restore(log: OpenLog, dir: string, flags: RestoreFlags): Promise<ExitStatus> {
@@ -155,7 +209,12 @@ async function restore(log: OpenLog, dir: string, flags: RestoreFlags): Promise<
   return report(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
 }
 
-function report({ genesis: { name, chainId } }: Log, replayed: Replayed, flags: VerifyFlags, end: string): ExitStatus {
+function report(
+  { genesis: { name, chainId }, base }: Log,
+  replayed: Replayed,
+  flags: VerifyFlags,
+  end: string,
+): ExitStatus {
   const { blocks, id, time, transactions, signatures, certificates, certifiedHeight, irreversibleHeight } = replayed;
   if (flags.genesis === undefined) printError("without --genesis FILE nothing proves that this is the right chain");
   if (irreversibleHeight < blocks) {
@@ -177,20 +236,27 @@ function report({ genesis: { name, chainId } }: Log, replayed: Replayed, flags: 
         "fetches good copies from its peers",
     );
   }
-  return printResult(flags, { ok: true, name, chainId, height: blocks, ...replayed }, () => {
-    const lines: [string, string][] = [
-      ["chain", `${printable(name)} (${chainId})`],
-      ["blocks", `${blocks}, executed again; irreversible up to height ${irreversibleHeight}`],
-      ["newest block", `${blocks}:${id}  ${timeText(time)}`],
-      ["transactions", String(transactions)],
-      ["signatures", String(signatures)],
-      ["certificates", `${certificates}, up to height ${certifiedHeight}`],
-    ];
-    const signers = replayed.signers.map((each) => printable(each.name) || shortId(each.key));
-    if (signers.length > 0) lines.push(["signed by", signers.join(", ")]);
-    if (replayed.evidence > 0) lines.push(["evidence", `${replayed.evidence} against producers`]);
-    return `${fields(lines)}\n\n${end}`;
-  });
+  return printResult(
+    flags,
+    { ok: true, name, chainId, height: blocks, ...(base && { baseHeight: base.height }), ...replayed },
+    () => {
+      const lines: [string, string][] = [
+        ["chain", `${printable(name)} (${chainId})`],
+        [
+          "blocks",
+          `${base ? `${blocks - base.height} after a signed snapshot at height ${base.height}` : blocks}, executed again; irreversible up to height ${irreversibleHeight}`,
+        ],
+        ["newest block", `${blocks}:${id}  ${timeText(time)}`],
+        ["transactions", String(transactions)],
+        ["signatures", String(signatures)],
+        ["certificates", `${certificates}, up to height ${certifiedHeight}`],
+      ];
+      const signers = replayed.signers.map((each) => printable(each.name) || shortId(each.key));
+      if (signers.length > 0) lines.push(["signed by", signers.join(", ")]);
+      if (replayed.evidence > 0) lines.push(["evidence", `${replayed.evidence} against producers`]);
+      return `${fields(lines)}\n\n${end}`;
+    },
+  );
 }
 
 /** @param written the place to which the command writes */
@@ -203,9 +269,9 @@ async function withErrors(
     return await work();
   } catch (error) {
     const isDamage = error instanceof StorageError && error.code === "DAMAGED";
-    if (error instanceof FaultFound || error instanceof BackupError || isDamage) {
-      const message = error instanceof FaultFound ? wrongText(error) : error.message;
-      if (json) printJson({ ok: false, message, ...(error instanceof FaultFound && { fault: error.fault }) });
+    if (error instanceof BackupError || isDamage) {
+      const { message } = error;
+      if (json) printJson({ ok: false, message, ...(error instanceof Damaged && error.facts) });
       throw new CliError(EXIT.no, message);
     }
     if (error instanceof StorageError) {

@@ -276,7 +276,7 @@ async function openSnapshot(from: string, flags: VerifyFlags) {
   return { records, firstCode, laterCode, applicationOf };
 }
 
-async function recordsOf(from: string, flags: SnapshotFlags): Promise<AsyncIterableIterator<SnapshotRecord>> {
+export async function recordsOf(from: string, flags: SnapshotFlags): Promise<AsyncIterableIterator<SnapshotRecord>> {
   if (isUrlOf(from)) return readSnapshot((await fetchSnapshot(from, flags)).bytes);
   const source = from === "-" ? process.stdin : readChunks(from);
   return readSnapshot(orThrowing(source, (error) => whyNotRead(from, error)));

@@ -92,6 +92,7 @@ export function addCommands(program: Command, runs: Runs): void {
       "--against <node>",
       "directory of another node; finds the transaction that its application executes differently",
     )
+    .option("--to <height>", "verify only the blocks up to this height, for example those before a damage")
     .action(runs(commands, "verifyCommand"));
   withRange(
     subcommand(

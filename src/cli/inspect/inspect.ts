@@ -17,6 +17,7 @@ import { inspectSummary } from "./inspectSummary.ts";
 import { digitsOf, inspectTransactions, inspectTx, type SearchFlags } from "./inspectTransactions.ts";
 import { inspectVerify, type VerifyFlags } from "./inspectVerify.ts";
 import { openSource } from "./openSource.ts";
+import { withLastGoodBlock } from "../../inspect/lastGoodBlock.ts";
 
 export function summaryCommand(where: string, flags: InspectFlags): Promise<ExitStatus> {
   return withSource(where, flags, (source) => inspectSummary(source, flags));
@@ -28,7 +29,7 @@ export function blocksCommand(where: string, flags: RangeFlags): Promise<ExitSta
 
 export function blockCommand(where: string, given: string, flags: InspectFlags): Promise<ExitStatus> {
   const ref = READERS.block(given);
-  return withSource(where, flags, (source) => inspectBlock(source, ref, flags));
+  return withSource(where, { ...flags, mode: "salvage" }, (source) => inspectBlock(source, ref, flags));
 }
 
 export function txCommand(where: string, given: string, flags: InspectFlags): Promise<ExitStatus> {
@@ -73,12 +74,13 @@ export function evidenceCommand(where: string, flags: InspectFlags): Promise<Exi
 export function exportCommand(where: string, flags: ExportFlags): Promise<ExitStatus> {
   if (flags.json && flags.format === "protobuf")
     throw new CliError(EXIT.usage, "--json and --format protobuf: give one of them");
-  return withSource(where, flags, (source) => inspectExport(source, flags));
+  const mode = /^\d+$/.test(flags.to ?? "") ? "salvage" : undefined;
+  return withSource(where, { ...flags, mode }, (source) => inspectExport(source, flags));
 }
 
 export function verifyCommand(where: string, flags: VerifyFlags): Promise<ExitStatus> {
   checkFlags(where, flags, true);
-  return withErrors(() => inspectVerify(where, flags));
+  return withErrors(where, () => inspectVerify(where, flags));
 }
 
 /** Reads the argument that names a block, a transaction or a key. Throws CliError 2. */
@@ -98,12 +100,12 @@ const READERS: Readonly<Record<ProofKind, (given: string) => string>> = {
 /** @param executes whether `show` executes the chain */
 function withSource(
   where: string,
-  flags: InspectFlags,
+  flags: InspectFlags & { readonly mode?: "salvage" | undefined },
   show: (source: Source) => Promise<ExitStatus>,
   executes = false,
 ): Promise<ExitStatus> {
   checkFlags(where, flags, executes);
-  return withErrors(async () => {
+  return withErrors(where, async () => {
     const source = await openSource(where, flags);
     try {
       if (flags.genesis !== undefined) await requireChain(source, flags.genesis);
@@ -114,13 +116,13 @@ function withSource(
   });
 }
 
-async function withErrors(work: () => Promise<ExitStatus>): Promise<ExitStatus> {
+async function withErrors(where: string, work: () => Promise<ExitStatus>): Promise<ExitStatus> {
   try {
     return await work();
   } catch (error) {
     if (!(error instanceof StorageError)) throw cliErrorOf(error);
     const isDamage = error.code === "DAMAGED" || error.code === "TRUNCATED";
-    throw new CliError(isDamage ? EXIT.no : EXIT.unreachable, error.message);
+    throw new CliError(isDamage ? EXIT.no : EXIT.unreachable, withLastGoodBlock(error, where));
   }
 }
 

@@ -76,6 +76,9 @@ async function rangeOf(source: Source, flags: ExportFlags): Promise<Range> {
       "--to head needs --format jsonl: protobuf cannot mark blocks that are not irreversible",
     );
   const named = end === "head" || end === "irreversible" ? undefined : wholeNumber("--to", end, asked);
+  // Blocks up to a height can be exported although the newest ones are damaged.
+  if (named !== undefined && from >= (await source.firstHeight()) && (await isIrreversible(source, named)))
+    return { from, to: Math.min(named, from + limit - 1), committed: named };
   const { head, irreversible, firstReceiptHeight = 0 } = await source.summary();
   // Whoever has all blocks continues with the next one, which is not there yet. A greater height is a mistake.
   if (from > head.height + 1) {
@@ -94,6 +97,11 @@ async function rangeOf(source: Source, flags: ExportFlags): Promise<Range> {
   }
   const to = named ?? (end === "head" ? head : irreversible).height;
   return { from, to: Math.min(to, from + limit - 1), committed: irreversible.height };
+}
+
+async function isIrreversible(source: Source, height: number): Promise<boolean> {
+  for await (const each of source.exported(height, height)) return each.isIrreversible;
+  return false;
 }
 
 /** The blocks of a range. Throws CliError 1 unless each block is there and follows the block before it. */

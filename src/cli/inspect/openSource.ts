@@ -3,14 +3,23 @@ import { existsSync } from "node:fs";
 import { directorySource, nodeSource, type Source } from "../../inspect/source/source.ts";
 import { ChainDirectory } from "../../inspect/chainDirectory.ts";
 import { clientOf } from "../client.ts";
+import { truncationOf } from "../../storage/chain/chainReader.ts";
+import { printError } from "../terminal.ts";
 
 /** Throws StorageError or CliError. */
 export async function openSource(
   where: string,
-  { token, application }: { readonly token?: string; readonly application?: string } = {},
+  {
+    token,
+    application,
+    mode,
+  }: { readonly token?: string; readonly application?: string; readonly mode?: "salvage" | undefined } = {},
 ): Promise<Source> {
   if (isUrlOf(where)) return nodeSource(clientOf({ url: where, token }));
-  return directorySource(ChainDirectory.open(where, application));
+  const source = directorySource(ChainDirectory.open(where, application, mode));
+  const truncation = mode && truncationOf(where);
+  if (truncation !== undefined) printError(`warning: ${truncation.message}`);
+  return source;
 }
 
 /** Whether the user names a node. `HOST:PORT` is one, too, unless there is a directory of that name. */

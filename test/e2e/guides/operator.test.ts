@@ -120,6 +120,7 @@ test("An operator reads the settings, passes the lead, bans a peer and rejects a
 test("A backup and an export become nodes", async () => {
   await settled(PRODUCER_PORTS);
   await backup.follow("Make a backup");
+  expect(await backup.follow("Keep an encrypted copy elsewhere")).toContain("everything checked is right");
   await backup.follow("Restore a node");
   await backup.follow("Export and import blocks");
 });

@@ -1,0 +1,27 @@
+/** Finds out how much of a damaged chain.db can still be read. */
+import { ChainReader } from "../storage/chain/chainReader.ts";
+import { StorageError } from "../storage/types.ts";
+
+/** Height up to which all irreversible blocks of a directory can be read; undefined if not even the first can. */
+export function lastGoodBlock(dir: string): number | undefined {
+  let chain: ChainReader | undefined;
+  let good: number | undefined;
+  try {
+    chain = ChainReader.open(dir, undefined, "salvage");
+    for (let height = chain.firstHeight() ?? 1; chain.byHeight(height) !== undefined; height++) good = height;
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+  } finally {
+    chain?.close();
+  }
+  return good;
+}
+
+/** The message of an error, and for damage to the chain.db of a directory also what can be saved. */
+export function withLastGoodBlock({ code, file, message }: StorageError, dir: string): string {
+  const isDamage = (code === "DAMAGED" || code === "TRUNCATED") && file.endsWith("chain.db");
+  const good = isDamage ? lastGoodBlock(dir) : undefined;
+  if (good === undefined) return message;
+  const save = `cairn inspect ${dir} export --format protobuf --to ${good} --out FILE`;
+  return `${message}\nThe last good block is ${good}. To save the blocks up to it: ${save}`;
+}
