@@ -162,7 +162,8 @@ const PROOFS: Meanings<ProofError["code"] | "OTHER_QUESTION" | "TOO_OLD"> = {
 const CLIENT = {
   UNREACHABLE: "No node answered. With an `id`: the transaction was not sent.",
   TIMEOUT: "No answer came in time. (Once a transaction was sent, the code is OUTCOME_UNKNOWN.)",
-  ABORTED: "The caller's signal aborted the call. If there is an `id`, the transaction can still enter the chain.",
+  ABORTED:
+    "The caller's signal aborted the call, or a person declined to use a passkey. If there is an `id`, the transaction can still enter the chain.",
   OUTCOME_UNKNOWN:
     "The outcome of transaction `id` was not certain at the deadline. It may be in the chain, may still get there, or not.",
   NOT_DONE:

@@ -43,17 +43,32 @@ export async function forgetBrowserSigner(name = DEFAULT_NAME): Promise<void> {
   await inTransaction((keys) => keys.delete(name));
 }
 
-async function pairOfFile(text: string): Promise<KeyPair> {
+/** Keeps a key in place of any key of this name. */
+export async function keepPair(name: string, pair: KeyPair): Promise<void> {
+  await inTransaction((keys) => keys.put(pair, name));
+}
+
+/** Imports a private key so that scripts cannot read it. */
+export async function pairOfPkcs8(bytes: Uint8Array<ArrayBuffer>): Promise<KeyPair> {
   const subtle = needSubtle();
+  // PKCS #8 has no public key, and only an export of the private key computes it.
+  const { x = "" } = await subtle.exportKey("jwk", await subtle.importKey("pkcs8", bytes, "Ed25519", true, ["sign"]));
+  return {
+    privateKey: await subtle.importKey("pkcs8", bytes, "Ed25519", false, ["sign"]),
+    publicKey: await subtle.importKey("jwk", { kty: "OKP", crv: "Ed25519", x }, "Ed25519", true, ["verify"]),
+  };
+}
+
+async function pairOfFile(text: string): Promise<KeyPair> {
+  needSubtle();
+  if (text.includes("ENCRYPTED PRIVATE KEY"))
+    throw new ClientError(
+      "INVALID_ARGUMENT",
+      "this key file is encrypted; `openssl pkey -in FILE` prints the plain key",
+    );
   try {
     const base64 = text.replaceAll(/-----[A-Z ]{1,30}-----|\s/g, "");
-    const bytes = Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
-    // The file has no public key, and only an export of the private key computes it.
-    const { x = "" } = await subtle.exportKey("jwk", await subtle.importKey("pkcs8", bytes, "Ed25519", true, ["sign"]));
-    return {
-      privateKey: await subtle.importKey("pkcs8", bytes, "Ed25519", false, ["sign"]),
-      publicKey: await subtle.importKey("jwk", { kty: "OKP", crv: "Ed25519", x }, "Ed25519", true, ["verify"]),
-    };
+    return await pairOfPkcs8(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)));
   } catch (error) {
     if (error instanceof Error && error.name === "NotSupportedError") explainKeyError(error);
     throw new ClientError("INVALID_ARGUMENT", "this is not a key file; `cairn keys generate FILE` makes a key file");
@@ -72,6 +87,7 @@ interface Request<T> {
 interface Keys {
   get(name: string): Request<KeyPair | undefined>;
   add(pair: KeyPair, name: string): unknown;
+  put(pair: KeyPair, name: string): Request<unknown>;
   delete(name: string): Request<undefined>;
 }
 

@@ -8,6 +8,7 @@ export { ClientError, type ClientErrorCode, type ClientErrorDetails } from "./er
 export type { ApplicationEvent, EventOptions, EventPlace } from "./stream/events.ts";
 export type { KvEntry, KvGetOptions, KvRange, KvRangeOptions, KvReadOptions, KvValue } from "./kv.ts";
 export type { Outcome, Placed, Receipt, Refusal, Unknown, WaitFor } from "./submit/outcome.ts";
+export { newPasskeySigner, type PasskeyOptions, passkeySigner } from "./passkeySigner.ts";
 export type { Platform } from "./request/platform.ts";
 export type { ReadOptions } from "./request/reads.ts";
 export type { RequestHistory } from "./requestHistory.ts";

@@ -1,0 +1,104 @@
+/**
+ * Keys that a passkey holds. By the extension PRF of WebAuthn, a passkey gives the same 32 secret bytes each time, and these
+ * are the seed of an ordinary Ed25519 key. So the key survives the browser's storage, and nodes need to know nothing of it.
+ */
+import { keepPair, pairOfPkcs8 } from "./browserSigner.ts";
+import { ClientError, shortMessage } from "./errors.ts";
+import { explainKeyError, needSubtle, type Signer, signerOf } from "./submit/signer.ts";
+
+/** The input of the PRF. Another input would give every passkey another key. */
+const PRF_INPUT = "cairn/key/1";
+/** The bytes that precede the seed of an Ed25519 key in PKCS #8. */
+const PKCS8_PREFIX = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
+/** ES256, EdDSA and RS256. The passkey's own signature is not used, so any algorithm will do. */
+const ALGORITHMS = [-7, -8, -257];
+
+export interface PasskeyOptions {
+  /** The domain to which the passkey belongs, such as a parent of the page's domain (default: the page's domain). */
+  readonly domain?: string;
+  /** Keeps the key for `browserSigner(keepAs)`, in place of any key of that name. The next visit then needs no passkey. */
+  readonly keepAs?: string;
+}
+
+/**
+ * Creates a passkey, and returns its key. Call it from a click.
+ * @param name tells the passkeys of a site apart in the browser's list
+ * @throws ClientError ABORTED if the person declines; UNSUPPORTED if the browser or the authenticator lacks PRF
+ */
+export async function newPasskeySigner(name: string, options: PasskeyOptions = {}): Promise<Signer> {
+  const made = await ask("create", {
+    rp: {
+      name: options.domain ?? (globalThis as { location?: URL }).location?.hostname ?? name,
+      ...(options.domain !== undefined && { id: options.domain }),
+    },
+    // A second passkey with the same id would replace the first, and its key would be lost.
+    user: { id: randomBytes(), name, displayName: name },
+    pubKeyCredParams: ALGORITHMS.map((alg) => ({ type: "public-key", alg })),
+    authenticatorSelection: { residentKey: "required", userVerification: "required" },
+  });
+  const { enabled, results } = made.getClientExtensionResults().prf ?? {};
+  // Some authenticators evaluate the PRF only when they sign in.
+  const needsSignIn = enabled === true && results === undefined;
+  const allowCredentials = [{ type: "public-key", id: made.rawId }];
+  return signerIn(needsSignIn ? await signIn(options, { allowCredentials }) : made, options);
+}
+
+/**
+ * Lets the person choose one of the site's passkeys, and returns its key. Call it from a click.
+ * @throws ClientError ABORTED if the person declines or has no passkey; UNSUPPORTED if the authenticator lacks PRF
+ */
+export async function passkeySigner(options: PasskeyOptions = {}): Promise<Signer> {
+  return signerIn(await signIn(options), options);
+}
+
+/** The person is always verified, because an authenticator's PRF gives other bytes without that. */
+function signIn({ domain }: PasskeyOptions, more: object = {}): Promise<Passkey> {
+  return ask("get", { userVerification: "required", ...(domain !== undefined && { rpId: domain }), ...more });
+}
+
+async function signerIn(passkey: Passkey, { keepAs }: PasskeyOptions): Promise<Signer> {
+  const seed = new Uint8Array(passkey.getClientExtensionResults().prf?.results?.first ?? new ArrayBuffer(0));
+  if (seed.length !== 32) {
+    const remedy = "use another authenticator, or browserSigner";
+    throw new ClientError("UNSUPPORTED", `this passkey cannot hold a key, since it lacks the extension PRF; ${remedy}`);
+  }
+  const pkcs8 = Uint8Array.of(...PKCS8_PREFIX, ...seed);
+  const pair = await pairOfPkcs8(pkcs8).catch(explainKeyError);
+  for (const secret of [seed, pkcs8]) secret.fill(0);
+  if (keepAs !== undefined) await keepPair(keepAs, pair);
+  return signerOf(pair);
+}
+
+// The parts of WebAuthn that this file uses. The client compiles without the types of browsers.
+
+interface Passkey {
+  readonly rawId: ArrayBuffer;
+  getClientExtensionResults(): {
+    readonly prf?: { readonly enabled?: boolean; readonly results?: { readonly first: ArrayBuffer } };
+  };
+}
+
+type Credentials = Record<"create" | "get", (options: { readonly publicKey: object }) => Promise<Passkey>>;
+
+async function ask(step: keyof Credentials, request: object): Promise<Passkey> {
+  needSubtle();
+  const { navigator } = globalThis as { readonly navigator?: { readonly credentials?: Credentials } };
+  if (navigator?.credentials === undefined)
+    throw new ClientError(
+      "UNSUPPORTED",
+      "there are no passkeys here; outside of browsers, use readNodeKey or newSigner",
+    );
+  const extensions = { prf: { eval: { first: new TextEncoder().encode(PRF_INPUT) } } };
+  try {
+    return await navigator.credentials[step]({ publicKey: { ...request, challenge: randomBytes(), extensions } });
+  } catch (error) {
+    if (error instanceof Error && (error.name === "NotAllowedError" || error.name === "AbortError"))
+      throw new ClientError("ABORTED", "no passkey was used: the person has declined, or has none for this site");
+    const need = "they need https or localhost, and a domain in place of an IP address";
+    throw new ClientError("UNSUPPORTED", `passkeys do not work on this page (${shortMessage(error)}); ${need}`);
+  }
+}
+
+function randomBytes(): Uint8Array {
+  return crypto.getRandomValues(new Uint8Array(32));
+}
