@@ -187,7 +187,7 @@ export const streamRoute = route({
     "Last-Event-ID is exclusive. With a topic, events have only the matching transactions, and a block " +
     "without any sends no event; an id without data then reports the progress. Each event is followed by an " +
     "id without data that also names the chain, so a client that resumes with it gets an error from a node " +
-    "of another chain.",
+    "of another chain. A node that may lack newer blocks sends the field stale after its last one.",
   query: streamQuery,
   headers: z.object({
     "last-event-id": z

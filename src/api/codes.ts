@@ -171,6 +171,7 @@ const CLIENT = {
   REFUSED: "A node refused the request with `httpStatus` and its own code, `nodeCode`.",
   ANSWER_INVALID: "An answer is too large, or is not what a Cairn node sends.",
   BEHIND: "All nodes are below the required height.",
+  STALE: "The node may lack the newest blocks, and no other node is current. `nodeCode` is its problem.",
   INVALID_ARGUMENT: "An argument is invalid: a transaction, a URL, a token, an id.",
   UNSUPPORTED: "The platform lacks something, such as keys: browsers offer them on secure pages only.",
   STREAM_NOT_CONSECUTIVE: "Blocks of a stream are not consecutive.",

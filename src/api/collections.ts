@@ -116,6 +116,10 @@ const changesSchema = z.object({
     .string()
     .nullable()
     .describe("cursor of the next request; null: the client has the state of this height, and continues with after"),
+  after: z
+    .string()
+    .optional()
+    .describe("in the last page: the height with its chain, for the next request. Absent up to release 0.3.0"),
 });
 
 export const changesRoute = route({
@@ -128,16 +132,19 @@ export const changesRoute = route({
   description:
     "Without after and cursor, the response has all entries. A page has about 1000 entries. Continue with " +
     "cursor until next is null, and apply each entry over the earlier entries. You then have the state at " +
-    "height, and after=height returns later changes. An unchanged entry can appear again. The state is 0.1 " +
+    "height, and its after returns later changes. An unchanged entry can appear again. The state is 0.1 " +
     "s behind the newest irreversible block.",
   notForKv: true,
   query: z.strictObject({
-    after: wholeNumber(0, Number.MAX_SAFE_INTEGER)
+    after: z
+      .string()
+      .regex(/^\d{1,16}(?:@[0-9a-f]{16})?$/, "must be the after of an earlier response, or a height")
+      .refine((text) => Number.isSafeInteger(Number.parseInt(text, 10)), "is too large")
       .optional()
-      .meta({ description: "height of the state that the client has", example: "1" }),
+      .meta({ description: "the state that the client has: the after of its last page, or a height", example: "1" }),
     cursor,
   }),
   answer: changesSchema,
   example: { entries: [{ collection: "tickets", key: "a", value: { title: "It leaks" } }], height: 2, next: null },
-  errors: ["NO_COLLECTIONS", "CHANGES_GONE"],
+  errors: ["NO_COLLECTIONS", "OTHER_CHAIN", "CHANGES_GONE"],
 });

@@ -9,6 +9,7 @@ export type ClientErrorCode =
   | "REFUSED"
   | "ANSWER_INVALID"
   | "BEHIND"
+  | "STALE"
   | "INVALID_ARGUMENT"
   | "UNSUPPORTED"
   | "STREAM_NOT_CONSECUTIVE"
@@ -34,6 +35,8 @@ export interface ClientErrorDetails {
   readonly height?: number;
   /** Id of the chain that the node runs. */
   readonly chainId?: string;
+  /** Cursor with which a stream continues after the gap that has ended it. */
+  readonly cursor?: string;
   /** Reasons of earlier failed attempts, newest last. */
   readonly causes?: readonly string[];
 }

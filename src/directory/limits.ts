@@ -141,5 +141,11 @@ export const STREAM_PIECES_A_TURN = 16;
 export const STREAM_KEEP_ALIVE_MS = 15_000;
 /** Number of blocks without a match for a stream's topic after which the stream reports its height. */
 export const STREAM_PROGRESS_BLOCKS = 1_000;
+/** Time after which a stream that has passed blocks without a match for its topic reports its height. */
+export const STREAM_PROGRESS_MS = 500;
+/** Interval at which open streams notice that the node has become stale. */
+export const STALE_CHECK_MS = 1_000;
+/** Interval at which the idle streams of a stale node say so. */
+export const STALE_KEEP_ALIVE_MS = 5_000;
 /** Time that a browser waits before it connects again. */
 export const STREAM_RETRY_MS = 1_000;

@@ -81,7 +81,14 @@ test("Each streamed event has its position in the chain, its time and its author
   const seen = await eventsOf({ from: 1 }, 5);
   expect(seen.map(placeOf)).toEqual(PLACES);
   const place = { chainId: CHAIN, height: 1, index: 0, eventIndex: 1 };
-  expect(seen[1]).toEqual({ name: "paid", data: pay("a").paid, ...place, transactionId: idOf(0, "c"), time: 1_001 });
+  expect(seen[1]).toEqual({
+    name: "paid",
+    data: pay("a").paid,
+    ...place,
+    transactionId: idOf(0, "c"),
+    time: 1_001,
+    cursor: "1.0.1@0a0a0a0a0a0a0a0a",
+  });
   expect(seen[3]).toMatchObject({ name: "closed", author: ANN });
 });
 
@@ -89,6 +96,7 @@ test("An event stream resumes after any given event without a gap or a repetitio
   const all = await eventsOf({ from: 1 }, 5);
   for (const [i, after] of all.slice(0, -1).entries()) {
     const { height, index, eventIndex } = after;
+    expect((await eventsOf({ after: after.cursor }, 4 - i)).map(placeOf)).toEqual(PLACES.slice(i + 1));
     expect((await eventsOf({ after }, 4 - i)).map(placeOf)).toEqual(PLACES.slice(i + 1));
     expect((await eventsOf({ after: { height, index, eventIndex } }, 4 - i)).map(placeOf)).toEqual(PLACES.slice(i + 1));
   }

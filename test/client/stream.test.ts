@@ -60,8 +60,8 @@ describe("a stream whose nodes come back with another chain", () => {
 
   test("A stream ends at once if the caller names another chain than that of the nodes", async () => {
     const nodes = new VirtualNodes({ a: comesAgain({}) });
-    const error = await failureOf(nodes, { from: 900, chainId: recovered });
-    expect(error).toMatchObject({ code: "STREAM_OTHER_CHAIN", details: { chainId: old } });
+    const error = await failureOf(nodes, { from: 900, chainId: "0c".repeat(32) });
+    expect(error).toMatchObject({ code: "STREAM_OTHER_CHAIN", details: { chainId: recovered } });
   });
 });
 

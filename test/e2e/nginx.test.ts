@@ -119,6 +119,13 @@ test.skipIf(!isThere)(
     const refused = await ask("/v1/status");
     expect([refused.statusCode, refused.headers["retry-after"]]).toEqual([429, "1"]);
     expect(JSON.parse(await text(refused)).error.code).toBe("CLIENT_LIMIT");
+    expect(refused.headers).toMatchObject({
+      "access-control-allow-origin": "*",
+      "access-control-expose-headers": "Retry-After",
+    });
+    const preflight = await ask("/v1/status", { method: "OPTIONS" });
+    expect(preflight.statusCode).toBe(204);
+    expect(preflight.headers["access-control-allow-headers"]).toContain("authorization");
     for (const stream of streams) stream.destroy();
   },
 );

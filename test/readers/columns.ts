@@ -25,7 +25,9 @@ const filled = (text: string, facts: Facts): string => text.replace(/\{(\w+)\}/g
 async function run(line: string, facts: Facts): Promise<Answer> {
   const words = line.split(" ").map((word) => filled(word, facts));
   const answer = await answerOf(words, root);
-  if (answer.status !== 0) throw new Refusal(`${answer.out}${answer.err}`);
+  // A node without its peers still gives all that it has, and that is compared.
+  const isAlone = facts["isAlone"] === 1 && / is not current: /.test(answer.err);
+  if (answer.status !== 0 && !isAlone) throw new Refusal(`${answer.out}${answer.err}`);
   return answer;
 }
 
@@ -123,8 +125,9 @@ function stream(from: "old" | "top", needs: readonly Lack[]): Column {
     needs,
     async ask(url, facts) {
       const blocks = [];
+      const client = new CairnClient(url, { onStale: () => undefined });
       try {
-        for await (const block of new CairnClient(url).stream({ from: Number(facts[from]), giveUpMs: 10_000 })) {
+        for await (const block of client.stream({ from: Number(facts[from]), giveUpMs: 10_000 })) {
           blocks.push(block);
           if (block.height === facts["top"]) break;
         }
@@ -243,6 +246,35 @@ export const COLUMNS: readonly Column[] = [
   request("/v1/forks/lost", []),
   request("/v1/producers", [], ({ producers }) => producers.map(pick("key", "name"))),
   request("/v1/producers/history", [], ({ sets }) => sets.map(pick("from", "engine", "members", "changing"))),
+];
+
+/** A reader of the client, with an `onStale` that makes it fail. */
+function reader(question: string, read: (client: CairnClient, facts: Facts) => Promise<unknown>): Column {
+  const onStale = (error: ClientError): never => {
+    throw new Refusal(error.message);
+  };
+  return {
+    question,
+    accesses: ["URL"],
+    needs: NEWEST,
+    ask: (url, facts) => read(new CairnClient(url, { onStale }), facts),
+  };
+}
+
+const NEWEST: readonly Lack[] = ["newest blocks"];
+const CURRENT_QUESTIONS = /^(?:inspect WHERE export$|backup create|follow --once, the table keys|audit)/;
+
+/** Readers that promise the newest blocks. */
+export const CURRENT_COLUMNS: readonly Column[] = [
+  ...COLUMNS.filter(({ question }) => CURRENT_QUESTIONS.test(question)).map((each) => ({ ...each, needs: NEWEST })),
+  command("kv get {oldKey} --url URL", NEWEST, (value, { err }) => {
+    if (String(err).includes("warning")) throw new Refusal(String(err));
+    return value;
+  }),
+  reader("kvGet", (client, { oldKey }) => client.kvGet(String(oldKey))),
+  reader("kvGet of a new key", (client) => client.kvGet("absent")),
+  reader("stream after the newest block", (client, { top }) => client.stream({ from: Number(top) + 1 }).next()),
+  reader("watch from now", (client) => client.watch("a").next()),
 ];
 
 /** Readers of a chain with an application of its own. */

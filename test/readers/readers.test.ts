@@ -9,7 +9,7 @@ import { makeProgram } from "../../src/cli/program.ts";
 import { type ChainShape, makeChain } from "../fixtures/makeChain.ts";
 import { reserveAddress, reservePorts } from "../fixtures/resources.ts";
 import { type Access, type Column, type Facts, judge, type Lack, outcomeOf } from "./cells.ts";
-import { APPLICATION_COLUMNS, COLUMNS } from "./columns.ts";
+import { APPLICATION_COLUMNS, COLUMNS, CURRENT_COLUMNS } from "./columns.ts";
 import {
   at,
   cairn,
@@ -165,6 +165,18 @@ describe("After further blocks", () => {
   });
 });
 
+describe("A node that is cut off", () => {
+  beforeAll(async () => {
+    await followerOn("idle", "alone", ANY_PORT);
+    await start("alone");
+    await refer("alone");
+    // Every cell is a refusal, so no answer of another node is needed.
+    for (const column of CURRENT_COLUMNS) known.answers.set(column, undefined);
+  });
+  afterAll(() => stop("alone"));
+  cells("alone", "URL", ["newest blocks"], CURRENT_COLUMNS);
+});
+
 describe("After cairn recover", () => {
   beforeAll(async () => {
     const [key, address] = [(await cairn("keys generate new.key")).trim(), await reserveAddress()];
@@ -241,7 +253,7 @@ describe("On a private chain with an application that is not packed", () => {
     await cairn(`import shop.jsonl imported --genesis ${genesis} --application ${application} ${ANY_PORT}`);
     // The producer stays stopped, because it would make a block after its start.
     for (const name of ["restored", "imported"]) await start(name);
-    known = { facts: { application, genesis }, full: "imported", answers: new Map() };
+    known = { facts: { application, genesis, isAlone: 1 }, full: "imported", answers: new Map() };
   });
   describe("the original node", () => cells("author", "directory", [], APPLICATION_COLUMNS));
   describe("a node that was restored from a backup", () => {

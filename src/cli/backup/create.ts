@@ -13,6 +13,7 @@ import { cliErrorOf } from "../client.ts";
 import { fetchCode } from "../code/code.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { isUrlOf, openSource } from "../inspect/openSource.ts";
+import { StaleWatch } from "../staleNodes.ts";
 import { printError, printResult } from "../terminal.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 import { recordsOf } from "./snapshot.ts";
@@ -27,8 +28,9 @@ interface CreateFlags {
 
 export async function backupCreateCommand(where: string, folder: string, flags: CreateFlags): Promise<ExitStatus> {
   let source: BackupSource | undefined;
+  const stale = new StaleWatch();
   try {
-    source = isUrlOf(where) ? await urlSource(where, flags) : await directorySource(where);
+    source = isUrlOf(where) ? await urlSource(where, flags, stale) : await directorySource(where);
     const trusted = withTrustedGenesis(source, flags.genesis);
     const { manifest, added, mended } = await withProgress((show) =>
       createBackup(trusted, folder, (progress) => show((seconds) => progressText(progress, seconds))),
@@ -68,7 +70,7 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
       mended,
       ...(base && { baseHeight: base.height }),
     };
-    return printResult(flags, made, () => {
+    const status = printResult(flags, made, () => {
       const news = `added ${added.blocks} blocks with ${added.transactions} transactions, ${added.bytes} bytes`;
       const begin =
         base === undefined ? "blocks 1" : `a signed snapshot at height ${base.height}, and the blocks from there`;
@@ -77,6 +79,8 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
       const repairs = mended.map((file) => `${file} was damaged or missing, and is mended\n`).join("");
       return `${repairs}${added.bytes === 0 ? "nothing is new" : news}\n${folder} has ${all}`;
     });
+    stale.requireCurrent("the backup");
+    return status;
   } catch (error) {
     throw failureOf(error, where, folder);
   } finally {
@@ -109,8 +113,8 @@ function withTrustedGenesis(source: BackupSource, file: string | undefined): Bac
   );
 }
 
-async function urlSource(url: string, flags: CreateFlags): Promise<BackupSource> {
-  const node = await openSource(url, flags);
+async function urlSource(url: string, flags: CreateFlags, { onStale }: StaleWatch): Promise<BackupSource> {
+  const node = await openSource(url, flags, onStale);
   const genesis = parseGenesis(await node.genesis());
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
   const evidence = evidenceSchema.safeParse(await node.evidence());

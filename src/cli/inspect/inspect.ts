@@ -5,6 +5,7 @@ import { StorageError } from "../../storage/types.ts";
 import { asHex } from "../../system/shownText.ts";
 import { cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { StaleWatch } from "../staleNodes.ts";
 import { inspectBlock, inspectBlocks } from "./inspectBlocks.ts";
 import { type ExportFlags, inspectExport } from "./inspectExport.ts";
 import { checkFlags, type InspectFlags, type KeyFlags, type RangeFlags } from "./inspectFlags.ts";
@@ -75,7 +76,14 @@ export function exportCommand(where: string, flags: ExportFlags): Promise<ExitSt
   if (flags.json && flags.format === "protobuf")
     throw new CliError(EXIT.usage, "--json and --format protobuf: give one of them");
   const mode = /^\d+$/.test(flags.to ?? "") ? "salvage" : undefined;
-  return withSource(where, { ...flags, mode }, (source) => inspectExport(source, flags));
+  // A range with a fixed end is whole on every node that has it.
+  const stale = mode === undefined ? new StaleWatch() : undefined;
+  const show = async (source: Source): Promise<ExitStatus> => {
+    const status = await inspectExport(source, flags);
+    stale?.requireCurrent("the export");
+    return status;
+  };
+  return withSource(where, { ...flags, mode }, show, false, stale?.onStale);
 }
 
 export function verifyCommand(where: string, flags: VerifyFlags): Promise<ExitStatus> {
@@ -103,10 +111,11 @@ function withSource(
   flags: InspectFlags & { readonly mode?: "salvage" | undefined },
   show: (source: Source) => Promise<ExitStatus>,
   executes = false,
+  onStale?: StaleWatch["onStale"],
 ): Promise<ExitStatus> {
   checkFlags(where, flags, executes);
   return withErrors(where, async () => {
-    const source = await openSource(where, flags);
+    const source = await openSource(where, flags, onStale);
     try {
       if (flags.genesis !== undefined) await requireChain(source, flags.genesis);
       return await show(source);

@@ -1,5 +1,6 @@
 /** Opens the node or the directory that a user names. */
 import { existsSync } from "node:fs";
+import type { OnStale } from "../../client/request/stale.ts";
 import { directorySource, nodeSource, type Source } from "../../inspect/source/source.ts";
 import { ChainDirectory } from "../../inspect/chainDirectory.ts";
 import { clientOf } from "../client.ts";
@@ -14,8 +15,9 @@ export async function openSource(
     application,
     mode,
   }: { readonly token?: string; readonly application?: string; readonly mode?: "salvage" | undefined } = {},
+  onStale?: OnStale,
 ): Promise<Source> {
-  if (isUrlOf(where)) return nodeSource(clientOf({ url: where, token }));
+  if (isUrlOf(where)) return nodeSource(clientOf({ url: where, token }, undefined, onStale));
   const source = directorySource(ChainDirectory.open(where, application, mode));
   const truncation = mode && truncationOf(where);
   if (truncation !== undefined) printError(`warning: ${truncation.message}`);

@@ -4,8 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { AuditLog } from "../../audit/auditLog.ts";
 import { earlierChainOf } from "../../audit/earlierChain.ts";
 import { reportsOf, type Round, syncOnce, WRONG } from "../../audit/round.ts";
-import { CairnClient, ClientError } from "../../client/index.ts";
+import { CairnClient, ClientError, type ClientOptions } from "../../client/index.ts";
 import { LightClient, LightError, type NodeReport, trustedGenesis } from "../../client/light/index.ts";
+import { baseUrl } from "../../client/request/nodes.ts";
+import type { OnStale } from "../../client/request/stale.ts";
 import { GENESIS_MAX_BYTES } from "../../directory/genesisFile.ts";
 import { shortId, timeText } from "../../system/shownText.ts";
 import { messageOf } from "../../system/systemError.ts";
@@ -13,6 +15,7 @@ import { readJson } from "../../system/textFile.ts";
 import { answerOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { durationMs } from "../input.ts";
+import { isCutOff } from "../staleNodes.ts";
 import { colour, print, printError, printJson } from "../terminal.ts";
 
 export interface AuditFlags {
@@ -32,7 +35,10 @@ export async function auditCommand(urls: readonly string[], flags: AuditFlags): 
   for (const url of urls) clientOf(url, flags);
   const genesis = await genesisOf(client, urls[0] as string, flags);
   const log = openLog(flags.dir);
-  const [light, older] = await start(genesis, urls, flags, log);
+  /** Nodes that have called themselves stale in this round, by URL. */
+  const stale = new Map<string | undefined, ClientError>();
+  const onStale: OnStale = (error) => void stale.set(error.details.url, error);
+  const [light, older] = await start(genesis, urls, { ...flags, onStale }, log);
   const what = `chain ${light.genesis.chainId} on ${urls.length} nodes, trusting that ${light.trust}`;
   if (!flags.json) print(`auditing ${what}; the log is in ${flags.dir}`);
   const stop = new AbortController();
@@ -46,7 +52,8 @@ export async function auditCommand(urls: readonly string[], flags: AuditFlags): 
   let printed = "";
   let notKept: string | undefined;
   for (;;) {
-    const round = await syncOnce(light, log);
+    stale.clear();
+    const round = withStale(await syncOnce(light, log), stale);
     if (round.kind === "forked") return alarm(round.error, log, flags);
     const text = roundText(round) + formerProducersText(round, log);
     if (light.engine !== engine && !flags.json)
@@ -60,11 +67,29 @@ export async function auditCommand(urls: readonly string[], flags: AuditFlags): 
     notKept = log.notKept;
     if (flags.once) {
       const status = statusOf(round);
+      const errors = reportsOf(round).flatMap(({ url, height }) =>
+        height === undefined ? [] : [stale.get(baseUrl(url))],
+      );
+      if (status === EXIT.ok && errors.every((error) => error !== undefined && isCutOff(error)))
+        throw new CliError(EXIT.no, `the audit is not current: ${errors[0]?.message}`);
       return status === EXIT.ok && notKept !== undefined ? EXIT.unreachable : status;
     }
     await sleep(intervalMs, undefined, { signal: stop.signal }).catch(() => undefined);
     if (stop.signal.aborted) return EXIT.ok;
   }
+}
+
+/** Adds to the reports what stale nodes say of themselves, since no proof shows that a block is the newest. */
+function withStale<R extends Awaited<ReturnType<typeof syncOnce>>>(
+  round: R,
+  stale: ReadonlyMap<string | undefined, ClientError>,
+): R {
+  if (round.kind !== "report") return round;
+  const nodes = round.report.nodes.map((node) => {
+    const reason = node.verdict === "current" ? stale.get(baseUrl(node.url))?.details.nodeCode : undefined;
+    return reason === undefined ? node : { ...node, why: `it may lack the newest blocks: ${reason}` };
+  });
+  return { ...round, report: { ...round.report, nodes } };
 }
 
 /** Throws CliError 3. */
@@ -156,16 +181,16 @@ export function trusted(value: unknown, source: string): ReturnType<typeof trust
 async function start(
   genesis: unknown,
   urls: readonly string[],
-  { from, token, json }: AuditFlags,
+  { from, json, ...how }: AuditFlags & { readonly onStale: OnStale },
   log: AuditLog,
 ): Promise<readonly [LightClient, LightClient | undefined]> {
   const before = existsSync(log.headFile) ? leaveEarlierChain(genesis, log) : undefined;
   if (before !== undefined && json !== true) print(before);
   const isKept = existsSync(log.headFile);
-  const kept = await openLight(genesis, urls, token, isKept ? log.headFile : undefined);
+  const kept = await openLight(genesis, urls, how, isKept ? log.headFile : undefined);
   log.begin(kept.head);
   if (from === undefined) return [kept, undefined];
-  const given = await openLight(genesis, urls, token, from);
+  const given = await openLight(genesis, urls, how, from);
   if (!isKept) return [given, undefined];
   const heightOf = ({ head }: LightClient): number => head?.height ?? 0;
   return heightOf(given) > heightOf(kept) ? [given, kept] : [kept, given];
@@ -175,12 +200,12 @@ async function start(
 async function openLight(
   genesis: unknown,
   urls: readonly string[],
-  token: string | undefined,
+  { token, onStale }: ClientOptions,
   file: string | undefined,
 ): Promise<LightClient> {
   const state = file === undefined ? {} : { state: readJson(file) };
   try {
-    return await LightClient.open(genesis, urls, { ...state, token });
+    return await LightClient.open(genesis, urls, { ...state, token, onStale });
   } catch (error) {
     if (!(error instanceof LightError)) throw error;
     throw new CliError(EXIT.no, error.code === "STATE_INVALID" ? `${file}: ${error.message}` : error.message);

@@ -191,7 +191,10 @@ function addKv(program: Command, runs: Runs): void {
     .description("print changes of keys as they become irreversible, until Ctrl-C")
     .argument("<prefix>", 'watch keys with this prefix; "" for all keys')
     .option("--from <height>", "the first block whose changes are printed (default: the next one)")
-    .addHelpText(...examples("cairn kv watch user/ --from 1 --json"))
+    .option("--after <cursor>", "continue after the cursor that --json has printed with a change; overrides --from")
+    .addHelpText(
+      ...examples("cairn kv watch user/ --from 1 --json", "cairn kv watch user/ --after 812@20861894ca94f1d0"),
+    )
     .action(runs(commands, "kvWatchCommand"));
 }
 

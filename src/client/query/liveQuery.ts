@@ -112,10 +112,14 @@ export class LiveQuery {
 
   /** Notes each new block. Resolves when a recovered chain continues this chain. */
   async #watchBlocks(from: number, chainId: string | undefined, signal: AbortSignal): Promise<void> {
-    for await (const streamed of followBlocks(from, { chainId, signal, giveUpMs: GIVE_UP_MS }, this.#caller)) {
+    for await (const streamed of followBlocks(
+      { next: from, chainId },
+      { topic: undefined, needsReceipts: () => false, signal, giveUpMs: GIVE_UP_MS },
+      this.#caller,
+    )) {
       if (streamed.chainId !== chainId) return;
-      if (streamed.block.height <= this.#knownHeight) continue;
-      this.#knownHeight = streamed.block.height;
+      if (streamed.height <= this.#knownHeight) continue;
+      this.#knownHeight = streamed.height;
       this.#wake.abort();
     }
   }

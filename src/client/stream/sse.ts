@@ -1,9 +1,12 @@
 /** Parser for server-sent events that arrive in pieces (HTML standard, section 9.2). */
+import { staleReasonOf } from "../request/stale.ts";
 
 export interface ServerSentEvent {
   readonly id: string | undefined;
   /** Undefined for an event that has only an id, which tells the sender's position. */
   readonly data: string | undefined;
+  /** Problem of a node that has sent all its blocks, and may lack newer ones. */
+  readonly stale?: string;
 }
 
 /** An event is larger than the limit of its {@link EventParser}. */
@@ -19,6 +22,7 @@ export class EventParser {
   #length = 0;
   #id: string | undefined;
   #data: string[] = [];
+  #stale: string | undefined;
 
   /** @param maxLength of an event, in UTF-16 code units */
   constructor(maxLength: number) {
@@ -52,14 +56,17 @@ export class EventParser {
     const [name, value] = splitField(line);
     if (name === "data") this.#data.push(value);
     else if (name === "id" && !value.includes("\0")) this.#id = value;
+    else if (name === "stale") this.#stale = staleReasonOf(value);
     return undefined; // other fields and comments are ignored
   }
 
   #endEvent(): ServerSentEvent | undefined {
     const [id, data] = [this.#id, this.#data.length === 0 ? undefined : this.#data.join("\n")];
-    this.#id = undefined;
+    const stale = this.#stale;
+    this.#id = this.#stale = undefined;
     this.#data = [];
     this.#length = 0;
+    if (stale !== undefined) return { id, data, stale };
     return id === undefined && data === undefined ? undefined : { id, data };
   }
 }

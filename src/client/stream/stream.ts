@@ -1,52 +1,35 @@
 /**
- * Streams irreversible blocks. When a connection ends, the next node continues after the last block. The height and the
- * parent of each block must match the block before it. Otherwise the stream ends with an error, because two nodes
- * disagree on what is irreversible.
+ * Streams irreversible blocks. When a node cannot serve the stream, the next node continues after the last block. The stream
+ * ends with an error if no node can, or if the parent of a block is not the block before it: then two nodes disagree on what
+ * is irreversible.
  */
 import { type BlockAnswer, isBlock } from "../answers.ts";
-import type { Answer, Caller, NoAnswer } from "../request/httpRequest.ts";
 import { ClientError } from "../errors.ts";
-import { type Arrival, EventConnection } from "./eventSource.ts";
+import type { Answer, Caller, NoAnswer } from "../request/httpRequest.ts";
 import type { NodeEntry } from "../request/nodes.ts";
 import { backoffMs } from "../request/platform.ts";
 import { classifyFailure } from "../request/refusals.ts";
+import { staleError } from "../request/stale.ts";
+import { isHeight, isId, isObject, parseJson } from "../shape.ts";
+import { droppedBy, gapBefore, OtherChains, type Successor, unrelated } from "./chains.ts";
+import { isSameChain, type Position } from "./cursor.ts";
+import { EventConnection, SILENT_MS } from "./eventSource.ts";
+import { Failures, pruned, withoutReceipts } from "./failures.ts";
 import type { ServerSentEvent } from "./sse.ts";
-import { isHeight, isObject, isText, parseJson } from "../shape.ts";
-import type { Turns } from "./turns.ts";
-import { WITHOUT_INITIAL_STATE } from "../request/reads.ts";
+import type { Turn, Turns } from "./turns.ts";
 
-/** Time without any byte after which a connection counts as dead. Nodes send something every 15 s. */
-const SILENT_MS = 40_000;
 /** Time without a block after which another node is asked whether it has more. */
 const NO_BLOCK_MS = 3_000;
 const STATUS_MS = 3_000;
 const STATUS_BYTES = 1024 * 1024;
-const GENESIS_MS = 10_000;
-const GENESIS_BYTES = 64 * 1024 * 1024;
 const GIVE_UP_MS = 120_000;
 
-export interface StreamOptions {
-  /** First height. Default: the first block that becomes irreversible after the call. */
-  readonly from?: number | undefined;
-  /**
-   * Id of the chain that `from` belongs to. If the nodes run another chain, the stream ends with STREAM_OTHER_CHAIN,
-   * unless that chain continues this one after block `from` - 1. Default: the chain of the first node that answers.
-   */
-  readonly chainId?: string | undefined;
-  /**
-   * What keys begin with, or the name of an event if the application is not the built-in one, in base64url. Only such
-   * transactions are streamed, and only blocks that have any.
-   */
-  readonly topic?: string | undefined;
-  readonly signal?: AbortSignal | undefined;
-  /** Time without any readable node after which the stream ends with UNREACHABLE, ms. Default: 2 minutes. */
-  readonly giveUpMs?: number | undefined;
-}
-
-/** A block with the id of its chain; undefined for nodes of earlier versions. */
-export interface StreamedBlock {
-  readonly block: BlockAnswer;
-  readonly chainId: string | undefined;
+/** The stream has passed all blocks up to a height. */
+export interface Step extends Position {
+  /** The block of this height; absent if it has nothing of the stream's topic. */
+  readonly block?: BlockAnswer | undefined;
+  /** Present in the step with which the stream moves to a recovered chain. */
+  readonly successor?: Successor;
 }
 
 /** Position of a stream: the next height, and the id of the last block. */
@@ -55,258 +38,256 @@ export interface Place {
   lastId: string | undefined;
   /** Id of the stream's chain; undefined until a node tells it. */
   chainId: string | undefined;
-  /** Chains that the current one continues. Nodes that still run them are skipped. */
-  readonly ended: Set<string>;
+}
+
+/** The blocks that a stream asks for, and how long it waits for them. */
+export interface Wanted {
   readonly topic: string | undefined;
+  /** True if a node that lacks the receipts of a block cannot serve the stream. */
+  readonly needsReceipts: boolean;
+  readonly giveUpMs: number | undefined;
 }
 
-/**
- * Streams irreversible blocks from a place on, which moves with them. Throws ClientError: UNREACHABLE, ABORTED, REFUSED,
- * STREAM_PRUNED, STREAM_NOT_CONSECUTIVE, STREAM_FORKED, STREAM_OTHER_CHAIN.
- */
-export async function* streamBlocks(
-  place: Place,
-  { signal, giveUpMs = GIVE_UP_MS }: Pick<StreamOptions, "signal" | "giveUpMs">,
-  turns: Turns,
-  caller: Caller,
-): AsyncGenerator<StreamedBlock, void, undefined> {
-  const from = place.next;
-  const { nodes, platform } = caller;
-  const failures = new Failures(nodes.all.length);
-  let readAt = platform.now();
-  let avoid: NodeEntry | undefined;
-  for (;;) {
-    const waitsFrom = platform.now();
-    const turn = await turns.take(signal);
-    readAt += platform.now() - waitsFrom;
-    const { signal: ending } = turn;
-    try {
-      const node = await nodes.acquire(readAt + giveUpMs, ending, avoid);
-      if (turn.isOver) continue;
-      if (node === undefined) throw failures.end(signal);
-      const limits = { timeoutMs: nodes.share(readAt + giveUpMs - platform.now(), failures.count), signal: ending };
-      const opened = await open(node, place, from, limits, caller);
-      const isOther = await isOfOther(opened, place, node, limits, caller);
-      if (isOther) {
-        if (opened instanceof EventConnection) opened.close();
-        failures.note(`${node.url} belongs to another chain`);
-      } else if (opened instanceof EventConnection) {
-        nodes.succeeded(node);
-        const before = place.next;
-        try {
-          yield* read(opened, node, place, ending, caller);
-        } finally {
-          opened.close();
-        }
-        readAt = platform.now();
-        if (place.next > before) failures.clear();
-      } else if (opened.kind === "answer" && opened.status === 410) {
-        nodes.succeeded(node);
-        failures.pruned(node, place.next, opened.text);
-      } else {
-        const failure = classifyFailure(node, opened, nodes);
-        if (failure.kind === "refused") {
-          const { httpStatus, refusal } = failure;
-          throw new ClientError("REFUSED", failure.message, { url: node.url, httpStatus, nodeCode: refusal.code });
-        }
-        failures.note(failure.message, failure.systemCode);
+export class BlockStream {
+  readonly #place: Place;
+  readonly #wanted: Wanted;
+  readonly #caller: Caller;
+  readonly #chains = new OtherChains();
+  readonly #failures: Failures;
+  /** First height that was asked for on the present chain. */
+  #from: number;
+  /** Time at which a node last served the stream. */
+  #readAt: number;
+  /** Number of times that another node was asked for its height. */
+  #looks = 0;
+
+  constructor({ next, lastId, chainId }: Place, wanted: Wanted, caller: Caller) {
+    this.#place = { next, lastId, chainId };
+    this.#wanted = wanted;
+    this.#caller = caller;
+    this.#failures = new Failures(caller.nodes.all.length);
+    this.#from = next;
+    this.#readAt = caller.platform.now();
+  }
+
+  get #position(): Position {
+    return { chainId: this.#place.chainId, height: this.#place.next - 1 };
+  }
+
+  get #successor(): Successor | undefined {
+    return this.#chains.successorOf(this.#place.chainId);
+  }
+
+  /** Whether the stream has all blocks of a chain that was recovered. */
+  get #isAtEnd(): boolean {
+    return this.#place.next > (this.#successor?.height ?? Number.POSITIVE_INFINITY);
+  }
+
+  get #deadline(): number {
+    return this.#readAt + (this.#wanted.giveUpMs ?? GIVE_UP_MS);
+  }
+
+  /**
+   * Throws ClientError: UNREACHABLE, ABORTED, REFUSED, ANSWER_INVALID, RECEIPTS_MISSING, STREAM_PRUNED,
+   * STREAM_NOT_CONSECUTIVE, STREAM_FORKED, STREAM_OTHER_CHAIN.
+   */
+  async *steps(turns: Turns, signal: AbortSignal): AsyncGenerator<Step, void, undefined> {
+    const { nodes, platform } = this.#caller;
+    const failures = this.#failures;
+    let node: NodeEntry | undefined;
+    let avoid: NodeEntry | undefined;
+    for (;;) {
+      while (this.#isAtEnd) {
+        yield this.#moveOn();
+        this.#readAt = platform.now();
       }
-      if (signal?.aborted) throw failures.end(signal);
-      if (turn.isOver) continue;
-      nodes.preferNext(node);
-      avoid = node;
+      const waitsFrom = platform.now();
+      const turn = await turns.take(signal);
+      this.#readAt += platform.now() - waitsFrom;
+      try {
+        node = await nodes.acquire(this.#deadline, turn.signal, avoid);
+        if (turn.isOver) continue;
+        if (node === undefined) throw failures.end(signal);
+        const unable = yield* this.#ask(node, turn);
+        if (signal.aborted) throw failures.end(signal);
+        if (unable !== undefined) failures.unable(node, unable);
+        else if (turn.isOver) continue;
+        nodes.preferNext(node);
+        avoid = node;
+      } finally {
+        turns.giveBack(turn);
+      }
+      await platform.sleep(backoffMs(failures.count++, platform, this.#deadline - platform.now()), signal);
+    }
+  }
+
+  /** Moves to the first block of the recovered chain. Throws if that chain lacks blocks that the stream has passed. */
+  #moveOn(): Step {
+    const successor = this.#successor as Successor;
+    const { next, lastId } = this.#place;
+    const isOtherBlock = lastId !== undefined && successor.id !== undefined && lastId !== successor.id;
+    if (next - 1 > successor.height || isOtherBlock) throw droppedBy(successor, this.#position);
+    Object.assign(this.#place, { chainId: successor.chainId, next: 1, lastId: undefined });
+    this.#from = 1;
+    this.#failures.clear();
+    return { ...this.#position, successor };
+  }
+
+  /** Reads from a node for as long as it serves the stream. Returns the reason if it cannot give the next block. */
+  async *#ask(node: NodeEntry, { signal }: Turn): AsyncGenerator<Step, ClientError | undefined, undefined> {
+    const caller = this.#caller;
+    const { nodes, platform } = caller;
+    const place = this.#place;
+    const { topic } = this.#wanted;
+    const limits = { timeoutMs: nodes.share(this.#deadline - platform.now(), this.#failures.count), signal };
+    const path = `/v1/stream?from=${place.next}${topic === undefined ? "" : `&topic=${topic}&encoding=base64url`}`;
+    const lastEventId = place.next > this.#from ? String(place.next - 1) : undefined;
+    const opened = await EventConnection.open(node, { path, lastEventId }, limits, caller);
+    const chainId = "chainId" in opened ? opened.chainId : undefined;
+    if (chainId !== undefined && !isSameChain(chainId, place.chainId)) {
+      if (opened instanceof EventConnection) opened.close();
+      node.breaker.succeeded();
+      if (await this.#chains.learn(node, chainId, limits, caller)) return this.#ofOtherChain(node, chainId);
+      this.#failures.note(`${node.url} belongs to another chain`);
+      return undefined;
+    }
+    if (!(opened instanceof EventConnection)) return this.#refused(node, opened, chainId);
+    place.chainId = chainId ?? place.chainId;
+    nodes.succeeded(node);
+    this.#failures.serves(node);
+    try {
+      const unable = yield* this.#read(opened, node, signal);
+      if (unable === undefined) this.#readAt = platform.now();
+      return unable;
     } finally {
-      turns.giveBack(turn);
+      opened.close();
     }
-    await platform.sleep(backoffMs(failures.count, platform, readAt + giveUpMs - platform.now()), signal);
-    failures.count++;
-  }
-}
-
-/** Failures since the last block. */
-class Failures {
-  readonly #nodes: number;
-  readonly #messages: string[] = [];
-  readonly #pruned = new Set<NodeEntry>();
-  #systemCode: string | undefined;
-  count = 0;
-
-  constructor(nodes: number) {
-    this.#nodes = nodes;
   }
 
-  clear(): void {
-    this.count = 0;
-    this.#messages.length = 0;
-    this.#pruned.clear();
+  #ofOtherChain({ url }: NodeEntry, chainId: string): ClientError | undefined {
+    const successor = this.#successor;
+    if (successor === undefined) return unrelated(url, chainId, this.#position);
+    return this.#isAtEnd ? undefined : gapBefore(successor, this.#position);
   }
 
-  note(message: string, systemCode?: string): void {
-    this.#systemCode = systemCode;
-    this.#messages.push(message);
-    if (this.#messages.length > 8) this.#messages.shift();
-  }
-
-  /** Records that a node has deleted the next block. Throws if all nodes have. */
-  pruned(node: NodeEntry, height: number, text: string): void {
-    this.#pruned.add(node);
-    const body = parseJson(text);
-    const error = isObject(body) && isObject(body["error"]) ? body["error"] : {};
-    this.note(`${node.url}: ${isText(error["message"]) ? error["message"] : "the block is not kept there"}`);
-    if (this.#pruned.size < this.#nodes) return;
-    const details = { height, nodeDetails: error["details"], causes: [...this.#messages] };
-    throw new ClientError(
-      "STREAM_PRUNED",
-      `no node keeps block ${height} any more; ask a node that has all blocks, or begin later`,
-      details,
-    );
-  }
-
-  end(signal: AbortSignal | undefined): ClientError {
-    if (signal?.aborted) return new ClientError("ABORTED", "the stream was aborted");
-    const causes = [...this.#messages];
-    return new ClientError("UNREACHABLE", causes.at(-1) ?? "no node could be read from", {
-      causes,
-      systemCode: this.#systemCode,
-    });
-  }
-}
-
-interface Limits {
-  readonly timeoutMs: number;
-  readonly signal: AbortSignal | undefined;
-}
-
-function open(node: NodeEntry, { next, topic }: Place, from: number, limits: Limits, caller: Caller) {
-  const only = topic === undefined ? "" : `&topic=${topic}&encoding=base64url`;
-  const lastEventId = next > from ? String(next - 1) : undefined;
-  return EventConnection.open(node, `/v1/stream?from=${next}${only}`, lastEventId, limits, caller);
-}
-
-/**
- * Checks whether a node runs another chain than the stream's. If that chain continues the stream's, the position moves
- * to its first block. Throws STREAM_OTHER_CHAIN.
- */
-async function isOfOther(
-  opened: EventConnection | Answer | NoAnswer,
-  place: Place,
-  node: NodeEntry,
-  { timeoutMs, signal }: Limits,
-  caller: Caller,
-): Promise<boolean> {
-  const { url } = node;
-  const chainId = "chainId" in opened ? opened.chainId : undefined;
-  if (chainId === undefined || chainId === place.chainId) return false;
-  if (place.chainId === undefined) {
-    place.chainId = chainId;
-    return false;
-  }
-  caller.nodes.succeeded(node); // the node answers, whatever its chain
-  if (place.ended.has(chainId)) return true;
-  const asking = {
-    path: "/v1/genesis",
-    accept: WITHOUT_INITIAL_STATE,
-    timeoutMs: Math.min(timeoutMs, GENESIS_MS),
-    maxBytes: GENESIS_BYTES,
-    signal,
-  };
-  const answer = await caller.exchange(node, asking);
-  const genesis = answer.kind === "answer" && answer.status === 200 ? parseJson(answer.text) : undefined;
-  if (!isObject(genesis)) return true; // try again later
-  const { chainId: before, height } = isObject(genesis["continues"]) ? genesis["continues"] : {};
-  if (before !== place.chainId || height !== place.next - 1) {
-    const from = before === place.chainId ? `, which continues that one from block ${String(height)}` : "";
-    const message = `the stream is at block ${place.next - 1} of chain ${place.chainId}, but ${url} is of ${chainId}${from}`;
-    throw new ClientError("STREAM_OTHER_CHAIN", message, { url, chainId, height: place.next - 1 });
-  }
-  place.ended.add(place.chainId);
-  place.chainId = chainId;
-  place.next = 1;
-  place.lastId = undefined;
-  return true;
-}
-
-/** Yields blocks until the connection ends, or another node is known to have more. */
-async function* read(
-  connection: EventConnection,
-  node: NodeEntry,
-  place: Place,
-  signal: AbortSignal | undefined,
-  caller: Caller,
-): AsyncGenerator<StreamedBlock, void, undefined> {
-  let heardAt = caller.platform.now();
-  let lookedAt = heardAt;
-  for (;;) {
-    const arrival: Arrival = await connection.next(NO_BLOCK_MS);
-    const now = caller.platform.now();
-    if (arrival.kind === "end" || signal?.aborted) return;
-    if (arrival.kind === "event") {
-      const block = take(arrival.event, place, node);
-      if (block !== undefined) yield { block, chainId: place.chainId };
-      // The time is read again, since the consumer may have taken long.
-      heardAt = lookedAt = caller.platform.now();
-      continue;
+  #refused(node: NodeEntry, answer: Answer | NoAnswer, chainId: string | undefined): ClientError | undefined {
+    const { url } = node;
+    if (answer.kind === "answer" && answer.status === 410) {
+      node.breaker.succeeded();
+      // Otherwise the stream could take the heights of another chain for the deleted blocks.
+      this.#place.chainId = chainId ?? this.#place.chainId;
+      return pruned(url, this.#position, answer.text);
     }
-    if (arrival.hadBytes) heardAt = now;
-    if (now - heardAt >= SILENT_MS) return caller.nodes.failed(node);
-    if (now - lookedAt < NO_BLOCK_MS) continue;
-    if (await isBehind(node, place, signal, caller)) return;
-    lookedAt = caller.platform.now();
+    const failure = classifyFailure(node, answer, this.#caller.nodes);
+    if (failure.kind !== "refused") return void this.#failures.note(failure.message, failure.systemCode);
+    const { httpStatus, refusal } = failure;
+    const error = new ClientError("REFUSED", failure.message, { url, httpStatus, nodeCode: refusal.code });
+    // The reader then selects the topic itself, which works with every node.
+    if (refusal.code === "NO_TOPICS") throw error;
+    return error;
   }
-}
 
-/** Checks a block against the one before it. Returns undefined for an event that only tells the node's position. */
-function take({ id, data }: ServerSentEvent, place: Place, node: NodeEntry): BlockAnswer | undefined {
-  const { url } = node;
-  const height = id !== undefined && /^\d{1,15}$/.test(id) ? Number(id) : undefined;
-  if (data === undefined) {
-    if (place.topic !== undefined && height !== undefined && height >= place.next) {
-      place.next = height + 1;
-      place.lastId = undefined; // the stream skipped the block before the next one
+  /** Yields steps until the connection ends, the node cannot give the next block, or another node is better. */
+  async *#read(
+    connection: EventConnection,
+    node: NodeEntry,
+    signal: AbortSignal,
+  ): AsyncGenerator<Step, ClientError | undefined, undefined> {
+    const { nodes, platform } = this.#caller;
+    let heardAt = platform.now();
+    let lookedAt = heardAt;
+    while (!this.#isAtEnd) {
+      const arrival = await connection.next(NO_BLOCK_MS);
+      if (arrival.kind === "end" || signal.aborted) return undefined;
+      const now = platform.now();
+      if (arrival.kind === "event" || arrival.hadBytes) heardAt = now;
+      const event = arrival.kind === "event" ? arrival.event : undefined;
+      const step = event && this.#take(event, node);
+      if (step instanceof ClientError) return step;
+      if (step !== undefined) {
+        this.#failures.clear();
+        yield step;
+        // The time is read again, since the consumer may have taken long.
+        this.#readAt = heardAt = lookedAt = platform.now();
+      } else if (event?.stale !== undefined) {
+        if (await this.#leavesStale(node, event.stale, signal)) return undefined;
+        // The node has sent all its blocks, and a chain that was recovered gets no further ones.
+        const successor = this.#successor;
+        if (successor !== undefined) return gapBefore(successor, this.#position);
+      } else if (now - heardAt >= SILENT_MS) return void nodes.failed(node);
+      else if (now - lookedAt >= NO_BLOCK_MS) {
+        const others = nodes.all.filter((each) => each !== node);
+        const other = others[this.#looks++ % others.length];
+        if (other !== undefined && (await this.#isBetter(other, false, signal))) return undefined;
+        lookedAt = platform.now();
+      }
     }
     return undefined;
   }
-  const block = parseJson(data);
-  if (height === undefined || !isBlock(block) || block.height !== height || block.transactions === undefined) {
-    throw new ClientError("ANSWER_INVALID", `${url} streams an invalid block`, { url, height: place.next });
+
+  /** Checks a block against the one before it. Returns undefined for an event that does not move the stream. */
+  #take({ id, data }: ServerSentEvent, { url }: NodeEntry): Step | ClientError | undefined {
+    const place = this.#place;
+    const { topic, needsReceipts } = this.#wanted;
+    const height = id !== undefined && /^\d{1,15}$/.test(id) ? Number(id) : undefined;
+    const end = this.#successor?.height ?? Number.POSITIVE_INFINITY;
+    if (topic !== undefined && height !== undefined && height >= place.next && (data === undefined || height > end)) {
+      place.next = Math.min(height, end) + 1;
+      place.lastId = undefined; // the stream skipped the block before the next one
+      return this.#position;
+    }
+    if (data === undefined) return undefined;
+    const block = parseJson(data);
+    if (height === undefined || !isBlock(block) || block.height !== height || block.transactions === undefined)
+      return new ClientError("ANSWER_INVALID", `${url} streams an invalid block`, { url, height: place.next });
+    if (topic === undefined ? height !== place.next : height < place.next) {
+      const message = `${url} streams block ${height} where ${place.next} belongs`;
+      return new ClientError("STREAM_NOT_CONSECUTIVE", message, { url, height });
+    }
+    if (height === place.next && place.lastId !== undefined && block.header.parent !== place.lastId) {
+      const message = `block ${height} of ${url} has the parent ${block.header.parent}, but the one before it was ${place.lastId}`;
+      throw new ClientError("STREAM_FORKED", message, { url, height });
+    }
+    if (needsReceipts && lacksReceipts(block)) return withoutReceipts(url, { chainId: place.chainId, height });
+    place.next = height + 1;
+    place.lastId = block.id;
+    return { ...this.#position, block };
   }
-  const follows = place.topic === undefined ? height === place.next : height >= place.next;
-  if (!follows) {
-    const message = `${url} streams block ${height} where ${place.next} belongs`;
-    throw new ClientError("STREAM_NOT_CONSECUTIVE", message, { url, height });
+
+  /** Looks for a better node than a stale one. Tells the user if there is none, or if leaving has not helped before. */
+  async #leavesStale(node: NodeEntry, reason: string, signal: AbortSignal): Promise<boolean> {
+    const { left } = this.#failures;
+    let leaves = false;
+    for (const other of this.#caller.nodes.all)
+      leaves ||= other !== node && (await this.#isBetter(other, true, signal));
+    if (!signal.aborted && (!leaves || left.has(node))) this.#caller.onStale(staleError(node.url, reason));
+    if (leaves) left.add(node);
+    return leaves;
   }
-  if (height === place.next && place.lastId !== undefined && block.header.parent !== place.lastId) {
-    const message = `block ${height} of ${url} has the parent ${block.header.parent}, but the one before it was ${place.lastId}`;
-    throw new ClientError("STREAM_FORKED", message, { url, height });
+
+  /** Asks whether another node has further blocks, is of an unknown chain, or is current while this one is stale. */
+  async #isBetter(other: NodeEntry, isStale: boolean, signal: AbortSignal): Promise<boolean> {
+    const { nodes } = this.#caller;
+    if (!other.breaker.enter()) return false;
+    const asking = { path: "/v1/status", timeoutMs: STATUS_MS, maxBytes: STATUS_BYTES, signal };
+    const answer = await this.#caller.exchange(other, asking);
+    const body = answer.kind === "answer" && answer.status === 200 ? parseJson(answer.text) : undefined;
+    const { irreversible, chainId } = isObject(body) ? body : {};
+    if (answer.kind !== "answer" || !isObject(irreversible) || !isHeight(irreversible["height"])) {
+      classifyFailure(other, answer, nodes);
+      return false;
+    }
+    other.breaker.succeeded();
+    const hasMore = irreversible["height"] >= this.#place.next || (isStale && answer.stale === undefined);
+    const isBetter =
+      isId(chainId) && !isSameChain(chainId, this.#place.chainId)
+        ? !this.#chains.has(chainId)
+        : hasMore && !this.#failures.isUnable(other);
+    if (isBetter) nodes.succeeded(other);
+    return isBetter;
   }
-  place.next = height + 1;
-  place.lastId = block.id;
-  return block;
 }
 
-/** Asks another node, a different one each time, whether it has blocks that this one does not send. */
-async function isBehind(
-  node: NodeEntry,
-  place: Place,
-  signal: AbortSignal | undefined,
-  caller: Caller,
-): Promise<boolean> {
-  const { nodes } = caller;
-  const other = nodes.all.length > 1 ? nodes.enter(node) : undefined;
-  if (other === undefined) return false;
-  if (other === node) {
-    node.breaker.abandoned();
-    return false;
-  }
-  const asking = { path: "/v1/status", timeoutMs: STATUS_MS, maxBytes: STATUS_BYTES, signal };
-  const answer = await caller.exchange(other, asking);
-  const body = answer.kind === "answer" && answer.status === 200 ? parseJson(answer.text) : undefined;
-  const { irreversible, chainId } = isObject(body) ? body : {};
-  if (!isObject(irreversible) || !isHeight(irreversible["height"])) {
-    classifyFailure(other, answer, nodes);
-    return false;
-  }
-  nodes.succeeded(other);
-  if (place.chainId !== undefined && chainId !== place.chainId) return !place.ended.has(String(chainId));
-  return irreversible["height"] >= place.next;
+export function lacksReceipts({ receipts, transactions = [] }: BlockAnswer): boolean {
+  return receipts === null && transactions.length > 0;
 }

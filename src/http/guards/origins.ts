@@ -15,7 +15,8 @@ const PREFLIGHT_HEADERS = {
   "access-control-allow-private-network": "true",
   "access-control-max-age": "600",
 };
-const EXPOSED_HEADERS = "cairn-chain, cairn-height, cairn-time, cairn-version, content-disposition, etag, retry-after";
+const EXPOSED_HEADERS =
+  "cairn-chain, cairn-height, cairn-stale, cairn-time, cairn-version, content-disposition, etag, retry-after";
 
 /** Whether a page of a listed origin may make this request. */
 export function isForPages(method: string, path: string): boolean {

@@ -263,7 +263,7 @@ function directorySummary(chain: ChainDirectory): Summary {
 const PAGE = 100;
 
 export function nodeSource(client: CairnClient): Source {
-  const status = () => client.status();
+  const status = () => client.status({ current: true });
   const genesis = () => client.genesis();
   const forks = () => call(client, forksRoute, {});
 

@@ -1,0 +1,33 @@
+/** How commands treat the answers of stale nodes, which may lack the newest blocks. */
+import type { ClientError } from "../client/errors.ts";
+import { type OnStale, withoutRepeats } from "../client/request/stale.ts";
+import { CliError, EXIT } from "./error.ts";
+import { printError } from "./terminal.ts";
+
+/** With these problems the chain itself may stand still, and the node may have all blocks that there are. */
+const OF_STANDING_CHAIN: ReadonlySet<string | undefined> = new Set(["QUORUM_UNREACHABLE", "SEARCHING"]);
+
+/** Whether the chain can go on without the node, so that its newest block says nothing about the chain's. */
+export function isCutOff({ details }: ClientError): boolean {
+  return !OF_STANDING_CHAIN.has(details.nodeCode);
+}
+
+export function warnOfStale(): OnStale {
+  return withoutRepeats((message) => printError(`warning: ${message}`));
+}
+
+/** Listens for a command that promises the newest blocks. The command takes what the node has, and then fails. */
+export class StaleWatch {
+  readonly #warn = warnOfStale();
+  #cutOff: ClientError | undefined;
+
+  readonly onStale: OnStale = (error) => {
+    if (isCutOff(error)) this.#cutOff = error;
+    else this.#warn(error);
+  };
+
+  /** Throws CliError 1 if an answer came from a node that is cut off. @param result such as "the backup" */
+  requireCurrent(result: string): void {
+    if (this.#cutOff !== undefined) throw new CliError(EXIT.no, `${result} is not current: ${this.#cutOff.message}`);
+  }
+}

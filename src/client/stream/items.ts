@@ -1,0 +1,138 @@
+/** Streams of blocks, events and changes. They have their start, their cursors and their reports of progress in common. */
+import type { BlockAnswer } from "../answers.ts";
+import { ClientError } from "../errors.ts";
+import type { Caller } from "../request/httpRequest.ts";
+import { droppedBy } from "./chains.ts";
+import { cursorOf, isSameChain, type Position, positionOf, type Within } from "./cursor.ts";
+import { followBlocks } from "./sharedStreams.ts";
+import type { Step } from "./stream.ts";
+
+/** Shortest time between two calls of `onCursor`, each of which may write to a disk. */
+const CURSOR_MS = 250;
+
+export interface StreamOptions {
+  /** A cursor of an earlier stream. This stream continues after it, and ignores `from` and `chainId`. */
+  readonly after?: string | undefined;
+  /** First height. Default: the first block that becomes irreversible after the call. */
+  readonly from?: number | undefined;
+  /** Id of the chain that `from` belongs to. Default: the chain of the first node that answers. */
+  readonly chainId?: string | undefined;
+  /**
+   * Gets the stream's cursor when it moves although nothing matches, at most four times a second. Store it like the cursor
+   * of an event. It is called only while you wait for the next element, and the stream waits for its promise.
+   */
+  readonly onCursor?: ((cursor: string) => unknown) | undefined;
+  /**
+   * What keys begin with, or the name of an event if the application is not the built-in one, in base64url. Only such
+   * transactions are streamed, and only blocks that have any.
+   */
+  readonly topic?: string | undefined;
+  /** True to pass over nodes that lack the receipts of a block. If all do, the stream ends with RECEIPTS_MISSING. */
+  readonly needsReceipts?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Time without any readable node after which the stream ends with UNREACHABLE, ms. Default: 2 minutes. */
+  readonly giveUpMs?: number | undefined;
+}
+
+export interface WithCursor {
+  /** Opaque position after this element. Store it when the element is processed, and resume with `after`. */
+  readonly cursor: string;
+}
+
+/** Elements that a stream makes of blocks. */
+export interface Selection<T> {
+  readonly topic: string | undefined;
+  /** Whether the elements of a block that came without its receipts are unknown. */
+  readonly needsReceipts: (block: BlockAnswer) => boolean;
+  /** Elements in their order, each with its place; a whole block has none. */
+  readonly itemsOf: (block: BlockAnswer, chainId: string | undefined) => Iterable<readonly [T, Within?]>;
+}
+
+/** The position that the options name; undefined if the stream begins at the newest block. Throws ClientError. */
+export function startOf({ after, from, chainId }: StreamOptions): Position | undefined {
+  if (after !== undefined) return positionOf(after);
+  if (from === undefined) return undefined;
+  if (Number.isSafeInteger(from) && from >= 0) return { chainId, height: from - 1 };
+  throw new ClientError("INVALID_ARGUMENT", `from: ${String(from)} is not a height; pass a cursor as after`);
+}
+
+/** Streams the elements after a position. */
+export async function* streamItems<T>(
+  start: Position,
+  { topic, needsReceipts, itemsOf }: Selection<T>,
+  { after, onCursor, signal, giveUpMs }: StreamOptions,
+  caller: Caller,
+): AsyncGenerator<T & WithCursor, void, undefined> {
+  const ended = new AbortController();
+  const end = (): void => ended.abort();
+  signal?.addEventListener("abort", end);
+  if (signal?.aborted) end();
+  let { within } = start;
+  const place = { chainId: start.chainId, next: within === undefined ? start.height + 1 : start.height };
+  const steps = followBlocks(place, { topic, needsReceipts, giveUpMs, signal: ended.signal }, caller);
+  const progress = new Progress(onCursor, caller);
+  try {
+    // A consumer that ends before its first element would otherwise begin later the next time.
+    if (after === undefined && within === undefined && start.chainId !== undefined && start.height >= 0)
+      await progress.tell(start);
+    for (;;) {
+      const step = await progress.during(steps.next());
+      if (step === undefined) return;
+      const { chainId, height, block, successor } = step;
+      // The stream has read a part of the block after the last one that the new chain has taken over.
+      if (within !== undefined && successor !== undefined) throw droppedBy(successor, start);
+      const skipped = height === start.height && isSameChain(chainId, start.chainId) ? within : undefined;
+      within = undefined;
+      const items = [...(block === undefined ? [] : itemsOf(block, chainId))].filter(([, at]) => isAfter(at, skipped));
+      progress.untold = items.length === 0 ? { chainId, height } : undefined;
+      // The cursor of a block's last element needs that block no more, which may be pruned, or the last of its chain.
+      for (const [i, [item, at]] of items.entries())
+        yield { ...item, cursor: cursorOf({ chainId, height, within: i < items.length - 1 ? at : undefined }) };
+    }
+  } finally {
+    signal?.removeEventListener("abort", end);
+    end();
+    await steps.return();
+  }
+}
+
+function isAfter(at: Within | undefined, other: Within | undefined): boolean {
+  return at === undefined || other === undefined || (at[0] === other[0] ? at[1] > other[1] : at[0] > other[0]);
+}
+
+/** Tells the consumer of positions that no element has brought. */
+class Progress {
+  readonly #onCursor: StreamOptions["onCursor"];
+  readonly #caller: Caller;
+  #dueAt = 0;
+  untold: Position | undefined;
+
+  constructor(onCursor: StreamOptions["onCursor"], caller: Caller) {
+    this.#onCursor = onCursor;
+    this.#caller = caller;
+  }
+
+  async tell(position: Position): Promise<void> {
+    this.untold = undefined;
+    await this.#onCursor?.(cursorOf(position));
+    this.#dueAt = this.#caller.platform.now() + CURSOR_MS;
+  }
+
+  /** Waits for the next step. Meanwhile it tells the untold position when that is due, or before the stream fails. */
+  async during(next: Promise<IteratorResult<Step, void>>): Promise<Step | undefined> {
+    const { untold } = this;
+    if (untold !== undefined && this.#onCursor !== undefined) {
+      const { platform } = this.#caller;
+      const waitMs = this.#dueAt - platform.now();
+      const timer = new AbortController();
+      const hasCome = next.then(
+        () => true,
+        () => false,
+      );
+      const isOvertaken = waitMs > 0 && (await Promise.race([hasCome, platform.sleep(waitMs, timer.signal)]));
+      timer.abort();
+      if (isOvertaken !== true) await this.tell(untold);
+    }
+    return (await next).value ?? undefined;
+  }
+}
