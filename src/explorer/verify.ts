@@ -186,7 +186,8 @@ async function opened(genesis: unknown, url: string, fetching: Fetch): Promise<L
   // Most readers never verify anything, so the light client is loaded here.
   const light = await import("../client/light/index.ts");
   try {
-    return await light.LightClient.open(genesis, [url], { platform: { fetch: fetching } });
+    // The page says by itself when its node is stale.
+    return await light.LightClient.open(genesis, [url], { onStale: () => undefined, platform: { fetch: fetching } });
   } catch (error) {
     throw failureOf(error, "genesis");
   }

@@ -34,8 +34,17 @@ test("GET /v1/changes names collection and key of each change, and its value unl
     ],
     height: 7,
     next: null,
+    after: `7@${node.chainId.slice(0, 16)}`,
   });
   expect(node.asked).toEqual([{ kind: "changes", above: 5 }]);
+});
+
+test("GET /v1/changes continues after a cursor of its own chain, and refuses that of another", async () => {
+  const node = makeNode();
+  const app = await appOf(node);
+  await app.inject(`/v1/changes?after=6@${node.chainId.slice(0, 16)}`);
+  const refused = await app.inject(`/v1/changes?after=5@${"0".repeat(16)}`);
+  expect([refused.json().error.code, node.asked]).toEqual(["OTHER_CHAIN", [{ kind: "changes", above: 6 }]]);
 });
 
 test.each<ChangesPlace>([

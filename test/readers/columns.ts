@@ -26,7 +26,7 @@ async function run(line: string, facts: Facts): Promise<Answer> {
   const words = line.split(" ").map((word) => filled(word, facts));
   const answer = await answerOf(words, root);
   // A node without its peers still gives all that it has, and that is compared.
-  const isAlone = facts["isAlone"] === 1 && / is not current: /.test(answer.err);
+  const isAlone = facts["needsNewest"] === undefined && / is not current: /.test(answer.err);
   if (answer.status !== 0 && !isAlone) throw new Refusal(`${answer.out}${answer.err}`);
   return answer;
 }
@@ -266,7 +266,11 @@ const CURRENT_QUESTIONS = /^(?:inspect WHERE export$|backup create|follow --once
 
 /** Readers that promise the newest blocks. */
 export const CURRENT_COLUMNS: readonly Column[] = [
-  ...COLUMNS.filter(({ question }) => CURRENT_QUESTIONS.test(question)).map((each) => ({ ...each, needs: NEWEST })),
+  ...COLUMNS.filter(({ question }) => CURRENT_QUESTIONS.test(question)).map((each): Column => ({
+    ...each,
+    needs: NEWEST,
+    ask: (url, facts) => each.ask(url, { ...facts, needsNewest: 1 }),
+  })),
   command("kv get {oldKey} --url URL", NEWEST, (value, { err }) => {
     if (String(err).includes("warning")) throw new Refusal(String(err));
     return value;

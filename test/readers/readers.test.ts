@@ -253,7 +253,7 @@ describe("On a private chain with an application that is not packed", () => {
     await cairn(`import shop.jsonl imported --genesis ${genesis} --application ${application} ${ANY_PORT}`);
     // The producer stays stopped, because it would make a block after its start.
     for (const name of ["restored", "imported"]) await start(name);
-    known = { facts: { application, genesis, isAlone: 1 }, full: "imported", answers: new Map() };
+    known = { facts: { application, genesis }, full: "imported", answers: new Map() };
   });
   describe("the original node", () => cells("author", "directory", [], APPLICATION_COLUMNS));
   describe("a node that was restored from a backup", () => {
