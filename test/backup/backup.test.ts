@@ -267,7 +267,9 @@ describe("cairn backup restore", () => {
         status: 0,
       });
       const folder = copyOf("first");
-      expect(await cairn(`backup create ${http.url} ${folder}`)).toMatchObject({ status: 0 });
+      // The node has no peers, so the command takes all its blocks and says that newer ones may exist.
+      const notCurrent = { status: 1, err: expect.stringContaining("the backup is not current") };
+      expect(await cairn(`backup create ${http.url} ${folder}`)).toMatchObject(notCurrent);
       expect(filesOf(folder)[1]).toEqual(filesOf("whole")[1]);
       expect(await json(`backup verify ${folder}`)).toMatchObject({ ok: true, evidence: 1 });
     } finally {
