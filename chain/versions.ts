@@ -41,6 +41,9 @@ export const CLAUSE_RULES = 6;
 /** First rules by which an application can schedule calls [Q1]. */
 export const SCHEDULE_RULES = 6;
 
+/** First rules by which a transaction can be signed as text. */
+export const TEXT_SIGNATURE_RULES = 6;
+
 /** Greatest version that producers can decide on. It prevents a jump to a version that no program will ever have. */
 export const VERSION_MAX = 1_000_000;
 

@@ -62,9 +62,10 @@ export const submitRoute = route({
   tag: "transactions",
   summary: "Submits a transaction, and waits for the requested status",
   description:
-    "JSON holds operations of the kv application: one, an array (all or none), or {operations}. With " +
+    "JSON holds operations of the chain's application: one, an array (all or none), or {operations}. With " +
     "nonce and expiresAt the request is idempotent: the transaction is executed once, however often it " +
-    "is sent. Bytes are a whole encoded transaction. Only the status irreversible is final.",
+    "is sent. Bytes are a whole encoded transaction, which can be signed as docs/proofs.md says. Only the " +
+    "status irreversible is final.",
   query: submitQuery,
   bodyBytes: SINGLE_BODY_BYTES,
   checksContentType: true,

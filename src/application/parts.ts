@@ -2,6 +2,7 @@
 import type { Collection, CollectionView, Entries } from "./collection.ts";
 import { type Indexed, type Kept, NOTHING_KEPT } from "./indexes.ts";
 import type { Key } from "./key.ts";
+import { type InputOf, jsonSchemaOf, type Schema } from "./schema.ts";
 
 /** A collection of the state, ordered by key. `I` has the types of its indexes by name. */
 export interface CollectionPart<V, K extends Key, I = {}> {
@@ -35,6 +36,7 @@ export interface NewCollection<V, K extends Key, I = {}> extends CollectionPart<
 export interface EventPart<T> {
   readonly kind: "event";
   readonly types?: T;
+  readonly schema?: Schema | undefined;
 }
 
 export function collection<V, K extends Key = string>({ key }: CollectionOptions<K> = {}): NewCollection<V, K> {
@@ -57,8 +59,17 @@ function collectionWith(kept: Kept, keyNames: readonly string[] | undefined): Ne
   };
 }
 
-export function event<T = Readonly<Record<string, never>>>(): EventPart<T> {
-  return { kind: "event" };
+export function event<T = Readonly<Record<string, never>>>(): EventPart<T>;
+/** The schema gives the event its type, and describes it in `/openapi.json`. Nodes do not check events by it. */
+export function event<S extends Schema>(schema: S): EventPart<InputOf<S>>;
+export function event(schema?: Schema): EventPart<unknown> {
+  return { kind: "event", schema };
+}
+
+/** JSON Schemas of the events by name. An event without a schema has the empty one. */
+export function eventSchemasIn(parts: Parts): Readonly<Record<string, unknown>> {
+  const events = Object.entries(parts).filter((each): each is [string, EventPart<unknown>] => each[1].kind === "event");
+  return Object.fromEntries(events.map(([name, { schema }]) => [name, (schema && jsonSchemaOf(schema)) ?? {}]));
 }
 
 /** Kinds of values in `T` that JSON does not have; `never` if there are none. The depth limits recursive types. */

@@ -74,19 +74,20 @@ describe.each([
 });
 
 it.each([
-  ['{"add":{"a":"secret","a":1}}', 'the key "a" twice'],
-  ['{"add":{"a":"secret","\\u0061" :1}}', 'the key "a" twice'],
-  ['{"add":{"file":{}},"add":{"a":1}}', 'the key "add" twice'],
-  ['{"add":{"a":1}}   ', "white space"],
-  ['\ufeff{"add":{"a":1}}', "byte order mark"],
-  ['{"add":{"a":1.000}}', "1.000 in place of 1"],
-  ['{"add":{"\\u0061":1}}', 'in place of "a"'],
-])("A strict application refuses bytes that parsing drops: %s", (text, words) => {
+  ['{"add":{"a":"secret","a":1}}', 'the name "a" twice'],
+  ['{"add":{"a":"secret","\\u0061" :1}}', 'the name "a" twice'],
+  ['{"add":{"file":{}},"add":{"a":1}}', 'the name "add" twice'],
+])("A strict application refuses a value that parsing drops: %s", (text, words) => {
   const error = { code: "NOT_AN_OPERATION", message: expect.stringContaining(words) };
   expect(taking(a).strict().check(utf8(text), NO_STATE, 1)).toEqual({ ok: false, error });
-  const warning = words.includes("twice") ? expect.stringContaining(words) : undefined;
+  const warning = expect.stringContaining(words);
   expect(taking(a).check(utf8(text), NO_STATE, 1)).toEqual({ ok: true, value: warning });
 });
+
+it.each(['{"add": {"a": 1}}\n', '\ufeff{"add":{"a":1}}', '{"add":{"a":1.0}}', '{"add":{"\\u0061":1e0}}'])(
+  "A strict application takes every spelling of JSON: %s",
+  (text) => expect(taking(a).strict().check(utf8(text), NO_STATE, 1)).toEqual({ ok: true, value: undefined }),
+);
 
 it("A strict application takes keys in any order, and equal keys in different objects", () => {
   const strict = taking(z.record(z.string(), a)).strict();

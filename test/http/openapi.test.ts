@@ -1,7 +1,7 @@
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
-import { application } from "../../src/application/index.ts";
+import { application, event } from "../../src/application/index.ts";
 import { ContractDocument } from "../contract/document.ts";
 import { appOf, FakeNode, testGenesis } from "./fakeNode.ts";
 
@@ -95,6 +95,32 @@ describe("The OpenAPI document", () => {
     const fault = (value: unknown) => new ContractDocument(own).fault(own.components.schemas["operation.send"], value);
     expect(fault({ from: { city: "a" }, to: { town: "b" } })).toBeUndefined();
     expect(fault({ from: { town: "a" }, to: { city: "b" } })).toBeDefined();
+  });
+
+  test("The document has a path for each query, the events and failure codes, and only portable patterns", async () => {
+    const node = new FakeNode(testGenesis({ application: { name: "parts" } }));
+    const input = z.object({ name: z.string().regex(/^\p{L}+$/u), pattern: z.string().regex(/^a+$/) });
+    node.description = application("parts", { added: event(z.object({ id: z.int() })), cleared: event() })
+      .failures("FULL")
+      .operation("add", input, (_, { added }) => added({ id: 1 }))
+      .query("find", z.object({ id: z.int() }), () => undefined)
+      .describe();
+    const document = (await (await appOf(node)).inject("/openapi.json")).json();
+    expect(await new Validator().validate(structuredClone(document))).toEqual({ valid: true });
+    const { schemas } = document.components;
+    const fault = (schema: never, value: unknown) => new ContractDocument(document).fault(schema, value);
+    const find = document.paths["/v1/query/find"].post.requestBody.content["application/json"].schema as never;
+    expect([fault(find, { id: 1 }), fault(find, { id: "a" })]).toEqual([undefined, expect.any(String)]);
+    const emitted = (...events: object[]) => fault(schemas.Receipt as never, { ok: true, events });
+    expect([emitted({ added: { id: 1 } }, { cleared: null }), emitted({ added: {} })]).toEqual([
+      undefined,
+      expect.any(String),
+    ]);
+    expect(schemas.FailureCode.enum).toEqual(["FULL"]);
+    expect(schemas["operation.add"].properties).toEqual({
+      name: { type: "string", "x-pattern": "^\\p{L}+$" },
+      pattern: { type: "string", pattern: "^a+$" },
+    });
   });
 
   test("Operations that change something ask for a token", () => {

@@ -16,7 +16,20 @@ const TESTS = globSync("test/{e2e,installed}/**/*.test.ts", { cwd: REPOSITORY })
 const SOURCES = TESTS.map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
 
 /** A block of another language, or of none, could hide commands from the tests. */
-const LANGUAGES = new Set(["sh", "console", "text", "json", "toml", "yaml", "ts", "tsx", "js", "html", "sql"]);
+const LANGUAGES = new Set([
+  "sh",
+  "console",
+  "text",
+  "json",
+  "toml",
+  "yaml",
+  "ts",
+  "tsx",
+  "js",
+  "html",
+  "sql",
+  "python",
+]);
 
 function faultsOf(name: string, page: string, sources: readonly string[]): string[] {
   const source = sources.filter((each) => each.includes(`new Guide("${name}"`)).join();

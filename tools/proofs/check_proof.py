@@ -849,9 +849,12 @@ def json_in(data):
     return json.loads(data.decode("utf-8-sig"), parse_float=number_in, parse_constant=number_in)
 
 
+TRANSACTION = {1: "bytes", 2: "bytes", 3: "number", 4: "bytes", 5: "bytes", 6: "bytes"}
+
+
 def content_in(transaction):
     """Author and operations of a transaction, or the change of the producers that it asks for."""
-    fields = fields_of(transaction, {1: "bytes", 2: "bytes", 3: "number", 4: "bytes", 5: "bytes"})
+    fields = fields_of(transaction, TRANSACTION)
     payload = only(fields[1])
     content = {"author": fields[4][0].hex() if fields[4] else None, "payload": base64url(payload)}
     if payload.startswith(CHAINS_OWN):
@@ -1055,10 +1058,10 @@ def header_rules(header):
 def transaction_rules(chain, file, proof, shown):
     demand("claims" not in file or "failure" in file or not shown["failure"], "the file leaves out the failure")
     transaction, receipt = bytes_in(proof["transaction"]), bytes_in(proof["receipt"])
-    fields = fields_of(transaction, {1: "bytes", 2: "bytes", 3: "number", 4: "bytes", 5: "bytes"})
+    fields = fields_of(transaction, TRANSACTION)
     content = Has({name: shown.get(name) or never for name in ("payload", "author", "operations", "producerChange")})
     content |= {"bytes": transaction, "nonce": only(fields[2]).hex(), "expiresAt": number(fields[3])}
-    content["signature"] = fields[5][0] if fields[5] else never
+    content["signature"] = (fields[5] + fields[6] + [never])[0]
     # Receipts of earlier releases have no `applicationCode`.
     forms = [shown["receipt"], *([{"ok": False} | shown["failure"]] if shown["failure"] else [])]
     decoded = lambda said: any(same(said, each) for each in forms)

@@ -19,6 +19,8 @@ const refusal = z.object({
   error: z.object({ code: z.string().regex(/^\w{1,64}$/), message: text }),
 });
 
+const schemas = z.record(name, z.looseObject({})).refine((all) => Object.keys(all).length <= NAMES_MAX);
+
 const ANSWERS = {
   error: z.object({ name: text, message: text, stack: text, code: text.optional() }),
   outline: z.object({ name: text, version: z.int(), screens: z.boolean() }),
@@ -26,8 +28,10 @@ const ANSWERS = {
   trimmed: z.object({ payload: z.string(), warning: text }).nullable(),
   answered: z.union([z.object({ ok: z.literal(true), value: z.unknown().optional() }), refusal]),
   described: z.object({
-    operations: z.record(name, z.looseObject({})).refine((all) => Object.keys(all).length <= NAMES_MAX),
-    queries: z.record(name, z.looseObject({})).refine((all) => Object.keys(all).length <= NAMES_MAX),
+    operations: schemas,
+    queries: schemas,
+    events: schemas.default({}),
+    failures: z.array(text).max(NAMES_MAX).default([]),
     collections: z.array(name).max(NAMES_MAX),
     keyNames: z.record(name, z.array(text).max(NAMES_MAX)),
     indexes: z.array(text).max(NAMES_MAX).default([]),

@@ -82,10 +82,10 @@ function run(setting: DryRunSetting, bounded: StateView, { payload, author, tran
     const message = tooLargeText(bytes.length, transactionBytes, block.limits.transactionBytes);
     return failed({ code: "TRANSACTION_TOO_LARGE", message });
   }
-  const transaction = readTransaction(bytes, block.limits);
+  const { application: version, rules } = versionsInForce(next.sets, setting.versions, state);
+  const transaction = readTransaction(bytes, block.limits, rules);
   if (!transaction.ok) return failed({ code: transaction.error.code, message: transaction.error.detail });
 
-  const { application: version, rules } = versionsInForce(next.sets, setting.versions, state);
   const facts = { author, height: applicationHeight + next.height, time: next.time, version, rules };
   const checked = application.screen?.(payload, state, facts) ?? application.check(payload, state, version, rules);
   if (!checked.ok) return failed(checked.error);
