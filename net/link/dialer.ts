@@ -35,6 +35,8 @@ export interface Target {
   readonly pinned: PeerKey | undefined;
   /** Identity that answered at this address last time. */
   learned: PeerKey | undefined;
+  /** Whether this node itself answered there last time. */
+  isOwn?: boolean;
   failures: number;
   breaker: TargetInfo["breaker"];
   lastError: string | undefined;
@@ -155,6 +157,7 @@ export class Dialer {
   /** Reports that a dial became a link to `peer`. */
   linked(target: Target, peer: PeerKey): void {
     target.learned = peer;
+    target.isOwn = false;
     target.linkedAtMs = performance.now();
     target.lastError = undefined;
     target.breaker = "closed";
@@ -165,6 +168,7 @@ export class Dialer {
   ended(target: Target, reason: CloseReason, detail: string, peer?: PeerKey): void {
     target.busy = false;
     if (peer !== undefined) target.learned = peer;
+    target.isOwn = reason === "selfLink";
     const livedMs = target.linkedAtMs === undefined ? undefined : performance.now() - target.linkedAtMs;
     target.linkedAtMs = undefined;
     if (livedMs !== undefined && livedMs >= this.#options.limits.stableLinkMs) target.failures = 0;
@@ -195,19 +199,30 @@ export class Dialer {
 
   /** A name is listed only while it has no addresses. */
   infos(): TargetInfo[] {
+    return this.#dialed.map((target) => ({
+      address: target.address,
+      resolvedFrom: target.resolvedFrom?.address,
+      origin: target.origin,
+      peer: peerOf(target),
+      breaker: target.breaker,
+      failures: target.failures,
+      lastError: target.lastError,
+    }));
+  }
+
+  /** Identities that have answered a dial at the configured addresses; undefined while one of these has not answered. */
+  answered(): PeerKey[] | undefined {
+    const peers = this.#dialed
+      .filter(({ origin, isOwn }) => origin === "configured" && isOwn !== true)
+      .map(({ learned }) => learned);
+    return peers.every((peer) => peer !== undefined) ? peers : undefined;
+  }
+
+  /** All targets, with the addresses of a name in its place. */
+  get #dialed(): Target[] {
     const targets = [...this.#targets.values()];
     const resolved = new Set(targets.map(({ resolvedFrom }) => resolvedFrom));
-    return targets
-      .filter((target) => !resolved.has(target))
-      .map((target) => ({
-        address: target.address,
-        resolvedFrom: target.resolvedFrom?.address,
-        origin: target.origin,
-        peer: peerOf(target),
-        breaker: target.breaker,
-        failures: target.failures,
-        lastError: target.lastError,
-      }));
+    return targets.filter((target) => !resolved.has(target));
   }
 
   stop(): void {

@@ -214,6 +214,11 @@ export class LinkLayer {
     return this.#refusals.all();
   }
 
+  /** Identities that have answered a dial at the configured addresses; undefined while one of these has not answered. */
+  configuredPeers(): PeerKey[] | undefined {
+    return this.#dialer.answered();
+  }
+
   stats(): LinkStats {
     const live = this.peers();
     const handshakes = this.#sessions.size - live.length;

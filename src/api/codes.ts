@@ -84,6 +84,9 @@ export const PROBLEMS = {
   LINK_REFUSED: warning("A link that the node wants is refused."),
   SEARCHING: warning("No peer has reported its chain yet."),
   STALLED: warning("The node is behind, and its sync has [stalled](#stalls)."),
+  TOO_SLOW: warning(
+    `The node falls further behind. \`facts\` has its \`rate\` and the \`chainRate\`, in blocks a second. ${BEHIND}`,
+  ),
   BEHIND: warning(`The node lacks too many blocks to be ready. ${BEHIND}`),
   NO_NEWS: warning("This follower cannot tell whether it is behind."),
   NOT_VOTING: warning("This producer [does not vote](#abstentions)."),

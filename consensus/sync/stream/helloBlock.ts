@@ -73,6 +73,8 @@ export interface ConnectionOutput {
   isActive(): boolean;
   /** Whether a block is in the ledger or on its way there. */
   isKnown(id: string): boolean;
+  /** Whether this node would drop their stream if they have more irreversible blocks. */
+  wantsNoStream?(): boolean;
   /** Reports that both sides have different irreversible blocks at one height. */
   finalityConflict(height: number, theirs: string, mine: string): void;
 }
@@ -96,6 +98,8 @@ export class Connection {
   #isPulled = false;
   /** My last hello showed a chain far behind theirs. They stream nothing until a newer hello shows progress. */
   #pulls = false;
+  /** My hellos do not echo their newest one. Without a matched pair they begin no stream, which this node would drop. */
+  #withholdsEcho = false;
   #progressAt: number;
 
   constructor(chain: BestChain, out: ConnectionOutput, now: number) {
@@ -187,7 +191,15 @@ export class Connection {
 
   /** Sends a new hello after a pull, so that they stream the remaining blocks. */
   pulled(now: number): void {
-    if (this.#phase !== "initLow") return;
+    if (this.#phase !== "initLow" || this.#withholdsEcho) return;
+    this.#progressAt = now;
+    this.#sendHello();
+  }
+
+  /** Sends the echo that was withheld, as soon as this node takes streamed blocks. */
+  openStream(now: number): void {
+    if (!this.#withholdsEcho || this.#out.wantsNoStream?.() === true) return;
+    this.#withholdsEcho = false;
     this.#progressAt = now;
     this.#sendHello();
   }
@@ -203,7 +215,12 @@ export class Connection {
     this.#theirs = hello;
     this.#peerView = Math.max(this.#peerView, hello.head.view);
     this.#progressAt = now;
-    if (before === undefined || hello.seq > before.seq) this.#answer(hello, before);
+    if (before === undefined || hello.seq > before.seq) {
+      // Only `openStream` ends the waiting: within a step, the node may be about to begin a pull.
+      const wantsNoStream = this.#withholdsEcho || this.#out.wantsNoStream?.() === true;
+      this.#withholdsEcho = this.#chain.hasMoreIrreversible(hello) && wantsNoStream;
+      this.#answer(hello, before);
+    }
     if (hello.echo === this.#mine?.seq) this.#takeRoles(this.#mine, hello);
   }
 
@@ -434,7 +451,8 @@ export class Connection {
   #leaveLow(): void {
     const head = this.#theirHead();
     const certified = this.#theirs?.certified;
-    if (head === undefined || certified === undefined) return;
+    // Their hello is old after a pull, and this node would send them their own blocks.
+    if (head === undefined || certified === undefined || this.#withholdsEcho) return;
     // The greatest block that came from them may be on a branch that they have left, so their own head must be here,
     // too. Descendants of my head are only waiting for execution.
     const leadsOn = this.#chain.precedes(this.#chain.head, head);
@@ -480,7 +498,7 @@ export class Connection {
     const certificate = this.#out.newestCertificate();
     this.#mine = {
       seq: (this.#mine?.seq ?? 0) + 1,
-      echo: this.#theirs?.seq ?? 0,
+      echo: this.#withholdsEcho ? (this.#mine?.echo ?? 0) : (this.#theirs?.seq ?? 0),
       head: refOf(this.#chain.head),
       certified: refOf(this.#chain.certified),
       ...(certificate && { certificate }),
@@ -491,7 +509,7 @@ export class Connection {
 
   /** Sends the last hello again, with the echo of their newest one. */
   #repeatHello(): void {
-    if (this.#mine === undefined) return;
+    if (this.#mine === undefined || this.#withholdsEcho) return;
     this.#mine = { ...this.#mine, echo: this.#theirs?.seq ?? 0 };
     this.#out.hello(this.#mine);
   }

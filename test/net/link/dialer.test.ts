@@ -223,3 +223,16 @@ describe("A DNS name", () => {
     expect(made.dials.map(({ peer }) => peer)).toEqual([A, A, A, A]);
   });
 });
+
+test("The configured peers are known only when each address has answered a dial, whoever is linked otherwise", () => {
+  const bench = new Bench();
+  bench.dialer.set(ADDRESS, A);
+  bench.dialer.set("/ip4/192.0.2.3/tcp/26600", undefined);
+  bench.dialer.learn("/ip4/192.0.2.2/tcp/26600", B);
+  vi.advanceTimersByTime(0);
+  bench.dialer.ended(bench.dials[1]?.target as Target, "selfLink", "");
+  bench.linked.add(A);
+  expect(bench.dialer.answered()).toBeUndefined();
+  bench.dialer.ended(bench.dials[0]?.target as Target, "duplicateLink", "", A);
+  expect(bench.dialer.answered()).toEqual([A]);
+});

@@ -258,6 +258,20 @@ describe("Having no news is not being up to date", () => {
     expect(stalledBecause).toContain("producers report blocks");
   });
 
+  test("A follower that executes blocks has not stalled, and names both rates if it loses ground", () => {
+    const behind = (isExecuting: boolean, losing?: HealthFacts["losing"]) => {
+      const replica = { ...follower.replica, isExecuting, sync: { state: "syncing", target: 579 } } as const;
+      return look({ ...follower, replica, losing, quietMs: 60_000 });
+    };
+    const rates = { rate: 2.5, chainRate: 40 };
+    expect([behind(true).codes, behind(false, rates).codes]).toEqual([["BEHIND"], ["STALLED", "BEHIND"]]);
+    expect(behind(true, rates)).toMatchObject({
+      stalledBecause: undefined,
+      summary: { text: expect.stringContaining("it takes 2.5 blocks a second, and the chain makes 40") },
+      problems: [{ code: "TOO_SLOW", facts: rates }, { code: "BEHIND" }],
+    });
+  });
+
   test("A report that overtakes a block is not a problem, unless the block does not come", () => {
     expect([reported(100, 0).codes, reported(101, 1_000).codes]).toEqual([[], []]);
     expect(reported(101, 5_000)).toMatchObject({ codes: ["STALLED"], sync: { state: "syncing" } });

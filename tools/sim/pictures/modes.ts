@@ -140,8 +140,8 @@ const RAFT_MODES: readonly DrawnScenario[] = [
     title: "Raft: a follower catches up",
     text:
       "The follower D was down while four blocks were committed. Hellos show that its peers are ahead. A newly " +
-      "linked follower accepts no streamed blocks: it asks each peer to prove its chain, waits until it has been " +
-      "linked for 2 s, and then pulls the missing blocks as a range.",
+      "linked follower accepts no streamed blocks: it asks each peer to prove its chain, waits for all of them or " +
+      "for 2 s, and then pulls the missing blocks as a range.",
     record: () => recordMode({ ...RAFT_SIZE, followers: 1 }, catchUp, leaveFollowerBehind),
   },
   {
@@ -277,7 +277,7 @@ const BFT_MODES: readonly DrawnScenario[] = [
     title: "BFT: a follower catches up",
     text:
       "The follower E was down while four blocks were committed. After exchanging hellos, it asks each peer to " +
-      "prove its chain, waits until it has been linked for 2 s, and pulls the missing blocks as a range. " +
+      "prove its chain, waits for all of them or for 2 s, and pulls the missing blocks as a range. " +
       "Certificates prove the commits, so E trusts only the genesis and not its peers.",
     record: () => recordMode({ ...BFT_SIZE, followers: 1 }, catchUp, leaveFollowerBehind),
   },

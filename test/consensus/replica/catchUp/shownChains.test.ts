@@ -6,6 +6,7 @@ import { ShownChains } from "../../../../consensus/replica/catchUp/shownChains.t
 import { KEYS } from "../../../fixtures/naiveChain.ts";
 import { haltText } from "../../../../src/node/health/reasonTexts.ts";
 
+const FIRST = { members: ["self", "one", "two"] };
 const SECOND = makeConfiguration(KEYS.slice(1, 4));
 
 function chainOf(height, ...ends) {
@@ -19,7 +20,10 @@ function chainOf(height, ...ends) {
 /** Neighbours, each with the height of its newest block, and whether the node trusts a block. */
 class Bench {
   now = 0;
-  committed = { height: 5, setsAfter: "first" };
+  committed = { height: 5, setsAfter: FIRST };
+  /** Neighbours whose hellos show no more blocks, and the keys at the configured addresses. */
+  level = new Set();
+  configured = undefined;
   asked = [];
   halted = [];
   ahead = new Map();
@@ -29,10 +33,10 @@ class Bench {
   trusted = new Map();
   chains = new ShownChains(
     {
-      start: { oldest: { producerSets: [] } },
+      start: { oldest: { producerSets: [] }, self: "self", configuredPeers: () => this.configured },
       syncLimits: { farBehindBlocks: 10 },
       kit: () => ({ trustsProducers: false }),
-      ledger: { committed: this.committed, irreversible: { setsAfter: "first" } },
+      ledger: { committed: this.committed, irreversible: { setsAfter: FIRST } },
       now: () => this.now,
       effects: {
         log: () => undefined,
@@ -55,7 +59,7 @@ class Bench {
   }
   /** @returns height of the block up to which the node catches up */
   look(planned = this.committed.height) {
-    this.chains.look(this.ahead, planned);
+    this.chains.look(this.ahead, planned, (peer) => this.ahead.has(peer) || this.level.has(peer));
     return this.chains.anchor?.height;
   }
   pass(ms) {
@@ -63,6 +67,46 @@ class Bench {
     return this.look();
   }
 }
+
+/** The producers one and two, and the configured follower, have all shown their chains, unless a test changes that. */
+function heardBy(change = (_bench) => undefined, chains = { one: chainOf(900), two: chainOf(800) }) {
+  const bench = new Bench(...Object.keys(chains));
+  bench.configured = ["follower", "self"];
+  bench.chains.peerUp("follower");
+  bench.level.add("follower");
+  for (const [peer, chain] of Object.entries(chains)) if (chain !== undefined) bench.chains.received(peer, chain);
+  change(bench);
+  return bench;
+}
+
+it("A node chooses at once when every producer, configured address and neighbour has shown its chain", () => {
+  expect(heardBy().look()).toBe(900);
+});
+
+it.each([
+  ["a configured address has not answered", () => heardBy((bench) => (bench.configured = undefined))],
+  ["a configured peer is not linked", () => heardBy((bench) => bench.configured.push("gone"))],
+  ["a configured peer has said no hello", () => heardBy((bench) => bench.level.clear())],
+  ["another neighbour has said no hello", () => heardBy((bench) => bench.chains.peerUp("stranger"))],
+  ["a hello has shown unknown producers", () => heardBy((bench) => bench.chains.otherProducersShown(700))],
+  ["a producer is not linked", () => heardBy(undefined, { one: chainOf(900) })],
+  ["a producer has proven nothing", () => heardBy(undefined, { one: chainOf(900), two: undefined })],
+  ["the chain has other producers", () => heardBy(undefined, { one: chainOf(900, 50), two: chainOf(800, 50) })],
+])("A node waits the whole time if %s", (_, make) => {
+  const bench = make();
+  expect([bench.look(), bench.pass(CHAINS_HEARD_MS - 1), bench.pass(1)]).toEqual([undefined, undefined, 900]);
+});
+
+it("A node that has lost all links waits anew", () => {
+  const bench = heardBy();
+  bench.look();
+  bench.chains.leave();
+  for (const peer of ["one", "two", "follower"]) bench.chains.peerDown(peer);
+  bench.ahead.clear();
+  bench.link("one");
+  bench.chains.received("one", chainOf(900));
+  expect(bench.look()).toBeUndefined();
+});
 
 it("A node chooses no chain before all neighbours had two seconds, and then the highest one", () => {
   const bench = new Bench("byzantine", "honest");

@@ -151,6 +151,28 @@ describe("a follower that is far behind", () => {
     },
   );
 
+  it.each([
+    ["all producers answer", [FOLLOWER], 0, CHAINS_HEARD_MS / 4],
+    ["a producer is down", [FOLLOWER, 2], CHAINS_HEARD_MS, CHAINS_HEARD_MS + 500],
+  ])(
+    "It gets no stream of the blocks that it pulls, and waits only as long as it must if %s",
+    (_, down, least, most) => {
+      const { cluster, watched } = farBehind(20, {}, [FOLLOWER]);
+      for (const each of down.slice(1)) cluster.crash(each);
+      cluster.advance(3_000);
+      watched.streamed = 0;
+      cluster.start(FOLLOWER);
+      cluster.until("it is linked", () => cluster.status(FOLLOWER).peers.length > 0, 2_000);
+      const linkedAt = cluster.simulation.nowMs;
+      caughtUp(cluster, most);
+      expect(cluster.simulation.nowMs - linkedAt).toBeGreaterThanOrEqual(least);
+      cluster.until("it is synced", () => cluster.status(FOLLOWER).sync.state === "synced", 100);
+      expect([watched.pulls, watched.streamed]).toEqual([1, 0]);
+      cluster.commit(cluster.leader);
+      caughtUp(cluster, 100);
+    },
+  );
+
   it("After a crash it continues with the blocks on its disk", { timeout: 60_000 }, () => {
     const { cluster, watched } = farBehind(600);
     let before = 0;

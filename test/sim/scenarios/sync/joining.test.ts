@@ -105,11 +105,14 @@ describe("a node that is far behind", () => {
     cluster.advance(5_000);
     cluster.commit(leader);
     cluster.advance(5_000);
+    // The node waits the whole time for a producer that it cannot reach.
+    cluster.part([NEWCOMER], cluster.others(NEWCOMER, leader).slice(0, 1));
     cluster.start(NEWCOMER);
     cluster.advance(1_000);
     expect(cluster.height(NEWCOMER)).toBeLessThan(held);
     for (const send of late) send();
     cluster.until("its own block commits", () => cluster.height(NEWCOMER) === held, 500);
+    cluster.heal();
     cluster.settle(15_000);
   });
 

@@ -228,7 +228,7 @@ it("A new node accepts no block of former producers while it fetches the chosen 
   const byzantine = cluster.scriptPeer(0);
   cluster.start(NEWCOMER);
   byzantine.connect(NEWCOMER);
-  cluster.until("it fetches blocks", () => cluster.height(NEWCOMER) > fork.height - 20, 20_000);
+  cluster.until("it fetches blocks", () => cluster.height(NEWCOMER) > 0, 20_000);
   const from = cluster.height(NEWCOMER);
   expect(from).toBeLessThan(fork.height);
   for (let height = from + 1; height <= fork.height; height++)

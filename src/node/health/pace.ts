@@ -1,0 +1,53 @@
+/** Tells whether a node that is behind loses ground, by comparing its progress with that of the chain. */
+
+/** Time over which rates are compared, at least and at most, ms. Producers report their heights every 10 s. */
+const SPAN_MIN_MS = 15_000;
+const SPAN_MAX_MS = 45_000;
+
+interface Heights {
+  /** ms */
+  readonly at: number;
+  readonly own: number;
+  /** Height of the chain, as far as this node knows it. */
+  readonly chain: number;
+}
+
+/** Blocks a second, with one decimal. */
+export interface Rates {
+  readonly rate: number;
+  readonly chainRate: number;
+}
+
+export class Pace {
+  /** Heights at the moments when news of the chain came. Between these, its known height is too low. */
+  #news: Heights[] = [];
+  #last: Heights | undefined;
+
+  /** @param heights undefined while the node is not behind, or joins by a snapshot */
+  sample(heights: Heights | undefined): void {
+    const last = this.#last;
+    this.#last = heights;
+    if (heights === undefined || last === undefined) return void (this.#news = []);
+    this.#news = this.#news.filter(({ at }) => at >= heights.at - SPAN_MAX_MS);
+    if (heights.chain > last.chain) this.#news.push(heights);
+  }
+
+  /**
+   * Both rates, if the distance to the chain has grown in both halves of the span. One leap does not count, because a node may
+   * only have learned how far the chain is.
+   */
+  get losing(): Rates | undefined {
+    const news = this.#news;
+    const [first, middle, last] = [news[0], news[Math.floor(news.length / 2)], news.at(-1)];
+    if (first === undefined || middle === undefined || last === undefined) return undefined;
+    const ms = last.at - first.at;
+    const isCurrent = (this.#last?.at ?? 0) - last.at < SPAN_MIN_MS;
+    if (ms < SPAN_MIN_MS || !isCurrent || gap(middle) <= gap(first) || gap(last) <= gap(middle)) return undefined;
+    const rateOf = (of: "own" | "chain"): number => Math.round(((last[of] - first[of]) * 10_000) / ms) / 10;
+    return { rate: rateOf("own"), chainRate: rateOf("chain") };
+  }
+}
+
+function gap({ own, chain }: Heights): number {
+  return chain - own;
+}
