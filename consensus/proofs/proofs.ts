@@ -29,7 +29,7 @@ import type { FindProducerSets } from "../../chain/producers/producerSets.ts";
 import type { SignatureClaim } from "../../chain/block/signing.ts";
 import type { Certificate } from "../certificate.ts";
 import { certificateDecoder } from "../engines.ts";
-import { InvalidProof, type ProofError, ProofReader, resultOf } from "./proofReader.ts";
+import { InvalidProof, type ProofError, ProofReader, resultOf, tooNew } from "./proofReader.ts";
 import { provenSets, type ProvenChange, replacedAt } from "./provenSets.ts";
 
 /** What a proof is checked against. */
@@ -380,6 +380,14 @@ export function readProof(
   names: readonly string[],
   { chainId }: TrustedGenesis,
 ): ProofReader {
+  const { format: named } = Object(value) as { readonly format?: unknown };
+  const kind = format.slice(0, format.lastIndexOf("-") + 1);
+  if (
+    typeof named === "string" &&
+    named.startsWith(kind) &&
+    Number(named.slice(kind.length)) > Number(format.slice(kind.length))
+  )
+    throw tooNew("format");
   const proof = new ProofReader(value, "", names);
   if (proof.text("format") !== format) throw new InvalidProof("format", `is not ${format}`);
   if (proof.text("chainId") !== chainId) throw new InvalidProof("chainId", "is another chain's than the genesis is of");

@@ -158,6 +158,7 @@ const PROOFS: Meanings<ProofError["code"] | "OTHER_QUESTION" | "TOO_OLD"> = {
   PROOF_INVALID: "The proof is malformed, or a hash or signature in it is wrong.",
   PRODUCERS_UNKNOWN: "The signers are not known: the producers or the engine have changed, or the proof is forged.",
   PRODUCERS_REPLACED: "The signers have been replaced since. Fetch a newer proof.",
+  PROOF_TOO_NEW: "The proof has a format or a term that this release does not know. Upgrade the verifier.",
   OTHER_QUESTION: "The proof is valid, but is not about what was asked.",
   TOO_OLD: "The proof is valid, but its block is older than was asked.",
 };

@@ -203,6 +203,7 @@ type Nothing = Extract<SavedVerdict, { readonly kind: "nothing" }>;
 /** Advice for a proof that failed but might be valid. */
 const HINTS: Readonly<Record<Nothing["code"], () => HTMLElement[]>> = {
   PROOF_INVALID: () => [],
+  PROOF_TOO_NEW: () => [],
   OTHER_QUESTION: () => [],
   TOO_OLD: () => [],
   PRODUCERS_UNKNOWN: () => [

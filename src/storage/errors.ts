@@ -62,6 +62,12 @@ function describe(code: StorageErrorCode, file: string, kind: FileKind, detail: 
 export function toStorageError(error: unknown, file: string, kind: FileKind): StorageError {
   if (error instanceof StorageError) return error;
   const said = systemCode(error) ?? "no code";
+  if (said === "ERR_DLOPEN_FAILED") {
+    const remedy = "on Linux it needs glibc 2.34 or newer; if the system has that, install the package again";
+    return new StorageError("IO", file, `SQLite's native module does not load (${messageOf(error)}); ${remedy}`, {
+      cause: error,
+    });
+  }
   const reason = said === "SQLITE_IOERR_WRITE" ? whyRefused(file) : undefined;
   const code = classify(reason ?? said);
   const detail = `${said}: ${messageOf(error)}${reason === undefined ? "" : `, ${reason}`}`;

@@ -1,14 +1,40 @@
 /** The memory that this process may use. In a container that is the container's limit, and not what the machine has. */
 import { freemem, totalmem } from "node:os";
+import { join } from "node:path";
+import { readText } from "./textFile.ts";
 
 /** Memory from which on buffers and caches have their full size. */
 const AMPLE_BYTES = 2 * 2 ** 30;
 /** Smallest share of its full size that a buffer has. Less would not hold the largest block or request. */
 const LEAST_SHARE = 1 / 4;
 
+/** Least memory in which a node syncs a busy chain. */
+export const LEAST_MEMORY_BYTES = 512 * 2 ** 20;
+
+let ofCgroups: number | undefined;
+
+/**
+ * The lowest memory limit of this process's cgroup and of those above it. Node.js reads only the process's own, and a
+ * service's slice or a pod often has the limit.
+ * @param root of the file system
+ */
+export function cgroupLimitBytes(root = "/"): number {
+  const read = (...path: string[]): string => {
+    try {
+      return readText(join(root, ...path));
+    } catch {
+      return ""; // not Linux, or no such controller
+    }
+  };
+  const names = /^0::(.*)$/m.exec(read("proc/self/cgroup"))?.[1]?.split("/") ?? [];
+  const limits = names.map((_, depth) => Number(read("sys/fs/cgroup", ...names.slice(0, depth + 1), "memory.max")));
+  return Math.min(...limits.filter((bytes) => bytes > 0));
+}
+
 export function memoryLimitBytes(): number {
+  ofCgroups ??= cgroupLimitBytes();
   // Without a limit, Node gives 0 or a huge number.
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY, ofCgroups);
 }
 
 /** Size of a buffer or cache: `fullBytes` if memory is ample, and less in proportion to the limit. */

@@ -1,9 +1,10 @@
 /** Limits of memory and volumes, as containers have them. */
-import { mkdirSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
 import { checkFree } from "../../src/directory/directory.ts";
-import { memoryLimitBytes, memoryRoomBytes, scaledToMemory } from "../../src/system/processLimits.ts";
+import { toStorageError } from "../../src/storage/errors.ts";
+import { cgroupLimitBytes, memoryLimitBytes, memoryRoomBytes, scaledToMemory } from "../../src/system/processLimits.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const MIB = 2 ** 20;
@@ -22,4 +23,27 @@ test("A volume that has only lost+found is free for a node", () => {
   expect(checkFree(volume).ok).toBe(true);
   mkdirSync(join(volume, "photos"));
   expect(checkFree(volume).ok).toBe(false);
+});
+
+test("The limit of a cgroup above the process's own counts, too", () => {
+  const root = scratchDirectory();
+  expect(cgroupLimitBytes(root)).toBe(Number.POSITIVE_INFINITY);
+  for (const folder of ["proc/self", "sys/fs/cgroup/pod/node"]) mkdirSync(join(root, folder), { recursive: true });
+  writeFileSync(join(root, "proc/self/cgroup"), "0::/pod/node\n");
+  writeFileSync(join(root, "sys/fs/cgroup/pod/node/memory.max"), "max\n");
+  writeFileSync(join(root, "sys/fs/cgroup/pod/memory.max"), `${300 * MIB}\n`);
+  expect(cgroupLimitBytes(root)).toBe(300 * MIB);
+});
+
+test("A native module that does not load is not reported as a bad disk", () => {
+  const file = join(scratchDirectory(), "broken.node");
+  writeFileSync(file, "not a library");
+  const load = () => {
+    try {
+      process.dlopen({ exports: {} }, file);
+    } catch (error) {
+      throw toStorageError(error, "chain.db", "chain");
+    }
+  };
+  expect(load).toThrow(/^SQLite's native module does not load .*glibc 2\.34/);
 });

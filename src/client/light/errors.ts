@@ -7,11 +7,11 @@ export type LightErrorCode = "GENESIS_INVALID" | "STATE_INVALID" | "NOT_PROVEN" 
  * Result of asking a node. `behind`: its newest block is below that of others. `wentBack`: it is below one that the
  * node has proven before, so the node withholds blocks. `lying`: its proof is invalid. `gone`: it has deleted the
  * client's newest block, from which its proof would have to start. `forked`, only in an error's details: it proves one
- * of two histories.
+ * of two histories. `tooNew`: its proof has something that only a later release can check.
  */
 export interface NodeReport {
   readonly url: string;
-  readonly verdict: "current" | "behind" | "wentBack" | "lying" | "gone" | "forked" | "unreachable";
+  readonly verdict: "current" | "behind" | "wentBack" | "lying" | "gone" | "forked" | "unreachable" | "tooNew";
   /** Height of the newest block that the node has proven. */
   readonly height?: number;
   readonly why?: string;

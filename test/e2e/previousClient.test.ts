@@ -1,0 +1,36 @@
+/** The client and the light client of the previous release work with a node of today, under today's rules. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
+import { CAIRN } from "../../tools/network/processes.ts";
+import { previousRelease, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
+import { reservePorts } from "../fixtures/resources.ts";
+import { makeWith } from "../soak/upgrade.ts";
+
+test("The previous release's clients write, read, stream and prove", { timeout: 900_000 }, async ({ skip }) => {
+  const why = whyNoPreviousRelease();
+  if (why !== undefined) skip(why);
+  const command = await previousRelease();
+  const load = (name) => import(pathToFileURL(join(command, "../../dist/src/client", name)).href);
+  const [{ CairnClient }, { LightClient }] = [await load("index.js"), await load("light/index.js")];
+  const network = await makeWith(CAIRN, { engine: "bft", producers: 1, followers: 0, port: await reservePorts() }, []);
+  onTestFinished(async () => void (await network.endAll("SIGKILL")));
+  const [node] = network.nodes;
+  await node.start();
+  await network.awaitLeader();
+
+  const client = new CairnClient(node.url);
+  const { id, height, status } = await client.submit({ put: { key: "greeting", value: "hello" } });
+  expect(status).toBe("irreversible");
+  expect(Buffer.from((await client.kvGet("greeting")).value).toString()).toBe("hello");
+  expect((await client.producers()).producers).toHaveLength(1);
+  const streamed = [];
+  for await (const block of client.stream({ from: 1 })) if (streamed.push(block.height) === height) break;
+  expect(streamed.at(-1)).toBe(height);
+
+  const genesis = JSON.parse(readFileSync(join(node.node.dir, "genesis.json"), "utf8"));
+  const light = await LightClient.open(genesis, [node.url]);
+  expect(await light.transaction(id)).toMatchObject({ id, height });
+  expect(Buffer.from((await light.get("greeting")).value).toString()).toBe("hello");
+});
