@@ -18,6 +18,7 @@ const dir = args.find((arg) => arg !== "--quiet") ?? join(root, "dist", "browser
 const ENTRIES = {
   client: "src/client/index.ts",
   light: "src/client/light/index.ts",
+  sealed: "src/client/sealed/index.ts",
   explorer: "src/explorer/main.ts",
 };
 const PAGE = ["index.html", "icon.svg", "icon-attention.svg", "icon-failing.svg"];

@@ -51,11 +51,20 @@ const ACCOUNTS = {
     "Under `accounts/v1`: the request has expired, or its proposer's key or role, or the application, has changed.",
   NOT_A_PARTY: "The policy of the operation does not name this account for this step.",
   PARTIES_CHANGED: "The policy names other parties than when the request was made. Withdraw it, and ask again.",
+  WRONG_SEAL: "A sealed value names another sealer or subject than the operation demands, or lacks a recipient.",
+  WRONG_DISCLOSURE: "The value and the salt are not those behind the hash of the sealed value.",
   APPROVALS_MISSING: "An operation has called another that needs more approvals than the calling operation has.",
   ALREADY_APPROVED: "This account or its organisation has already approved the request.",
   NO_APPROVAL: "The account has no approval of this request to withdraw.",
   TOO_MANY_REQUESTS: "The proposer is at its limit of open requests.",
   INPUT_TOO_LARGE: "The input is too large to wait for approvals.",
+};
+
+const SEALS = {
+  INVALID_ARGUMENT: "The value is not JSON or not sealed, or the identity is no secret key of age.",
+  NO_ENCRYPTION_KEY: "A recipient has published no valid encryption key, or does not exist.",
+  NOT_A_RECIPIENT: "None of the identities opens the value.",
+  SEAL_BROKEN: "The content is damaged, differs from the hash, or does not fit the schema.",
 };
 
 const STALLED = "[What to do](../guides/monitoring.md#the-chain-is-stalled).";
@@ -233,4 +242,5 @@ export const CODES: readonly Section[] = [
   { title: "Proofs", where: "Why `cairn tx verify --json` does not accept a proof.", codes: PROOFS },
   { title: "The TypeScript client", where: "The `code` of a `ClientError`.", codes: CLIENT },
   { title: "The light client", where: "The `code` of a `LightError`.", codes: LIGHT },
+  { title: "Sealed values", where: "The `code` of a `SealError`.", codes: SEALS },
 ];

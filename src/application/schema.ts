@@ -12,8 +12,13 @@ export interface Schema<Input = unknown, Output = Input> {
      */
     readonly validate: (value: unknown) => Checked<Output> | object;
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
-    readonly jsonSchema?: { readonly input: (options: { readonly target: string }) => unknown } | undefined;
+    readonly jsonSchema?: { readonly input: (options: JsonSchemaOptions) => unknown } | undefined;
   };
+}
+
+interface JsonSchemaOptions {
+  readonly target: string;
+  readonly libraryOptions?: Record<string, unknown>;
 }
 
 type Checked<Output> = { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
@@ -67,7 +72,9 @@ function issueText({ path = [], message }: Issue): string {
 /** Converts a schema to JSON Schema; undefined if the library cannot. */
 export function jsonSchemaOf(schema: Schema): unknown {
   try {
-    return schema["~standard"].jsonSchema?.input({ target: "draft-2020-12" });
+    // With this option, Zod describes the other fields of an input that has a custom check, such as a sealed value.
+    const libraryOptions = { unrepresentable: "any" };
+    return schema["~standard"].jsonSchema?.input({ target: "draft-2020-12", libraryOptions });
   } catch {
     return undefined; // for instance, for a schema that transforms
   }

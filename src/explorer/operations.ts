@@ -49,7 +49,7 @@ export function headline(content: Content, receipt: unknown, isFinal: boolean): 
 function requestHeadline(content: Content, steps: readonly RequestStep[], isFinal: boolean): HTMLElement[] {
   const ordered = [...steps].sort((a, b) => RANKS.indexOf(b.status) - RANKS.indexOf(a.status));
   const [{ status }] = ordered as [RequestStep];
-  const sent = element("div", "faint", "The transaction has:", ...operationLines(content));
+  const sent = element("p", "faint", "Submitted:", ...operationLines(content));
   const sentences = shortened(ordered, (step) => stepSentence(step as RequestStep));
   // A change of an account can end requests in passing, and is itself executed.
   const isInPassing = status === "void" || status === "expired";

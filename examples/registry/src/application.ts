@@ -1,4 +1,4 @@
-import { allow } from "cairn-ledger/accounts/v1";
+import { allow } from "cairn-ledger/accounts/v2";
 import { z } from "zod";
 import before, { type Certificate, certificates, id, issue, newCertificate, unrevoked } from "./version1.ts";
 

@@ -1,4 +1,4 @@
-import { accounts, allow, approvedBy, type Caller } from "cairn-ledger/accounts/v1";
+import { accounts, allow, approvedBy, type Caller } from "cairn-ledger/accounts/v2";
 import { application, collection, event, fail, type StateOf, type ViewOf } from "cairn-ledger/application";
 import { z } from "zod";
 
@@ -40,9 +40,12 @@ export default application("registry", parts)
   .operation(
     "revoke",
     z.object({ id, reason: z.enum(["error", "fraud", "superseded"]) }),
-    approvedBy(2, "admin", {
-      proposers: ["admin", "issuer"],
-      organisation: ({ id }, state) => unrevoked(state, id).organisation,
+    approvedBy(({ id }, state) => {
+      const { organisation } = unrevoked(state, id);
+      return [
+        { organisation, role: ["admin", "issuer"] },
+        { organisation, role: "admin" },
+      ];
     }),
     ({ id, reason }, state, { time }) => {
       state.certificates.set(id, { ...unrevoked(state, id), revoked: { at: time, reason } });

@@ -53,7 +53,7 @@ test("a revocation needs two accounts of the organisation", () => {
   assert.throws(() => chain.as("south-ann").revoke(revocation), { code: "OTHER_ORGANISATION" });
   const { request } = chain.as("north-office").revoke(revocation).result;
   assert.throws(() => chain.as("north-office").approve({ request }), { code: "ALREADY_APPROVED" });
-  assert.throws(() => chain.as("south-ann").approve({ request }), { code: "OTHER_ORGANISATION" });
+  assert.throws(() => chain.as("south-ann").approve({ request }), { code: "NOT_A_PARTY" });
   assert.equal(status(), "valid");
   chain.as("north-bob").approve({ request });
   assert.equal(status(), "revoked");
@@ -65,7 +65,7 @@ test("a lost key is replaced, and what it has asked for is void", () => {
   const rescue = chain.as("north-bob").replaceKeys({ account: "north/ann", key: keyOf("new") }).result;
   chain.as("south-ann").approve({ request: rescue.request });
   assert.throws(() => chain.as("north-ann").removeAccount({ account: "north/office" }), { code: "KEY_REPLACED" });
-  assert.throws(() => chain.as("north-bob").approve({ request: stolen.request }), { code: "REQUEST_VOID" });
+  assert.throws(() => chain.as("north-bob").approve({ request: stolen.request }), { code: "REQUEST_ENDED" });
   assert.equal(chain.query.accountOfKey({ key: keyOf("new") })?.name, "north/ann");
 });
 
@@ -74,7 +74,7 @@ test("an organisation keeps two administrators, and a request expires", () => {
   const { request } = chain.as("north-ann").removeAccount({ account: "north/bob" }).result;
   assert.throws(() => chain.as("north-bob").approve({ request }), { code: "TOO_FEW_ADMINS" });
   chain.time += 8 * DAY;
-  assert.throws(() => chain.as("north-bob").approve({ request }), { code: "REQUEST_VOID" });
+  assert.throws(() => chain.as("north-bob").approve({ request }), { code: "REQUEST_ENDED" });
 });
 
 test("a certificate expires, although the chain makes no block", () => {
@@ -103,13 +103,13 @@ test("rights and certificates stay consistent, whatever crashes", () => {
     initialState: ([a, b, c, d]) => ({
       organisations: { north: founding("north", a, b), south: founding("south", c, d) },
     }),
-    next: (random, authors, { namedAccounts, authorNames, certificates, approvalRequests }) => {
+    next: (random, authors, { namedAccounts, authorNames, certificates, operationRequests }) => {
       const organisation = random.pick(["north", "south"]);
       const withRole = (role: string) => [...namedAccounts.by("role", [organisation, role]).entries()];
       const author = random.pick(withRole("admin"))[1].keys[0];
       const [issuer] = withRole("issuer");
       const key = authors.find((each) => !authorNames.has(each));
-      const [request] = approvalRequests.by("organisation", organisation).keys({ limit: 1 });
+      const [[, , request] = []] = operationRequests.by("party").keys({ prefix: [organisation], limit: 1 });
       const ids = [...certificates.keys({ prefix: `${organisation}/`, limit: 20 })];
       if (key && !issuer) return { author, addAccount: { name: "office", roles: ["issuer"], key } };
       if (request && random.chance(0.4)) return { author, approve: { request } };

@@ -25,4 +25,6 @@ export {
 export type { Founding } from "./members.ts";
 export type { Party } from "./parties.ts";
 export type { RequestView, WaitingRequest } from "./requests.ts";
+export { disclosed, requireSealed, type SealedTerms } from "./sealed.ts";
+export { type Disclosure, isSealed, type Sealed } from "./sealedFormat.ts";
 export type { Account, AccountFailure, AccountParts, Caller, Organisation } from "./state.ts";

@@ -36,6 +36,8 @@ export const FAILURES = [
   "TOO_MANY_KEYS",
   "TOO_MANY_ORGANISATIONS",
   "TOO_MANY_REQUESTS",
+  "WRONG_DISCLOSURE",
+  "WRONG_SEAL",
 ] as const;
 export type AccountFailure = (typeof FAILURES)[number];
 

@@ -1,4 +1,4 @@
-import { accounts, allow } from "cairn-ledger/accounts/v1";
+import { accounts, allow } from "cairn-ledger/accounts/v2";
 import { application, collection, fail } from "cairn-ledger/application";
 import { z } from "zod";
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
+import { sha256 } from "../../../src/application/saltedHash.ts";
 import * as v1 from "../../../src/accounts/v1/index.ts";
 import { accounts, type AccountsOptions, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
 import { application, collection } from "../../../src/application/index.ts";
@@ -196,4 +197,25 @@ describe("the upgrade from version 1", () => {
       "have guards of cairn-ledger/accounts/v1: whoAmI.",
     );
   });
+});
+
+// Version 2 executes the blocks of users' chains. If this figure changes after its release, make a version 3 instead.
+it("Version 2 of accounts gives the same results, events and entries in every release", () => {
+  const { as } = begin({ outsideWitness: true });
+  const all: unknown[] = [as("ann").addAccount({ name: "eve", roles: ["clerk"], key: keyOf("eve") })];
+  const ask = <T extends { result: { request: string } }>(done: T) => (
+    all.push(done),
+    { request: done.result.request }
+  );
+  all.push(as("sam").approve(ask(as("eve").transfer({ to: "south" }))));
+  all.push(as("sam").decline(ask(as("eve").transfer({ to: "south" }))));
+  all.push(as("eve").withdrawApproval(ask(as("eve").transfer({ to: "west" }))));
+  all.push(as("eve").transfer({ to: "west" }), as("ann").setRoles({ account: "north/eve", roles: [] }));
+  all.push(as("eve").addKey({ key: keyOf("phone") }), as("phone").removeKey({ key: keyOf("eve") }));
+  all.push(as("wes").approve(ask(as("ann").replaceKeys({ account: "north/bob", key: keyOf("new") }))));
+  all.push(as("cat").approve(ask(as("ann").setEncryptionKey({ encryptionKey: `age1${"q".repeat(58)}` }))));
+  all.push(as("sam").approve(ask(as("ann").removeOrganisation({ name: "west" }))));
+  all.push(as("sam").approve(ask(as("ann").addOrganisation({ name: "east", ...founding("East", "x", "y") }))));
+  all.push(as("ann").removeAccount({ account: "north/eve" }));
+  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("d280d005e574e7e1");
 });

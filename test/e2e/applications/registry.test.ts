@@ -41,7 +41,7 @@ const MISTAKES = [
 ] as const;
 
 test("The compiler accepts the example and the guide, and knows roles, callers and codes", async () => {
-  const head = `import { allow } from "cairn-ledger/accounts/v1";
+  const head = `import { allow } from "cairn-ledger/accounts/v2";
 import { testChain } from "cairn-ledger/testing";
 import { z } from "zod";
 import registry from "./src/application.ts";

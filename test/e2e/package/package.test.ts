@@ -37,6 +37,7 @@ describe("exports of package.json", () => {
       ".",
       "./client",
       "./client/light",
+      "./client/sealed",
       "./application",
       "./accounts/v1",
       "./accounts/v2",

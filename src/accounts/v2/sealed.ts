@@ -1,0 +1,29 @@
+/** The checks that an operation can make of a sealed value, which it cannot read. */
+import { type Disclosure, isDisclosureOf, isSealed, type Sealed } from "./sealedFormat.ts";
+import { refuse } from "./state.ts";
+
+export interface SealedTerms {
+  /** The organisation that must have sealed the value, usually that of the caller. */
+  readonly by: string;
+  /** What the value must be for. Use a text that no other deal has, so that a value cannot be used twice. */
+  readonly about: string;
+  /** Organisations that must be named as recipients. */
+  readonly to?: readonly string[];
+}
+
+/** Fails unless a value is sealed under these terms. So nobody can submit the sealed value of another party as their own. */
+export function requireSealed(sealed: Sealed, { by, about, to = [] }: SealedTerms): void {
+  if (!isSealed(sealed))
+    refuse("WRONG_SEAL", "this is no sealed value; make it with seal of cairn-ledger/client/sealed");
+  if (sealed.by !== by || sealed.about !== about)
+    refuse("WRONG_SEAL", `the value must be sealed by ${by}, about ${JSON.stringify(about)}`);
+  const missing = to.filter((name) => !sealed.to.includes(name));
+  if (missing.length > 0) refuse("WRONG_SEAL", `the value must also be sealed for ${missing.join(", ")}`);
+}
+
+/** Returns the value of a disclosure, and fails unless it is the one that was sealed. */
+export function disclosed<T>(sealed: Pick<Sealed, "by" | "about" | "hash">, disclosure: Disclosure<T>): T {
+  if (!isDisclosureOf(sealed, disclosure))
+    refuse("WRONG_DISCLOSURE", "this value and salt are not those that were sealed");
+  return disclosure.value;
+}

@@ -1,0 +1,68 @@
+/** The form of a sealed value, which the client makes and opens, and which operations check. */
+import { saltedHash } from "../../application/saltedHash.ts";
+
+/** A value that only some organisations can read. */
+export interface Sealed<T = unknown> {
+  /** The organisation that has sealed it. */
+  readonly by: string;
+  /** What the value is for, such as `bid/17`. */
+  readonly about: string;
+  /** The organisations for which it was sealed, as the sealer says. Only each of them can tell whether that is true. */
+  readonly to: readonly string[];
+  /** Salted hash of `by`, `about` and the value. */
+  readonly hash: string;
+  /** An armored age file with the JSON of `by`, `about`, `value` and `salt`. */
+  readonly age: string;
+  /** Type of the value; the field does not exist at run time. */
+  readonly type?: T;
+}
+
+/** What a recipient finds in a sealed value. Whoever has it can check it against the hash. */
+export interface Disclosure<T = unknown> {
+  readonly value: T;
+  readonly salt: string;
+}
+
+const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
+const ARMORED = /^-----BEGIN AGE ENCRYPTED FILE-----\n[A-Za-z0-9+/=\n]+-----END AGE ENCRYPTED FILE-----\n$/;
+const ABOUT_MAX = 200;
+const RECIPIENTS_MAX = 100;
+
+const matches = (value: unknown, pattern: RegExp): boolean => typeof value === "string" && pattern.test(value);
+
+/** Whether a value has the form of a sealed value, and no other fields: `z.custom<Sealed<number>>(isSealed)`. */
+export function isSealed(value: unknown): value is Sealed {
+  const { by, about, to, hash, age, ...others } = Object(value) as Readonly<Record<string, unknown>>;
+  return (
+    Object.keys(others).length === 0 &&
+    matches(by, NAME) &&
+    typeof about === "string" &&
+    about.length <= ABOUT_MAX &&
+    Array.isArray(to) &&
+    to.length <= RECIPIENTS_MAX &&
+    to.every((name) => matches(name, NAME)) &&
+    matches(hash, /^[0-9a-f]{64}$/) &&
+    matches(age, ARMORED)
+  );
+}
+
+type Subject = Pick<Sealed, "by" | "about">;
+
+/** The hash covers the sealer and the subject, so a copy under another name or for another purpose has no disclosure. */
+export function hashOf({ by, about }: Subject, { value, salt }: Disclosure): string {
+  return saltedHash(salt, sortedJson([by, about, value]));
+}
+
+/** Whether this is the value behind the hash of a sealed value. */
+export function isDisclosureOf(sealed: Subject & Pick<Sealed, "hash">, disclosure: Disclosure): boolean {
+  return matches(disclosure.salt, /^(?:[0-9a-f]{2}){16,32}$/) && hashOf(sealed, disclosure) === sealed.hash;
+}
+
+/** JSON with sorted fields, because a schema may reorder those of a disclosed value. */
+function sortedJson(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(sortedJson).join(",")}]`;
+  if (typeof value !== "object" || value === null) return JSON.stringify(value) ?? "null";
+  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
+  fields.sort(([a], [b]) => (a < b ? -1 : 1));
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${sortedJson(field)}`).join(",")}}`;
+}

@@ -1,0 +1,141 @@
+/**
+ * Values that only named organisations can read; docs/guides/agreements.md is the guide:
+ *
+ *     import { seal, unseal } from "cairn-ledger/client/sealed";
+ *
+ *     const price = await seal(app, 1200, { by: "seller", about: "lot/7", to: ["buyer"] });
+ *     const { value } = await unseal(price, identity);
+ *
+ * The encryption is that of the age format. This entry is separate, so that other pages do not load its code.
+ */
+import { armor, Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from "age-encryption";
+import { utf8 } from "../../../base/bytes.ts";
+import { type Disclosure, hashOf, isDisclosureOf, isSealed, type Sealed } from "../../accounts/v2/sealedFormat.ts";
+import { findLost } from "../../application/lostInJson.ts";
+import { type Schema, validate } from "../../application/schema.ts";
+import { newSalt } from "../salt.ts";
+import { isObject, isText, parseJson } from "../shape.ts";
+
+export { type Disclosure, isDisclosureOf, type Sealed } from "../../accounts/v2/sealedFormat.ts";
+
+export type SealErrorCode = "INVALID_ARGUMENT" | "NO_ENCRYPTION_KEY" | "NOT_A_RECIPIENT" | "SEAL_BROKEN";
+
+/** The error of `seal` and `unseal`. Its message never contains the value. */
+export class SealError extends Error {
+  override readonly name = "SealError";
+  readonly code: SealErrorCode;
+
+  constructor(code: SealErrorCode, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+/** Organisations with their public encryption keys, as the query `listOrganisations` returns them. */
+export type EncryptionKeys = readonly { readonly name: string; readonly encryptionKey?: string | undefined }[];
+
+/** The client of an application with accounts, or a test chain. */
+export interface KeySource {
+  readonly query: { readonly listOrganisations: () => EncryptionKeys | Promise<EncryptionKeys> };
+}
+
+export interface SealOptions {
+  /** Your organisation. It can always open the value. */
+  readonly by: string;
+  /** What the value is for, as the operation demands it. Everybody can read this text. */
+  readonly about: string;
+  /** Further organisations that can open the value. */
+  readonly to?: readonly string[];
+}
+
+/** The content is padded to a multiple of this length, so that the length of a file does not tell the digits of a price. */
+const PADDING_BYTES = 256;
+
+/** Makes a key pair, as `age-keygen` does. Keep `identity` secret, and give `encryptionKey` to `setEncryptionKey`. */
+export async function newEncryptionKey(): Promise<{ readonly identity: string; readonly encryptionKey: string }> {
+  const identity = await generateX25519Identity();
+  return { identity, encryptionKey: await identityToRecipient(identity) };
+}
+
+/**
+ * Seals a JSON value for some organisations.
+ * @param keys a client, whose node is trusted for the keys, or keys that you have checked yourself
+ * @throws SealError
+ */
+export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, options: SealOptions): Promise<Sealed<T>> {
+  const lost = value === undefined ? "it is undefined" : findLost(value);
+  if (lost !== undefined) throw new SealError("INVALID_ARGUMENT", "JSON cannot keep this value; use text for it");
+  const { by, about } = options;
+  const to = [...new Set([by, ...(options.to ?? [])])];
+  const organisations = "query" in keys ? await keys.query.listOrganisations() : keys;
+  const encrypter = new Encrypter();
+  for (const name of to) {
+    try {
+      encrypter.addRecipient(organisations.find((each) => each.name === name)?.encryptionKey ?? "");
+    } catch {
+      const remedy = "its administrators publish one with setEncryptionKey";
+      throw new SealError(
+        "NO_ENCRYPTION_KEY",
+        `there is no valid encryption key of the organisation ${name}; ${remedy}`,
+      );
+    }
+  }
+  const salt = newSalt();
+  const json = utf8(JSON.stringify({ by, about, value, salt }));
+  const padded = new Uint8Array(Math.ceil((json.length + 1) / PADDING_BYTES) * PADDING_BYTES).fill(0x20);
+  padded.set(json);
+  padded[padded.length - 1] = 0x0a;
+  const age = armor.encode(await encrypter.encrypt(padded));
+  const sealed = { by, about, to, hash: hashOf(options, { value, salt }), age };
+  if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "about must be a text of at most 200 characters");
+  return sealed;
+}
+
+/** A secret key: `AGE-SECRET-KEY-1...`, the text of a file of `age-keygen`, or an X25519 key of Web Cryptography. */
+export type Identity = Extract<Parameters<Decrypter["addIdentity"]>[0], string | { readonly extractable: boolean }>;
+
+/**
+ * Opens a sealed value, and checks it against its hash.
+ * @param identities your key, with those that it has replaced
+ * @param schema checks the value. Without it, the type is only what the sealer should have put in
+ * @throws SealError
+ */
+export async function unseal<T>(
+  sealed: Sealed<T>,
+  identities: Identity | readonly Identity[],
+  schema?: Schema<unknown, T>,
+): Promise<Disclosure<T>> {
+  if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "this is no sealed value");
+  const content = parseJson(await decrypted(sealed, decrypterOf([identities].flat())));
+  const { value, salt } = isObject(content) ? content : {};
+  if (!isText(salt) || value === undefined || findLost(value) !== undefined || !isDisclosureOf(sealed, { value, salt }))
+    throw broken(`its content is not what ${sealed.by} has committed to`);
+  if (schema !== undefined && "problem" in validate(schema, value)) throw broken("its content does not fit the schema");
+  return { value: value as T, salt };
+}
+
+function decrypterOf(identities: readonly Identity[]): Decrypter {
+  const keysIn = (text: string): string[] => text.match(/AGE-SECRET-KEY-1[0-9A-Z]+/g) ?? [""];
+  const decrypter = new Decrypter();
+  try {
+    for (const identity of identities)
+      for (const key of isText(identity) ? keysIn(identity) : [identity]) decrypter.addIdentity(key);
+  } catch {
+    throw new SealError("INVALID_ARGUMENT", "an identity is a secret key of age, which begins with AGE-SECRET-KEY-1");
+  }
+  return decrypter;
+}
+
+async function decrypted({ age, to }: Sealed, decrypter: Decrypter): Promise<string> {
+  try {
+    return await decrypter.decrypt(armor.decode(age), "text");
+  } catch (error) {
+    if (!String(error).includes("no identity matched")) throw broken("its age file is damaged");
+    const remedy = "after a change of keys, give the earlier identities, too";
+    throw new SealError("NOT_A_RECIPIENT", `no identity opens this value, which names ${to.join(", ")}; ${remedy}`);
+  }
+}
+
+function broken(why: string): SealError {
+  return new SealError("SEAL_BROKEN", `the sealed value is not valid: ${why}; do not agree to it`);
+}

@@ -1,0 +1,80 @@
+import { armor, Encrypter } from "age-encryption";
+import { expect, it } from "vitest";
+import { z } from "zod";
+import { disclosed, isSealed, requireSealed } from "../../src/accounts/v2/index.ts";
+import { jsonSchemaOf } from "../../src/application/schema.ts";
+import { isDisclosureOf, newEncryptionKey, seal, unseal } from "../../src/client/sealed/index.ts";
+
+const [north, south, west] = await Promise.all([newEncryptionKey(), newEncryptionKey(), newEncryptionKey()]);
+const keys = [{ name: "north", ...north }, { name: "south", ...south }, { name: "west", ...west }, { name: "east" }];
+const terms = { by: "north", about: "lot/7", to: ["south"] };
+const value = { price: 1200, terms: { days: 30, notes: ["ü\ud83d", null] } };
+const sealed = await seal(keys, value, terms);
+const failure = (code: string) => expect.objectContaining({ code }) as Error;
+
+it("The sealer and the recipients open a value, also with a file of several keys, and nobody else does", async () => {
+  const file = `# public key: ${west.encryptionKey}\n${west.identity}\n${south.identity}\n`;
+  for (const identity of [north.identity, file, [west.identity, south.identity]])
+    expect((await unseal(sealed, identity)).value).toEqual(value);
+  await expect(unseal(sealed, west.identity)).rejects.toThrow(failure("NOT_A_RECIPIENT"));
+  await expect(unseal(sealed, south.encryptionKey)).rejects.toThrow(failure("INVALID_ARGUMENT"));
+});
+
+it("Neither the hash nor the length of a sealed price tells the price", async () => {
+  const [small, again, large] = await Promise.all([1, 1, 1e15].map((price) => seal(keys, price, terms)));
+  expect(small!.hash).not.toBe(again!.hash);
+  expect(small!.age.length).toBe(large!.age.length);
+});
+
+it("A value is not sealed for an organisation without a key, nor if JSON would change it", async () => {
+  for (const name of ["east", "nobody"])
+    await expect(seal(keys, 1, { ...terms, to: [name] })).rejects.toThrow(failure("NO_ENCRYPTION_KEY"));
+  for (const lost of [undefined, new Date(0), Number.NaN])
+    await expect(seal(keys, lost, terms)).rejects.toThrow(failure("INVALID_ARGUMENT"));
+});
+
+it("A copy under another name or for another deal has no disclosure", async () => {
+  const disclosure = await unseal(sealed, south.identity);
+  for (const edit of [{ by: "west" }, { about: "lot/8" }]) {
+    expect(() => requireSealed(sealed, { ...terms, ...edit })).toThrow(failure("WRONG_SEAL"));
+    expect(() => disclosed({ ...sealed, ...edit }, disclosure)).toThrow(failure("WRONG_DISCLOSURE"));
+    await expect(unseal({ ...sealed, ...edit }, south.identity)).rejects.toThrow(failure("SEAL_BROKEN"));
+  }
+  expect(() => requireSealed(sealed, { ...terms, to: ["west"] })).toThrow(failure("WRONG_SEAL"));
+});
+
+it("A recipient notices a sealer who encrypts another value than the hash has, or one of another type", async () => {
+  const { age } = await seal(keys, { ...value, price: 1 }, terms);
+  const encrypter = new Encrypter();
+  encrypter.addRecipient(south.encryptionKey);
+  const junk = armor.encode(await encrypter.encrypt("no JSON"));
+  for (const other of [age, junk, sealed.age.replace(/.{8}\n-----END/, "AAAAAAAA\n-----END")])
+    await expect(unseal({ ...sealed, age: other }, south.identity)).rejects.toThrow(failure("SEAL_BROKEN"));
+  await expect(unseal<unknown>(sealed, south.identity, z.int())).rejects.toThrow(failure("SEAL_BROKEN"));
+});
+
+it("A disclosure holds in any order of its fields, and only with its own value and salt", async () => {
+  const { salt } = await unseal(sealed, south.identity);
+  expect(isDisclosureOf(sealed, { salt, value: { terms: value.terms, price: 1200 } })).toBe(true);
+  for (const wrong of [
+    { salt, value: { ...value, price: 1201 } },
+    { salt: "00".repeat(16), value },
+    { salt: "x", value },
+  ])
+    expect(isDisclosureOf(sealed, wrong)).toBe(false);
+});
+
+it("The hash of a sealed value is the same in every release", () => {
+  // printf '["north","lot/7",{"a":[1,null],"b":"ü"}]' | openssl mac -digest sha256 -macopt hexkey:0101...01 hmac
+  const disclosure = { salt: "01".repeat(16), value: { b: "ü", a: [1, null] } };
+  expect(
+    isDisclosureOf({ ...terms, hash: "1c5ad477ed709a6718d4f4967bfcaa418a9b943b5c102852b64d41d59919bbed" }, disclosure),
+  ).toBe(true);
+});
+
+it("A schema refuses a plain value and hidden fields, and still describes the rest of the input", () => {
+  for (const wrong of [1200, null, { ...sealed, price: 1200 }, { ...sealed, age: "1200" }])
+    expect(isSealed(wrong)).toBe(false);
+  const input = z.object({ lot: z.string(), price: z.custom(isSealed) });
+  expect(jsonSchemaOf(input)).toMatchObject({ properties: { lot: { type: "string" }, price: {} } });
+});

@@ -1,0 +1,113 @@
+/** The example of trade: its types and tests, and its story as isolated code on a private BFT chain. */
+import { spawnSync } from "node:child_process";
+import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { readPacked } from "../../../src/application/loading/packedFile.ts";
+import { CairnClient } from "../../../src/client/index.ts";
+import type { Sealed } from "../../../src/client/sealed/index.ts";
+import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
+import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { start } from "./startedNode.ts";
+
+const REPOSITORY = join(CAIRN, "..", "..");
+const ORGANISATIONS = ["seller", "buyer", "rival", "bank"];
+/** The price of the sale in `story.ts`. */
+const PRICE = "731905";
+const project = join(scratchDirectory(), "trade");
+
+cpSync(join(REPOSITORY, "examples", "trade"), project, { recursive: true });
+mkdirSync(join(project, "node_modules", "@types"), { recursive: true });
+symlinkSync(REPOSITORY, join(project, "node_modules", "cairn-ledger"));
+for (const name of ["zod", "@types/node"])
+  symlinkSync(join(REPOSITORY, "node_modules", name), join(project, "node_modules", name));
+
+const run = (program: string, ...args: readonly string[]) =>
+  runProgram(program, args, { cwd: project, withinMs: 240_000 });
+const cairn = (line: string): Promise<string> => run(process.execPath, CAIRN, ...line.split(" "));
+const read = (file: string): string => readFileSync(join(project, file), "utf8");
+
+test("The example has at most 200 lines, and it and the code of the guide compile and pass their tests", async () => {
+  expect(read("src/application.ts").match(/\n/g)!.length).toBeLessThanOrEqual(200);
+  const guide = readFileSync(join(REPOSITORY, "docs", "guides", "agreements.md"), "utf8");
+  const [application, ...steps] = [...guide.matchAll(/```ts\n(.*?)```/gs)].map(([, code]) => code!);
+  mkdirSync(join(project, "guide"));
+  writeFileSync(join(project, "guide", "application.ts"), application!);
+  writeFileSync(join(project, "guide", "guide.test.ts"), steps.join("\n"));
+  await run(join(REPOSITORY, "node_modules", ".bin", "tsc"), "-p", ".");
+  const printed = await run(process.execPath, "--test");
+  expect(printed).toMatch(/guide\.test\.ts[^]*fail 0/);
+  // The tests warn where the engine and Node.js differ.
+  expect(printed).not.toContain("as trusted code");
+}, 300_000);
+
+test("Four organisations sell at a sealed price and hold an auction that closes by itself", async () => {
+  const port = await reservePorts();
+  const organisations: Record<string, object> = {};
+  const keyOf = async (name: string) => (await cairn(`keys generate ${name}.key`)).slice(0, 64);
+  for (const [i, name] of ORGANISATIONS.entries()) {
+    await cairn(`member ${name} --name ${name} --address 127.0.0.1:${port + 2 * i} --listen 127.0.0.1:${port + 2 * i}`);
+    const [ann, bob] = await Promise.all(["ann", "bob", "trader"].map((own) => keyOf(`${name}-${own}`)));
+    organisations[name] = { title: name, admins: { ann, bob } };
+  }
+  writeFileSync(join(project, "state.json"), JSON.stringify({ organisations }));
+  await cairn("pack");
+  const members = ORGANISATIONS.map((name) => `${name}/${name}.member.json`).join(" ");
+  await cairn(`found ${members} --name trade --application trade-1.cairn --initial-state state.json`);
+  for (const [i, name] of ORGANISATIONS.entries())
+    await cairn(`join ${name} genesis.json --yes --http 127.0.0.1:${port + 2 * i + 1}`);
+  const nodes = await Promise.all(ORGANISATIONS.map((name) => start(join(project, name))));
+  const { url, api } = nodes[0]!;
+  expect(readPacked(join(project, "trade-1.cairn"))).toMatchObject({ value: { isIsolated: true } });
+  expect(JSON.parse(read("genesis.json"))).toMatchObject({ engine: "bft" });
+  expect(api.producerSet()).toMatchObject({ terms: { private: true } });
+
+  await cairn(`console seed.ts --url ${url}`);
+  const told = await cairn(`console story.ts --url ${url}`);
+  expect(told).toMatch(/the offer \w{64} is waiting/);
+  expect(told).toContain(`buyer has the wheat, for ${PRICE} cents`);
+  expect(told).toContain("rival has the barley, and the seller 135000 cents");
+
+  const client = new CairnClient(url);
+  const offer = await client.transaction(/offer (\w{64})/.exec(told)![1]!);
+  const [{ sell }] = (offer as { transaction: { operations: unknown } }).transaction.operations as [
+    { sell: { price: Sealed } },
+  ];
+  const byAge = (name: string) =>
+    spawnSync("age", ["--decrypt", "--identity", `${name}.agekey`], {
+      cwd: project,
+      input: sell.price.age,
+      encoding: "utf8",
+    });
+  // The program `age` is a second implementation of the format.
+  if (byAge("bank").error === undefined) {
+    expect(JSON.parse(byAge("bank").stdout)).toMatchObject({ by: "seller", value: PRICE });
+    expect(byAge("rival").status).toBe(1);
+  }
+  if (CHROMIUM !== undefined) expect(await openedInBrowser(url, sell.price)).toEqual([PRICE, "from the page"]);
+
+  await Promise.all(nodes.map(({ stop }) => stop()));
+  const stored = globSync("rival/*.db*", { cwd: project }).map((file) => readFileSync(join(project, file), "latin1"));
+  expect(stored.some((bytes) => bytes.includes('"135000"'))).toBe(true);
+  expect(stored.some((bytes) => bytes.includes(`"${PRICE}"`))).toBe(false);
+  expect(await cairn("inspect seller verify")).toContain("ok: everything checked is right");
+}, 300_000);
+
+/** Opens a value with the bundle for web pages, and seals and opens another. */
+async function openedInBrowser(url: string, price: Sealed): Promise<unknown> {
+  const browser = await openBrowser();
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  await page.route(`${url}/`, (route) => route.fulfill({ contentType: "text/html", body: "" }));
+  await page.route(`${url}/sealed.js`, (route) =>
+    route.fulfill({ path: join(REPOSITORY, "dist", "browser", "sealed.js") }),
+  );
+  await page.goto(`${url}/`);
+  return page.evaluate(`(async ([price, identity]) => {
+    const { seal, unseal } = await import("/sealed.js");
+    const { result: keys } = await (await fetch("/v1/query/listOrganisations")).json();
+    const own = await seal(keys, "from the page", { by: "seller", about: "a test", to: ["buyer"] });
+    return [(await unseal(price, identity)).value, (await unseal(own, identity)).value];
+  })(${JSON.stringify([price, read("buyer.agekey")])})`);
+}
