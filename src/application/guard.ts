@@ -27,7 +27,7 @@ export interface CallContext extends OperationContext {
    * Runs another operation within this transaction, with its schema and its guard, and returns its result.
    * @param note a value for the guard of that operation. No transaction can supply a note
    */
-  call(name: string, input: unknown, note?: unknown): unknown;
+  readonly call: (name: string, input: unknown, note?: unknown) => unknown;
 }
 
 /** Information about a transaction that is not in a block yet. Height and time are estimates for the next block. */

@@ -42,10 +42,15 @@ export function termsOf(given: readonly Party[], atLeast: number | undefined, re
   return { parties, needed: atLeast ?? all };
 }
 
+const FIELDS = ["organisation", "role", "count", "account"];
+
 function namedParty(party: Party, requester: Caller, state: View): NamedParty {
-  // A lookup that finds nothing, as in `{ organisation: owners.get(id) }`, must not make the requester that party.
-  for (const [field, value] of Object.entries(party))
-    if (value === undefined || value === null) throw new TypeError(`approvedBy: the ${field} of a party is ${value}`);
+  // Neither a misspelt field nor a lookup that finds nothing may leave the default, which is any account of the requester.
+  for (const [field, value] of Object.entries<unknown>(party)) {
+    if (!FIELDS.includes(field))
+      throw new TypeError(`approvedBy: a party has no field ${field}, only ${FIELDS.join(", ")}`);
+    if (value === undefined || value === null) throw new TypeError(`approvedBy: the ${field} of a party is undefined`);
+  }
   const { account, organisation = requester.organisation, role, count = 1 } = party;
   requireCount("approvedBy: the count of a party", count, APPROVALS_MAX);
   const organisations = account === undefined ? listOf(organisation) : [organisationOfAccount(account, state)];

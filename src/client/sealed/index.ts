@@ -91,18 +91,15 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   return sealed;
 }
 
-/** A secret key: `AGE-SECRET-KEY-1...`, the text of a file of `age-keygen`, or an X25519 key of Web Cryptography. */
-export type Identity = Extract<Parameters<Decrypter["addIdentity"]>[0], string | { readonly extractable: boolean }>;
-
 /**
  * Opens a sealed value, and checks it against its hash.
- * @param identities your key, with those that it has replaced
+ * @param identities your secret key, with those that it has replaced: `AGE-SECRET-KEY-1...`, or the text of a key file
  * @param schema checks the value. Without it, the type is only what the sealer should have put in
  * @throws SealError
  */
 export async function unseal<T>(
   sealed: Sealed<T>,
-  identities: Identity | readonly Identity[],
+  identities: string | readonly string[],
   schema?: Schema<unknown, T>,
 ): Promise<Disclosure<T>> {
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "this is no sealed value");
@@ -114,12 +111,11 @@ export async function unseal<T>(
   return { value: value as T, salt };
 }
 
-function decrypterOf(identities: readonly Identity[]): Decrypter {
+function decrypterOf(identities: readonly string[]): Decrypter {
   const keysIn = (text: string): string[] => text.match(/AGE-SECRET-KEY-1[0-9A-Z]+/g) ?? [""];
   const decrypter = new Decrypter();
   try {
-    for (const identity of identities)
-      for (const key of isText(identity) ? keysIn(identity) : [identity]) decrypter.addIdentity(key);
+    for (const key of identities.flatMap(keysIn)) decrypter.addIdentity(key);
   } catch {
     throw new SealError("INVALID_ARGUMENT", "an identity is a secret key of age, which begins with AGE-SECRET-KEY-1");
   }

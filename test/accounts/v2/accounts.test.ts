@@ -16,7 +16,7 @@ const organisations = {
   west: founding("West", "wes", "win"),
 };
 const none = z.object({});
-const transfer = z.object({ to: z.string(), then: z.string().default("whoAmI"), note: z.string().optional() });
+const transfer = z.object({ to: z.string(), calls: z.string().default("whoAmI"), note: z.string().optional() });
 
 const lots = (options: AccountsOptions<"clerk"> = {}) =>
   application("lots", { owners: collection<string>() })
@@ -30,7 +30,7 @@ const lots = (options: AccountsOptions<"clerk"> = {}) =>
       "transfer",
       transfer,
       approvedBy(({ to }, { owners }) => [{ organisation: owners.get("lot")! }, { organisation: to }]),
-      ({ then }, _, { call }) => call(then, {}),
+      ({ calls }, _, { call }) => call(calls, {}),
     );
 
 function begin(options?: AccountsOptions<"clerk">) {
@@ -48,7 +48,7 @@ const failure = (code: string) => expect.objectContaining({ code }) as Error;
 describe("identity", () => {
   it("Everything that an approved operation calls runs for the requester, also through an operation without a guard", () => {
     const { as, approve } = begin();
-    expect(approve(as("ann").transfer({ to: "south", then: "unguarded" }), "sam")).toMatchObject({
+    expect(approve(as("ann").transfer({ to: "south", calls: "unguarded" }), "sam")).toMatchObject({
       result: [keyOf("ann"), ["north/ann", keyOf("ann")]],
     });
   });
@@ -62,7 +62,7 @@ describe("identity", () => {
 
   it("A nested call counts the approvals of its caller, and fails instead of waiting for more", () => {
     const { as, approve } = begin();
-    const nested = (then: string) => as("ann").transfer({ to: "south", then });
+    const nested = (calls: string) => as("ann").transfer({ to: "south", calls });
     expect(approve(nested("ofSouth"), "sam")).toMatchObject({ result: { status: "executed", result: "ran" } });
     expect(() => approve(nested("ofSouth"), "sue")).toThrow(failure("APPROVALS_MISSING"));
     expect(() => approve(nested("ofTwo"), "sam")).toThrow(failure("APPROVALS_MISSING"));
@@ -85,6 +85,17 @@ describe("requests", () => {
     const { chain, as } = begin();
     chain.state.owners.delete("lot");
     expect(() => as("wes").transfer({ to: "south" })).toThrow("the organisation of a party is undefined");
+  });
+
+  it("A misspelt party does not stand for any account of the requester", () => {
+    const misspelt = lots().operation(
+      "x",
+      none,
+      approvedBy(() => [{}, { organization: "south" } as {}]),
+      () => 1,
+    );
+    const chain = testChain(misspelt, { initialState: { organisations } });
+    expect(() => chain.as("ann").x()).toThrow("a party has no field organization");
   });
 
   it("The approval of a former owner does not move the lot of the new owner", () => {
