@@ -147,6 +147,12 @@ export const ERRORS = {
     example: CHANGE_REFUSALS.NO_CHANGE,
     details: { id: ID },
   },
+  CLAUSE_INVALID: {
+    status: 400,
+    meaning: "The proposal has a limit, a governance key or a barred node that the chain cannot have.",
+    example: CHANGE_REFUSALS.CLAUSE_INVALID,
+    details: { id: ID },
+  },
   TOO_FEW_APPROVALS: {
     status: 400,
     meaning: "The change lacks approvals.",

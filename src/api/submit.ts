@@ -106,6 +106,7 @@ export const submitRoute = route({
     "CHANGE_UNDER_WAY",
     "NO_PRODUCER_SET",
     "NO_CHANGE",
+    "CLAUSE_INVALID",
     "TOO_FEW_APPROVALS",
     "PROPOSAL_EXPIRED",
     "NO_ENGINE",

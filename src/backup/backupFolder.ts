@@ -69,7 +69,7 @@ export class BackupError extends Error {
 }
 
 const REPAIR = "take that file from another copy of this backup, or make a new backup in another folder";
-const MEND = "cairn backup create mends it from a node, or take that file from another copy of this backup";
+const FROM_A_NODE = "cairn backup create repairs it from a node, or take that file from another copy of this backup";
 
 /** Throws BackupError, or the system's error. */
 export function readManifest(folder: string): Manifest {
@@ -109,9 +109,9 @@ export function openBackup(folder: string): Backup {
   if (manifest.completedAt === null)
     throw new BackupError(`${folder}: its first backup was never completed; run cairn backup create again`);
   const genesis = readGenesisFile(file);
-  if (!genesis.ok) throw new BackupError(`${genesis.error.message}; ${MEND}`);
+  if (!genesis.ok) throw new BackupError(`${genesis.error.message}; ${FROM_A_NODE}`);
   if (genesis.value.chainId !== manifest.chainId)
-    throw damaged(file, `it is not the genesis of chain ${manifest.chainId}`, MEND);
+    throw damaged(file, `it is not the genesis of chain ${manifest.chainId}`, FROM_A_NODE);
   return { folder, manifest, genesis: genesis.value };
 }
 
@@ -160,15 +160,19 @@ export async function* blocksOf({ folder, manifest }: Backup): AsyncGenerator<Re
         }
         const block = record[0] === TAGS.block ? decodeBlock(content) : undefined;
         if (block?.ok !== true)
-          throw damaged(file, `the record after block ${held?.block.header.height ?? 0} is wrong`, MEND);
+          throw damaged(file, `the record after block ${held?.block.header.height ?? 0} is wrong`, FROM_A_NODE);
         if (held !== undefined) yield held;
         held = { block: block.value, certificate: undefined };
       }
       if (held?.block.id !== part.id || held.block.header.height !== part.height)
-        throw damaged(file, `it does not end with block ${part.height} ${part.id}, as ${MANIFEST_FILE} says`, MEND);
+        throw damaged(
+          file,
+          `it does not end with block ${part.height} ${part.id}, as ${MANIFEST_FILE} says`,
+          FROM_A_NODE,
+        );
     } catch (error) {
       if (held !== undefined) yield held;
-      throw error instanceof MessageStreamError ? damaged(file, error.message, MEND) : error;
+      throw error instanceof MessageStreamError ? damaged(file, error.message, FROM_A_NODE) : error;
     }
   }
   if (held !== undefined) yield held;
@@ -179,7 +183,7 @@ export function baseOf({ folder }: Backup, base: Part): AsyncIterable<Uint8Array
   return chunksOf(join(folder, BASE_FILE), base, REPAIR);
 }
 
-async function* chunksOf(file: string, part: Part, remedy = MEND): AsyncGenerator<Uint8Array, void, undefined> {
+async function* chunksOf(file: string, part: Part, remedy = FROM_A_NODE): AsyncGenerator<Uint8Array, void, undefined> {
   if (!existsSync(file)) throw new BackupError(`${file} is missing; ${remedy}`);
   const digest = createHash("sha256");
   let bytes = 0;

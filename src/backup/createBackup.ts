@@ -1,4 +1,4 @@
-/** Makes a backup, or mends one and adds the blocks to it that have become irreversible since its last run. */
+/** Makes a backup, or repairs one and adds the blocks to it that have become irreversible since its last run. */
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { readCode, writeCode } from "../directory/codeFiles.ts";
@@ -37,7 +37,7 @@ export interface Created {
   readonly manifest: Manifest;
   readonly added: Added;
   /** Damaged files that were written again. */
-  readonly mended: readonly string[];
+  readonly repaired: readonly string[];
 }
 
 export interface BackupProgress {
@@ -72,8 +72,8 @@ export async function createBackup(source: BackupSource, folder: string, onProgr
     const begun = before === undefined || before.completedAt === null ? await beginBackup(source, folder) : before;
     const found = { folder, manifest: begun, genesis: source.genesis };
     refuseUnfitting(source, found);
-    const mended: string[] = [];
-    const backup = await mend(source, found, mended, onProgress);
+    const repaired: string[] = [];
+    const backup = await repair(source, found, repaired, onProgress);
     const after = endOf(backup.manifest);
     const start = after?.height ?? 0;
     const to = { height: Math.max(start, source.irreversibleHeight) };
@@ -94,7 +94,7 @@ export async function createBackup(source: BackupSource, folder: string, onProgr
       code,
     };
     writeManifest(folder, manifest);
-    return { manifest, added, mended };
+    return { manifest, added, repaired };
   } finally {
     lock.release();
   }
@@ -171,13 +171,18 @@ function refuseGap({ name, firstHeight }: BackupSource, height: number): void {
 
 /**
  * Reads all earlier files, because new blocks are worthless after a damaged part, and writes those again that are damaged or missing.
- * @param mended gets their paths, unless the backup is new
+ * @param repaired gets their paths, unless the backup is new
  */
-async function mend(source: BackupSource, backup: Backup, mended: string[], onProgress: OnProgress): Promise<Backup> {
+async function repair(
+  source: BackupSource,
+  backup: Backup,
+  repaired: string[],
+  onProgress: OnProgress,
+): Promise<Backup> {
   const { folder, manifest } = backup;
   const { base } = manifest;
-  const rewritten = mendGenesis(source, backup);
-  if (manifest.completedAt !== null) mended.push(...rewritten);
+  const rewritten = repairGenesis(source, backup);
+  if (manifest.completedAt !== null) repaired.push(...rewritten);
   const parts = [...manifest.parts];
   const total = parts.reduce((sum, { bytes }) => sum + bytes, base?.bytes ?? 0);
   let done = 0;
@@ -189,7 +194,7 @@ async function mend(source: BackupSource, backup: Backup, mended: string[], onPr
     const after = parts[index - 1] ?? base;
     const good = after?.height ?? 0;
     if (source.firstHeight > good + 1) {
-      const why = `${file} is damaged or missing, and ${source.name} lacks blocks from ${good + 1} on to mend it`;
+      const why = `${file} is damaged or missing, and ${source.name} lacks blocks from ${good + 1} on to repair it`;
       const remedy = "Back up a node that has them, take the file from another copy, or choose a new folder";
       throw new BackupError(`${why}\n${remedy}. cairn backup verify names the last good block`);
     }
@@ -197,13 +202,13 @@ async function mend(source: BackupSource, backup: Backup, mended: string[], onPr
     if (written === undefined) throw new BackupError(`${file} is damaged, and ${source.name} lacks its certificate`);
     parts[index] = written.part;
     writeManifest(folder, { ...manifest, parts });
-    mended.push(file);
+    repaired.push(file);
   }
   return { ...backup, manifest: { ...manifest, parts } };
 }
 
 /** Writes the files of the genesis that are missing or damaged. @returns their paths */
-function mendGenesis(source: BackupSource, { folder, manifest, genesis }: Backup): string[] {
+function repairGenesis(source: BackupSource, { folder, manifest, genesis }: Backup): string[] {
   const written: string[] = [];
   const file = join(folder, NODE_FILES.genesis);
   const read = readGenesisFile(file);

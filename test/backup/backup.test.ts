@@ -173,9 +173,9 @@ describe("A damaged backup", () => {
       expect.any(Number),
     ],
     ["a flipped bit", "000001.blocks", flip, /000001.blocks is damaged/, 11],
-    ["a missing genesis", "genesis.json", rmSync, /genesis.json.*create mends it/, undefined],
+    ["a missing genesis", "genesis.json", rmSync, /genesis.json.*create repairs it/, undefined],
   ])(
-    "With %s, the good blocks can be restored, and the next run mends the folder",
+    "With %s, the good blocks can be restored, and the next run repairs the folder",
     async (_, name, damage, words, lastGood) => {
       const folder = copyOf("whole");
       damage(at(folder, name));
@@ -188,12 +188,12 @@ describe("A damaged backup", () => {
           ok: true,
           height: named,
         });
-      expect((await json(`backup create node ${folder}`)).mended).toEqual([expect.stringContaining(name)]);
+      expect((await json(`backup create node ${folder}`)).repaired).toEqual([expect.stringContaining(name)]);
       expect(await json(`backup verify ${folder}`)).toMatchObject({ ok: true, irreversibleHeight: 25 });
     },
   );
 
-  test("A part is not mended from another fork, or from a node that has pruned its blocks", async () => {
+  test("A part is not repaired from another fork, or from a node that has pruned its blocks", async () => {
     await makeChain(at("rival"), { ...SHAPE, valueBytes: 22 });
     const [folder, pruned] = [copyOf("whole"), copyOf("node")];
     deleteBlocks(at(pruned), 13);
@@ -201,7 +201,7 @@ describe("A damaged backup", () => {
     const before = filesOf(folder);
     expect(await cairn(`backup create rival ${folder}`)).toMatchObject(refusal(1, /block 12 .* different forks/));
     expect(await cairn(`backup create ${pruned} ${folder}`)).toMatchObject(
-      refusal(1, /lacks blocks from 1 on to mend/),
+      refusal(1, /lacks blocks from 1 on to repair/),
     );
     expect(filesOf(folder)).toEqual(before);
   });

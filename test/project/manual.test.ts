@@ -132,7 +132,7 @@ function filesIn(folder: string): readonly string[] {
   return names.map((name) => posix.join(folder, name));
 }
 
-const allPages = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", ...filesIn("docs")].filter((file) =>
+const allPages = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", ...filesIn("docs")].filter((file) =>
   file.endsWith(".md"),
 );
 const pages = allPages.filter((file) => !GENERATED.test(file));

@@ -27,7 +27,7 @@ function addBackup(program: Command, runs: Runs): void {
     .description("back up the whole history of a chain, verify the backup, or restore a node from it");
   backup
     .command("create")
-    .description("write all irreversible blocks to a folder; later runs are incremental, and mend damaged parts")
+    .description("write all irreversible blocks to a folder; later runs are incremental, and repair damaged parts")
     .argument("<where>", "a node's directory, running or stopped, or its URL")
     .argument("<folder>", "a new or empty folder, or an earlier backup of the same chain")
     .option("--genesis <file>", "the genesis that the node must have; a genesis.state beside it is backed up too")

@@ -32,7 +32,7 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
   try {
     source = isUrlOf(where) ? await urlSource(where, flags, stale) : await directorySource(where);
     const trusted = withTrustedGenesis(source, flags.genesis);
-    const { manifest, added, mended } = await withProgress((show) =>
+    const { manifest, added, repaired } = await withProgress((show) =>
       createBackup(trusted, folder, (progress) => show((seconds) => progressText(progress, seconds))),
     );
     const { height = 0, id = null, time = null, certifiedHeight = 0 } = endOf(manifest) ?? {};
@@ -67,7 +67,7 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
       time,
       certifiedHeight,
       added,
-      mended,
+      repaired,
       ...(base && { baseHeight: base.height }),
     };
     const status = printResult(flags, made, () => {
@@ -76,7 +76,7 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
         base === undefined ? "blocks 1" : `a signed snapshot at height ${base.height}, and the blocks from there`;
       const all =
         time === null ? "the genesis; the chain has no blocks yet" : `${begin} to ${height}, up to ${timeText(time)}`;
-      const repairs = mended.map((file) => `${file} was damaged or missing, and is mended\n`).join("");
+      const repairs = repaired.map((file) => `${file} was damaged or missing, and is repaired\n`).join("");
       return `${repairs}${added.bytes === 0 ? "nothing is new" : news}\n${folder} has ${all}`;
     });
     stale.requireCurrent("the backup");
