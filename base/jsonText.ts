@@ -26,8 +26,9 @@ export function parseJsonText(text: string): unknown {
  * Finds the first name that an object has twice, however it is spelled.
  * @param text valid JSON
  * @param firstLine the number of the text's first line in its file
+ * @param comment a name that may be repeated
  */
-export function repeatedName(text: string, firstLine = 1): RepeatedName | undefined {
+export function repeatedName(text: string, firstLine = 1, comment?: string): RepeatedName | undefined {
   const lineAt = (place: number): number => {
     let line = firstLine;
     for (let at = text.indexOf("\n"); at !== -1 && at < place; at = text.indexOf("\n", at + 1)) line++;
@@ -49,7 +50,7 @@ export function repeatedName(text: string, firstLine = 1): RepeatedName | undefi
       const name = spelled.includes("\\") ? (JSON.parse(`"${spelled}"`) as string) : spelled;
       const names = open.at(-1) as Map<string, number>;
       const before = names.get(name);
-      if (before !== undefined) return new RepeatedName(name, lineAt(start), lineAt(before));
+      if (before !== undefined && name !== comment) return new RepeatedName(name, lineAt(start), lineAt(before));
       names.set(name, start);
     }
   }

@@ -1,7 +1,7 @@
 /** Watches the files of an application. It polls, because systems and editors report changes in many ways. */
 import { type Stats, statSync } from "node:fs";
 import { relative } from "node:path";
-import { readJsonValue } from "../system/textFile.ts";
+import { readPackageJson } from "../system/textFile.ts";
 
 const LOOK_EVERY_MS = 300;
 
@@ -66,7 +66,7 @@ function stateOf(stats: Stats | undefined): string {
 /** What `package.json` says of the application. Its other members do not matter. */
 function manifestState(file: string | undefined): string {
   try {
-    return JSON.stringify((readJsonValue(file ?? "") as { readonly cairn?: unknown }).cairn) ?? "";
+    return JSON.stringify(readPackageJson(file ?? "")["cairn"]) ?? "";
   } catch {
     return ""; // it is missing, or being written
   }

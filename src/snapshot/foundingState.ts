@@ -23,7 +23,7 @@ const ANCHOR = {
   producerSets: [],
 };
 
-/** Its methods throw SqliteError if the temporary directory is full. */
+/** The methods throw SqliteError if the temporary directory is full. */
 export class FoundingState implements StateAccess {
   // SQLite deletes a database without a name however the process ends.
   readonly #connection = new Database("");

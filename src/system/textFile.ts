@@ -5,7 +5,7 @@
 import { closeSync, createReadStream, fstatSync, openSync, type ReadStream, readSync } from "node:fs";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { fileText } from "../../base/fileText.ts";
-import { parseJsonText, RepeatedName } from "../../base/jsonText.ts";
+import { parseJsonText, RepeatedName, repeatedName } from "../../base/jsonText.ts";
 import { Failure } from "./failure.ts";
 import { messageOf, whyNotRead } from "./systemError.ts";
 
@@ -105,6 +105,22 @@ export function whyNoJson(file: string, error: unknown): string {
 export function readJson(file: string, maxBytes = FILE_MAX_BYTES): unknown {
   try {
     return readJsonValue(file, maxBytes);
+  } catch (error) {
+    throw new Failure("unavailable", whyNoJson(file, error));
+  }
+}
+
+/**
+ * Reads a `package.json`. npm takes repeated names, so they are refused only in a package with settings for Cairn, and
+ * never for "//", by which such files have comments. Throws a Failure.
+ */
+export function readPackageJson(file: string): Readonly<Record<string, unknown>> {
+  try {
+    const text = readText(file);
+    const value = Object(JSON.parse(text)) as Record<string, unknown>;
+    const repeated = "cairn" in value ? repeatedName(text, 1, "//") : undefined;
+    if (repeated !== undefined) throw repeated;
+    return value;
   } catch (error) {
     throw new Failure("unavailable", whyNoJson(file, error));
   }

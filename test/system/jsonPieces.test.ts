@@ -13,9 +13,13 @@ function cut(content: string | Uint8Array, how = jsonMembers, maxLength = 1e6) {
 }
 
 test("The members of an object are those that JSON.parse finds, wherever a chunk ends", () => {
-  const objects = fc.dictionary(fc.string({ unit: fc.constantFrom(...'a"\\,{}[]\n🏔') }), fc.jsonValue(), {
-    minKeys: 1,
-  });
+  const objects = fc.dictionary(
+    fc.string({ unit: fc.constantFrom("a", '"', "\\", ",", "{", "}", "[", "]", "\n", "🏔") }),
+    fc.jsonValue(),
+    {
+      minKeys: 1,
+    },
+  );
   fc.assert(
     fc.property(objects, fc.nat(60), fc.constantFrom("utf8", "utf16le"), (object, before, encoding) => {
       const text = JSON.stringify(object, null, 1);

@@ -1,7 +1,7 @@
 import { truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { decodeText, jsonFault, readBytes, readJson } from "../../src/system/textFile.ts";
+import { decodeText, jsonFault, readBytes, readJson, readPackageJson } from "../../src/system/textFile.ts";
 import { parseJsonText } from "../../base/jsonText.ts";
 import { jsonFileText } from "../../src/system/wholeFile.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -66,4 +66,14 @@ test("JSON is indented only if it stays within the limit of its reader", () => {
   expect(jsonFileText([1, 2], 100)).toBe("[\n  1,\n  2\n]\n");
   expect(jsonFileText([1, 2], 6)).toBe("[1,2]\n");
   expect(() => jsonFileText([1, 2], 5)).toThrow("it is larger than 5 bytes");
+});
+
+test("A package.json may repeat comments, and any name unless it has settings for Cairn", () => {
+  const read = (text: string): unknown => {
+    writeFileSync(join(dir, "package.json"), text);
+    return readPackageJson(join(dir, "package.json"));
+  };
+  expect(read('{"main": "a", "main": "b"}')).toEqual({ main: "b" });
+  expect(read('{"//": "a", "//": "b", "cairn": {}}')).toMatchObject({ cairn: {} });
+  expect(() => read('{"cairn": {"keys": {"ann": "1", "ann": "2"}}}')).toThrow('has the name "ann" twice');
 });

@@ -24,7 +24,7 @@ const USE_LINES = "cut it into the lines of a .jsonl file, each of which the app
 /** A value for the application. */
 interface Piece {
   readonly value: unknown;
-  /** Its first line, if it is a part of a file. */
+  /** The first line of the value, if that is a part of a file. */
   readonly line?: number;
 }
 
