@@ -1,5 +1,5 @@
 /**
- * Measures how long a network has no leader after its leader crashed, and draws the results for docs/performance.md.
+ * Measures how long a network has no leader after its leader crashed, and draws the results for docs/design/failover.md.
  * `npm run generate figure16` repeats figure 16 of the Raft paper (Ongaro and Ousterhout, "In Search of an
  * Understandable Consensus Algorithm", extended version, 2014). `npm run generate bft-downtime` does the same with BFT.
  */
@@ -267,7 +267,7 @@ async function runAll(plans: readonly TrialPlan[]): Promise<Trials[]> {
   return answers;
 }
 
-/** Writes a picture and its figures into docs, and prints the table for docs/performance.md. */
+/** Writes a picture and its figures into docs, and prints the table for docs/design/failover.md. */
 async function makeFigure(name: string, count: number): Promise<void> {
   const figure = FIGURES[name];
   if (figure === undefined) throw new RangeError(`${name}: choose one of ${Object.keys(FIGURES).join(", ")}`);
