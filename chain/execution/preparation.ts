@@ -1,11 +1,11 @@
 /**
  * The work of an application before the first transaction of a block, such as the migration to a new version, in steps.
  *
- * It depends only on the state after the parent, and on the versions. So when the block is given up, the next one with the
+ * It depends only on the parent and its state, and on the versions. So when the block is given up, the next one with the
  * same parent goes on where it stopped. Otherwise a migration that lasts longer than a view of BFT would never end: each
  * leader would begin it anew.
  */
-import type { Application } from "./application.ts";
+import type { Application, MigrationPlace } from "./application.ts";
 import { BudgetedState, BudgetExceeded } from "./executionBudget.ts";
 import type { ChainLimits } from "../genesis.ts";
 import type { State } from "../state/state.ts";
@@ -59,6 +59,7 @@ export function* prepareInSteps(
   state: State,
   { executionOperations, executionBytes }: ChainLimits,
   { version, rules }: { readonly version: number; readonly rules: number },
+  place: MigrationPlace,
 ): Generator<undefined, void, void> {
   const budget =
     rules < 2
@@ -68,7 +69,7 @@ export function* prepareInSteps(
           executionBytes: MIGRATION_BUDGETS * executionBytes,
         };
   const access = new BudgetedState(state, budget);
-  const steps = application.prepare?.(access, version, rules);
+  const steps = application.prepare?.(access, version, rules, place);
   for (let count = 1; steps !== undefined && steps.next().done !== true; count++) {
     if (count > budget.executionOperations) throw new BudgetExceeded(`more than ${count - 1} steps`);
     yield;

@@ -11,6 +11,7 @@ export type ChangesAnswer = AnswerOf<typeof changesSchema>;
 const collectionsSchema = z.object({
   application: z.string(),
   collections: z.array(z.string()),
+  versioned: z.array(z.string()).optional().describe("the collections that keep their history, if there are any"),
   keyNames: addedLater(
     z
       .record(z.string(), z.array(z.string()))

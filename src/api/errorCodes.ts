@@ -304,6 +304,16 @@ export const ERRORS = {
     meaning: "The application has no collections.",
     example: "the application kv has no collections",
   },
+  NO_HISTORY: {
+    status: 404,
+    meaning: "The application has no collection of this name that is `versioned()`.",
+    example: "users keeps no history; collections that do: assets",
+  },
+  BEFORE_HISTORY: {
+    status: 400,
+    meaning: "The collection began to keep its history after this height or time.",
+    example: "the history of assets begins with block 812",
+  },
   UNKNOWN_QUERY: {
     status: 404,
     meaning: "The application has no query of this name.",

@@ -15,6 +15,7 @@ import type * as query from "./query.ts";
 import type { Route, RouteAnswer, Sent } from "./route.ts";
 import type * as transactions from "./transactions.ts";
 import type * as upgrade from "./upgrade.ts";
+import type * as versions from "./versions.ts";
 
 type GetRoute = GetRoutesOf<
   | typeof blocks
@@ -32,6 +33,7 @@ type GetRoute = GetRoutesOf<
   | typeof query
   | typeof transactions
   | typeof upgrade
+  | typeof versions
 >;
 
 type GetRoutesOf<Module> = Module extends unknown ? Extract<Module[keyof Module], Route<"GET">> : never;

@@ -3,7 +3,10 @@ import { type ExecutionContext, TransactionFailed } from "../../chain/execution/
 import type { StateOf, ViewOf } from "./parts.ts";
 
 /** Information about the block and the author that an operation gets besides its input and the state. */
-export interface OperationContext extends Omit<ExecutionContext, "author" | "version" | "rules" | "scheduler"> {
+export interface OperationContext extends Omit<
+  ExecutionContext,
+  "author" | "version" | "rules" | "scheduler" | "transactionId"
+> {
   /** Public key that signed the transaction, hex. Reading it fails an unsigned transaction. */
   readonly author: string;
   readonly isSigned: boolean;

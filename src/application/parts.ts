@@ -1,5 +1,6 @@
 /** Parts of an application's state: collections with their indexes, and events. */
 import type { Collection, CollectionView, Entries } from "./collection.ts";
+import type { History } from "./history/versions.ts";
 import { type Indexed, type Kept, NOTHING_KEPT } from "./indexes.ts";
 import type { Key } from "./key.ts";
 import { type InputOf, jsonSchemaOf, type Schema } from "./schema.ts";
@@ -18,8 +19,9 @@ export interface CollectionOptions<K extends Key> {
   readonly key?: K extends readonly unknown[] ? { readonly [I in keyof K]: string } : string;
 }
 
-/** A collection to which indexes can be added. */
-export interface NewCollection<V, K extends Key, I = {}> extends CollectionPart<V, K, I> {
+/** A collection to which indexes can be added. `H` says whether it keeps its history. */
+export interface NewCollection<V, K extends Key, I = {}, H extends boolean = boolean> extends CollectionPart<V, K, I> {
+  readonly isVersioned: H;
   /**
    * Adds an index, by which `by` finds entries. `of` returns the value of an entry, a `Set` of several, or null for
    * none.
@@ -27,9 +29,11 @@ export interface NewCollection<V, K extends Key, I = {}> extends CollectionPart<
   index<N extends string, const T extends Key>(
     name: N,
     of: (value: V, key: K) => T | ReadonlySet<T> | null | undefined,
-  ): NewCollection<V, K, I & { readonly [M in N]: T }>;
+  ): NewCollection<V, K, I & { readonly [M in N]: T }, H>;
   /** Keeps the numbers of entries, so that `count()` is one read. Each new or deleted entry then costs more writes. */
-  counted(): NewCollection<V, K, I>;
+  counted(): NewCollection<V, K, I, H>;
+  /** Keeps every version of every entry for ever, for `history` and `asOf`. Each change then costs three more writes. */
+  versioned(): NewCollection<V, K, I, true>;
 }
 
 /** An event that operations emit for clients that follow the chain. */
@@ -45,17 +49,23 @@ export function collection<V, K extends Key = string>({ key }: CollectionOptions
   return collectionWith(NOTHING_KEPT, keyNames) as NewCollection<V, K>;
 }
 
-function collectionWith(kept: Kept, keyNames: readonly string[] | undefined): NewCollection<unknown, Key> {
+function collectionWith(
+  kept: Kept,
+  keyNames: readonly string[] | undefined,
+  isVersioned = false,
+): NewCollection<unknown, Key> {
   return {
     kind: "collection",
     kept,
     keyNames,
+    isVersioned,
     index: (name: string, of: (value: never, key: never) => Indexed) => {
       requireName("index", name);
       if (Object.hasOwn(kept.indexes, name)) throw new TypeError(`index ${name}: it is defined twice`);
-      return collectionWith({ ...kept, indexes: { ...kept.indexes, [name]: of } }, keyNames) as never;
+      return collectionWith({ ...kept, indexes: { ...kept.indexes, [name]: of } }, keyNames, isVersioned) as never;
     },
-    counted: () => collectionWith({ ...kept, isCounted: true }, keyNames),
+    counted: () => collectionWith({ ...kept, isCounted: true }, keyNames, isVersioned),
+    versioned: () => collectionWith(kept, keyNames, true) as never,
   };
 }
 
@@ -104,10 +114,12 @@ export type OnlyJson<P> = {
 
 export type Parts = Readonly<Record<string, { readonly kind: "collection" | "event" }>>;
 
+type HistoryOf<Part, V, K extends Key> = Part extends { readonly isVersioned: true } ? History<V, K> : unknown;
+
 /** The state in an operation: collections by name, and a function for each event. */
 export type StateOf<P> = {
   readonly [N in keyof P]: P[N] extends CollectionPart<infer V, infer K, infer I>
-    ? Collection<V, K, I>
+    ? Collection<V, K, I> & HistoryOf<P[N], V, K>
     : P[N] extends EventPart<infer T>
       ? (data: T) => void
       : never;
@@ -117,7 +129,7 @@ export type StateOf<P> = {
 export type ViewOf<P> = {
   readonly [
     N in keyof P as P[N] extends CollectionPart<infer _V, infer _K, infer _I> ? N : never
-  ]: P[N] extends CollectionPart<infer V, infer K, infer I> ? CollectionView<V, K, I> : never;
+  ]: P[N] extends CollectionPart<infer V, infer K, infer I> ? CollectionView<V, K, I> & HistoryOf<P[N], V, K> : never;
 };
 
 /** `A` with the members of `B`, which replace those of the same name. */

@@ -25,6 +25,8 @@ export type {
   Done,
   DryRun,
   DryRunOptions,
+  EntryHistory,
+  HistoryOptions,
   LiveOptions,
   QueryOptions,
   TypedApplication,

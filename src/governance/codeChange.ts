@@ -43,6 +43,11 @@ export function codeChangeOf(dir: string, proposed: Packed, difference: Producer
 
 /** Without a new version there is no migration, so a new index would lack the stored entries. */
 function requireFilled(before: ApplicationDescription, after: ApplicationDescription): void {
+  const histories = new Set(before.versioned).symmetricDifference(new Set(after.versioned));
+  if (histories.size > 0) {
+    const remedy = "Add versioned() with nextVersion, and never remove it";
+    throw new Failure("refused", `the history of ${printable([...histories].join(", "))} would have gaps. ${remedy}`);
+  }
   const unfilled = (after.indexes ?? []).filter(
     (name) => before.indexes?.includes(name) === false && before.collections?.includes(name.split(".")[0] ?? ""),
   );

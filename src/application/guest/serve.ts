@@ -50,6 +50,10 @@ class BlockContext implements ExecutionContext {
     this.isScheduled = facts[6] === true;
   }
 
+  transactionId(): string {
+    return host.fact("transaction");
+  }
+
   get scheduler(): Scheduler {
     return scheduler;
   }
@@ -96,8 +100,10 @@ function callsOf(application: Defined): Readonly<Record<string, (input: string, 
       application.initialize((parse(input) as { initialState: unknown }).initialState, state, version);
       return "";
     },
-    migrate: (_, [version, rules]) =>
-      String((migration ??= application.prepare(state, version, rules))?.next().done !== false),
+    migrate: (_, [version, rules, height, time]) =>
+      String(
+        (migration ??= application.prepare(state, version, rules, { height, time } as never))?.next().done !== false,
+      ),
     check: (input, facts) => stringify(application.check(asBytes(input), state, facts[0])),
     screen: (input, facts) => stringify(application.screen?.(asBytes(input), state, new BlockContext(facts))),
     trim: (input, facts) => stringify(application.trim(asBytes(input), facts[0]) ?? null),

@@ -41,6 +41,7 @@ export interface Reach {
   readonly producers?: ExecutionContext["producers"];
   readonly proposeProducers?: ExecutionContext["proposeProducers"] | undefined;
   readonly scheduler?: ExecutionContext["scheduler"];
+  readonly transactionId?: ExecutionContext["transactionId"];
   readonly query?: QueryContext;
   /** Takes the lines of `console`. */
   readonly print?: ((line: string) => void) | undefined;
@@ -86,6 +87,7 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
         return range(need("read", name), jsonFrom(first), charge);
       case "fact":
         if (first === "time" || first === "now") return String(need("query", name)[first]);
+        if (first === "transaction") return need("transactionId", name)();
         return producersText(need("producers", name));
       case "propose":
         charge(PROPOSAL_STEPS);

@@ -34,6 +34,7 @@ const ANSWERS = {
     failures: z.array(text).max(NAMES_MAX).default([]),
     collections: z.array(name).max(NAMES_MAX),
     keyNames: z.record(name, z.array(text).max(NAMES_MAX)),
+    versioned: z.array(name).max(NAMES_MAX).optional(),
     indexes: z.array(text).max(NAMES_MAX).default([]),
   }),
 };

@@ -130,7 +130,8 @@ class Isolated {
         const input = JSON.stringify({ initialState });
         this.#call("initialize", input, [inForce], { read: state, write: state }, LOAD_STEPS_MAX);
       },
-      prepare: (state, inForce, rules) => this.#prepare(state, [inForce, rules]),
+      prepare: (state, inForce, rules, place) =>
+        this.#prepare(state, [inForce, rules, ...(place ? [place.height, place.time] : [])]),
       check: (payload, read, inForce) => this.#check("check", payload, [inForce], read),
       ...(outline.screens && {
         screen: (payload, read, { version: inForce, height, time, author }) =>
@@ -186,7 +187,7 @@ class Isolated {
   }
 
   #execute(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
-    const { version, height, time, author, view, rules, isScheduled = false, scheduler } = context;
+    const { version, height, time, author, view, rules, isScheduled = false, scheduler, transactionId } = context;
     const operations = this.#watcher && readOperations(decodeJson(payload));
     const watcher = operations?.ok === true ? this.#watcher : undefined;
     let isDone = false;
@@ -194,7 +195,14 @@ class Isolated {
     try {
       const facts = [version, height, time, author, view, rules, isScheduled];
       const proposeProducers = this.#isolated.changesProducers ? context.proposeProducers.bind(context) : undefined;
-      const reach = { read: state, write: state, producers: context.producers, proposeProducers, scheduler };
+      const reach = {
+        read: state,
+        write: state,
+        producers: context.producers,
+        proposeProducers,
+        scheduler,
+        transactionId,
+      };
       const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach);
       requireReceipt(receipt);
       isDone = true;

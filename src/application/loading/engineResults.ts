@@ -93,7 +93,7 @@ class Pair {
       code: trusted.code,
       initialize: (initialState, state, version, rules) =>
         this.#both(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
-      prepare: (state, version, rules) => this.#prepare(state, version, rules),
+      prepare: (...given) => this.#prepare(...given),
       check: (payload, state, version, rules) =>
         this.#both(state, (each, taped) => each.check(payload, taped, version, rules)),
       screen:
@@ -129,11 +129,11 @@ class Pair {
     );
   }
 
-  #prepare(state: StateAccess, version: number, rules: number): Iterator<unknown> | undefined {
+  #prepare(...[state, ...facts]: Parameters<NonNullable<Application["prepare"]>>): Iterator<unknown> | undefined {
     const tape = new Tape();
-    const first = this.#isolated.prepare?.(tape.recording(state), version, rules);
+    const first = this.#isolated.prepare?.(tape.recording(state), ...facts);
     let second: Iterator<unknown> | undefined;
-    const inNode = () => (second ??= this.#trusted.prepare?.(tape.replaying, version, rules))?.next().done !== false;
+    const inNode = () => (second ??= this.#trusted.prepare?.(tape.replaying, ...facts))?.next().done !== false;
     return (
       first && {
         next: () => ({ done: this.#compared(tape, () => first.next().done === true, inNode), value: undefined }),

@@ -3,7 +3,12 @@ import { equalBytes } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
 import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
-import type { Application, ApplicationRefusal, StateView } from "../../../chain/execution/application.ts";
+import type {
+  Application,
+  ApplicationDescription,
+  ApplicationRefusal,
+  StateView,
+} from "../../../chain/execution/application.ts";
 import { applicationUnder } from "../../../chain/execution/code.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import {
@@ -18,6 +23,7 @@ import { versionsInForce } from "../../../chain/producers/producerChange.ts";
 import { State } from "../../../chain/state/state.ts";
 import type { DryRunAnswer } from "../../api/dryRun.ts";
 import { withApplicationCode } from "../../application/failureCode.ts";
+import { historyName } from "../../application/history/versions.ts";
 import { decodeJson, type DoneReceipt } from "../../application/json.ts";
 import { decodeKey } from "../../application/key.ts";
 import { countedSteps } from "../../application/loading/steps.ts";
@@ -74,7 +80,7 @@ function run(setting: DryRunSetting, bounded: StateView, { payload, author, tran
       isTrial: true,
       threw: (error) => (thrown = error),
     },
-    { ...next, setsBefore: next.sets },
+    { ...next, parentTime: next.time - 1, setsBefore: next.sets },
   );
   const signed = author !== undefined && { author, signature: new Uint8Array(SIGNATURE_BYTES) };
   const bytes = encodeTransaction({ payload, nonce: new Uint8Array(NONCE_BYTES), expiresAt: next.time, ...signed });
@@ -105,7 +111,7 @@ function run(setting: DryRunSetting, bounded: StateView, { payload, author, tran
   const changes = changesOf(
     state.transactionChanges(),
     boundedForQuery(setting.state),
-    application.describe?.(version).collections,
+    application.describe?.(version),
   );
   const calls = [...scheduled.values()];
   return { ok: true, ...(result !== undefined && { result }), events, changes, scheduled: calls, steps, ...warning };
@@ -146,11 +152,13 @@ function noting(application: Application, scheduled: Map<string, unknown>): Appl
 function changesOf(
   written: ReadonlyMap<string, Uint8Array | null>,
   state: StateView,
-  collections: readonly string[] = [],
+  described: ApplicationDescription | undefined,
 ): DryRun["changes"] {
+  const histories = new Set(described?.versioned?.map(historyName));
+  const collections = new Set(described?.collections).difference(histories);
   return [...written.keys()].sort().flatMap((place) => {
     const collection = place.slice(0, place.indexOf("\0"));
-    if (!collections.includes(collection)) return [];
+    if (!collections.has(collection)) return [];
     const [before, after] = [state.get(place), written.get(place) ?? undefined];
     if (before === after || (before && after && equalBytes(before, after))) return [];
     return {

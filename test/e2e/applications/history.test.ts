@@ -1,25 +1,21 @@
 /** The application of docs/guides/history.md on real nodes: dry runs, and the history of a collection. */
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { newSigner } from "../../../src/client/index.ts";
+import { LightClient } from "../../../src/client/light/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { blocksOf, readGuide } from "../guides/page.ts";
 import { start } from "./startedNode.ts";
 
-const BASE_PORT = await reservePorts();
 const root = scratchDirectory();
-writeProject(
-  root,
-  `import { application, collection, event, fail } from "cairn-ledger/application";
-import { z } from "zod";
-export default application("assets", { assets: collection<{ owner: string }>(), given: event<{ id: string }>() })
-  .operation("give", z.object({ id: z.string(), to: z.string() }), ({ id, to }, { assets, given }, { author }) => {
-    if ((assets.get(id)?.owner ?? author) !== author) fail("NOT_YOURS", "it has another owner");
-    assets.set(id, { owner: to });
-    given({ id });
-    return id;
-  });`,
+writeProject(root, blocksOf(readGuide("history"))[0]?.text ?? "");
+writeFileSync(
+  join(root, "next.ts"),
+  `import first from "./application.ts";
+export default first.nextVersion({}, { assets: (asset) => ({ ...asset, isInsured: true }) });`,
 );
 
 const node = (...args: readonly string[]) => runProgram(process.execPath, args, { cwd: root, withinMs: 120_000 });
@@ -27,7 +23,7 @@ const cairn = (line: string) => node(CAIRN, ...line.split(" "));
 
 test("A dry run shows what an operation would do, and leaves no trace on the node", async () => {
   await cairn("pack application.ts");
-  await cairn(`testnet net --producers 1 --base-port ${BASE_PORT} --application assets-1.cairn`);
+  await cairn(`testnet net --producers 1 --base-port ${await reservePorts()} --application assets-1.cairn`);
   const { client, url, api } = await start(join(root, "net/node0"));
   const signer = await newSigner();
   const [app, me, other] = [client.for("assets", { signer }), signer.publicKey, "ab".repeat(32)];
@@ -53,3 +49,61 @@ test("A dry run shows what an operation would do, and leaves no trace on the nod
   expect({ operations: api.operations(), height: api.status().head.height }).toEqual(before);
   expect(await client.get("/v1/collections/assets")).toMatchObject({ entries: [{ value: { owner: me } }] });
 }, 240_000);
+
+test.each([
+  ["isolated", ""],
+  ["trusted", " --trusted"],
+])(
+  "The history of %s code is equal on all nodes through an upgrade, comes with a snapshot, and is proven",
+  async (net, flag) => {
+    const port = await reservePorts();
+    await cairn(`pack application.ts --out ${net}1.cairn${flag}`);
+    await cairn(`pack next.ts --out ${net}2.cairn${flag}`);
+    await cairn(`testnet ${net} --producers 2 --base-port ${port} --application ${net}1.cairn`);
+    const nodes = await Promise.all([start(join(root, net, "node0")), start(join(root, net, "node1"))]);
+    const signer = await newSigner();
+    const [app, me] = [nodes[0].client.for("assets", { signer }), signer.publicKey];
+    const first = await app.outcome({ give: { id: "lamp", to: me } });
+    await cairn(`producers propose ${net}/node0 ${net}/node1 --application ${net}2.cairn --yes`);
+    await vi.waitUntil(() => app.history("assets", "lamp").then(({ count }) => count === 2), 60_000);
+    const last = await app.outcome({ give: { id: "lamp", to: "bob" } });
+
+    const { versions } = await app.history("assets", "lamp");
+    const migration = versions[1];
+    expect(versions).toMatchObject([
+      { transaction: last.id, author: me, operation: "give", applicationVersion: 2, value: { owner: "bob" } },
+      { applicationVersion: 2, value: { owner: me, isInsured: true } },
+      { transaction: first.id, value: { owner: me } },
+    ]);
+    expect(migration?.time).toBe(
+      (nodes[0].api.block(String((migration?.height ?? 0) - 1))?.block.header.time ?? 0) + 1,
+    );
+    expect(await app.asOf("assets", "lamp", { time: (migration?.time ?? 0) - 1 })).toEqual({ owner: me });
+    expect(await cairn(`query ownerAt {"id":"lamp","time":${migration?.time}} --url ${nodes[0].url}`)).toContain(me);
+    expect(await nodes[0].client.get(`/v1/transactions/${last.id}/changes`)).toMatchObject({
+      changes: [{ key: "lamp", before: migration?.value, after: { owner: "bob" } }],
+    });
+
+    const genesis = `${net}/node0/genesis.json`;
+    const light = await LightClient.open(JSON.parse(readFileSync(join(root, genesis), "utf8")), [nodes[0].url]);
+    const proven = await light.entries("assets_history", { after: ["lamp", 0], limit: 2 });
+    expect(proven.entries).toMatchObject([
+      { key: ["lamp", 1], value: { transaction: first.id } },
+      { key: ["lamp", 2] },
+    ]);
+    writeFileSync(join(root, "proof.json"), JSON.stringify(proven));
+    expect(await cairn(`tx verify proof.json --genesis ${genesis}`)).toContain('assets_history ["lamp",1]');
+
+    await vi.waitUntil(() => nodes[1].api.status().irreversible.height >= (versions[0]?.height ?? 0), 60_000);
+    await Promise.all(nodes.map(({ stop }) => stop()));
+    await cairn(`inspect ${net}/node1 verify`);
+    await cairn(`snapshot create ${net}/node1 --out ${net}.snapshot`);
+    const addresses = `--listen 127.0.0.1:${port + 6} --http 127.0.0.1:${port + 7}`;
+    await cairn(
+      `snapshot restore ${net}.snapshot ${net}/copy --genesis ${genesis} --application ${net}2.cairn ${addresses}`,
+    );
+    const copy = await start(join(root, net, "copy"));
+    expect((await copy.client.for("assets").history("assets", "lamp")).versions).toEqual(versions);
+  },
+  300_000,
+);

@@ -1,0 +1,141 @@
+/**
+ * The history of a `versioned()` collection is an ordinary collection beside it. So proofs, snapshots, backups and SQL
+ * copies cover it, and no block is needed to read it.
+ *
+ *     assets_history\0 KEY NUMBER                   a version; the numbers of an entry's versions count from 1
+ *     assets_history#\0 KEY                         number of the entry's versions
+ *     assets_history.transaction\0 ID KEY NUMBER    an index of the versions by their transactions
+ *     assets_history#since\0                        the block from which on the history is complete
+ *
+ * Versions are read one by one, never as a range: keys that are lists may begin with other keys.
+ */
+import { fromUtf8 } from "../../../base/bytes.ts";
+import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
+import { collectionPrefix } from "../collection.ts";
+import { countKey, indexPrefix, numberAt } from "../indexes.ts";
+import { encodeKey, type Key } from "../key.ts";
+
+/** An entry as a transaction, a migration or the genesis has left it. */
+export interface Version<V = unknown> {
+  /** The versions of an entry count from 1. */
+  readonly number: number;
+  /** Height and time (ms) of the block, as operations see them. The genesis has the height 0 and no time. */
+  readonly height: number;
+  readonly time?: number;
+  /** Id of the transaction; absent for the genesis and for migrations. */
+  readonly transaction?: string;
+  /** The last operation of the transaction that has changed the entry, and the author that it saw. */
+  readonly operation?: string;
+  readonly author?: string;
+  /** Version of the application whose form the value has; absent for version 1. */
+  readonly applicationVersion?: number;
+  /** Absent if the entry was deleted. */
+  readonly value?: V;
+  readonly deleted?: true;
+}
+
+/** The end of a block, or a time in ms since the epoch. */
+export type Moment = { readonly height: number } | { readonly time: number };
+
+/** The versions to read. Every member narrows them. */
+export interface VersionRange {
+  /** Only versions with lower numbers. */
+  readonly before?: number | undefined;
+  /** Only versions up to this height or time. The first one then is the entry as it was. */
+  readonly height?: number | undefined;
+  readonly time?: number | undefined;
+  readonly limit?: number | undefined;
+}
+
+/** The methods that a `versioned()` collection has besides the others. */
+export interface History<V, K extends Key> {
+  /** Versions of an entry, the newest first. */
+  history(key: K, range?: VersionRange): IterableIterator<Version<V>>;
+  /** The value that an entry had; undefined if there was none. */
+  asOf(key: K, moment: Moment): V | undefined;
+}
+
+/** The block with which a history begins. Without a time it has every version that there ever was. */
+export interface Since {
+  readonly height: number;
+  readonly time?: number;
+}
+
+/** Name of the collection that holds the versions of another. */
+export function historyName(collection: string): string {
+  return `${collection}_history`;
+}
+
+export function sinceKey(collection: string): string {
+  return countKey(historyName(collection), "since");
+}
+
+/** Start of the keys of a transaction's versions in the index. The key of each version follows. */
+export function transactionPrefix(collection: string, id: string): string {
+  return indexPrefix(historyName(collection), "transaction") + encodeKey(id);
+}
+
+/** Undefined if the history of the collection has not begun. */
+export function sinceOf(state: StateView, collection: string): Since | undefined {
+  const stored = state.get(sinceKey(collection));
+  return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as Since);
+}
+
+/** The stored versions of one entry. */
+export class Versions<V = unknown> {
+  readonly #state: StateView;
+  readonly #collection: string;
+  readonly #key: string;
+
+  /** @param key the encoded key of the entry */
+  constructor(state: StateView, collection: string, key: string) {
+    this.#state = state;
+    this.#collection = collection;
+    this.#key = key;
+  }
+
+  get countKey(): string {
+    return countKey(historyName(this.#collection), "", this.#key);
+  }
+
+  keyOf(number: number): string {
+    return collectionPrefix(historyName(this.#collection)) + this.#key + encodeKey(number);
+  }
+
+  count(): number {
+    return numberAt(this.#state, this.countKey);
+  }
+
+  /** @param number from 1 to {@link count} */
+  get(number: number): Version<V> {
+    const stored = this.#state.get(this.keyOf(number)) as Uint8Array;
+    return { number, ...(JSON.parse(fromUtf8(stored) as string) as Omit<Version<V>, "number">) };
+  }
+
+  /** The newest first. @throws TransactionFailed BEFORE_HISTORY if nobody knows what the entry was at that moment */
+  *newestFirst({ before = Infinity, height, time, limit = Infinity }: VersionRange): IterableIterator<Version<V>> {
+    const last = Math.min(this.count(), Math.ceil(before) - 1);
+    const isAll = height === undefined && time === undefined;
+    const first = isAll ? last : this.#lastUpTo(last, height ?? Infinity, time ?? Infinity);
+    for (let number = first; number > Math.max(0, first - limit); number--) yield this.get(number);
+  }
+
+  /** A binary search: neither heights nor times decrease from one version to the next. */
+  #lastUpTo(last: number, height: number, time: number): number {
+    if (typeof height !== "number" || typeof time !== "number" || Number.isNaN(height) || Number.isNaN(time))
+      throw new TypeError("a height is a number, and a time is a number of milliseconds");
+    const isLater = (place: Since): boolean => place.height > height || (place.time ?? -Infinity) > time;
+    const since = sinceOf(this.#state, this.#collection);
+    if (since === undefined || (since.time !== undefined && isLater(since))) {
+      const begins = since === undefined ? "the next version of the application" : `block ${since.height}`;
+      throw new TransactionFailed("BEFORE_HISTORY", `the history of ${this.#collection} begins with ${begins}`);
+    }
+    let [low, high] = [0, last];
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2);
+      if (isLater(this.get(middle))) high = middle - 1;
+      else low = middle;
+    }
+    return low;
+  }
+}
