@@ -15,7 +15,6 @@ import { SYNC } from "./sync.ts";
 import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
 import { BACKUPS } from "./backup.ts";
-import { SCHEDULE } from "./schedule.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
@@ -41,7 +40,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...STORAGE,
   ...BACKUPS,
   ...TIME,
-  ...SCHEDULE,
   ...TRANSACTIONS,
   ...APPLICATIONS,
   ...ISOLATION,
