@@ -2,7 +2,7 @@
  * The commands in the README's blocks of code, run in the checkout. Only their ports and directories differ. `npm ci` and
  * `npm test` are left out, since they are steps of `.ci/run`.
  */
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { reservePorts } from "../fixtures/resources.ts";
@@ -50,4 +50,24 @@ test(`The README's commands work under Node.js ${OLDEST_NODE.major}`, { timeout:
     }
   }
   await network?.stop();
+});
+
+test("The README's application transfers an asset only with the consent of both organisations", async () => {
+  const [, source] = /^```ts\n(.*?)^```$/ms.exec(readFileSync(join(REPOSITORY, "README.md"), "utf8"));
+  // Within the checkout, the package can import itself by its name.
+  const folder = join(REPOSITORY, ".cache", "readme");
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, "assets.ts"), source);
+  const { default: assets } = await import(join(folder, "assets.ts"));
+  const { keyOf, testChain } = await import("cairn-ledger/testing");
+  const organisation = (...admins) => ({
+    title: "Ltd",
+    admins: Object.fromEntries(admins.map((name) => [name, keyOf(name)])),
+  });
+  const organisations = { mint: organisation("mia", "max"), north: organisation("ann", "bob") };
+  const chain = testChain(assets, { initialState: { organisations } });
+  const { result } = chain.as("mia").transfer({ asset: "ship", to: "north" });
+  expect(chain.state.owners.get("ship")).toBeUndefined();
+  chain.as("ann").approve({ request: result.request });
+  expect(chain.state.owners.get("ship")).toBe("north");
 });
