@@ -14,7 +14,9 @@ import {
   organisationOf,
   ORGANISATIONS_MAX,
   recordChange,
+  removeOrganisation,
   requireAdmins,
+  requireRemovable,
   signerOf,
   takeKey,
 } from "./members.ts";
@@ -56,6 +58,8 @@ export interface AccountsOptions<Role extends string> {
   readonly outsideWitness?: boolean;
   /** The first organisations, by name, if accounts are added in a later version. Default: `organisations` of `initialState`. */
   readonly organisations?: Readonly<Record<string, Founding>>;
+  /** Organisations that the upgrade to this version removes. It is for a chain on which too few are left to vote. */
+  readonly removedOrganisations?: readonly string[];
 }
 
 type Call<Input, Result> = { readonly input: Input; readonly result: Result };
@@ -161,6 +165,9 @@ export function accounts<const Role extends string = never>(
       .failures(...FAILURES)
       .setUp((state, initialState) => {
         requireNoEarlierGuards(application.guardedBy(VERSION_1));
+        // The moment is the very beginning of this version, so the requests of earlier versions have expired before it.
+        for (const each of options.removedOrganisations ?? [])
+          if (state.organisations.has(each)) removeOrganisation(state, each, { time: 0, version: application.version });
         setUp(state, options.organisations ?? foundersIn(initialState), adminApprovals);
       })
       .operation(
@@ -222,15 +229,10 @@ export function accounts<const Role extends string = never>(
         "removeOrganisation",
         object({ name }),
         byAdmins((input, state, requester) => {
-          organisationOf(state, input.name);
-          if (state.organisations.count({ limit: 2 }) === 1)
-            refuse("LAST_ORGANISATION", `${input.name} is the only organisation; add another first`);
+          requireRemovable(state, input.name);
           return majority(state, requester);
         }),
-        (input, state, context) => {
-          state.organisations.delete(input.name);
-          recordChange(state, input.name, "removed", context);
-        },
+        (input, state, context) => removeOrganisation(state, input.name, context),
       )
       .operation(
         "setEncryptionKey",

@@ -107,3 +107,16 @@ export function recordChange(state: State, organisation: string, what: Organisat
   state.organisationChanges.set(nextChangeNumber(state), { organisation, what, time: now.time, version: now.version });
   state.organisationChanged({ organisation, what });
 }
+
+export function requireRemovable(state: View, name: string): void {
+  organisationOf(state, name);
+  if (state.organisations.count({ limit: 2 }) === 1)
+    refuse("LAST_ORGANISATION", `${name} is the only organisation; add another first`);
+}
+
+/** The accounts stay as they are stored, since there can be too many for one transaction. Every lookup checks their organisation. */
+export function removeOrganisation(state: State, name: string, now: Moment): void {
+  requireRemovable(state, name);
+  state.organisations.delete(name);
+  recordChange(state, name, "removed", now);
+}

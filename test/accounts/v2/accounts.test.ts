@@ -202,6 +202,19 @@ describe("the upgrade from version 1", () => {
     expect(() => chain.as("cat").approve({ request })).toThrow(failure("NO_REQUEST"));
   });
 
+  it("The upgrade removes organisations that have left, so that the rest can vote again", () => {
+    const bare = application("lots", {}).use(v1.accounts());
+    const upgraded = (removedOrganisations: string[]) =>
+      testChain(bare, { initialState: { organisations } }).upgrade(
+        bare.nextVersion().use(accounts({ removedOrganisations })),
+      );
+    expect(() => upgraded(["north", "south", "west"])).toThrow("west is the only organisation");
+    const chain = upgraded(["south", "west"]);
+    expect(chain.query.accountOfKey({ key: keyOf("sam") })).toBeNull();
+    const { request } = chain.as("ann").addOrganisation({ name: "east", ...founding("East", "x", "y") }).result;
+    expect(chain.as("bob").approve({ request }).result.status).toBe("executed");
+  });
+
   it("The upgrade names the operations that still have guards of version 1", () => {
     const before = testChain(first, { initialState: { organisations } });
     expect(() => before.upgrade(first.nextVersion().use(accounts({ roles: ["clerk"] })))).toThrow(

@@ -116,6 +116,10 @@ class Both {
     this.#step(model[kind](request, by), () => this.#as(by)[kind === "withdraw" ? "withdrawApproval" : kind](input));
   }
 
+  note(by: string): void {
+    this.#step(this.model.accounts.has(by) && this.ran.push(by) > 0, () => this.#as(by).note());
+  }
+
   setRoles(account: string, roles: Role[]): void {
     const before = this.model.accounts.get(account);
     this.#step(before !== undefined, () => this.#admin(account).setRoles({ account, roles }));
@@ -190,6 +194,7 @@ const answer = (weight: number, kind: "approve" | "decline" | "withdraw") =>
 const steps = fc.oneof(
   step(12, fc.constant("deal"), fc.constantFrom("all", "all", "two"), staff, role, parties),
   step(3, fc.constant("vote"), organisation, fc.option(organisation, { freq: 2 })),
+  step(3, fc.constant("note"), staff),
   answer(20, "approve"),
   answer(3, "decline"),
   answer(3, "withdraw"),
