@@ -63,7 +63,13 @@ test("settings", () => {
   const sections = [...new Set(SETTINGS.map(({ name }) => name.split(".")[0]))].join("|");
   // Files such as node.key, and variables of examples, look like settings.
   const settings = found(new RegExp(`(?<![\\w./])(?:${sections})\\.(?!key|db|api|url)[a-z][A-Za-z]+(?![\\w.(])`, "g"));
-  const ofGenesis = ["application.name", "application.version", "application.code", "application.initialState"];
+  const ofGenesis = [
+    "application.name",
+    "application.version",
+    "application.code",
+    "application.initialState",
+    "application.stateFile",
+  ];
   expect(settings.filter(({ name }) => !names.has(name) && !ofGenesis.includes(name)).map(shown)).toEqual([]);
 });
 
