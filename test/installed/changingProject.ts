@@ -79,5 +79,23 @@ for await (const event of app.events({ from: 1 })) {
       return dev.output();
     })
     .toMatch(/threw TypeError: .*'title'.*application\.ts:\d+/);
+
+  // An upgrade is rehearsed, and a changed migration runs again between the same two transactions.
+  const migrating = (mark: string): string => `import before from "./one.ts";
+export default before.nextVersion({}, { tickets: (ticket) => ({ ...ticket, title: ticket.title + "${mark}" }) });`;
+  const titles = async (): Promise<string> => await shell.run("cairn query list || true");
+  const readyCount = (): number => dev.output().split(`ready ${url}`).length;
+  const before = readyCount();
+  writeFileSync(join(project, "src", "one.ts"), source);
+  writeFileSync(file, migrating("!"));
+  await expect.poll(readyCount).toBeGreaterThan(before);
+  expect(dev.output()).toContain(
+    "to rehearse the upgrade on this chain: cairn producers propose .cairn/node0 --upgrade",
+  );
+  await shell.run("cairn producers propose .cairn/node0 --upgrade");
+  await shell.run(`cairn call open '{"id": "d", "title": "Later"}' --key me`);
+  writeFileSync(file, migrating("?"));
+  await expect.poll(titles).toContain("It leaks?");
+  expect(await titles()).toContain('"Later"');
   await dev.stop();
 }

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { z } from "zod";
 import { application, collection } from "../../src/application/index.ts";
 import { simulate } from "../../tools/sim/testing.ts";
@@ -22,6 +22,10 @@ it("simulate runs networks with faults, and a correct application passes", () =>
   expect(report).toMatchObject({ runs: 2 });
   expect(report.transactions).toBeGreaterThan(50);
   expect(report.failed).toBeGreaterThan(10);
+  const { open, close } = report.operations;
+  expect(open!.succeeded + close!.succeeded).toBe(report.transactions - report.failed);
+  expect(open!.failed + close!.failed).toBe(report.failed);
+  expect(report.neverSucceeded).toEqual([]);
 });
 
 const counter = application("counter", { counts: collection<number>() }).operation(
@@ -113,7 +117,11 @@ it("A TypeError in an operation fails the run, with its place", () => {
   expect(() => run("slip")).toThrow(
     /transaction 0 of block \d+ threw TypeError: .*'count'.* at .*applications\.test\.ts/,
   );
-  expect(run("refuse").failed).toBeGreaterThan(0);
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  const { transactions, ...report } = run("refuse");
+  expect(report).toMatchObject({ failed: transactions, neverSucceeded: ["refuse"] });
+  expect(warn.mock.calls).toEqual([[expect.stringMatching(`refuse NEVER SUCCEEDED.*failed ${transactions} times`)]]);
 });
 
 it("The template accounts neither loses nor creates money", async () => {

@@ -1,7 +1,10 @@
 /** `cairn pack` and `cairn code`: make a packed application, fetch it from a node, and install it in a node's directory. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { loadPacked, sourceOf } from "../../application/loading/loadApplication.ts";
+import type { Lineage } from "../../application/define.ts";
+import { findOldForm, type OldFormUse } from "../../application/oldForm.ts";
+import { counted } from "../../application/loading/steps.ts";
+import { loadForTest, loadPacked, sourceOf } from "../../application/loading/loadApplication.ts";
 import { codeRoute } from "../../api/upgrade.ts";
 import { packApplication, type PackedApplication } from "../../application/loading/packApplication.ts";
 import { decodePacked, isPackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
@@ -72,6 +75,7 @@ async function pack(module: string | undefined, isIsolated: boolean): Promise<Pa
   if (source === undefined)
     throw new CliError(EXIT.usage, `${chosen.application.name} is built in or packed already; name its source file`);
   const made = orThrow(await packApplication(source, isIsolated), EXIT.usage);
+  if (source.version > 1) refuseOldForm(source.file);
   // A package may need a file that it does not import, or a module of Node.js.
   const loaded = orThrow(loadPacked(made.packed), EXIT.usage);
   if (isIsolated && loaded.unfit !== undefined) {
@@ -85,6 +89,18 @@ async function pack(module: string | undefined, isIsolated: boolean): Promise<Pa
         "A schema is too large, or has a default that reads the clock or never returns",
     );
   return made;
+}
+
+/** Throws CliError 2 if an inherited operation or query uses what a later version has removed. */
+function refuseOldForm(file: string): void {
+  const { lineage } = orThrow(loadForTest(file), EXIT.usage)["default"] as { readonly lineage?: Lineage };
+  const uses = lineage === undefined ? [] : findOldForm(lineage, counted);
+  const lineOf = ({ call, kind, name, collection, version, isSeen }: OldFormUse): string =>
+    `the inherited ${call} ${isSeen ? "uses" : "may use"} the ${kind} ${name} of ${collection}, which version ${version} removes`;
+  for (const use of uses) if (!use.isSeen) printError(`warning: ${lineOf(use)}`);
+  const seen = uses.filter(({ isSeen }) => isSeen).map(lineOf);
+  if (seen.length > 0)
+    throw new CliError(EXIT.usage, [...seen, "Define each of them again in the newest version"].join("\n"));
 }
 
 export async function codeFetchCommand(hash: string, flags: ClientFlags & OutFlags): Promise<ExitStatus> {

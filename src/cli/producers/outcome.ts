@@ -14,6 +14,7 @@ import { skippedText } from "../../governance/draft.ts";
 import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
 import { proposalsAt, submittedByNodes } from "../../governance/published.ts";
 import { shortId } from "../../system/shownText.ts";
+import { newSigner } from "../../client/submit/signer.ts";
 import { answerOf, cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { explaining } from "../operate/operator.ts";
@@ -235,10 +236,7 @@ async function prepared(
   // Nodes of earlier releases have only the limits of the genesis.
   const { limits = {} } = now.limits === undefined ? await answerOf(client.genesis()) : now;
   const { signaturesRequired = false, expiryAheadMs = GENESIS_DEFAULTS.expiryAheadMs } = limits as Partial<ChainLimits>;
-  if (signaturesRequired && author === undefined) {
-    const why = "this chain accepts only signed transactions: name a node's directory, whose key signs";
-    throw new CliError(EXIT.usage, why);
-  }
-  const signer = signaturesRequired ? author : undefined;
+  // The approvals give the change its authority, so any key will do as its author.
+  const signer = signaturesRequired ? (author ?? (await newSigner())) : undefined;
   return answerOf(client.preparePayload(payload, { signer, expiresInMs: Math.min(SUBMIT_MS, expiryAheadMs) }));
 }

@@ -1,10 +1,12 @@
 /**
  * `cairn dev`: one producer that runs the application of a project, for its author. When a file of the application changes,
- * the node starts again, and its chain is made anew: the new code executes the same transactions. An empty chain begins with the
+ * the node starts again, and its chain is made anew: the new code executes the same transactions. Code that does not load leaves
+ * the node running. An empty chain begins with the
  * seed of the project.
  */
 import { waitingIn } from "../../application/requestSteps.ts";
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
@@ -63,24 +65,41 @@ export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
     if (fault !== undefined) printError(`cairn: ${fault}`);
     ending.resolve("end");
   });
+  let running: Running | undefined;
+  const stopNode = async (): Promise<void> => {
+    await running?.stop();
+    running = undefined;
+  };
   try {
     let isEnding = false;
     void ending.promise.then(() => (isEnding = true));
     while (!isEnding) {
       const next = Promise.race([ending.promise, changes.next()]);
-      if (!(await runOnce(dir, flags, changes, next, (url) => companion.start(url))) && !isEnding) {
+      const prepared = await prepare(flags, changes, stopNode);
+      if (prepared !== undefined)
+        running = await startNode(dir, flags, prepared, changes, (url) => companion.start(url));
+      else if (running !== undefined) printError("cairn: the node keeps running the code from before this change");
+      const how = running && (await Promise.race([next.then(() => undefined), running.ended]));
+      if (how !== undefined) {
+        printError(how);
+        await stopNode();
+      }
+      if (running === undefined && !isEnding) {
         printError("cairn: waiting until you change a file of the application, or package.json");
         await next;
       }
       if (!isEnding) print(colour("dim", `${changes.last} changed`));
     }
   } finally {
+    await stopNode();
     changes.close();
     await companion.stop();
     stopListening();
   }
   return companion.hasFailed ? EXIT.no : EXIT.ok;
 }
+
+const LOADED = "loaded";
 
 /** What the process that makes the chain tells the one that runs the node. */
 interface Prepared {
@@ -93,12 +112,19 @@ async function prepareHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
   // The node tells of faults when it executes the blocks again.
   if (flags.trusted !== true) useEngineResults({ warn: () => undefined });
   try {
+    chosenApplication(flags.application);
+    await nodeStopped();
     if (existsSync(dir)) isEmpty = (await replayHere(dir, flags)) === 0;
     else await makeNode(flags);
     return EXIT.ok;
   } finally {
     process.send?.({ files: filesOfApplications(), isEmpty } satisfies Prepared);
   }
+}
+
+/** Tells the process that runs the node that the code loads, and waits until it has stopped the node. */
+async function nodeStopped(): Promise<void> {
+  if (process.send?.(LOADED) !== undefined) await once(process, "message");
 }
 
 async function makeNode(flags: DevFlags): Promise<void> {
@@ -123,9 +149,11 @@ async function replayHere(dir: string, flags: DevFlags): Promise<number> {
     throw new CliError(EXIT.no, `the chain is unchanged: ${messageOf(error)}`);
   });
   print(`replayed ${transactions} transactions, ${failed} of them failed`);
-  const [first, newest] = versions;
-  if (first < newest)
-    print(`by version ${first}, with which the chain began; without ${flags.dir} it begins with version ${newest}`);
+  const [inForce, newest] = versions;
+  if (inForce < newest) {
+    print(`version ${inForce} is in force; without ${flags.dir} the chain begins with version ${newest}`);
+    print(`to rehearse the upgrade on this chain: cairn producers propose ${dir} --upgrade`);
+  }
   const began = orThrow(readGenesisFile(join(dir, NODE_FILES.genesis))).application;
   const { name, initialState } = genesisApplication(forGenesis(chosenApplication(flags.application), "development"));
   if (name !== began.name || !isDeepStrictEqual(initialState, began.initialState))
@@ -135,16 +163,20 @@ async function replayHere(dir: string, flags: DevFlags): Promise<number> {
   return transactions;
 }
 
-/** Runs the node until it ends, or `until` resolves. @returns false if it did not start or ended by itself; says why */
-async function runOnce(
+interface Running {
+  /** Resolves with words for the author when the node has ended. */
+  readonly ended: Promise<string>;
+  readonly stop: () => Promise<void>;
+}
+
+/** @returns undefined if the node does not start; says why */
+async function startNode(
   dir: string,
   flags: DevFlags,
+  prepared: Prepared,
   changes: Changes,
-  until: Promise<unknown>,
   onReady: (url: string) => void,
-): Promise<boolean> {
-  const prepared = await prepare(flags, changes);
-  if (prepared === undefined) return false;
+): Promise<Running | undefined> {
   const node = { name: "node0", dir, role: "producer", key: "", address: "", url: "" } as const;
   const child = new NodeProcess(node, {
     env: environmentForPages(),
@@ -154,7 +186,7 @@ async function runOnce(
   });
   if (!(await child.serving)) {
     printError(child.logTail());
-    return false;
+    return undefined;
   }
   const stop = new AbortController();
   const url = child.url as string;
@@ -162,18 +194,21 @@ async function runOnce(
   onReady(url);
   void printActivity(url, child.logFile, stop.signal);
   if (prepared.isEmpty) runSeed(url, flags, changes, stop.signal);
-  const how = await Promise.race([until.then(() => undefined), child.exited]);
-  stop.abort();
-  if (how !== undefined) printError(`${child.logTail()}\ncairn: the node has ended: ${how}`);
-  child.signal("SIGTERM");
-  await child.exited;
-  return how === undefined;
+  return {
+    ended: child.exited.then((how) => `${child.logTail()}\ncairn: the node has ended: ${how}`),
+    stop: async () => {
+      stop.abort();
+      child.signal("SIGTERM");
+      await child.exited;
+    },
+  };
 }
 
 /** Makes the chain in another process, since this one would keep the code that it has once loaded. */
 async function prepare(
   { application, dir, basePort, trusted }: DevFlags,
   changes: Changes,
+  stopNode: () => Promise<void>,
 ): Promise<Prepared | undefined> {
   const given = Object.entries({ application, dir, "base-port": basePort });
   const flags = given.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]));
@@ -187,6 +222,7 @@ async function prepare(
   );
   let prepared: Prepared | undefined;
   child.on("message", (message) => {
+    if (message === LOADED) return void stopNode().then(() => child.send("stopped", () => undefined));
     prepared = message as Prepared;
     changes.watch(prepared.files, startedAt);
   });

@@ -28,6 +28,12 @@ export default application("board", {
     if (notice.by !== caller.name) fail("NOT_YOURS", `notice ${id} is by ${notice.by}`);
     notices.delete(id);
   })
+  .query("statusOfKey", z.object({ key: z.string() }), ({ key }, { authorNames, namedAccounts }) => {
+    // The chain remembers the name of a key that was replaced, or whose account was removed.
+    const name = authorNames.get(key)?.name;
+    const isValid = name !== undefined && namedAccounts.get(name)?.keys.includes(key) === true;
+    return { name: isValid ? name : null, isUsed: name !== undefined };
+  })
   .query("current", z.object({}), (_, { notices }, { now }) => {
     const unexpired = notices.by("until").entries({ from: [now + 1], limit: 100 });
     return Array.from(unexpired, ([[, id], notice]) => ({ id, ...notice })).sort((a, b) => b.id - a.id);

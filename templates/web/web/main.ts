@@ -1,4 +1,4 @@
-import { browserSigner, CairnClient, hasBrowserSigner } from "cairn-ledger/client";
+import { browserSigner, CairnClient, hasBrowserSigner, newPasskeySigner, passkeySigner } from "cairn-ledger/client";
 import { LightClient } from "cairn-ledger/client/light";
 import type board from "../src/application.ts";
 import type { Notice } from "../src/application.ts";
@@ -13,17 +13,22 @@ const client = new CairnClient(NODES, { token: TOKEN });
 let app = client.for<typeof board>("board");
 let me: string | undefined;
 let notices: (Notice & { id: number })[] = [];
+let stopWatching: (() => void) | undefined;
 
-async function signIn() {
-  const signer = await browserSigner();
+async function signIn(keyName = "default") {
+  const signer = await browserSigner(keyName);
   app = client.for<typeof board>("board", { signer });
   $("#sign-in").hidden = true;
+  stopWatching?.();
   const account = { name: `member-${signer.publicKey.slice(0, 4)}`, roles: ["member"], key: signer.publicKey };
   $("#join code").textContent = `npx cairn call addAccount '${JSON.stringify(account)}' --key ann --url ${NODES[0]}`;
-  app.live.accountOfKey({ key: signer.publicKey }, (found) => {
-    me = found?.name;
+  stopWatching = app.live.statusOfKey({ key: signer.publicKey }, ({ name, isUsed }) => {
+    // A key gets an account only once. The ended key is not deleted, because the node's answer may be false.
+    if (isUsed && name === null) return void act($("#sign-in"), () => signIn(`after ${signer.publicKey}`));
+    me = name ?? undefined;
     $("#account").textContent = me ? `Signed in as ${me}` : "Waiting for an account";
-    $("#join").hidden = me !== undefined;
+    $("#ended").hidden = keyName === "default";
+    $("#join").hidden = $("#passkey").hidden = me !== undefined;
     $("#post").hidden = me === undefined;
     showNotices();
   });
@@ -87,4 +92,7 @@ $("#post").onsubmit = (event) => {
   void act($("#post button"), () => post($("#post")));
 };
 onClick($("#sign-in"), signIn);
+// The key of a passkey survives when the browser's storage is cleared.
+onClick($("#passkey"), () => passkeySigner({ keepAs: "default" }).then(() => signIn()));
+onClick($("#new-passkey"), () => newPasskeySigner("Notice board", { keepAs: "default" }).then(() => signIn()));
 void act($("#sign-in"), async () => (await hasBrowserSigner()) && signIn());

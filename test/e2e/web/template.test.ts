@@ -8,7 +8,7 @@ import type { Browser, Page } from "playwright-core";
 import { afterAll, expect, test } from "vitest";
 import { newCommand } from "../../../src/cli/setup/new.ts";
 import { CAIRN, poll, runProgram } from "../../../tools/network/processes.ts";
-import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { addAuthenticator, CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -117,6 +117,29 @@ test.skipIf(CHROMIUM === undefined)(
     await notice(second, "Forged").getByRole("button", { name: "Check proof" }).click();
     await second.getByText("The chain does not have this notice").waitFor();
     await second.unrouteAll({ behavior: "ignoreErrors" });
+
+    // The account is removed, and its owner gets another one with a key that survives the browser's storage.
+    const account = `club/${JSON.parse(words[2]!).name}`;
+    const removal = ["call", "removeAccount", JSON.stringify({ account }), "--key", "ann", "--url", NODE_URL];
+    expect(await answerOf(removal, project)).toMatchObject({ status: 0 });
+    await second.getByText("Your earlier key has been replaced").waitFor();
+    const offered = await second.locator("#join code:visible").innerText();
+    expect(offered).not.toBe(command);
+    const { devtools } = await addAuthenticator(second, { hasPrf: true });
+    await second.getByRole("button", { name: "key in a passkey" }).click();
+    await second.locator("#ended").waitFor({ state: "hidden" });
+    const again = await second.locator("#join code:visible").innerText();
+    expect(await answerOf(again.replaceAll("'", "").split(" ").slice(2), project)).toMatchObject({ status: 0 });
+    await devtools.send("Storage.clearDataForOrigin", { origin: PAGE_URL, storageTypes: "all" });
+    await second.reload();
+    await second.getByRole("button", { name: "Use a passkey" }).click();
+    await second.getByText("Signed in as club/member-").waitFor();
+
+    // A syntax error leaves the node running.
+    edit("src/application.ts", "const MINUTE_MS", "const const MINUTE_MS");
+    await expect.poll(() => said).toContain("the node keeps running");
+    expect((await fetch(`${NODE_URL}/health/ready`)).ok).toBe(true);
+    edit("src/application.ts", "const const MINUTE_MS", "const MINUTE_MS");
 
     // The node starts again with changed code, in which the notice of the page expires by the clock alone.
     edit("src/application.ts", "from: [now + 1]", `from: [now + 1 + (now % 4_000 < 2_000 ? 0 : 2 * 86_400_000)]`);

@@ -1,0 +1,53 @@
+/** Which inherited operations and queries `cairn pack` finds after a version has removed a field or an index. */
+import { expect, test } from "vitest";
+import { z } from "zod";
+import type { Lineage } from "../../src/application/define.ts";
+import { application, collection, fail } from "../../src/application/index.ts";
+import { findOldForm } from "../../src/application/oldForm.ts";
+
+interface Lot {
+  tonnes: number;
+  owner: string;
+}
+const id = z.object({ id: z.string() });
+const weightOf = (lot: Lot): number => lot.tonnes;
+const first = application("lots", {
+  lots: collection<Lot>().index("weight", weightOf),
+  ships: collection<{ tonnes: number }>(),
+})
+  .operation("add", z.object({ tonnes: z.number(), owner: z.string() }), (input, { lots }) => {
+    if (lots.has(input.owner)) fail("EXISTS", "");
+    lots.set(input.owner, input);
+  })
+  .operation("weigh", id, (input, { lots }, { author }) => {
+    const lot = lots.get(input.id) ?? fail("NO_LOT", "");
+    return lot.owner === author ? weightOf(lot) : fail("NOT_YOURS", "");
+  })
+  .operation("rare", id, (input, { lots }) => (input.id === "a" ? lots.get("a")?.tonnes : 0))
+  .operation("give", id, (input, { lots }) => lots.set(input.id, { ...lots.get(input.id)!, owner: "" }))
+  .query("lightest", z.object({}), (_, { lots }) => [...lots.by("weight").keys()])
+  .query("capacity", id, (input, { ships }) => ships.get(input.id)?.tonnes);
+
+const renamed = { lots: collection<{ kilograms: number; owner: string }>() };
+const found = ({ lineage }: { readonly lineage: Lineage }): string[] =>
+  findOldForm(lineage, (run) => run()).map(({ call, name, isSeen }) => `${call} ${name}${isSeen ? "" : "?"}`);
+const ALL = ["operation add tonnes", "operation weigh tonnes", "operation rare tonnes?", "query lightest weight"];
+
+test("A renamed field is found where it is written whole, read by a helper, or named in a rare branch", () => {
+  const second = first.nextVersion(renamed, { lots: ({ tonnes, ...rest }) => ({ ...rest, kilograms: tonnes * 1000 }) });
+  expect(found(second)).toEqual(ALL);
+  expect(found(second.nextVersion())).toEqual(ALL);
+  expect(found(second.operation("add", id, () => 0).query("lightest", id, () => 0))).toEqual(ALL.slice(1, 3));
+});
+
+test("A migration that is a generator shows its renamed field, too", () => {
+  const second = first.nextVersion(renamed, function* ({ lots }) {
+    for (const [key, lot] of lots.entries()) yield lots.set(key, { owner: lot.owner, kilograms: weightOf(lot) * 1000 });
+  });
+  expect(found(second)).toEqual(ALL);
+});
+
+test("A version that only adds a field, computed from one that stays, is not refused", () => {
+  const lots = collection<Lot & { kilograms: number }>().index("weight", weightOf);
+  expect(found(first.nextVersion({ lots }, { lots: (lot) => ({ ...lot, kilograms: lot.tonnes * 1000 }) }))).toEqual([]);
+});
