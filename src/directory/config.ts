@@ -66,6 +66,7 @@ export interface Config {
     readonly tls: { readonly certificate: string; readonly key: string } | undefined;
     /** Percentage that one address may have of what clients share. */
     readonly clientPercent: number;
+    readonly liveQueries: number;
     readonly readyWithinBlocks: number;
   };
   readonly log: { readonly level: LogLevel; readonly format: LogFormat };
@@ -355,6 +356,7 @@ function configOf(values: ReadonlyMap<SettingName, SettingValue>, dir: string): 
           ? undefined
           : { certificate: path("http.certificate"), key: path("http.certificateKey") },
       clientPercent: count("http.clientPercent"),
+      liveQueries: count("http.liveQueries"),
       readyWithinBlocks: count("http.readyWithinBlocks"),
     },
     log: { level: text("log.level") as LogLevel, format: text("log.format") as LogFormat },

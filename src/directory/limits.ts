@@ -70,7 +70,7 @@ export const WAIT_DEFAULT_MS = 10_000;
 export const IDLE_SOCKET_MS = WAIT_MAX_MS + 30_000;
 /** Interval at which the TLS certificate is reloaded. */
 export const CERTIFICATE_CHECK_MS = 60_000;
-/** Open connections of all clients. */
+/** Open connections of all clients, besides one for each of `http.liveQueries`. */
 export const CONNECTIONS_MAX = 2_000;
 /** Share of connections, requests, streams and memory that one client may have, in percent. */
 export const CLIENT_PERCENT = 50;
@@ -126,6 +126,8 @@ export const SAMPLE_MS = 5_000;
 
 /** Open streams of all clients. */
 export const STREAMS_MAX = 200;
+/** Further streams, and further live queries, for clients that have a token. */
+export const STREAMS_RESERVED = 200;
 /** Total JSON that streams are sending, about 60 MiB of blocks. Above it the slowest streams are disconnected. */
 export const STREAM_TEXT_BYTES = scaledToMemory(256 * MIB);
 /** JSON of recent blocks that stays cached although no stream is sending it: a few seconds of most chains. */
@@ -149,3 +151,18 @@ export const STALE_CHECK_MS = 1_000;
 export const STALE_KEEP_ALIVE_MS = 5_000;
 /** Time that a browser waits before it connects again. */
 export const STREAM_RETRY_MS = 1_000;
+
+// Live queries.
+
+/** Default of `http.liveQueries`. */
+export const LIVE_QUERIES = 4_000;
+/** Queries of one stream. */
+export const LIVE_QUERIES_A_STREAM = 100;
+/** Total memory of the inputs, answers and read sets of live queries. The clients of a query that exceeds it poll. */
+export const LIVE_BYTES = scaledToMemory(64 * MIB);
+/** Shortest pause between two rounds of running live queries and sending their answers. */
+export const LIVE_PAUSE_MS = 50;
+/** Default time after which a live query that reads the present time runs again. */
+export const LIVE_REFRESH_MS = 1_000;
+/** Shortest time that a client can ask for instead. */
+export const LIVE_REFRESH_MIN_MS = 100;

@@ -195,6 +195,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
   floor: ["--seconds 1 PORT", /\(client [1-9]\d*, leader [1-9]\d*, follower [1-9]\d*, follower [1-9]\d*\)/],
   idle: ["--producers 1 --starts 1 --rest 0 --seconds 1 PORT", /\d/],
   lanes: ["--seconds 1 --repeat 1 --only idle", /idle/],
+  live: ["--visitors 2 --rows 1 --writes 5 --seconds 1 PORT", /0 errors, \d+ polls, 0 visitors with an old answer/],
   peers: ["--systems cairn --rows 64 --seconds 1 --repeat 1 --warm-up 1 PORT", /64 in flight \| writes\/s \| [1-9]/],
   proofs: ["--keys 32 --bytes 1 --rounds 1", /\d/],
   readers: ["--seconds 1 --streams 1 --streams-load 1 --pages-load 1 PORT", /\d/],

@@ -24,14 +24,14 @@ export const WEB: readonly MutationSpec[] = [
   {
     ...LIVE,
     name: "a live query takes the answer of a node that is behind",
-    find: "const minHeight = this.#knownHeight;",
-    replace: "const minHeight = 0;",
+    find: ": answer.height > before.height",
+    replace: ": true",
   },
   {
     ...LIVE,
     name: "a live query takes the answer of a slow clock",
-    find: "isOlder ? before : answer",
-    replace: "answer",
+    find: "(answer.now ?? 0) >= (before.now ?? 0)",
+    replace: "true",
   },
   {
     tag: "web",

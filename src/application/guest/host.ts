@@ -7,7 +7,7 @@ interface Host {
   readonly put: (key: string, value: string) => void;
   readonly delete: (key: string) => void;
   readonly range: (asked: string) => string;
-  readonly fact: (name: "time" | "now" | "producers" | "transaction") => string;
+  readonly fact: (name: "height" | "time" | "now" | "producers" | "transaction") => string;
   readonly propose: (keys: string) => string;
   readonly hash: (data: string, salt: string) => string;
   /** @param call time, a space and the payload; empty to cancel @returns JSON of the scheduler's answer */

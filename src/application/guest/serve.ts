@@ -72,10 +72,12 @@ class BlockContext implements ExecutionContext {
 
 const KEYS_MAX = 200;
 
-/** The times are asked for only when a query reads them, because the node notes whether an answer depends on them. */
-function queryContext([version, height, rules]: Facts): QueryContext {
+/** Height and times are asked for only when a query reads them, because the node notes whether an answer depends on them. */
+function queryContext([version, rules]: Facts): QueryContext {
   return {
-    height: height as never,
+    get height() {
+      return Number(host.fact("height"));
+    },
     get time() {
       return Number(host.fact("time"));
     },

@@ -86,7 +86,7 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
       case "range":
         return range(need("read", name), jsonFrom(first), charge);
       case "fact":
-        if (first === "time" || first === "now") return String(need("query", name)[first]);
+        if (first === "height" || first === "time" || first === "now") return String(need("query", name)[first]);
         if (first === "transaction") return need("transactionId", name)();
         return producersText(need("producers", name));
       case "propose":

@@ -144,7 +144,7 @@ class Isolated {
       execute: (payload, state, context) => this.#execute(payload, state, context),
       ask: (query, input, read, context) => {
         const given = JSON.stringify({ query, input });
-        const facts = [context.version, context.height, context.rules];
+        const facts = [context.version, context.rules];
         const answer = readAnswer("answered", this.#call("ask", given, facts, { read, query: context }));
         return answer.ok ? ok(answer.value) : answer;
       },

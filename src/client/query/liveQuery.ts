@@ -1,49 +1,50 @@
 /**
- * A query that is asked again after new blocks, and at intervals if it reads the present time. It has one request under way
- * at most, so its answers keep their order and a burst of blocks costs few requests.
+ * A live query as its user sees it. Its answers come from a stream or by polling, as its {@link LiveGroup} decides. They never
+ * go back to an earlier block or time.
  */
 import { ClientError } from "../errors.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import { backoffMs } from "../request/platform.ts";
 import { begun, type ReadOptions, TIMEOUT_MS } from "../request/reads.ts";
-import { followBlocks } from "../stream/sharedStreams.ts";
 import type { LiveOptions } from "../typedApplication.ts";
+import { joinGroup, type Member, POLL_MS } from "./liveGroup.ts";
 import { askQuery, type Query, type QueryAnswer } from "./query.ts";
 
-/** Shortest time between two requests. */
-const GAP_MS = 100;
-const REFRESH_MS = 1_000;
-/** Time without a stream after which the user gets an error. All live queries use the same time, and so the same stream. */
-const GIVE_UP_MS = 10_000;
-/** Time between the requests of a hidden tab. It holds no stream, because all tabs together have only six connections. */
-const HIDDEN_MS = 10_000;
+/** Time without any node after which a query that has an answer reports an error. A restart takes less. */
+const OUTAGE_MS = 10_000;
+const REFRESH_MIN_MS = 100;
 
-interface Page extends EventTarget {
-  readonly hidden: boolean;
-}
+/** An answer, and the error that says that its node was stale. */
+type Polled = QueryAnswer & { readonly stale: ClientError | undefined };
 
-export class LiveQuery {
+export class LiveQuery implements Member {
+  readonly json: string;
   readonly #query: Query;
   readonly #onAnswer: (answer: unknown) => void;
   readonly #options: LiveOptions;
   readonly #caller: Caller;
-  readonly #page = (globalThis as { readonly document?: Page }).document;
   readonly #stopped = new AbortController();
-  /** Ends the present wait. */
-  #wake = new AbortController();
   /** The newest answer; undefined before the first. */
   #newest: QueryAnswer | undefined;
-  /** Height of the newest block that is known on the chain of that answer. */
-  #knownHeight = 0;
-  /** The last thing that the user was told: the JSON of an answer, or the message of an error. */
-  #told: string | undefined;
-  #failures = 0;
+  /** The JSON of the last answer, and the message of the error after it, that the user was told. */
+  #told: { answer?: string; error?: string } = {};
+  #silentSince: number | undefined;
 
   constructor(query: Query, onAnswer: (answer: unknown) => void, options: LiveOptions, caller: Caller) {
+    const refreshMs = Number.isNaN(options.refreshMs ?? Number.NaN) ? "" : `,"refreshMs":${this.#bounded(options)}`;
+    this.json = `{"name":${JSON.stringify(query.name)},"input":${query.input}${refreshMs}}`;
     this.#query = query;
     this.#onAnswer = onAnswer;
     this.#options = options;
     this.#caller = caller;
+  }
+
+  #bounded({ refreshMs = POLL_MS }: LiveOptions): number {
+    return Math.min(Number.MAX_SAFE_INTEGER, Math.max(REFRESH_MIN_MS, refreshMs));
+  }
+
+  get pollMs(): number {
+    return this.#newest?.now === undefined ? POLL_MS : Math.min(POLL_MS, this.#bounded(this.#options));
   }
 
   /**
@@ -52,120 +53,125 @@ export class LiveQuery {
    */
   start(checkApplication: (options: ReadOptions) => Promise<unknown>): () => void {
     const { signal } = this.#options;
-    const wake = (): void => this.#wake.abort();
     const stop = (): void => {
       signal?.removeEventListener("abort", stop);
-      this.#page?.removeEventListener("visibilitychange", wake);
       this.#stopped.abort();
-      wake();
     };
     signal?.addEventListener("abort", stop);
-    this.#page?.addEventListener("visibilitychange", wake);
     if (signal?.aborted) stop();
-    void this.#run(checkApplication);
+    void this.#join(checkApplication);
     return stop;
   }
 
-  async #run(checkApplication: (options: ReadOptions) => Promise<unknown>): Promise<void> {
+  async #join(checkApplication: (options: ReadOptions) => Promise<unknown>): Promise<void> {
     const { signal } = this.#stopped;
     const { platform } = this.#caller;
-    while (!signal.aborted) {
+    for (let failures = 0; !signal.aborted; failures++) {
       try {
         await checkApplication({ signal });
-        const answer = await this.#ask();
-        if (this.#page?.hidden) await this.#wait(HIDDEN_MS);
-        else await this.#follow(answer);
+        if (!signal.aborted) signal.addEventListener("abort", joinGroup(this, this.#caller));
+        return;
       } catch (error) {
-        const { onError = warn } = this.#options;
-        this.#tell(`error ${(error as Error).message}`, () => onError(error as ClientError));
-        await platform.sleep(REFRESH_MS + backoffMs(this.#failures++, platform), signal);
+        this.#tellError(error as ClientError);
+        await platform.sleep(POLL_MS + backoffMs(failures, platform), signal);
       }
     }
   }
 
-  /** Keeps the answer current until the query is stopped, its tab is hidden, or the nodes run another chain. */
-  async #follow({ height, chainId }: QueryAnswer): Promise<void> {
-    const { signal } = this.#stopped;
-    const { refreshMs = REFRESH_MS } = this.#options;
-    if (signal.aborted) return;
-    const ended = new AbortController();
-    let hasEnded = false;
-    const stream = this.#watchBlocks(height + 1, chainId, ended.signal).finally(() => {
-      hasEnded = true;
-      if (!ended.signal.aborted) this.#wake.abort();
-    });
-    stream.catch(() => undefined); // its error is thrown below
-    const isOver = (): boolean => signal.aborted || this.#page?.hidden === true || hasEnded;
-    try {
-      while (this.#newest?.chainId === chainId) {
-        await this.#caller.platform.sleep(GAP_MS, signal);
-        const newest = this.#newest as QueryAnswer;
-        if (!isOver() && newest.height >= this.#knownHeight)
-          await this.#wait(newest.now === undefined ? Number.POSITIVE_INFINITY : refreshMs - GAP_MS);
-        if (isOver()) return hasEnded ? await stream : undefined;
-        await this.#ask();
-      }
-    } finally {
-      ended.abort();
-    }
-  }
-
-  /** Notes each new block. Resolves when a recovered chain continues this chain. */
-  async #watchBlocks(from: number, chainId: string | undefined, signal: AbortSignal): Promise<void> {
-    for await (const streamed of followBlocks(
-      { next: from, chainId },
-      { topic: undefined, needsReceipts: () => false, signal, giveUpMs: GIVE_UP_MS },
-      this.#caller,
-    )) {
-      if (streamed.chainId !== chainId) return;
-      if (streamed.height <= this.#knownHeight) continue;
-      this.#knownHeight = streamed.height;
-      this.#wake.abort();
-    }
-  }
-
-  async #wait(ms: number): Promise<void> {
-    this.#wake = new AbortController();
-    if (!this.#stopped.signal.aborted) await this.#caller.platform.sleep(ms, this.#wake.signal);
-  }
-
-  /** Asks the nodes, and tells the user a changed answer. Returns the newest answer. */
-  async #ask(): Promise<QueryAnswer> {
-    const answer = await this.#askOfSameChain();
-    const before = this.#newest?.chainId === answer.chainId ? this.#newest : undefined;
-    // For the same block, the answer of a node whose clock is behind would be an older answer.
-    const isOlder = before?.height === answer.height && (answer.now ?? 0) < (before.now ?? 0);
-    const newest = isOlder ? before : answer;
-    this.#newest = newest;
-    this.#knownHeight = Math.max(before === undefined ? 0 : this.#knownHeight, newest.height);
-    this.#failures = 0;
-    this.#tell(`answer ${JSON.stringify(newest.result)}`, () => this.#onAnswer(structuredClone(newest.result)));
-    return newest;
-  }
-
-  /** Heights of different chains cannot be compared. So another chain counts only when no node answers for the known one. */
-  async #askOfSameChain(): Promise<QueryAnswer> {
-    const caller = this.#caller;
-    const options = () => begun<ReadOptions>({ signal: this.#stopped.signal }, TIMEOUT_MS, caller.platform);
+  take(answer: QueryAnswer, error: ClientError | undefined): boolean {
     const before = this.#newest;
-    if (before === undefined) return askQuery(this.#query, options(), caller);
-    const minHeight = this.#knownHeight;
+    if (before === undefined ? answer.height < this.#caller.writtenHeight : !isNotOlder(answer, before)) return false;
+    this.#newest = answer;
+    this.#silentSince = undefined;
+    if (error === undefined) this.#tellAnswer(answer, undefined);
+    else this.#tellError(error);
+    return true;
+  }
+
+  async poll(): Promise<void> {
+    const { platform } = this.#caller;
+    const askedAt = platform.now();
+    try {
+      const answer = await this.#askCurrent();
+      const before = this.#newest;
+      this.#silentSince = undefined;
+      // For the same block, the answer of a node whose clock is behind would be an older answer.
+      if (before !== undefined && before.chainId === answer.chainId && !isNotOlder(answer, before)) {
+        if (answer.stale !== undefined) this.#tellError(answer.stale);
+        return;
+      }
+      this.#newest = answer;
+      this.#tellAnswer(answer, answer.stale);
+    } catch (thrown) {
+      const error = thrown as ClientError;
+      const isSilence = this.#newest !== undefined && (error.code === "UNREACHABLE" || error.code === "TIMEOUT");
+      this.#silentSince = isSilence ? (this.#silentSince ?? askedAt) : undefined;
+      if (this.#silentSince === undefined || platform.now() - this.#silentSince >= OUTAGE_MS) this.#tellError(error);
+    }
+  }
+
+  /**
+   * Heights of different chains cannot be compared. So another chain counts only when no node answers for the known one, or
+   * only stale ones do, as after a recovery.
+   */
+  async #askCurrent(): Promise<Polled> {
+    const before = this.#newest;
+    if (before === undefined) return this.#ask();
+    const isAlone = this.#caller.nodes.all.length === 1;
+    const minHeight = before.height;
+    const ofAnyChain = (chainId: string | undefined): number => (chainId === before.chainId ? minHeight : 0);
     let isChainThere = false;
     try {
-      return await askQuery(this.#query, options(), caller, (chainId) => {
-        if (chainId !== before.chainId) return caller.nodes.all.length === 1 ? 0 : Number.POSITIVE_INFINITY;
-        isChainThere = true;
-        return minHeight;
+      const answer = await this.#ask((chainId) => {
+        isChainThere ||= chainId === before.chainId;
+        return chainId === before.chainId || isAlone ? ofAnyChain(chainId) : Number.POSITIVE_INFINITY;
       });
+      if (answer.stale === undefined || isAlone) return answer;
+      const other = await this.#ask(ofAnyChain);
+      return other.stale === undefined ? other : answer;
     } catch (error) {
       if (isChainThere || !(error instanceof ClientError) || error.code !== "BEHIND") throw error;
-      return askQuery(this.#query, options(), caller, (chainId) => (chainId === before.chainId ? minHeight : 0));
+      return this.#ask(ofAnyChain);
     }
   }
 
-  #tell(what: string, callBack: () => void): void {
-    if (what === this.#told || this.#stopped.signal.aborted) return;
-    this.#told = what;
+  async #ask(minHeightOf?: (chainId: string | undefined) => number): Promise<Polled> {
+    let stale: ClientError | undefined;
+    const how = {
+      signal: this.#stopped.signal,
+      timeoutMs: TIMEOUT_MS,
+      onStale: (error: ClientError) => void (stale = error),
+    };
+    const answer = await askQuery(
+      this.#query,
+      begun(how, TIMEOUT_MS, this.#caller.platform),
+      this.#caller,
+      minHeightOf,
+    );
+    return { ...answer, stale };
+  }
+
+  /** An answer that has not changed is told again after an error, so that the user learns that the error has passed. */
+  #tellAnswer({ result }: QueryAnswer, stale: ClientError | undefined): void {
+    const answer = `${JSON.stringify(result)}`;
+    if (answer !== this.#told.answer || (this.#told.error !== undefined && stale === undefined)) {
+      this.#told = { answer };
+      this.#callBack(() => this.#onAnswer(structuredClone(result)));
+    }
+    if (stale !== undefined) this.#tellError(stale);
+  }
+
+  #tellError(error: ClientError): void {
+    const { onError = warn } = this.#options;
+    // Stale nodes take turns, and each has a message of its own.
+    const what = error.code === "STALE" ? error.code : error.message;
+    if (what === this.#told.error) return;
+    this.#told.error = what;
+    this.#callBack(() => onError(error));
+  }
+
+  #callBack(callBack: () => void): void {
+    if (this.#stopped.signal.aborted) return;
     try {
       callBack();
     } catch (error) {
@@ -173,6 +179,11 @@ export class LiveQuery {
       void Promise.reject(error);
     }
   }
+}
+
+function isNotOlder(answer: QueryAnswer, before: QueryAnswer): boolean {
+  if (answer.chainId !== before.chainId) return false;
+  return answer.height === before.height ? (answer.now ?? 0) >= (before.now ?? 0) : answer.height > before.height;
 }
 
 function warn({ message }: ClientError): void {

@@ -2,6 +2,7 @@
 import { ClientError } from "../errors.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import { type Begun, read, type ReadResult } from "../request/reads.ts";
+import type { OnStale } from "../request/stale.ts";
 import { isHeight, isObject } from "../shape.ts";
 import type { QueryOptions } from "../typedApplication.ts";
 
@@ -31,17 +32,15 @@ export interface QueryAnswer {
  */
 export async function askQuery(
   { name, input }: Query,
-  options: QueryOptions & Begun,
+  options: QueryOptions & Begun & { readonly onStale?: OnStale },
   caller: Caller,
   minHeightOf = (_chainId: string | undefined): number => options.minHeight ?? caller.writtenHeight,
 ): Promise<QueryAnswer> {
   const take = (body: unknown, chainId: string | undefined): ReadResult<QueryAnswer> => {
-    if (!isObject(body) || !("result" in body) || !isHeight(body["height"])) return { kind: "invalid" };
-    const [height, minHeight] = [body["height"], minHeightOf(chainId)];
-    if (height < minHeight) return { kind: "behind", height, minHeight };
-    const result = body["isUndefined"] === true ? undefined : body["result"];
-    const now = typeof body["now"] === "number" ? body["now"] : undefined;
-    return { kind: "value", value: { result, height, chainId, now } };
+    const value = answerIn(body, chainId);
+    if (value === undefined) return { kind: "invalid" };
+    const minHeight = minHeightOf(chainId);
+    return value.height < minHeight ? { kind: "behind", height: value.height, minHeight } : { kind: "value", value };
   };
   const { at = "irreversible", linearizable = false } = options;
   const state = `at=${at}${linearizable ? "&linearizable=true" : ""}`;
@@ -60,6 +59,13 @@ export async function askQuery(
   const why = "these nodes take the input of a query only in a URL of less than 16 KiB";
   const message = `${name}: ${why}; ask for less at a time, or have the nodes upgraded`;
   throw new ClientError("REFUSED", message, { httpStatus: 431, nodeCode: "HEADERS_TOO_LARGE" });
+}
+
+/** Reads the JSON of an answer; undefined if it is none. */
+export function answerIn(body: unknown, chainId: string | undefined): QueryAnswer | undefined {
+  if (!isObject(body) || !("result" in body) || !isHeight(body["height"])) return undefined;
+  const result = body["isUndefined"] === true ? undefined : body["result"];
+  return { result, height: body["height"], chainId, now: typeof body["now"] === "number" ? body["now"] : undefined };
 }
 
 /** Makes a handler that throws every error again, except a refusal with this HTTP status. */

@@ -10,8 +10,8 @@ export interface Platform {
   random(): number;
   randomBytes(count: number): Uint8Array;
   /**
-   * Connections to a host. Browsers have six over HTTP/1.1. Streams of blocks take half of them at most, and
-   * transactions that wait for an outcome a third, so that there is one for questions.
+   * Connections to a host. Browsers have six over HTTP/1.1. Streams of blocks take half of them at most,
+   * transactions that wait for an outcome a third, and the live queries of all tabs a third.
    */
   readonly connections: number;
 }

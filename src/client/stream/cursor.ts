@@ -18,7 +18,7 @@ export interface Position {
   readonly within?: Within | undefined;
 }
 
-export function cursorOf({ chainId = "", height, within = undefined }: Position): string {
+export function cursorOf({ chainId = "", height, within }: Position): string {
   return `${[height, ...(within ?? [])].join(".")}@${chainId.slice(0, CHAIN_DIGITS)}`;
 }
 

@@ -1,9 +1,9 @@
 /** Streams of blocks, events and changes. They have their start, their cursors and their reports of progress in common. */
-import type { BlockAnswer } from "../answers.ts";
 import { ClientError } from "../errors.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import { droppedBy } from "./chains.ts";
 import { cursorOf, isSameChain, type Position, positionOf, type Within } from "./cursor.ts";
+import type { Selection } from "./selection.ts";
 import { followBlocks } from "./sharedStreams.ts";
 import type { Step } from "./stream.ts";
 
@@ -37,15 +37,6 @@ export interface StreamOptions {
 export interface WithCursor {
   /** Opaque position after this element. Store it when the element is processed, and resume with `after`. */
   readonly cursor: string;
-}
-
-/** Elements that a stream makes of blocks. */
-export interface Selection<T> {
-  readonly topic: string | undefined;
-  /** Whether the elements of a block that came without its receipts are unknown. */
-  readonly needsReceipts: (block: BlockAnswer) => boolean;
-  /** Elements in their order, each with its place; a whole block has none. */
-  readonly itemsOf: (block: BlockAnswer, chainId: string | undefined) => Iterable<readonly [T, Within?]>;
 }
 
 /** The position that the options name; undefined if the stream begins at the newest block. Throws ClientError. */

@@ -179,7 +179,10 @@ export class BlockStream {
       return pruned(url, this.#position, answer.text);
     }
     const failure = classifyFailure(node, answer, this.#caller.nodes);
-    if (failure.kind !== "refused") return void this.#failures.note(failure.message, failure.systemCode);
+    if (failure.kind !== "refused") {
+this.#failures.note(failure.message, failure.systemCode);
+return undefined;
+}
     const { httpStatus, refusal } = failure;
     const error = new ClientError("REFUSED", failure.message, { url, httpStatus, nodeCode: refusal.code });
     // The reader then selects the topic itself, which works with every node.
@@ -214,8 +217,10 @@ export class BlockStream {
         // The node has sent all its blocks, and a chain that was recovered gets no further ones.
         const successor = this.#successor;
         if (successor !== undefined) return gapBefore(successor, this.#position);
-      } else if (now - heardAt >= SILENT_MS) return void nodes.failed(node);
-      else if (now - lookedAt >= NO_BLOCK_MS) {
+      } else if (now - heardAt >= SILENT_MS) {
+nodes.failed(node);
+return undefined;
+} else if (now - lookedAt >= NO_BLOCK_MS) {
         const others = nodes.all.filter((each) => each !== node);
         const other = others[this.#looks++ % others.length];
         if (other !== undefined && (await this.#isBetter(other, false, signal))) return undefined;

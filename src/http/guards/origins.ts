@@ -6,7 +6,7 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 
 /** Paths to which a page may send a POST. The other POST routes are for operators and producers. */
-const POSTED_BY_PAGES = /^\/v1\/(?:query\/[^/?]+|transactions(?:\/batch|\/stream)?)(?:\?|$)/;
+const POSTED_BY_PAGES = /^\/v1\/(?:live|query\/[^/?]+|transactions(?:\/batch|\/stream)?)(?:\?|$)/;
 
 const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, HEAD, POST",

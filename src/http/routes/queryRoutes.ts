@@ -9,6 +9,7 @@ import { LIST_BYTES } from "../../directory/limits.ts";
 import { type HttpContext, isKv } from "../context.ts";
 import { HttpError, httpError, JSON_TYPE } from "../errors.ts";
 import { takeBody } from "../guards/bodies.ts";
+import { refusalOf, resultText, tooLong } from "../json/queryJson.ts";
 import { Nonces, transactionFromJson } from "../json/transactionJson.ts";
 import { serve } from "../serve.ts";
 import { needLinearizable } from "./kvRoutes.ts";
@@ -25,16 +26,10 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
     if (query.linearizable) await needLinearizable(api, query.at);
     let time = "";
     const asked = api.ask(name, input, query.at, (now) => (time = `,"now":${now}`));
-    if (!asked.ok) {
-      const { code, message, applicationCode } = asked.error;
-      const details = applicationCode !== undefined && { details: { applicationCode } };
-      throw new HttpError({ statusCode: code === "UNKNOWN_QUERY" ? 404 : 400, code, message, ...details });
-    }
-    const readAt = api.status()[query.at].height;
-    const result = JSON.stringify(asked.value) ?? 'null,"isUndefined":true';
-    const text = `{"result":${result},"height":${readAt}${time}}`;
-    if (text.length > LIST_BYTES)
-      throw httpError("QUERY_TOO_LARGE", `${name}: the answer is too long; ask for less at a time`);
+    if (!asked.ok)
+      throw new HttpError({ statusCode: asked.error.code === "UNKNOWN_QUERY" ? 404 : 400, ...refusalOf(asked.error) });
+    const text = `{${resultText(asked.value)},"height":${api.status()[query.at].height}${time}}`;
+    if (text.length > LIST_BYTES) throw httpError("QUERY_TOO_LARGE", tooLong(name).message);
     return reply.type(JSON_TYPE).send(text);
   };
 

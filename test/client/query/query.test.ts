@@ -1,7 +1,6 @@
 /** Live queries and long queries, against scripted nodes in virtual time. */
 import { afterEach, expect, test, vi } from "vitest";
 import type { LiveOptions } from "../../../src/client/index.ts";
-import { events } from "../streamedBlocks.ts";
 import { type Asked, failure, type Handler, json, START, VirtualNodes } from "../virtual.ts";
 
 interface Lab {
@@ -15,36 +14,53 @@ class ScriptedNode {
   height = 1;
   chain = "0a".repeat(32);
   isDown = false;
+  stale: string | undefined;
+  /** Answer to a request for a stream, if the node gives none. */
+  refusal: (() => Response) | undefined;
   answer = (_asked: Asked): object => ({ result: this.height });
-  readonly streams = new Set<ReadableStreamDefaultController<Uint8Array>>();
+  /** Open streams, each with the function that sends its answers. */
+  readonly streams = new Map<ReadableStreamDefaultController<Uint8Array>, () => void>();
 
   readonly handler: Handler = (asked) => {
-    const headers = { "cairn-chain": this.chain };
+    const headers = { "cairn-chain": this.chain, ...(this.stale !== undefined && { "cairn-stale": this.stale }) };
     if (this.isDown) return "down";
     if (asked.path === "/v1/genesis") return json(GENESIS, 200, headers);
-    if (asked.path === "/v1/status") return json({ irreversible: { height: this.height }, chainId: this.chain });
-    if (asked.path !== "/v1/stream") {
+    if (asked.path !== "/v1/live") {
       const answer = this.answer(asked);
       return answer instanceof Response ? answer : json({ height: this.height, ...answer }, 200, headers);
     }
+    if (this.refusal !== undefined) return this.refusal();
+    const { queries } = JSON.parse(Buffer.from(asked.body).toString()) as { queries: unknown[] };
     const body = new ReadableStream<Uint8Array>({
       start: (stream) => {
-        this.streams.add(stream);
+        const send = (): void => {
+          const events = queries.map((_, index) =>
+            JSON.stringify({ index, height: this.height, ...this.answer(asked) }),
+          );
+          const text =
+            this.stale === undefined ? events.map((data) => `data: ${data}\n\n`).join("") : `stale: ${this.stale}\n\n`;
+          stream.enqueue(Buffer.from(text));
+        };
+        this.streams.set(stream, send);
         asked.signal.addEventListener("abort", () => this.streams.delete(stream));
-        stream.enqueue(Buffer.from(`retry: 1000\n\n${events(Number(asked.query.get("from")), this.height)}`));
+        send();
       },
     });
     return new Response(body, { headers: { ...headers, "content-type": "text/event-stream" } });
   };
 
+  send(): void {
+    for (const send of this.streams.values()) send();
+  }
+
   grow(): void {
     this.height++;
-    for (const stream of this.streams) stream.enqueue(Buffer.from(events(this.height, this.height)));
+    this.send();
   }
 
   stop(): void {
     this.isDown = true;
-    for (const stream of this.streams) stream.error(new TypeError("terminated"));
+    for (const stream of this.streams.keys()) stream.error(new TypeError("terminated"));
     this.streams.clear();
   }
 }
@@ -64,17 +80,17 @@ function network(names = ["a"]) {
     pass: (ms: number) => nodes.run(nodes.time.sleep(ms)),
     queries: () => nodes.paths().filter((path) => path.includes("/query/")),
     run: nodes.run.bind(nodes),
+    newApp: () => nodes.client({ urls: ["http://a"], connections: 6 }).for<Lab>("lab"),
   };
 }
 
 afterEach(() => void vi.unstubAllGlobals());
 
-test("A live query calls back at first and for each changed answer, and asks nothing while the chain is idle", async () => {
+test("A live query calls back at first and for each changed answer, and does not poll while it has a stream", async () => {
   const { a, told, watch, pass, queries } = network();
   a.answer = () => ({ result: { half: Math.floor(a.height / 2) } });
   const stop = watch();
   await pass(20_000);
-  expect(queries()).toHaveLength(1);
   for (let i = 0; i < 3; i++) {
     a.grow();
     await pass(500);
@@ -85,19 +101,74 @@ test("A live query calls back at first and for each changed answer, and asks not
   expect(a.streams.size).toBe(0);
   a.grow();
   await pass(20_000);
-  expect(queries()).toHaveLength(4);
+  expect(queries()).toHaveLength(0);
 });
 
-test("During a burst of blocks a live query sends ten requests a second, and ends with the newest answer", async () => {
-  const { a, told, watch, pass, queries } = network();
+test.each([
+  ["is at its limit", () => failure(503, "TOO_MANY_STREAMS", undefined, { "retry-after": "1" })],
+  ["is of release 0.3.0", () => failure(404, "NOT_FOUND")],
+])(
+  "A live query polls every second without an error while its node %s, and takes a stream later",
+  async (_, refusal) => {
+    const { a, told, watch, pass, queries } = network();
+    a.refusal = refusal;
+    watch();
+    for (let i = 0; i < 10; i++) {
+      await pass(1_500);
+      a.grow();
+    }
+    expect(queries().length).toBeLessThanOrEqual(16);
+    a.refusal = undefined;
+    await pass(20_000);
+    expect([told, a.streams.size]).toEqual([[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11], 1]);
+  },
+);
+
+test("A live query leaves a stale node, reports STALE once if all are, and repeats its answer when one is current", async () => {
+  const { a, b, told, watch, pass } = network(["a", "b"]);
   watch();
-  for (let i = 0; i < 100; i++) {
-    await pass(10);
-    a.grow();
-  }
-  await pass(1_000);
-  expect(told.at(-1)).toBe(101);
-  expect(queries().length).toBeLessThanOrEqual(12);
+  await pass(500);
+  a.stale = "NO_PEERS";
+  a.send();
+  b.grow();
+  await pass(500);
+  expect([told, a.streams.size, b.streams.size]).toEqual([[1, 2], 0, 1]);
+  b.stale = "NO_PEERS";
+  b.send();
+  await pass(30_000);
+  b.stale = undefined;
+  await pass(30_000);
+  expect(told).toEqual([1, 2, "STALE", 2]);
+});
+
+test("A live query moves from the stale nodes of an old chain to the recovered one, and stays there", async () => {
+  const { a, b, told, watch, pass } = network(["a", "b"]);
+  a.height = 9;
+  b.chain = "0b".repeat(32);
+  watch();
+  await pass(500);
+  a.stale = "QUORUM_UNREACHABLE";
+  a.send();
+  await pass(30_000);
+  expect([told, b.streams.size]).toEqual([[9, 1], 1]);
+});
+
+test("Of eight visible tabs only two hold a stream, and all see a change", async () => {
+  const held = new Set<string>();
+  const request = async (name: string, _: object, work: (lock: unknown) => unknown) => {
+    if (held.has(name)) return work(null);
+    held.add(name);
+    return Promise.resolve(work({})).finally(() => held.delete(name));
+  };
+  vi.stubGlobal("document", Object.assign(new EventTarget(), { hidden: false }));
+  vi.stubGlobal("navigator", { locks: { request } });
+  const { a, pass, newApp } = network();
+  const shown: unknown[] = [];
+  for (let tab = 0; tab < 8; tab++) newApp().live.read({}, (answer) => (shown[tab] = answer));
+  await pass(500);
+  a.grow();
+  await pass(1_500);
+  expect([a.streams.size, shown]).toEqual([2, Array(8).fill(2)]);
 });
 
 test("Live queries share one stream, and a signal stops them", async () => {
@@ -122,12 +193,10 @@ test("A live query never replaces its answer by that of a node that is behind", 
   a.height = 5;
   watch();
   await pass(500);
-  a.answer = () => failure(400, "QUERY_FAILED");
-  a.grow();
-  await pass(500);
   a.stop();
   await pass(30_000);
-  while (b.height < 7) b.grow();
+  b.height = 6;
+  b.grow();
   await pass(10_000);
   expect(told.filter((each) => typeof each === "number")).toEqual([5, 7]);
 });
@@ -153,13 +222,14 @@ test("A live query that reads the present time updates without a block, and a no
     ({ at }: Asked) => ({ result: at + aheadMs < START + 5_000 ? "valid" : "expired", now: at + aheadMs });
   [a.answer, b.answer] = [byClock(0), byClock(-20_000)];
   b.isDown = true;
+  a.refusal = () => failure(404, "NOT_FOUND");
   watch();
   await pass(6_100);
   expect(told).toEqual(["valid", "expired"]);
   b.isDown = false;
   a.stop();
   await pass(30_000);
-  expect([told, b.streams.size]).toEqual([["valid", "expired"], 1]);
+  expect(told).toEqual(["valid", "expired"]);
 });
 
 test.each([[["a"]], [["a", "b"]]])(

@@ -1,0 +1,219 @@
+/**
+ * Live queries that share one stream. When they change, the stream is opened again. They poll while no node gives a stream: it
+ * is at its limit, stale, behind or of release 0.3.0, or the browser has no connection to spare.
+ */
+import { utf8 } from "../../../base/bytes.ts";
+import { ClientError } from "../errors.ts";
+import { type Caller, sharingKeyOf } from "../request/httpRequest.ts";
+import type { NodeEntry } from "../request/nodes.ts";
+import { classifyFailure } from "../request/refusals.ts";
+import { isHeight, isObject, isText, parseJson } from "../shape.ts";
+import { EventConnection, SILENT_MS } from "../stream/eventSource.ts";
+import { answerIn, type QueryAnswer } from "./query.ts";
+import { pageOf, withConnection } from "./tabs.ts";
+
+export const POLL_MS = 1_000;
+/** Time between the requests of a hidden tab, which holds no stream. */
+const HIDDEN_MS = 10_000;
+/** Longest time of polling before the nodes are asked for a stream again. */
+const RETRY_MAX_MS = 15_000;
+/** Time for which further queries are collected before a stream is opened. */
+const GATHER_MS = 10;
+/** Time limit for the head of a stream. */
+const OPEN_MS = 5_000;
+/** The most that a node takes in one stream. */
+const QUERIES_MAX = 100;
+const BODY_BYTES = 250 * 1024;
+
+export interface Member {
+  /** The query as the body of the request has it. */
+  readonly json: string;
+  /** Time between two requests while it polls. */
+  readonly pollMs: number;
+  /** Takes an answer or an error from a stream. Returns false if that is older than its own, or of another chain. */
+  take(answer: QueryAnswer, error: ClientError | undefined): boolean;
+  /** Asks once. Never rejects. */
+  poll(): Promise<void>;
+}
+
+const inUse = new Map<Caller | string, Set<LiveGroup>>();
+
+/** Keeps a query current. @returns the function that ends this */
+export function joinGroup(member: Member, caller: Caller): () => void {
+  const key = sharingKeyOf(caller);
+  const groups = inUse.get(key) ?? new Set();
+  inUse.set(key, groups);
+  const bytes = utf8(member.json).length + 1;
+  const group = [...groups].find((each) => each.hasRoomFor(bytes)) ?? new LiveGroup(caller);
+  groups.add(group);
+  group.add(member, bytes);
+  return () => {
+    if (group.remove(member, bytes) === 0) groups.delete(group);
+    if (groups.size === 0) inUse.delete(key);
+  };
+}
+
+class LiveGroup {
+  readonly #caller: Caller;
+  readonly #page = pageOf();
+  /** The queries, each with the time of its last request; infinite while one is under way. */
+  readonly #members = new Map<Member, number>();
+  #bytes = 0;
+  /** Aborts when the queries or the visibility of the page change. */
+  #changed = new AbortController();
+  /** Aborts when no query is left. */
+  readonly #ended = new AbortController();
+  /** Ends the pause between two rounds of polling. */
+  #paused = new AbortController();
+  readonly #change = (): void => {
+    this.#changed.abort();
+    this.#paused.abort();
+  };
+
+  constructor(caller: Caller) {
+    this.#caller = caller;
+    this.#page?.addEventListener("visibilitychange", this.#change);
+    void this.#run();
+  }
+
+  hasRoomFor(bytes: number): boolean {
+    return this.#members.size < QUERIES_MAX && this.#bytes + bytes <= BODY_BYTES;
+  }
+
+  add(member: Member, bytes: number): void {
+    this.#members.set(member, Number.NEGATIVE_INFINITY);
+    this.#bytes += bytes;
+    this.#change();
+  }
+
+  /** @returns the number of queries that are left */
+  remove(member: Member, bytes: number): number {
+    this.#members.delete(member);
+    this.#bytes -= bytes;
+    if (this.#members.size === 0) {
+      this.#page?.removeEventListener("visibilitychange", this.#change);
+      this.#ended.abort();
+    }
+    this.#change();
+    return this.#members.size;
+  }
+
+  async #run(): Promise<void> {
+    const { platform } = this.#caller;
+    const { signal: ended } = this.#ended;
+    let [streamAt, retryMs] = [0, POLL_MS];
+    for (await platform.sleep(GATHER_MS, ended); !ended.aborted; await platform.sleep(GATHER_MS, ended)) {
+      this.#changed = new AbortController();
+      const began = platform.now();
+      if (began >= streamAt && this.#page?.hidden !== true) {
+        if ((await withConnection(this.#caller, () => this.#stream())) === true || ended.aborted) continue;
+        retryMs = platform.now() - began > RETRY_MAX_MS ? POLL_MS : Math.min(2 * retryMs, RETRY_MAX_MS);
+        streamAt = platform.now() + retryMs * (0.5 + platform.random() / 2);
+      }
+      await this.#poll(streamAt);
+    }
+  }
+
+  /** Polls until a time at which no request is under way, whose answer could otherwise overtake that of a stream. */
+  async #poll(streamAt: number): Promise<void> {
+    const { platform } = this.#caller;
+    for (let isFirst = true; !this.#ended.signal.aborted; isFirst = false) {
+      const now = platform.now();
+      const isHidden = this.#page?.hidden === true;
+      const isOver = !isFirst && !isHidden && now >= streamAt;
+      if (isOver && ![...this.#members.values()].includes(Number.POSITIVE_INFINITY)) return;
+      this.#paused = new AbortController();
+      let pauseMs = isHidden ? HIDDEN_MS : POLL_MS;
+      for (const [member, askedAt] of isOver ? [] : this.#members) {
+        const waitMs = askedAt + (isHidden ? HIDDEN_MS : member.pollMs) - now;
+        if (waitMs <= 0) void this.#ask(member);
+        else pauseMs = Math.min(pauseMs, waitMs);
+      }
+      await platform.sleep(pauseMs, this.#paused.signal);
+    }
+  }
+
+  async #ask(member: Member): Promise<void> {
+    this.#members.set(member, Number.POSITIVE_INFINITY);
+    await member.poll();
+    if (this.#members.has(member)) this.#members.set(member, this.#caller.platform.now());
+    this.#paused.abort();
+  }
+
+  /** Reads from one node after another. Resolves with true if a stream has lasted until the queries changed. */
+  async #stream(): Promise<boolean> {
+    const caller = this.#caller;
+    const { nodes } = caller;
+    const tried = new Set<NodeEntry>();
+    for (
+      let node = nodes.enter();
+      node !== undefined;
+      node = nodes.all.find((each) => !tried.has(each) && each.breaker.enter())
+    ) {
+      tried.add(node);
+      const members = [...this.#members.keys()];
+      const request = { path: "/v1/live", body: `{"queries":[${members.map(({ json }) => json).join()}]}` };
+      const opened = await EventConnection.open(
+        node,
+        request,
+        { timeoutMs: OPEN_MS, signal: this.#ended.signal },
+        caller,
+      );
+      // A node that refuses a stream still answers single queries.
+      if (opened instanceof EventConnection || opened.kind === "answer") node.breaker.succeeded();
+      else classifyFailure(node, opened, nodes);
+      if (this.#ended.signal.aborted) return true;
+      if (!(opened instanceof EventConnection)) continue;
+      try {
+        if (!opened.isStale && (await this.#read(opened, node, members))) return true;
+      } finally {
+        opened.close();
+      }
+    }
+    return false;
+  }
+
+  /** Resolves with false if the node does not serve the queries any more. */
+  async #read(connection: EventConnection, node: NodeEntry, members: readonly Member[]): Promise<boolean> {
+    const { nodes, platform } = this.#caller;
+    const { signal: changed } = this.#changed;
+    const unanswered = new Set(members);
+    // Queries that change all the time would get no answer if each change ended the stream at once.
+    const settledAt = platform.now() + POLL_MS;
+    for (let heardAt = platform.now(); !this.#ended.signal.aborted;) {
+      const isSettled = unanswered.size === 0 || platform.now() >= settledAt;
+      if (isSettled && changed.aborted) break;
+      const arrival = await (isSettled ? connection.next(SILENT_MS, changed) : connection.next(POLL_MS));
+      if (arrival.kind === "end") return false;
+      if (arrival.kind === "event" || arrival.hadBytes) heardAt = platform.now();
+      else if (platform.now() - heardAt >= SILENT_MS) {
+nodes.failed(node);
+return false;
+}
+      if (arrival.kind !== "event") continue;
+      const { data = "", stale } = arrival.event;
+      const body = parseJson(data);
+      if (stale !== undefined || !isObject(body) || !isHeight(body["index"])) return false;
+      const error = errorIn(body["error"], node);
+      const answer = answerIn(error === undefined ? body : { ...body, result: undefined }, connection.chainId);
+      const member = members[body["index"]];
+      if (answer === undefined || member?.take(answer, error) !== true) return false;
+      unanswered.delete(member);
+    }
+    return true;
+  }
+}
+
+/** The error that a single request would get. */
+function errorIn(error: unknown, { url }: NodeEntry): ClientError | undefined {
+  if (!isObject(error) || !isText(error["code"]) || !isText(error["message"])) return undefined;
+  const { code: nodeCode, message, details: nodeDetails } = error;
+  const { applicationCode } = isObject(nodeDetails) ? nodeDetails : {};
+  const own = isText(applicationCode) && { nodeDetails, applicationCode };
+  return new ClientError("REFUSED", message, {
+    url,
+    httpStatus: nodeCode === "UNKNOWN_QUERY" ? 404 : 400,
+    nodeCode,
+    ...own,
+  });
+}

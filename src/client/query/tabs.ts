@@ -1,0 +1,29 @@
+/** The tabs of a browser share six HTTP/1.1 connections to a host. They agree by Web Locks on which of them hold a stream. */
+import type { Caller } from "../request/httpRequest.ts";
+
+interface Page extends EventTarget {
+  readonly hidden: boolean;
+}
+
+interface Locks {
+  request<T>(name: string, options: { readonly ifAvailable: true }, work: (lock: unknown) => T): Promise<Awaited<T>>;
+}
+
+export function pageOf(): Page | undefined {
+  return (globalThis as { readonly document?: Page }).document;
+}
+
+/** Does work that holds a connection. Resolves with undefined at once if other tabs hold a third of the connections. */
+export async function withConnection<T>({ nodes, platform }: Caller, work: () => Promise<T>): Promise<T | undefined> {
+  const { locks } = (globalThis as { readonly navigator?: { readonly locks?: Locks } }).navigator ?? {};
+  // Only secure pages have locks.
+  if (pageOf() === undefined || locks === undefined || !Number.isFinite(platform.connections)) return work();
+  for (let slot = 0; slot < Math.floor(platform.connections / 3); slot++) {
+    const name = `cairn-live ${nodes.all[0]?.url} ${slot}`;
+    const held = async (lock: unknown) => (lock === null ? undefined : { value: await work() });
+    // A sandboxed frame may not use locks.
+    const done = await locks.request(name, { ifAvailable: true }, held).catch(() => held(true));
+    if (done !== undefined) return done.value;
+  }
+  return undefined;
+}

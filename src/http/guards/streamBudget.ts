@@ -1,0 +1,29 @@
+/** A limit for streams, with a reserve that only holders of a token can use. So visitors cannot lock out the operator. */
+import type { FastifyReply } from "fastify";
+import { STREAMS_RESERVED } from "../../directory/limits.ts";
+import type { HttpContext } from "../context.ts";
+import { Budget } from "./budget.ts";
+
+export class StreamBudget {
+  readonly #open: Budget;
+  readonly #reserve: Budget;
+  readonly #hasToken: HttpContext["hasToken"];
+
+  /** @param unit name of what is counted, for errors */
+  constructor(total: number, unit: string, { clientPercent, hasToken }: HttpContext) {
+    const message = `this node serves ${total} ${unit} at once; try again`;
+    this.#open = new Budget({ total, clientPercent, unit, full: ["TOO_MANY_STREAMS", message] });
+    this.#reserve = new Budget({ total: STREAMS_RESERVED, clientPercent, unit, full: ["TOO_MANY_STREAMS", message] });
+    this.#hasToken = hasToken;
+  }
+
+  /** Counts an amount until the answer ends. Throws HttpError if there is no room. */
+  hold({ raw, request }: FastifyReply, amount = 1): void {
+    try {
+      this.#open.hold(raw, amount);
+    } catch (error) {
+      if (!this.#hasToken(request)) throw error;
+      this.#reserve.hold(raw, amount);
+    }
+  }
+}

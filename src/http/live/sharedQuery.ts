@@ -1,0 +1,89 @@
+/** A live query with its newest answer, which all streams that have this query share. */
+import { LIST_BYTES, LIVE_REFRESH_MS, LIVE_REFRESH_MIN_MS } from "../../directory/limits.ts";
+import type { NodeApi } from "../../node/api.ts";
+import { ReadSet } from "../../node/reads/readSet.ts";
+import { refusalOf, resultText, tooLong } from "../json/queryJson.ts";
+
+/** Time after which a query that has failed runs again, because the cause may lie outside the state. */
+const RETRY_MS = 5_000;
+/** A query rests this many times as long as it ran, so that a slow one leaves time for the others. */
+const REST_FACTOR = 4;
+/** Memory of a query besides its texts. */
+const QUERY_BYTES = 512;
+
+export interface Asked {
+  readonly name: string;
+  readonly input?: unknown;
+  readonly refreshMs?: number | undefined;
+}
+
+/** What blocks have changed since the last round. */
+export interface Changes {
+  readonly height: number;
+  /** Sorted keys; undefined if anything may have changed. */
+  readonly keys: readonly string[] | undefined;
+}
+
+/** The text by which equal queries are found. */
+export function keyOf({ name, input = {}, refreshMs = LIVE_REFRESH_MS }: Asked): string {
+  return JSON.stringify([name, input, Math.max(LIVE_REFRESH_MIN_MS, refreshMs)]);
+}
+
+export class SharedQuery {
+  readonly key: string;
+  streams = 0;
+  /** JSON members with the result or the error, and the end of the event. It is replaced only if it differs. */
+  answer: Buffer = Buffer.alloc(0);
+  /** Number of different answers so far. */
+  version = 0;
+  /** Newest height for which the answer is known to hold. */
+  height = 0;
+  /** The present time as the query has read it. */
+  now: number | undefined;
+  /** True while the answer may be outdated. */
+  isDue = true;
+  bytes: number;
+  #reads = new ReadSet();
+  #dueAt = Number.POSITIVE_INFINITY;
+  #restsUntil = 0;
+
+  constructor(key: string) {
+    this.key = key;
+    this.bytes = QUERY_BYTES + key.length;
+  }
+
+  /** Takes note of changes. @returns whether the query has to run now */
+  notice({ height, keys }: Changes, now: number): boolean {
+    const hasBlock = height > this.height;
+    this.isDue ||=
+      keys === undefined ||
+      now >= this.#dueAt ||
+      (hasBlock && (this.#reads.hasReadBlock || this.#reads.hasAnyOf(keys)));
+    if (!this.isDue && hasBlock) this.height = height;
+    return this.isDue && now >= this.#restsUntil;
+  }
+
+  /** Throws if the node starts again. @param height of the irreversible block */
+  run(api: Pick<NodeApi, "ask">, height: number): void {
+    const [name, input, refreshMs] = JSON.parse(this.key) as [string, unknown, number];
+    const began = performance.now();
+    this.#reads = new ReadSet();
+    this.now = undefined;
+    const asked = api.ask(name, input, "irreversible", (now) => (this.now = now), this.#reads);
+    const result = asked.ok ? resultText(asked.value) : "";
+    const failure = asked.ok ? (result.length > LIST_BYTES ? tooLong(name) : undefined) : refusalOf(asked.error);
+    const answer = Buffer.from(`${failure === undefined ? result : `"error":${JSON.stringify(failure)}`}}\n\n`);
+    if (!answer.equals(this.answer)) {
+      // A small buffer would keep the whole pool alive from which it is cut.
+      this.answer = Buffer.allocUnsafeSlow(answer.length).fill(answer);
+      this.version++;
+    }
+    this.bytes = QUERY_BYTES + this.key.length + answer.length + this.#reads.finish();
+    const ended = performance.now();
+    const lastsMs = this.now === undefined ? (asked.ok ? Number.POSITIVE_INFINITY : RETRY_MS) : refreshMs;
+    this.#dueAt = began + lastsMs;
+    this.#restsUntil = ended + REST_FACTOR * (ended - began);
+    this.height = height;
+    this.isDue = false;
+  }
+}

@@ -1,0 +1,90 @@
+/** What a query has read, and what blocks have changed. An answer stays valid for as long as the two do not overlap. */
+import type { StateView } from "../../../chain/execution/application.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import { PRODUCER_SET_KEY } from "../../../chain/producers/producerChange.ts";
+
+/** Keys with `start <= key < end`; `end` undefined: no upper bound. */
+type KeyRange = [start: string, end: string | undefined];
+
+/** Most ranges of a query. Beyond it, neighbours are joined, so the query also runs again for keys between them. */
+const RANGES_MAX = 256;
+/** Memory of a range besides its keys. */
+const RANGE_BYTES = 128;
+
+export class ReadSet {
+  #ranges: KeyRange[] = [];
+  /** True if the query has read the height or the time of the newest block. */
+  hasReadBlock = false;
+
+  /** A state that notes here what is read from it, including the keys that it does not have. */
+  watching(state: StateView): StateView {
+    return {
+      get: (key) => {
+        this.#ranges.push([key, after(key)]);
+        return state.get(key);
+      },
+      range: (start, end, limit, reverse) => {
+        const range: KeyRange = [start, end];
+        this.#ranges.push(range);
+        const rows = state.range(start, end, limit, reverse);
+        // Keys beyond the last row of a full page cannot change that page.
+        const last = rows.length >= limit ? rows.at(-1)?.key : undefined;
+        if (last !== undefined && reverse) range[0] = last;
+        else if (last !== undefined) range[1] = after(last);
+        return rows;
+      },
+    };
+  }
+
+  /** Sorts the ranges, and bounds their number. @returns their memory in bytes */
+  finish(): number {
+    const sorted = this.#ranges.sort(([a], [b]) => (a < b ? -1 : Number(a > b)));
+    const together = Math.ceil(sorted.length / RANGES_MAX);
+    this.#ranges = [];
+    for (const [i, [start, end]] of sorted.entries()) {
+      const last = this.#ranges.at(-1);
+      if (last === undefined || (i % together === 0 && last[1] !== undefined && last[1] < start))
+        this.#ranges.push([start, end]);
+      else if (last[1] !== undefined && (end === undefined || end > last[1])) last[1] = end;
+    }
+    return this.#ranges.reduce((sum, [start, end = ""]) => sum + start.length + end.length + RANGE_BYTES, 0);
+  }
+
+  /** @param keys sorted */
+  hasAnyOf(keys: readonly string[]): boolean {
+    if (keys.length === 0) return false;
+    for (const [start, end] of this.#ranges) {
+      let [low, high] = [0, keys.length];
+      while (low < high) {
+        const middle = (low + high) >>> 1;
+        if ((keys[middle] as string) < start) low = middle + 1;
+        else high = middle;
+      }
+      if (low < keys.length && (end === undefined || (keys[low] as string) < end)) return true;
+    }
+    return false;
+  }
+}
+
+function after(key: string): string {
+  return `${key}\0`;
+}
+
+/**
+ * The keys that blocks have written, block by block. Undefined if any answer may have changed: a block is not in memory any
+ * more, or the producers have changed, and with them perhaps the application.
+ * @param earlier an ancestor of `newest`, whose own keys are left out
+ */
+export function keysChangedSince(
+  earlier: Pick<BlockNode, "height" | "sets">,
+  newest: BlockNode,
+): Iterable<string>[] | undefined {
+  if (newest.sets.current.hash !== earlier.sets.current.hash) return undefined;
+  const keys: Iterable<string>[] = [];
+  for (let node: BlockNode | undefined = newest; keys.length < newest.height - earlier.height; node = node.parent) {
+    const written = node?.execution?.undo;
+    if (node === undefined || written === undefined || written.has(PRODUCER_SET_KEY)) return undefined;
+    keys.push(written.keys());
+  }
+  return keys;
+}
