@@ -187,9 +187,9 @@ class LiveGroup {
       if (arrival.kind === "end") return false;
       if (arrival.kind === "event" || arrival.hadBytes) heardAt = platform.now();
       else if (platform.now() - heardAt >= SILENT_MS) {
-nodes.failed(node);
-return false;
-}
+        nodes.failed(node);
+        return false;
+      }
       if (arrival.kind !== "event") continue;
       const { data = "", stale } = arrival.event;
       const body = parseJson(data);

@@ -180,9 +180,9 @@ export class BlockStream {
     }
     const failure = classifyFailure(node, answer, this.#caller.nodes);
     if (failure.kind !== "refused") {
-this.#failures.note(failure.message, failure.systemCode);
-return undefined;
-}
+      this.#failures.note(failure.message, failure.systemCode);
+      return undefined;
+    }
     const { httpStatus, refusal } = failure;
     const error = new ClientError("REFUSED", failure.message, { url, httpStatus, nodeCode: refusal.code });
     // The reader then selects the topic itself, which works with every node.
@@ -218,9 +218,9 @@ return undefined;
         const successor = this.#successor;
         if (successor !== undefined) return gapBefore(successor, this.#position);
       } else if (now - heardAt >= SILENT_MS) {
-nodes.failed(node);
-return undefined;
-} else if (now - lookedAt >= NO_BLOCK_MS) {
+        nodes.failed(node);
+        return undefined;
+      } else if (now - lookedAt >= NO_BLOCK_MS) {
         const others = nodes.all.filter((each) => each !== node);
         const other = others[this.#looks++ % others.length];
         if (other !== undefined && (await this.#isBetter(other, false, signal))) return undefined;

@@ -4,7 +4,7 @@ import type { NodeApi } from "../../node/api.ts";
 import { ReadSet } from "../../node/reads/readSet.ts";
 import { refusalOf, resultText, tooLong } from "../json/queryJson.ts";
 
-/** Time after which a query that has failed runs again, because the cause may lie outside the state. */
+/** Time after which a query that has failed runs again, because the cause may be outside the state. */
 const RETRY_MS = 5_000;
 /** A query rests this many times as long as it ran, so that a slow one leaves time for the others. */
 const REST_FACTOR = 4;

@@ -97,8 +97,15 @@ test.skipIf(CHROMIUM === undefined)(
     expect(ofSecond).toBe(command);
     const words = command.replaceAll("'", "").split(" ").slice(2);
     expect(await answerOf(words, project)).toMatchObject({ status: 0 });
+    // Seven visible tabs are more than the browser has connections to the node.
+    const further = await Promise.all(Array.from({ length: 5 }, () => context.newPage()));
+    for (const tab of further) await tab.goto(PAGE_URL).then(() => notice(tab, "second window").waitFor());
     await first.getByLabel("Notice").fill("<b>From the page</b>");
     await first.getByRole("button", { name: "Post" }).click();
+    for (const tab of further)
+      await notice(tab, "From the page")
+        .waitFor()
+        .then(() => tab.close());
     await notice(second, "<b>From the page</b>").getByRole("button", { name: "Check proof" }).click();
     await second.getByText("Proven after block").waitFor();
     await second.reload();
@@ -114,6 +121,8 @@ test.skipIf(CHROMIUM === undefined)(
       const response = await route.fetch();
       await route.fulfill({ response, body: (await response.text()).replace("Welcome", "Forged") });
     });
+    await second.route("**/v1/live", (route) => route.abort());
+    await second.reload();
     await notice(second, "Forged").getByRole("button", { name: "Check proof" }).click();
     await second.getByText("The chain does not have this notice").waitFor();
     await second.unrouteAll({ behavior: "ignoreErrors" });

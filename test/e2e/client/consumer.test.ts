@@ -5,10 +5,10 @@
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
-import { RULES_VERSION } from "../../chain/versions.ts";
-import { CairnClient, ClientError } from "../../src/client/index.ts";
-import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
-import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { RULES_VERSION } from "../../../chain/versions.ts";
+import { CairnClient, ClientError } from "../../../src/client/index.ts";
+import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 const seed = Number(process.env["CONSUMER_SEED"] ?? 1);
 const numbers = fc.sample(fc.noBias(fc.nat(1_000_000)), { numRuns: 10_000, seed });
