@@ -5,7 +5,7 @@ import { LightClient } from "../../../src/client/light/index.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
 
-test("An unknown term, engine or format is reported as too new, and a forged change as a lie", async () => {
+test("An unknown term, engine or format is reported as too new, and a forged change as invalid", async () => {
   const node = await startSoleNode(join(scratchDirectory(), "node"));
   onTestFinished(() => node.stop());
   await node.upgrade();
