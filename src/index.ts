@@ -1,18 +1,5 @@
 /**
- * A node as a part of another program:
- *
- *     import { makeLogger, readNodeDirectory, startHttp, startNode } from "cairn-ledger";
- *
- *     const read = readNodeDirectory("node", {}); // made by `cairn init`, or by createNodeDirectory
- *     if (!read.ok) throw new Error(read.error.messages.join("\n"));
- *     const { dir, config, genesis, key } = read.value;
- *     const log = makeLogger(config.log);
- *     const node = await startNode({ dir, config, genesis, key, log, onFatal: (error) => console.error(error) });
- *     const http = await startHttp(node.api, { ...config.http, transactionBytes: config.transactionBytes, log });
- *     console.log(node.api.status().head.height, http.url);
- *     await node.handOver();
- *     await http.close();
- *     await node.stop();
+ * A node as a part of another program. Begin with {@link startNode}.
  *
  * A genesis names the {@link Application} that its chain runs. `cairn-ledger/application` helps to write one, and
  * `cairn-ledger/client` is the client.

@@ -85,7 +85,23 @@ function refuseSubmitted(): never {
   throw new TransactionFailed("NOT_SCHEDULED", "only the chain runs this operation, when it was scheduled");
 }
 
-/** The guard of an operation that nobody may submit. It runs only as a scheduled call, or within one. */
+/**
+ * The guard of an operation that nobody may submit. It runs only as a scheduled call, or within one.
+ * @example
+ * import { application, collection, onlyScheduled } from "cairn-ledger/application";
+ * import { z } from "zod";
+ *
+ * const seat = z.object({ seat: z.string() });
+ *
+ * export default application("seats", { held: collection<{ by: string }>() })
+ *   .operation("hold", seat, (input, { held }, { author, time, schedule }) => {
+ *     if (held.has(input.seat)) return false;
+ *     held.set(input.seat, { by: author });
+ *     schedule(`release/${input.seat}`, time + 60_000, "release", input);
+ *     return true;
+ *   })
+ *   .operation("release", seat, onlyScheduled, (input, { held }) => held.delete(input.seat));
+ */
 export const onlyScheduled: Guard<unknown, unknown, {}> = {
   admit: refuseSubmitted,
   run: (_call, _state, { isScheduled }, next) => (isScheduled ? next({}) : refuseSubmitted()),

@@ -43,6 +43,23 @@ export interface EventPart<T> {
   readonly schema?: Schema | undefined;
 }
 
+/**
+ * Declares a collection of JSON values `V`, ordered by keys `K`. An operation gets it as a `Collection`.
+ * @example
+ * import { application, collection } from "cairn-ledger/application";
+ * import { z } from "zod";
+ *
+ * type Line = { product: string; amount: number };
+ * const lines = collection<Line, [order: string, position: number]>().index("product", (line) => line.product);
+ *
+ * export default application("shop", { lines })
+ *   .query("ofOrder", z.object({ order: z.string() }), ({ order }, state) => [
+ *     ...state.lines.values({ prefix: [order], limit: 100 }),
+ *   ])
+ *   .query("ofProduct", z.object({ product: z.string() }), ({ product }, state) => [
+ *     ...state.lines.by("product", product).entries({ limit: 100 }),
+ *   ]);
+ */
 export function collection<V, K extends Key = string>({ key }: CollectionOptions<K> = {}): NewCollection<V, K> {
   const keyNames = key === undefined ? undefined : ([key].flat() as readonly string[]);
   for (const name of keyNames ?? []) requireName("key", name);
@@ -69,6 +86,7 @@ function collectionWith(
   };
 }
 
+/** Declares an event with data `T`. An operation emits it by calling it, and clients get it from `events`. */
 export function event<T = Readonly<Record<string, never>>>(): EventPart<T>;
 /** The schema gives the event its type, and describes it in `/openapi.json`. Nodes do not check events by it. */
 export function event<S extends Schema>(schema: S): EventPart<InputOf<S>>;

@@ -16,6 +16,13 @@ export interface BrowserSignerOptions {
 /**
  * Returns the key of this name, and makes it at the first call. Tabs that call at the same time get the same key.
  * @throws ClientError UNSUPPORTED; INVALID_ARGUMENT if `keyFile` has no key, or the name has another key already
+ * @example
+ * import { browserSigner, CairnClient } from "cairn-ledger/client";
+ * import type tickets from "./tickets.ts"; // the example of `application`
+ *
+ * const signer = await browserSigner("tickets"); // the same key at each visit
+ * const app = new CairnClient("http://127.0.0.1:26601").for<typeof tickets>("tickets", { signer });
+ * await app.submit.open({ id: "c", title: "It squeaks" });
  */
 export async function browserSigner(name = DEFAULT_NAME, { keyFile }: BrowserSignerOptions = {}): Promise<Signer> {
   // The key is made first, because a transaction of IndexedDB ends when it waits for anything else.

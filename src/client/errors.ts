@@ -42,11 +42,17 @@ export interface ClientErrorDetails {
 }
 
 /**
- * The only type of error that the client throws.
+ * The only type of error that the client throws. docs/reference/errors.md explains its codes.
+ * @example
+ * import { CairnClient, ClientError } from "cairn-ledger/client";
  *
- *     try { await client.submit(operation); } catch (error) {
- *       if (error instanceof ClientError && error.code === "OUTCOME_UNKNOWN") remember(error.details.id);
- *     }
+ * const client = new CairnClient("http://127.0.0.1:26601");
+ * try {
+ *   await client.submit({ put: { key: "greeting", value: "hello" } });
+ * } catch (error) {
+ *   if (!(error instanceof ClientError) || error.code !== "OUTCOME_UNKNOWN") throw error;
+ *   console.log("ask later for the transaction", error.details.id);
+ * }
  */
 export class ClientError extends Error {
   override readonly name = "ClientError";

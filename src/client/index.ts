@@ -1,4 +1,7 @@
-/** Interface of the client: `import { CairnClient } from "cairn-ledger/client"`; docs/guides/client.md is the guide. */
+/**
+ * The client submits transactions, reads the state and follows the chain, in Node.js and in browsers. Begin with
+ * {@link CairnClient}; docs/guides/client.md is the guide.
+ */
 export type { ApplicationClient, ApplicationOptions } from "./application.ts";
 export type { BlockAnswer, BlockHeader, BlockPage, GenesisAnswer, NodeStatus, Peers, Producers } from "./answers.ts";
 export { browserSigner, type BrowserSignerOptions, forgetBrowserSigner, hasBrowserSigner } from "./browserSigner.ts";

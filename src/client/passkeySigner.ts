@@ -46,6 +46,12 @@ export async function newPasskeySigner(name: string, options: PasskeyOptions = {
 /**
  * Lets the person choose one of the site's passkeys, and returns its key. Call it from a click.
  * @throws ClientError ABORTED if the person declines or has no passkey; UNSUPPORTED if the authenticator lacks PRF
+ * @example
+ * import { newPasskeySigner, passkeySigner, type Signer } from "cairn-ledger/client";
+ *
+ * // The buttons "Sign up" and "Sign in" call these functions. Both give the same key.
+ * export const signUp = (): Promise<Signer> => newPasskeySigner("Ann at North");
+ * export const signIn = (): Promise<Signer> => passkeySigner();
  */
 export async function passkeySigner(options: PasskeyOptions = {}): Promise<Signer> {
   return signerIn(await signIn(options), options);

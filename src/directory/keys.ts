@@ -37,6 +37,7 @@ const OTHERS = 0o077;
 /** All rights of others, except that the group reads. */
 const OTHERS_THAN_READING_GROUP = 0o037;
 
+/** Makes a new Ed25519 key for a node, in memory. */
 export function generateNodeKey(): NodeKey {
   return nodeKeyOf(generateKeyPairSync("ed25519").privateKey);
 }

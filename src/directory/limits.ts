@@ -1,4 +1,4 @@
-/** Limits of the HTTP interface, each with its unit and reason. */
+/** Limits of the HTTP interface, each with its unit and reason. docs/reference/limits.md leaves out internal ones. */
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import { scaledToMemory } from "../system/processLimits.ts";
 
@@ -26,24 +26,31 @@ export const BODIES_TOTAL_BYTES = Math.max(2 * BATCH_BODY_BYTES, scaledToMemory(
 export const SMALL_BODY_BYTES = 16 * 1024;
 /** Time for which the rest of a refused body is read and discarded, so that the client can read the response. */
 export const LINGER_MS = 30_000;
-/** The node stops reading a refused body after this time without data. */
+/** The node stops reading a refused body after this time without data. @internal */
 export const LINGER_IDLE_MS = 2_000;
 /** Maximum number of transactions in a batch: as many as the mempool holds by default. */
 export const BATCH_TRANSACTIONS = 100_000;
 /**
  * Transactions of a batch that are read in one turn of the event loop: 2 to 4 ms, so that a batch delays no heartbeat.
+ * @internal
  */
 export const BATCH_SLICE = 500;
-/** Transactions of a batch that are read in one turn if the code is isolated, because its checks take ten times as long. */
+/**
+ * Transactions of a batch that are read in one turn if the code is isolated, because its checks take ten times as long.
+ * @internal
+ */
 export const ISOLATED_BATCH_SLICE = 50;
-/** Bytes of a batch that are read in one turn of the event loop. */
+/** Bytes of a batch that are read in one turn of the event loop. @internal */
 export const BATCH_SLICE_BYTES = 256 * 1024;
 
 /** Largest transaction in a stream of submissions. A partly received transaction is held in memory. */
 export const STREAMED_TRANSACTION_BYTES = 64 * 1024;
 /** Maximum number of pending transactions of a stream. At this number the node pauses reading. */
 export const STREAMED_TRANSACTIONS_WAITING = 10_000;
-/** Transactions of a stream that are read in one turn of the event loop: as many as the replica takes in one step. */
+/**
+ * Transactions of a stream that are read in one turn of the event loop: as many as the replica takes in one step.
+ * @internal
+ */
 export const STREAM_SLICE = 250;
 /** Number of undecodable transactions after which the node ends a stream. */
 export const STREAMED_UNDECODABLE = 100;
@@ -54,7 +61,7 @@ export const STREAMED_UNDECODABLE = 100;
 export const HEADERS_TIMEOUT_MS = 10_000;
 /** Time for a whole request to arrive: 16 MiB at 280 kB/s. */
 export const REQUEST_TIMEOUT_MS = 60_000;
-/** Interval at which the two timeouts above are checked. */
+/** Interval at which the two timeouts above are checked. @internal */
 export const TIMEOUT_CHECK_MS = 1_000;
 /**
  * Time for which an idle connection stays open. It exceeds the idle timeout of load balancers (up to 600 s), which
@@ -82,7 +89,7 @@ export const REQUESTS_MAX = 4_000;
 export const SLOW_READER_MS = 30_000;
 /** Minimum that a client has to read in SLOW_READER_MS. */
 export const SLOW_READER_BYTES = 64 * 1024;
-/** Interval at which the node checks for slow readers. */
+/** Interval at which the node checks for slow readers. @internal */
 export const SLOW_READER_CHECK_MS = 5_000;
 /** Value of Retry-After in responses with status 429 and 503. */
 export const RETRY_AFTER_SECONDS = 1;
@@ -101,21 +108,24 @@ export const SEARCH_LIMIT = 100;
 export const LIST_BYTES = 8 * MIB;
 /** Total memory of responses that clients have not read yet. */
 export const ANSWERS_TOTAL_BYTES = scaledToMemory(128 * MIB);
-/** Responses up to this size do not count in the total, because they fit into a socket's buffer. */
+/** Responses up to this size do not count in the total, because they fit into a socket's buffer. @internal */
 export const SMALL_ANSWER_BYTES = 64 * 1024;
-/** Amount by which responses that have begun can exceed the total. Beyond it, they wait for other clients to read. */
+/**
+ * Amount by which responses that have begun can exceed the total. Beyond it, they wait for other clients to read.
+ * @internal
+ */
 export const ANSWER_TEXT_BYTES = 32 * MIB;
-/** Memory for the result of a submitted transaction, without its receipt or error. */
+/** Memory for the result of a submitted transaction, without its receipt or error. @internal */
 export const RESULT_BYTES = 256;
 /** Maximum length of an error message, in characters. A message can quote a request of several megabytes. */
 export const MESSAGE_LENGTH = 2_000;
-/** Entries of the state that are read at a time; a value has up to 1 MiB. */
+/** Entries of the state that are read at a time; a value has up to 1 MiB. @internal */
 export const KV_PAGE = 16;
 /** Concurrent requests for changes of the state. Each request delays writes of the state to the disk by a few ms. */
 export const CHANGES_READERS = 16;
-/** Transactions that are written as JSON in one turn of the event loop. */
+/** Transactions that are written as JSON in one turn of the event loop. @internal */
 export const JSON_SLICE = 500;
-/** Size of the chunks of a response. A few chunks stay in memory while a client is slow. */
+/** Size of the chunks of a response. A few chunks stay in memory while a client is slow. @internal */
 export const CHUNK_BYTES = 64 * 1024;
 /**
  * Length of the samples in `/v1/hour`, ms: short enough to see an election, long enough for an hour to fit a screen.
@@ -130,14 +140,18 @@ export const STREAMS_MAX = 200;
 export const STREAMS_RESERVED = 200;
 /** Total JSON that streams are sending, about 60 MiB of blocks. Above it the slowest streams are disconnected. */
 export const STREAM_TEXT_BYTES = scaledToMemory(256 * MIB);
-/** JSON of recent blocks that stays cached although no stream is sending it: a few seconds of most chains. */
+/** JSON of recent blocks that stays cached although no stream is sending it: a few seconds of most chains. @internal */
 export const STREAM_KEPT_BYTES = 8 * MIB;
 /**
  * Pause between two rounds of sending new blocks, per open stream. A write takes 0.03 ms, so streams use at most a
  * sixth of a CPU at any block rate.
+ * @internal
  */
 export const STREAM_PAUSE_MS = 0.2;
-/** Chunks that streams write or send in one turn of the event loop: 1 to 2 ms, so that they delay no heartbeat. */
+/**
+ * Chunks that streams write or send in one turn of the event loop: 1 to 2 ms, so that they delay no heartbeat.
+ * @internal
+ */
 export const STREAM_PIECES_A_TURN = 16;
 /** Time after which an idle stream sends a comment, so that proxies keep it open. */
 export const STREAM_KEEP_ALIVE_MS = 15_000;
@@ -145,7 +159,7 @@ export const STREAM_KEEP_ALIVE_MS = 15_000;
 export const STREAM_PROGRESS_BLOCKS = 1_000;
 /** Time after which a stream that has passed blocks without a match for its topic reports its height. */
 export const STREAM_PROGRESS_MS = 500;
-/** Interval at which open streams notice that the node has become stale. */
+/** Interval at which open streams notice that the node has become stale. @internal */
 export const STALE_CHECK_MS = 1_000;
 /** Interval at which the idle streams of a stale node say so. */
 export const STALE_KEEP_ALIVE_MS = 5_000;

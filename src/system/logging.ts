@@ -36,6 +36,7 @@ export interface LoggerOptions {
   readonly colours?: boolean;
 }
 
+/** Makes the logger of a node, usually from `config.log`. */
 export function makeLogger(options: LoggerOptions): AdjustableLogger {
   const colours = options.colours ?? (process.stderr.isTTY && !process.env["NO_COLOR"]);
   const lineOf = options.format === "json" ? (json: string): string => json : (json: string) => textLine(json, colours);

@@ -13,12 +13,12 @@ import * as limits from "../../src/directory/limits.ts";
 const read = (file: string): string => readFileSync(join(import.meta.dirname, "..", "..", file), "utf8");
 const code = (text: unknown): string => `\`${String(text)}\``;
 
-function page(title: string, introduction: string, ...parts: readonly (readonly string[])[]): string[] {
+export function page(title: string, introduction: string, ...parts: readonly (readonly string[])[]): string[] {
   const note = "<!-- Written by `npm run generate names`. Change the code, not this file. -->";
   return [note, "", `# ${title}`, "", introduction, ...parts.flatMap((lines) => ["", ...lines])];
 }
 
-function table(heads: readonly string[], rows: readonly (readonly string[])[]): string[] {
+export function table(heads: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const line = (cells: readonly string[]): string =>
     `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |`;
   return [line(heads), `|${"---|".repeat(heads.length)}`, ...rows.map(line)];
@@ -119,9 +119,11 @@ export function limitsPage(): string[] {
     const constants = [...text.matchAll(/^(?:\/\*\*((?:[^*]|\*(?!\/))*)\*\/\n)?export const (\w+)/gm)];
     return table(
       ["limit", "value", "meaning"],
-      constants.map(([, comment, name = ""]) => {
+      constants.flatMap(([, comment, name = ""]) => {
         if (comment === undefined) throw new Error(`the limit ${name} has no comment`);
-        return [code(name), amountOf(name, values.get(name)), sentenceOf(comment)];
+        // No client or operator notices such a limit.
+        if (comment.includes("@internal")) return [];
+        return [[code(name), amountOf(name, values.get(name)), sentenceOf(comment)]];
       }),
     );
   });

@@ -1,6 +1,6 @@
 /**
- * Version 1 of accounts: `import { accounts, allow } from "cairn-ledger/accounts/v1"`; docs/guides/accounts.md is the guide. It is
- * built on `cairn-ledger/application` alone.
+ * Version 1 of accounts serves the chains that run it; a new application uses `cairn-ledger/accounts/v2`. It is built
+ * on `cairn-ledger/application` alone.
  *
  * This code executes the blocks of users' chains. So its receipts, messages of failures included, its state and the number
  * of its reads and writes never change: test/accounts/vectors.test.ts pins them. Other behaviour needs a new version.

@@ -122,7 +122,20 @@ const founding = {
 };
 const founders = record(name, object(founding), ORGANISATIONS_MAX);
 
-/** Organisations, named accounts, roles and approvals: `application(name, parts).use(accounts({ roles: ["issuer"] }))`. */
+/**
+ * Adds organisations, named accounts, roles and approvals to an application. Give its result to `use`.
+ * @example
+ * import { accounts } from "cairn-ledger/accounts/v2";
+ * import { application } from "cairn-ledger/application";
+ * import { keyOf, testChain } from "cairn-ledger/testing";
+ *
+ * const members = application("members", {}).use(accounts({ roles: ["buyer"] }));
+ *
+ * const north = { title: "North Ltd", admins: { ann: keyOf("ann"), bob: keyOf("bob") } };
+ * const chain = testChain(members, { initialState: { organisations: { north } } });
+ * chain.as("ann").addAccount({ name: "carl", roles: ["buyer"], key: keyOf("carl") });
+ * console.log(chain.query.accountOfKey({ key: keyOf("carl") })?.name); // north/carl
+ */
 export function accounts<const Role extends string = never>(
   options: AccountsOptions<Role> = {},
 ): AddsAccounts<Role | typeof ADMIN> {

@@ -92,7 +92,19 @@ function requireRole(caller: Caller, roles: readonly string[] | undefined): void
   if (!hasRole(caller, roles)) refuse("NO_RIGHT", `${caller.name} lacks the role ${roles?.join(" or ")}`);
 }
 
-/** Lets accounts with a role call an operation, or all accounts if no role is given. The context gets `caller`. */
+/**
+ * Lets accounts with a role call an operation, or all accounts if no role is given. The context gets `caller`.
+ * @example
+ * import { accounts, allow } from "cairn-ledger/accounts/v2";
+ * import { application, collection } from "cairn-ledger/application";
+ * import { z } from "zod";
+ *
+ * export default application("orders", { orders: collection<{ by: string }>() })
+ *   .use(accounts({ roles: ["buyer"] }))
+ *   .operation("order", z.object({ id: z.string() }), allow("buyer"), ({ id }, { orders }, { caller }) => {
+ *     orders.set(`${caller.organisation}/${id}`, { by: caller.name });
+ *   });
+ */
 export function allow<P, Input>(
   role?: NoInfer<Some<RoleOf<P>>>,
   { organisation }: NoInfer<AllowOptions<P, Input>> = {},
@@ -116,6 +128,22 @@ export function allow<P, Input>(
 /**
  * Lets an operation run once its parties have approved it. Calling the operation is the approval of the first party, and
  * returns the id of a request. The others give this id to the operation `approve`, or to `decline`.
+ * @example
+ * import { accounts, approvedBy } from "cairn-ledger/accounts/v2";
+ * import { application, collection } from "cairn-ledger/application";
+ * import { z } from "zod";
+ *
+ * // An administrator proposes a contract, and it holds once an administrator of the partner approves it.
+ * export default application("contracts", { contracts: collection<{ signedBy: readonly string[] }>() })
+ *   .use(accounts())
+ *   .operation(
+ *     "agree",
+ *     z.object({ id: z.string(), partner: z.string() }),
+ *     approvedBy(({ partner }) => [{ role: "admin" }, { organisation: partner, role: "admin" }]),
+ *     ({ id }, { contracts }, context) => {
+ *       contracts.set(`${context.caller.organisation}/${id}`, { signedBy: context.approvedBy });
+ *     },
+ *   );
  */
 export function approvedBy<P, Input>(
   policy: NoInfer<Policy<P, Input>>,

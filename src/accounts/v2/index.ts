@@ -1,6 +1,6 @@
 /**
- * Version 2 of accounts: `import { accounts, allow } from "cairn-ledger/accounts/v2"`; docs/guides/accounts.md is the guide. It is
- * built on `cairn-ledger/application`, and on the collections and schemas of version 1.
+ * Accounts add organisations, roles and approvals to an application. Begin with {@link accounts};
+ * docs/guides/accounts.md is the guide.
  *
  * This code executes the blocks of users' chains. Once it is released, its receipts, its state and the number of its reads
  * and writes never change. Other behaviour needs a new version.

@@ -11,7 +11,24 @@ export interface SealedTerms {
   readonly to?: readonly string[];
 }
 
-/** Fails unless a value is sealed under these terms. So nobody can submit the sealed value of another party as their own. */
+/**
+ * Fails unless a value is sealed under these terms. So nobody can submit the sealed value of another party as their own.
+ * @example
+ * // offers.ts
+ * import { accounts, allow, isSealed, requireSealed, type Sealed } from "cairn-ledger/accounts/v2";
+ * import { application, collection } from "cairn-ledger/application";
+ * import { z } from "zod";
+ *
+ * const offer = z.object({ id: z.string(), buyer: z.string(), price: z.custom<Sealed<number>>(isSealed) });
+ *
+ * export default application("offers", { prices: collection<Sealed<number>>() })
+ *   .use(accounts())
+ *   .operation("offer", offer, allow(), ({ id, buyer, price }, { prices }, { caller }) => {
+ *     const about = `${caller.organisation}/${id}`;
+ *     requireSealed(price, { by: caller.organisation, about, to: [buyer] });
+ *     prices.set(about, price);
+ *   });
+ */
 export function requireSealed(sealed: Sealed, { by, about, to = [] }: SealedTerms): void {
   if (!isSealed(sealed))
     refuse("WRONG_SEAL", "this is no sealed value; make it with seal of cairn-ledger/client/sealed");

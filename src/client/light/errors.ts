@@ -27,6 +27,9 @@ export interface LightErrorDetails {
   readonly reports?: readonly NodeReport[];
 }
 
+/**
+ * The error of a light client that gets no valid proof, or finds a fork. docs/reference/errors.md explains its codes.
+ */
 export class LightError extends Error {
   override readonly name = "LightError";
   readonly code: LightErrorCode;

@@ -1,10 +1,6 @@
 /**
- * Values that only named organisations can read; docs/guides/agreements.md is the guide:
- *
- *     import { seal, unseal } from "cairn-ledger/client/sealed";
- *
- *     const price = await seal(app, 1200, { by: "seller", about: "lot/7", to: ["buyer"] });
- *     const { value } = await unseal(price, identity);
+ * Sealed values can be read only by the organisations that they name. Begin with {@link seal};
+ * docs/guides/agreements.md is the guide.
  *
  * The encryption is that of the age format. This entry is separate, so that other pages do not load its code.
  */
@@ -61,6 +57,16 @@ export async function newEncryptionKey(): Promise<{ readonly identity: string; r
  * Seals a JSON value for some organisations.
  * @param keys a client, whose node is trusted for the keys, or keys that you have checked yourself
  * @throws SealError
+ * @example
+ * import { seal } from "cairn-ledger/client/sealed";
+ * import { CairnClient, type Signer } from "cairn-ledger/client";
+ * import type offers from "./offers.ts"; // the example of `requireSealed`
+ *
+ * export async function offer(signer: Signer): Promise<void> {
+ *   const app = new CairnClient("http://127.0.0.1:26601").for<typeof offers>("offers", { signer });
+ *   const price = await seal(app, 1200, { by: "north", about: "north/roof", to: ["south"] });
+ *   await app.submit.offer({ id: "roof", buyer: "south", price });
+ * }
  */
 export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, options: SealOptions): Promise<Sealed<T>> {
   const lost = value === undefined ? "it is undefined" : findLost(value);
@@ -96,6 +102,13 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
  * @param identities your secret key, with those that it has replaced: `AGE-SECRET-KEY-1...`, or the text of a key file
  * @param schema checks the value. Without it, the type is only what the sealer should have put in
  * @throws SealError
+ * @example
+ * import { newEncryptionKey, seal, unseal } from "cairn-ledger/client/sealed";
+ * import { z } from "zod";
+ *
+ * const { identity, encryptionKey } = await newEncryptionKey();
+ * const price = await seal([{ name: "north", encryptionKey }], 1200, { by: "north", about: "north/roof" });
+ * console.log((await unseal(price, identity, z.int())).value); // 1200
  */
 export async function unseal<T>(
   sealed: Sealed<T>,
