@@ -102,7 +102,7 @@ function isUsed({ collection, kind, name }: Removed, handler: Handler, attempt: 
 }
 
 function isNamed({ collection, kind, name }: Removed, { run }: Handler): boolean {
-  const text = Function.prototype.toString.call(run);
+  const text = String(run);
   const words = new Set(text.match(/["']?[\w$]+/g));
   return words.has(collection) && (kind === "field" ? words.has(name) : words.has(`"${name}`) || words.has(`'${name}`));
 }
