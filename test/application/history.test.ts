@@ -1,6 +1,7 @@
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 import type { StateView } from "../../chain/execution/application.ts";
+import { accounts, approvedBy } from "../../src/accounts/v2/index.ts";
 import { application, collection, fail, type Guard, type Key, type Version } from "../../src/application/index.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import { keyOf, testChain } from "../../tools/sim/testChain.ts";
@@ -109,6 +110,18 @@ describe("A versioned collection", () => {
     const own = application("assets", { assets_history: collection() });
     expect(() => application("assets", { assets: collection().versioned() }).after(own)).toThrow("has this name");
   });
+});
+
+test("The version of an approved operation names that operation and the key that asked for it", () => {
+  const admins = { ann: keyOf("ann"), bob: keyOf("bob") };
+  const chain = testChain(
+    application("assets", { assets: collection<number>().versioned() })
+      .use(accounts({ roles: [] }))
+      .operation("sell", anything, approvedBy({ role: "admin", count: 2 }), (_, { assets }) => assets.set("a", 1)),
+    { initialState: { organisations: { north: { title: "North", admins } } } },
+  );
+  chain.as("bob").approve({ request: chain.as("ann").sell({}).result.request });
+  expect([...chain.state.assets.history("a")]).toMatchObject([{ operation: "sell", author: keyOf("ann"), height: 2 }]);
 });
 
 test("An upgrade begins the history of a collection, and records what it converts in one that has a history", () => {

@@ -1,6 +1,7 @@
 /** The application of docs/guides/history.md on real nodes: dry runs, and the history of a collection. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import Database from "better-sqlite3";
 import { expect, test, vi } from "vitest";
 import { newSigner } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
@@ -93,6 +94,13 @@ test.each([
     ]);
     writeFileSync(join(root, "proof.json"), JSON.stringify(proven));
     expect(await cairn(`tx verify proof.json --genesis ${genesis}`)).toContain('assets_history ["lamp",1]');
+
+    await cairn(`follow --to ${net}.sqlite --once --url ${nodes[0].url}`);
+    const sql = new Database(join(root, `${net}.sqlite`), { readonly: true });
+    expect(sql.prepare("SELECT id, number, author FROM assets_history ORDER BY number DESC").all()).toEqual(
+      versions.map(({ number, author = null }) => ({ id: "lamp", number, author })),
+    );
+    sql.close();
 
     await vi.waitUntil(() => nodes[1].api.status().irreversible.height >= (versions[0]?.height ?? 0), 60_000);
     await Promise.all(nodes.map(({ stop }) => stop()));
