@@ -14,5 +14,5 @@ export function askDryRun(operations: unknown, options: DryRunOptions & Begun, c
   };
   const signed = author === undefined ? "" : `&author=${encodeURIComponent(author)}`;
   const path = `/v1/dry-run?at=${at}${linearizable ? "&linearizable=true" : ""}${signed}`;
-  return read(path, { ...options, method: "POST", body: JSON.stringify(operations) }, caller, take);
+  return read(path, { current: true, ...options, method: "POST", body: JSON.stringify(operations) }, caller, take);
 }

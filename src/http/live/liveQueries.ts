@@ -10,7 +10,7 @@ import { messageOf } from "../../system/systemError.ts";
 import type { HttpContext } from "../context.ts";
 import { httpError } from "../errors.ts";
 import { StreamBudget } from "../guards/streamBudget.ts";
-import { LiveStream } from "./liveStream.ts";
+import { JOINED_BYTES, LiveStream } from "./liveStream.ts";
 import { type Asked, type Changes, keyOf, SharedQuery } from "./sharedQuery.ts";
 
 /** Work in one turn of the event loop, so that it delays no heartbeat. */
@@ -55,6 +55,7 @@ export class LiveQueries {
     if (reply.raw.destroyed || (newBytes > 0 && this.#bytes + newBytes > this.#maxBytes))
       throw httpError("TOO_MANY_STREAMS", "live queries take all the memory that they may; try again");
     this.#budget.hold(reply, keys.length);
+    this.#context.answers.hold(reply, JOINED_BYTES);
     const stream = new LiveStream(
       keys.map((key) => this.#share(key)),
       reply,

@@ -7,8 +7,8 @@ import type { Answers } from "../guards/answers.ts";
 import { bufferChunks } from "../json/blockJson.ts";
 import type { SharedQuery } from "./sharedQuery.ts";
 
-/** Size up to which events are joined, because a write to a socket costs more than a copy. Larger ones stay shared. */
-const JOINED_BYTES = 16 * 1024;
+/** Size up to which events are joined, because a write to a socket costs more than a copy. Larger ones stay shared. An idle stream counts as holding this much. */
+export const JOINED_BYTES = 16 * 1024;
 
 export class LiveStream {
   readonly queries: readonly SharedQuery[];
@@ -29,10 +29,9 @@ export class LiveStream {
     this.#answers = answers;
     const read = (): void => {
       this.#hasRoom = true;
-      answers.keep(reply, 0);
+      answers.keep(reply, JOINED_BYTES);
     };
     this.body = new Readable({ read, highWaterMark: JOINED_BYTES });
-    answers.hold(reply, 0);
     // The head of the answer leaves with the first bytes.
     this.body.push(": open\n\n");
   }
@@ -65,7 +64,7 @@ export class LiveStream {
   #push(pieces: readonly Buffer[], now: number): boolean {
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
     try {
-      this.#answers.hold(this.#reply, bytes);
+      this.#answers.hold(this.#reply, Math.max(JOINED_BYTES, bytes));
     } catch (error) {
       if (error instanceof HttpError) return false;
       throw error;

@@ -50,6 +50,7 @@ const ONE_ANSWER = { ...MEMORY, answersBytes: 1, smallAnswerBytes: 0 };
 const BYTES = "application/octet-stream";
 const STREAM = "/v1/transactions/stream";
 const QUERY = "/v1/query/list";
+const LIVE = "/v1/live";
 const PROPOSALS = "/v1/proposals";
 const { paths } = (await (await appOf(new FakeNode())).inject("/openapi.json")).json();
 const exampleOf = ({ responses }) => responses[200].content["application/json"].example;
@@ -177,6 +178,7 @@ const BODIES = WRITING.flatMap((route) =>
 function requestOf({ method, path, types }: Route): (string | Uint8Array)[] {
   if (types.length === 0) return [head(method, path)];
   if (path === QUERY) return post(path, "application/json", "{}");
+  if (path === LIVE) return post(path, "application/json", '{"queries":[{"name":"list"}]}');
   if (path === PROPOSALS) return post(path, "application/json", JSON.stringify(PROPOSAL.signed));
   return post(path, BYTES, path === "/v1/transactions" ? PUT : framed(5_000));
 }
@@ -338,9 +340,12 @@ describe("Answers", () => {
 
 describe("Bodies", () => {
   const limitOf = (path: string): number =>
-    ({ "/v1/transactions/batch": BATCH_BODY_BYTES, [PROPOSALS]: PROPOSAL_BODY_BYTES, [QUERY]: QUERY_BODY_BYTES })[
-      path
-    ] ?? SINGLE_BODY_BYTES;
+    ({
+      "/v1/transactions/batch": BATCH_BODY_BYTES,
+      [PROPOSALS]: PROPOSAL_BODY_BYTES,
+      [QUERY]: QUERY_BODY_BYTES,
+      [LIVE]: QUERY_BODY_BYTES,
+    })[path] ?? SINGLE_BODY_BYTES;
   /** The beginning of a body that is too large not to count: a transaction of 60,000 bytes, behind its length. */
   const BEGINNING = Buffer.concat([Buffer.from([0xe0, 0xd4, 0x03]), Buffer.alloc(2 * SMALL_BODY_BYTES)]);
 
