@@ -3,7 +3,7 @@ import { z } from "zod";
 import { KV_LIMIT } from "../directory/limits.ts";
 import { producersWith, PROVEN_PAGE, provenWith } from "./proofs.ts";
 import { route } from "./route.ts";
-import { addedLater, type AnswerOf, at, cursor, height, wholeNumber, withProof } from "./schemas.ts";
+import { addedLater, type AnswerOf, at, cursor, flag, height, wholeNumber, withProof } from "./schemas.ts";
 
 export type CollectionAnswer = AnswerOf<typeof collectionSchema>;
 export type ChangesAnswer = AnswerOf<typeof changesSchema>;
@@ -12,6 +12,9 @@ const collectionsSchema = z.object({
   application: z.string(),
   collections: z.array(z.string()),
   versioned: z.array(z.string()).optional().describe("the collections that keep their history, if there are any"),
+  indexes: addedLater(
+    z.record(z.string(), z.array(z.string())).describe("names of the indexes, where a collection has any"),
+  ),
   keyNames: addedLater(
     z
       .record(z.string(), z.array(z.string()))
@@ -28,12 +31,21 @@ export const collectionsRoute = route({
   summary: "The collections of the application's state",
   notForKv: true,
   answer: collectionsSchema,
-  example: { application: "tickets", collections: ["tickets"], keyNames: { tickets: ["id"] } },
+  example: {
+    application: "tickets",
+    collections: ["tickets"],
+    indexes: { tickets: ["owner"] },
+    keyNames: { tickets: ["id"] },
+  },
 });
 
 const collectionSchema = z.object({
   entries: z.array(
-    z.object({ key: z.unknown().describe("a string, a number, a boolean or an array"), value: z.unknown() }),
+    z.object({
+      key: z.unknown().describe("a string, a number, a boolean or an array"),
+      value: z.unknown(),
+      indexed: z.unknown().optional().describe("with index: the value of the entry in that index"),
+    }),
   ),
   height: height.describe("height of the state that was read"),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
@@ -50,6 +62,15 @@ const collectionQuery = z.strictObject({
     description: 'JSON of a whole key, such as "a" or ["ann",2]: the list has this entry, or none',
     example: '"a"',
   }),
+  index: z.string().optional().meta({
+    description: "lists in the order of this index; prefix and value then select by it instead of the key",
+    example: "owner",
+  }),
+  value: z.string().optional().meta({
+    description: 'JSON of a whole value such as "ann" or 7, or of the first elements of an array, such as ["ann",2]',
+    example: '"ann"',
+  }),
+  reverse: flag.default(false).meta({ description: "lists in descending order", example: "false" }),
   cursor,
   limit: wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" }),
   at,
@@ -62,10 +83,10 @@ export const collectionRoute = route({
   right: "read",
   operationId: "collection",
   tag: "application",
-  summary: "Entries of a collection in the order of their keys",
+  summary: "Entries of a collection in the order of their keys, or of an index",
   description:
     "A page has fewer than limit entries if they exceed 8 MiB together. next is the cursor of the next " +
-    "request. " +
+    "request. A list with index, value or reverse has no proof. " +
     PROVEN_PAGE,
   notForKv: true,
   params: z.object({ name: z.string().meta({ description: "of the collection", example: "list" }) }),

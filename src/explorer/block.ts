@@ -2,6 +2,7 @@
 import type { SignersAnswer } from "../api/history.ts";
 import { addressOf } from "./address.ts";
 import { ask, NodeError, type ShownBlock } from "./answers.ts";
+import { namesOf, withAuthor } from "./application/authors.ts";
 import {
   blockLink,
   type Child,
@@ -46,13 +47,14 @@ async function blockDetails(block: ShownBlock): Promise<Node[]> {
   rememberNames([...(signed?.signers ?? []), ...(signed?.producer ? [signed.producer] : [])]);
   const { height, header, transactions = [], receipts } = block;
   const fields = Object.entries(header).map(([name, value]): [string, Child] => [name, fieldOf(name, value)]);
+  const names = await namesOf(transactions.slice(0, TRANSACTIONS_SHOWN).flatMap(({ author }) => author ?? []));
   const rows = transactions
     .slice(0, TRANSACTIONS_SHOWN)
     .map((each, index) =>
       row(
         { number: String(index) },
         link(addressOf("tx", each.id), shortId(each.id)),
-        operationsText(each, receipts?.[index]),
+        withAuthor(operationsText(each, receipts?.[index]), each, names.get(each.author ?? "")),
       ),
     );
   const certificate = block.certificate === null ? "none" : `${Math.floor((block.certificate.length * 3) / 4)} bytes`;

@@ -179,9 +179,13 @@ export function details(summary: string, ...children: readonly Child[]): HTMLDet
   return element("details", "", element("summary", "", summary), ...children);
 }
 
-/** Has the browser save a file. */
+/** Has the browser save a JSON file. */
 export function saveFile(name: string, content: unknown): void {
-  const url = URL.createObjectURL(new Blob([JSON.stringify(content, null, 1)], { type: "application/json" }));
+  saveText(name, JSON.stringify(content, null, 1), "application/json");
+}
+
+export function saveText(name: string, text: string, type: string): void {
+  const url = URL.createObjectURL(new Blob([text], { type }));
   const saved = link(url);
   saved.download = name;
   saved.click();

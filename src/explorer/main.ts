@@ -4,8 +4,12 @@
  */
 import { type Address, addressOf, readAddress } from "./address.ts";
 import { ask, NodeError } from "./answers.ts";
+import { accountsView } from "./application/accounts.ts";
+import { learnOfAccounts } from "./application/authors.ts";
+import { collectionsView } from "./application/collections.ts";
+import { entryView } from "./application/entry.ts";
+import { runView } from "./application/run.ts";
 import { blockView } from "./block.ts";
-import { collectionsView } from "./collections.ts";
 import { element, rememberGenesis, rememberNames, pageElement, type View, visible } from "./dom.ts";
 import { forksView } from "./forks.ts";
 import { showHealth, showSilence, showTitle, tellTrouble } from "./health.ts";
@@ -32,6 +36,9 @@ const VIEWS: Readonly<Record<string, (address: Address) => Promise<View>>> = {
   keys: ({ query }) => keysView(query),
   key: ({ target, query }) => keyView(target, query),
   collections: ({ target, query }) => collectionsView(target, query),
+  entry: ({ target, query }) => entryView(target, query),
+  account: ({ target }) => accountsView(target),
+  run: ({ query }) => runView(query),
   transactions: ({ query }) => transactionsView(query),
   producers: producersView,
   network: networkView,
@@ -42,7 +49,7 @@ const VIEWS: Readonly<Record<string, (address: Address) => Promise<View>>> = {
 };
 
 /** Tabs of views that have no tab of their own. */
-const TAB_OF: Readonly<Record<string, string>> = { key: "keys", tx: "transactions" };
+const TAB_OF: Readonly<Record<string, string>> = { key: "keys", entry: "collections", tx: "transactions" };
 
 let shown: View | undefined;
 /** True if the view could not be loaded, and another try may help. */
@@ -152,6 +159,8 @@ async function readGenesis(): Promise<void> {
   const entry = pageElement("state") as HTMLAnchorElement;
   entry.href = addressOf("collections");
   entry.textContent = "State";
+  pageElement("try").hidden = false;
+  pageElement("accounts").hidden = !(await learnOfAccounts());
 }
 
 async function start(): Promise<void> {
@@ -168,6 +177,7 @@ async function start(): Promise<void> {
   };
   const status = (): Promise<void> => askStatus().catch(tell);
   window.addEventListener("hashchange", () => void move());
+  window.addEventListener("reload", () => void showView());
   // Later steps need the names of the producers.
   await status();
   await showView();

@@ -8,7 +8,8 @@ import { hadEffect, isObject } from "../client/shape.ts";
 import type { BytesJson } from "../kv/kvJson.ts";
 import { addressOf } from "./address.ts";
 import type { ShownContent } from "./answers.ts";
-import { blockLink, blockOfVersion, type Child, element, link, nameText, userText } from "./dom.ts";
+import { shortValue } from "./application/values.ts";
+import { blockLink, blockOfVersion, type Child, element, link, nameText, shortId, userText } from "./dom.ts";
 
 interface KeyOperation {
   readonly kind: "put" | "delete" | "compareAndSet";
@@ -25,11 +26,19 @@ const FIELDS_SHOWN = 4;
 export type Content = Pick<ShownContent, "payload"> &
   Partial<Pick<ShownContent, "producerChange">> & { readonly operations?: readonly unknown[] };
 
-/** Says what has changed. It is green only if something has, for good. */
-export function headline(content: Content, receipt: unknown, isFinal: boolean): HTMLElement[] {
+/** Says what has changed. It is green only if something has, for good. @param who names the author */
+export function headline(content: Content, receipt: unknown, isFinal: boolean, who?: Child): HTMLElement[] {
   const effect = hadEffect(receipt);
   if (effect === false)
-    return [element("h2", "outcome", "The transaction changed nothing: ", ...reasonOf(content, receipt))];
+    return [
+      element(
+        "h2",
+        "outcome",
+        ...(who === undefined ? ["The transaction"] : ["The transaction of ", who]),
+        " changed nothing: ",
+        ...reasonOf(content, receipt),
+      ),
+    ];
   if (receipt === undefined && isFinal) {
     const why = "This node has no receipts for the block. Use a node that has all blocks. The transaction requested:";
     return [
@@ -39,21 +48,31 @@ export function headline(content: Content, receipt: unknown, isFinal: boolean): 
     ];
   }
   const steps = requestStepsOf(receipt);
-  if (steps.length > 0) return requestHeadline(content, steps, isFinal);
-  const [first, ...others] = effectSentences(content);
+  if (steps.length > 0) return requestHeadline(content, steps, isFinal, who);
+  const [first, ...others] = effectSentences(content, who);
   const kind = effect === true && isFinal ? "outcome good" : "outcome";
   return [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", kind, other))];
 }
 
 /** Tells what has happened to requests, since the operations of the transaction may only have asked for something. */
-function requestHeadline(content: Content, steps: readonly RequestStep[], isFinal: boolean): HTMLElement[] {
+function requestHeadline(
+  content: Content,
+  steps: readonly RequestStep[],
+  isFinal: boolean,
+  who?: Child,
+): HTMLElement[] {
   const ordered = [...steps].sort((a, b) => RANKS.indexOf(b.status) - RANKS.indexOf(a.status));
   const [{ status }] = ordered as [RequestStep];
-  const sent = element("p", "faint", "Submitted:", ...operationLines(content));
+  const sent = element(
+    "p",
+    "",
+    ...(who === undefined ? ["Submitted:"] : [who, " submitted:"]),
+    ...operationLines(content),
+  );
   const sentences = shortened(ordered, (step) => stepSentence(step as RequestStep));
   // A change of an account can end requests in passing, and is itself executed.
   const isInPassing = status === "void" || status === "expired";
-  const [first, ...others] = isInPassing ? [...effectSentences(content), ...sentences] : sentences;
+  const [first, ...others] = isInPassing ? [...effectSentences(content, who), ...sentences] : sentences;
   const kind = isFinal && (isInPassing || status === "executed") ? "outcome good" : "outcome";
   const lines = [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", "", other))];
   return isInPassing ? lines : [...lines, sent];
@@ -69,13 +88,15 @@ function stepSentence(step: RequestStep): Child[] {
 }
 
 /** Tells in sentences what a transaction did: "`invoice/2026-117` was set to `paid`". */
-function effectSentences({ operations, producerChange, payload }: Content): HTMLElement[] {
+function effectSentences({ operations, producerChange, payload }: Content, who?: Child): HTMLElement[] {
   if (producerChange !== undefined)
     return [element("span", "", "A committed change sets ", nameText(changeText(producerChange)))];
   if (!Array.isArray(operations)) return [element("span", "", userText(payload, TEXT_SHOWN), " was recorded")];
   return shortened(operations, (operation) => {
     const kv = keyOperationOf(operation);
-    if (kv === undefined) return [...namedValue(operation, " was executed")];
+    if (kv === undefined && who === undefined) return namedValue(operation, " was executed");
+    if (kv === undefined)
+      return [who instanceof Node ? who.cloneNode(true) : (who ?? ""), " ran ", ...namedValue(operation, "")];
     if (kv.kind === "delete") return [keyLink(kv.key), " was deleted"];
     return [keyLink(kv.key), " was set to ", userText(textOf(kv.value ?? ""), TEXT_SHOWN)];
   });
@@ -159,10 +180,15 @@ function namedValue(operation: unknown, verb: string): Child[] {
     .slice(0, FIELDS_SHOWN)
     .flatMap(([field, of], index): Child[] => [
       element("span", "faint", `${index === 0 ? ": " : ", "}${field}${field === "" ? "" : " "}`),
-      userText(typeof of === "string" ? of : JSON.stringify(of), TEXT_SHOWN),
+      fieldText(of, field),
     ]);
   const more = fields.length > FIELDS_SHOWN ? [element("span", "faint", ", …")] : [];
   return [element("strong", "", name), verb, ...told, ...more];
+}
+
+function fieldText(value: unknown, field: string): HTMLElement {
+  if (typeof value !== "string") return shortValue(value, field);
+  return field === "request" && /^[0-9a-f]{64}$/.test(value) ? shortId(value) : userText(value, TEXT_SHOWN);
 }
 
 function keyOperationOf(operation: unknown): KeyOperation | undefined {

@@ -122,6 +122,20 @@ export function verifyEntries(
   });
 }
 
+/** Verifies an entry of a collection, or that there is none. @param what completes "verified" */
+export function verifyEntry(
+  url: string,
+  collection: string,
+  key: unknown,
+  isShown: (value: unknown) => boolean,
+  what: string,
+): Promise<StateOutcome> {
+  return verifyState(url, async (light) => {
+    const found = await light.entry(collection, key as string);
+    return { found, isSame: isShown(found.value), what: `verified ${what}` };
+  });
+}
+
 async function verifyState(
   url: string,
   read: (light: LightClient) => Promise<{ readonly found: ProvenAt; readonly isSame: boolean; readonly what: string }>,

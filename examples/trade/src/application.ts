@@ -22,9 +22,11 @@ type OfDeal = z.infer<typeof ofDeal>;
 export const about = ({ lot, round }: OfDeal) => `${lot}/${round}`;
 
 const parts = {
-  lots: collection<Lot>({ key: "lot" }),
+  lots: collection<Lot>({ key: "lot" })
+    .index("owner", ({ owner }) => owner)
+    .versioned(),
   bids: collection<Sealed<string>, [string, string]>({ key: ["deal", "bidder"] }),
-  balances: collection<string>({ key: "holder" }),
+  balances: collection<string>({ key: "holder" }).versioned(),
   paid: event<{ from: string; to: string; amount: string }>(),
   closed: event<{ lot: string; round: number; owner: string }>(),
 };

@@ -1,5 +1,6 @@
 /** The chain's settings that the producers decide by proposal: engine, versions and access. */
 import type { Producers } from "../../api/node.ts";
+import { CLAUSE, clausesIn, governanceKeyOf, subjectsOf } from "../../../chain/producers/clauses.ts";
 import type { Status } from "../answers.ts";
 import { blockLink, type Child, definitionList, element, nameText } from "../dom.ts";
 
@@ -23,6 +24,7 @@ export function settingsList(set: Producers, { node, consensus }: Status): HTMLE
     ],
     ["changes", `a proposal needs the approval of ${approval.needed} ${of}`],
     ["access", terms?.private === true ? "private: only admitted nodes can connect" : "open: any node can connect"],
+    ...clauseFacts(set),
     ["in force since", activeFrom === 0 ? "the genesis" : blockLink(activeFrom, `block ${activeFrom}`)],
   );
   const next = change ?? waiting;
@@ -31,4 +33,23 @@ export function settingsList(set: Producers, { node, consensus }: Status): HTMLE
     facts.push([change === null ? "waiting set" : "next set", nameText(names)]);
   }
   return definitionList(facts);
+}
+
+/** Governance keys, changed limits and barred nodes, as far as the chain has any. */
+function clauseFacts({ producers, terms }: Producers): (readonly [string, Child])[] {
+  const clauses = clausesIn(terms?.clauses);
+  const line = (...children: readonly Child[]): HTMLElement => element("div", "", ...children);
+  const deciders = producers.map(({ key, name }) => {
+    const decider = governanceKeyOf(clauses, key);
+    const shown = decider === undefined ? element("span", "faint", "its node key") : element("code", "", decider);
+    return line(nameText(name || key.slice(0, 12)), ": ", shown);
+  });
+  const lists = {
+    "governance keys": subjectsOf(clauses, CLAUSE.governanceKey).length === 0 ? [] : deciders,
+    "changed limits": subjectsOf(clauses, CLAUSE.limit).map(([name, value]) => line(`${name}: ${value}`)),
+    "barred nodes": subjectsOf(clauses, CLAUSE.barred).map(([key]) => line(element("code", "", key))),
+  };
+  return Object.entries(lists).flatMap(([label, lines]) =>
+    lines.length === 0 ? [] : [[label, line(...lines)] as const],
+  );
 }

@@ -5,6 +5,7 @@
 import type { SearchAnswer } from "../../api/transactions.ts";
 import { addressOf, requestOf } from "../address.ts";
 import { ask, type ShownBlock, type Status } from "../answers.ts";
+import { withAuthor } from "../application/authors.ts";
 import { blockLink, clockText, link, pageElement, producerName, row, shortId } from "../dom.ts";
 import { operationsText } from "../operations.ts";
 
@@ -55,9 +56,19 @@ function blockRow({ height, header, transactionCount }: ShownBlock): HTMLElement
   );
 }
 
-function transactionRow({ id, height, transaction, receipt }: SearchAnswer["transactions"][number]): HTMLElement {
-  return row(link(addressOf("tx", id), shortId(id)), operationsText(transaction, receipt), {
-    wide: blockLink(height),
-    isNumber: true,
-  });
+function transactionRow({
+  id,
+  height,
+  transaction,
+  receipt,
+  authorName,
+}: SearchAnswer["transactions"][number]): HTMLElement {
+  return row(
+    link(addressOf("tx", id), shortId(id)),
+    withAuthor(operationsText(transaction, receipt), transaction, authorName),
+    {
+      wide: blockLink(height),
+      isNumber: true,
+    },
+  );
 }

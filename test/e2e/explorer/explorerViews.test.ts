@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { ForkView } from "../../../src/api/chain.ts";
 import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
 import { fromBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
+import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { encodeFailure } from "../../../chain/execution/failure.ts";
 import { EVIDENCE } from "../../../src/api/evidence.ts";
 import { collectionPrefix } from "../../../src/application/collection.ts";
@@ -171,6 +172,49 @@ describe.skipIf(CHROMIUM === undefined)(
       await page.close();
     });
 
+    it("the settings show governance keys, changed limits and barred nodes", async () => {
+      const [decider, barred] = ["d0".repeat(32), "ba".repeat(32)];
+      const clauses = `barred/${barred}=\ngovernanceKey/${PRODUCER}=${decider}\nlimit/blockBytes=2000000\n`;
+      const page = await browser.newPage();
+      await page.route("**/v1/producers", async (route) =>
+        route.fulfill({ json: { ...((await (await route.fetch()).json()) as object), terms: { clauses } } }),
+      );
+      await page.goto(`${server.url}/#/producers`);
+      const settings = await page.locator("#shown dl").first().innerText();
+      for (const line of [
+        `node0: ${decider}`,
+        `${MARKUP}: its node key`,
+        "blockBytes: 2000000",
+        `barred nodes\n${barred}`,
+      ])
+        expect(settings).toContain(line);
+      await page.unrouteAll({ behavior: "ignoreErrors" });
+      await page.close();
+    });
+
+    it("the overview cuts the text of an upgrade at the end of its cell", async () => {
+      const upgraded = new FakeNode();
+      const producers = [{ key: PRODUCER, name: "node0", address: "" }];
+      const proposal = {
+        base: "00".repeat(32),
+        changesBefore: 0,
+        producers,
+        applicationVersion: 2,
+        code: "c0".repeat(32),
+      };
+      const payload = encodeProducerChange({
+        proposal,
+        approvals: [{ producer: PRODUCER, signature: new Uint8Array(64) }],
+      });
+      upgraded.add(encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: NOW }));
+      upgraded.finalize();
+      const page = await open("", await serve(upgraded));
+      const cells = page.locator("#transactions tr", { hasText: "application's code" }).locator("td");
+      const [text, block] = [await cells.locator(".does > *").first().boundingBox(), await cells.last().boundingBox()];
+      expect(text!.x + text!.width).toBeLessThanOrEqual(block!.x);
+      await page.close();
+    });
+
     it("the collections of an application are shown in place of keys", async () => {
       const tickets = new FakeNode(testGenesis({ application: { name: "tickets", initialState: {} } }));
       tickets.description = { operations: { open: {} }, queries: {}, collections: ["byId", "byOwner"] };
@@ -203,8 +247,7 @@ describe.skipIf(CHROMIUM === undefined)(
       await page.locator("#shown h2", { hasText: "The transaction changed nothing: the ticket is closed" }).waitFor();
       await page.getByRole("searchbox").fill("ticket-7");
       await page.getByRole("button", { name: "Find" }).click();
-      await page.locator("#shown h2", { hasText: "State of tickets" }).waitFor();
-      await expect.poll(() => page.locator("#shown table").first().innerText()).toContain("It leaks");
+      await expect.poll(() => page.locator("#shown .record").innerText()).toContain("It leaks");
       await page.close();
     });
 

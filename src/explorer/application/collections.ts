@@ -1,0 +1,195 @@
+/** A collection as a table, which its indexes order and filter, and which can be saved as CSV. */
+import type { QueryAt } from "../../api/paths.ts";
+import { addressOf, requestOf } from "../address.ts";
+import { ask, messageOf } from "../answers.ts";
+import { countText, element, jsonLinks, link, row, saveText, table, textInput, type View } from "../dom.ts";
+import { stateProof } from "../stateProof.ts";
+import { verifyEntries } from "../verify.ts";
+import { type Column, columnsOf, csvOf, type Entry } from "./columns.ts";
+import { formTo, labelled, orError, paged, select, tabs } from "./controls.ts";
+import { askCollections } from "./state.ts";
+import { entryAddress, keyParts, shortValue } from "./values.ts";
+
+/** The part of a collection that the address names. */
+type Selection = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse", string | undefined>>>;
+type Query = QueryAt<`/v1/collections/${string}`>;
+
+/** Most entries of a CSV file, which the browser builds in memory, and the entries of one request. */
+const CSV_MAX = 100_000;
+const PAGE_MAX = 1_000;
+
+export async function collectionsView(name: string, { index, is, prefix, reverse }: Selection): Promise<View> {
+  const { application, shown: all, keyNames = {}, indexes = {} } = await askCollections();
+  const shown = name === "" ? all[0] : name;
+  const title = element("h2", "", `State of ${application}`);
+  if (shown === undefined)
+    return { title: "State", content: [title, element("p", "faint", "This application has no collections.")] };
+  const own = (byName: Readonly<Record<string, readonly string[]>>) =>
+    (Object.hasOwn(byName, shown) && byName[shown]) || [];
+  const collection = { name: shown, keyNames: own(keyNames), indexes: own(indexes) };
+  const selection = { index, is, prefix, reverse };
+  const [list, statistics] = await Promise.all([orError(entries(collection, selection)), operations()]);
+  const menu = tabs(all, shown, (each) => addressOf("collections", each));
+  return { title: shown, content: [title, menu, filterForm(collection, selection), ...list, ...statistics] };
+}
+
+interface Collection {
+  readonly name: string;
+  readonly keyNames: readonly string[];
+  readonly indexes: readonly string[];
+}
+
+function filterForm(
+  { name, keyNames, indexes }: Collection,
+  { index = "", is, prefix, reverse = "" }: Selection,
+): HTMLElement {
+  const by = select([["", keyNames[0] ?? "key"], ...indexes.map((each) => [each, each] as const)], index);
+  const match = select(
+    [
+      ["prefix", "begins with"],
+      ["is", "is"],
+    ],
+    is === undefined ? "prefix" : "is",
+  );
+  const typed = textInput("filter", is ?? prefix ?? "", "anything");
+  typed.removeAttribute("aria-label");
+  const order = select(
+    [
+      ["", "ascending"],
+      ["true", "descending"],
+    ],
+    reverse,
+  );
+  const fields = [labelled("By", by), labelled("Match", match), labelled("Value", typed), labelled("Order", order)];
+  return formTo("fields", [...fields, element("button", "", "Show")], () =>
+    addressOf("collections", name, { index: by.value, [match.value]: typed.value, reverse: order.value }),
+  );
+}
+
+/** Keys have types, and what the reader types has none. The first entry tells whether 117 is a number or a text. */
+async function queryOf(path: `/v1/collections/${string}`, { index, is, prefix, reverse }: Selection): Promise<Query> {
+  const typed = is ?? prefix;
+  if (typed === undefined) return { index, reverse };
+  if (is?.startsWith("[") === true) return { index, reverse, value: is };
+  const [first] = (await ask(requestOf(path, { index, limit: 1 }))).entries;
+  const isText = first === undefined || typeof keyParts(first.indexed ?? first.key)[0] === "string";
+  if (!isText) return { index, reverse, value: typed };
+  return is === undefined ? { index, reverse, prefix } : { index, reverse, value: JSON.stringify(is) };
+}
+
+async function entries(collection: Collection, selection: Selection): Promise<HTMLElement[]> {
+  const path = `/v1/collections/${encodeURIComponent(collection.name)}` as const;
+  const query = await queryOf(path, selection);
+  const [frame, shown] = [element("div", "scrolls"), [] as Entry[]];
+  frame.tabIndex = 0;
+  let next: string | undefined;
+  const foot = await paged(async () => {
+    const page = await ask(requestOf(path, { ...query, cursor: next }));
+    shown.push(...page.entries);
+    next = page.next ?? undefined;
+    frame.replaceChildren(tableOf(collection, selection, shown));
+    const count = countText(shown.length, "entry", "entries");
+    return {
+      note: `${next === undefined ? "" : "the first "}${count}, at block ${page.height}`,
+      isAll: next === undefined,
+    };
+  });
+  foot.append(...csvButton(collection, path, query));
+  const { index, reverse, value, prefix = "" } = query;
+  const source = jsonLinks(requestOf(path, query));
+  if ((index ?? reverse ?? value) !== undefined) return [frame, foot, source];
+  const limit = (): number => Math.min(Math.max(shown.length, 1), PAGE_MAX);
+  const proof = () => ask(requestOf(path, { prefix, limit: limit(), proof: "true" }));
+  const verify = (url: string) => verifyEntries(url, collection.name, String(prefix), shown, next === undefined);
+  return [frame, foot, stateProof(collection.name, verify, proof), source];
+}
+
+function tableOf(collection: Collection, selection: Selection, shown: readonly Entry[]): HTMLElement {
+  const columns = columnsOf(shown, collection.keyNames);
+  const isNumber = columns.map(({ of, isKey }) => !isKey && shown.every((entry) => isNumeric(of(entry))));
+  const rows = shown.map((entry) =>
+    row(
+      ...columns.map(({ name, isKey, of }, at) => {
+        const cell = shortValue(of(entry), name);
+        if (isKey) return link(entryAddress(collection.name, entry.key), cell);
+        return isNumber[at] === true ? { number: cell } : cell;
+      }),
+    ),
+  );
+  const heads = columns.map((column, at) => {
+    const head = headOf(column, at === 0, collection, selection);
+    head.classList.toggle("number", isNumber[at] === true && shown.length > 0);
+    return head;
+  });
+  return element("table", "entries", element("thead", "", element("tr", "", ...heads)), element("tbody", "", ...rows));
+}
+
+function isNumeric(value: unknown): boolean {
+  return (
+    (value ?? undefined) === undefined ||
+    typeof value === "number" ||
+    (typeof value === "string" && /^-?\d{1,30}$/.test(value))
+  );
+}
+
+/** The head of the first column, or of a field with an index of its name, orders the table. */
+function headOf({ name, isKey }: Column, isFirst: boolean, collection: Collection, selection: Selection): HTMLElement {
+  if (!isFirst && (isKey || !collection.indexes.includes(name))) return element("th", "", name);
+  const index = isFirst ? undefined : name;
+  if (index !== selection.index)
+    return element("th", "", link(addressOf("collections", collection.name, { index }), name));
+  const isReverse = selection.reverse === "true";
+  const turned = addressOf("collections", collection.name, { ...selection, reverse: isReverse ? "" : "true" });
+  const head = element("th", "", link(turned, name));
+  head.setAttribute("aria-sort", isReverse ? "descending" : "ascending");
+  return head;
+}
+
+function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${string}`, query: Query): HTMLElement[] {
+  const [button, told] = [element("button", "quiet", "Save as CSV"), element("span", "faint")];
+  told.setAttribute("role", "status");
+  const save = async (): Promise<string> => {
+    const [all, heights] = [[] as Entry[], [] as number[]];
+    for (let cursor: string | null = ""; cursor !== null;) {
+      if (all.length >= CSV_MAX)
+        throw new Error(
+          `more than ${CSV_MAX.toLocaleString()} entries match: use a filter, or copy them to SQL with cairn follow`,
+        );
+      const request: typeof path = requestOf(path, { ...query, cursor, limit: PAGE_MAX });
+      const page = await ask(request);
+      all.push(...page.entries);
+      heights.push(page.height);
+      cursor = page.next;
+      told.textContent = `reading: ${countText(all.length, "entry", "entries")}`;
+    }
+    saveText(`${name}.csv`, csvOf(all, keyNames), "text/csv");
+    const [first, last] = [heights[0], heights.at(-1)];
+    const when = first === last ? `at block ${first}` : `read while the chain went from block ${first} to ${last}`;
+    return `saved ${countText(all.length, "entry", "entries")}, ${when}`;
+  };
+  button.addEventListener("click", () => {
+    button.disabled = true;
+    void save()
+      .catch((error: unknown) => `nothing was saved: ${messageOf(error)}`)
+      .then((text) => (told.textContent = text))
+      .finally(() => (button.disabled = false));
+  });
+  return [button, told];
+}
+
+/** Lists the operations that this node has executed. */
+async function operations(): Promise<HTMLElement[]> {
+  const request = "/v1/operations";
+  const all = (await ask(request)).operations.filter(({ executed }) => executed > 0);
+  if (all.length === 0) return [];
+  const rows = all.map(({ name, executed, failed, seconds }) =>
+    row(
+      name,
+      { number: String(executed) },
+      { number: String(failed) },
+      { number: `${((1_000 * seconds) / executed).toFixed(2)} ms` },
+    ),
+  );
+  const title = element("h3", "", "Operations since this node started");
+  return [title, table(["Operation", "#Executed", "#Failed", "#Mean time"], rows), jsonLinks(request)];
+}

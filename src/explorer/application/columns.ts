@@ -1,0 +1,56 @@
+/** Entries as rows with columns, for a table and for CSV. */
+import { isObject } from "../../client/shape.ts";
+import { fieldOf, keyParts } from "./values.ts";
+
+export interface Entry {
+  readonly key: unknown;
+  readonly value: unknown;
+}
+
+export interface Column {
+  readonly name: string;
+  readonly isKey: boolean;
+  readonly of: (entry: Entry) => unknown;
+}
+
+/** Values with more names of fields are maps rather than records, and get one column. */
+const FIELDS_MAX = 50;
+
+/** A column for each element of the keys, and one for each field of the values. */
+export function columnsOf(entries: readonly Entry[], keyNames: readonly string[] = []): Column[] {
+  const width = entries.reduce((most, { key }) => Math.max(most, keyParts(key).length), keyNames.length || 1);
+  const keys = Array.from({ length: width }, (_, at): Column => {
+    const name = keyNames[at] ?? (width === 1 ? "key" : `key ${at + 1}`);
+    return { name, isKey: true, of: ({ key }) => keyParts(key)[at] };
+  });
+  const names = new Set(entries.flatMap(({ value }) => (isObject(value) ? Object.keys(value) : [])));
+  if (names.size === 0 || names.size > FIELDS_MAX)
+    return [...keys, { name: "value", isKey: false, of: ({ value }) => value }];
+  const fields = [...names].map((name): Column => ({ name, isKey: false, of: ({ value }) => fieldOf(value, name) }));
+  if (entries.some(({ value }) => !isObject(value)))
+    fields.push({ name: "value", isKey: false, of: ({ value }) => (isObject(value) ? undefined : value) });
+  return [...keys, ...fields];
+}
+
+/** Writes CSV (RFC 4180). Its byte order mark makes Excel read it as UTF-8. */
+export function csvOf(entries: readonly Entry[], keyNames?: readonly string[]): string {
+  const columns = columnsOf(entries, keyNames);
+  const rows = [columns.map(({ name }) => name), ...entries.map((entry) => columns.map(({ of }) => of(entry)))];
+  return `\ufeff${rows.map((cells) => `${cells.map(csvCell).join(",")}\r\n`).join("")}`;
+}
+
+/** Starts of a text that a spreadsheet would run as a formula, or turn into a date, a rounded number or a boolean. */
+const INTERPRETED = /^\s*(?:[=+\-@＝＋－＠'\d(#$€£.]|(?:true|false)\s*$)/i;
+/** Whole numbers that a spreadsheet keeps digit for digit. */
+const KEPT_NUMBER = /^(?:0|[1-9]\d{0,10})$/;
+/** Places at which a spreadsheet with another separator would begin a formula. */
+const FORMULA_WITHIN = /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g;
+
+/** An apostrophe keeps text as text. */
+function csvCell(value: unknown): string {
+  if (value === undefined || value === null) return "";
+  if (typeof value === "number" || typeof value === "boolean") return String(value);
+  const text = typeof value === "string" ? value : JSON.stringify(value);
+  const mark = INTERPRETED.test(text) && !KEPT_NUMBER.test(text) ? "'" : "";
+  return `"${mark}${text.replace(FORMULA_WITHIN, "$1'").replaceAll('"', '""')}"`;
+}

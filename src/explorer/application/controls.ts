@@ -1,0 +1,74 @@
+/** Parts of the forms and lists that the pages of an application share. */
+import { messageOf } from "../answers.ts";
+import { type Child, element, link } from "../dom.ts";
+
+export function select(
+  options: readonly (readonly [value: string, text: string])[],
+  chosen: string,
+): HTMLSelectElement {
+  const made = element("select", "");
+  for (const [value, text] of options)
+    made.append(Object.assign(element("option", "", text), { value, selected: value === chosen }));
+  return made;
+}
+
+export function labelled(label: Child, control: HTMLElement): HTMLLabelElement {
+  return element("label", "", element("span", "faint", label), control);
+}
+
+/** Makes a form that leads to an address. If `addressOf` throws, the form shows the message. */
+export function formTo(classes: string, children: readonly Child[], addressOf: () => string): HTMLFormElement {
+  const fault = element("p", "bad");
+  fault.setAttribute("role", "alert");
+  const form = element("form", classes, ...children, fault);
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    try {
+      const address = addressOf();
+      fault.textContent = "";
+      // The same question can have a new answer.
+      if (address === location.hash) dispatchEvent(new Event("reload"));
+      else location.hash = address;
+    } catch (error) {
+      fault.textContent = messageOf(error);
+    }
+  });
+  return form;
+}
+
+export function tabs(names: readonly string[], current: string, addressOf: (name: string) => string): HTMLElement {
+  const links = names.map((name) => {
+    const tab = link(addressOf(name), name);
+    if (name === current) tab.setAttribute("aria-current", "page");
+    return tab;
+  });
+  return element("nav", "tabs wrapped", ...links);
+}
+
+/**
+ * Shows the first page of a list, and returns the line below it, whose button shows the next page.
+ * @param showPage adds a page, and says what is shown and whether that is all
+ */
+export async function paged(
+  showPage: () => Promise<{ readonly note: string; readonly isAll: boolean }>,
+): Promise<HTMLElement> {
+  const [note, more] = [element("span", "faint"), element("button", "quiet", "More")];
+  const show = async (): Promise<void> => {
+    const page = await showPage();
+    note.textContent = page.note;
+    more.hidden = page.isAll;
+  };
+  more.addEventListener("click", () => {
+    more.disabled = true;
+    void show()
+      .catch((error: unknown) => (note.textContent = messageOf(error)))
+      .finally(() => (more.disabled = false));
+  });
+  await show();
+  return element("p", "foot", note, more);
+}
+
+/** The content, or in its place the reason why it could not be loaded. The rest of the page then still works. */
+export function orError(content: Promise<readonly HTMLElement[]>): Promise<readonly HTMLElement[]> {
+  return content.catch((error: unknown) => [element("p", "bad", messageOf(error))]);
+}

@@ -1,0 +1,59 @@
+/** Fields of a form for the input of a query or an operation, made from its JSON Schema. */
+import { parseJson } from "../../application/parseJson.ts";
+import { isObject } from "../../client/shape.ts";
+import { element } from "../dom.ts";
+import { labelled, select } from "./controls.ts";
+import { fieldOf } from "./values.ts";
+
+export interface JsonSchema {
+  readonly type?: unknown;
+  readonly enum?: readonly unknown[];
+  readonly description?: string;
+  readonly properties?: Readonly<Record<string, JsonSchema>>;
+  readonly required?: readonly string[];
+}
+
+export interface InputForm {
+  readonly labels: readonly HTMLElement[];
+  /** Throws an error that names the field if that has no valid JSON. */
+  readonly read: () => unknown;
+}
+
+/** @param given the input that the fields show at first */
+export function inputForm(schema: JsonSchema, given: unknown): InputForm {
+  const { properties, required = [] } = schema;
+  if (!isObject(properties)) return inputField("input", {}, true, given ?? {});
+  const fields = Object.entries(properties).map(
+    ([name, each]) =>
+      [name, inputField(name, Object(each) as JsonSchema, required.includes(name), fieldOf(given, name))] as const,
+  );
+  return {
+    labels: fields.flatMap(([, { labels }]) => labels),
+    read: () => Object.fromEntries(fields.map(([name, { read }]) => [name, read()])),
+  };
+}
+
+function inputField(name: string, schema: JsonSchema, isRequired: boolean, given: unknown): InputForm {
+  const choices = schema.type === "boolean" ? [true, false] : Array.isArray(schema.enum) ? schema.enum : undefined;
+  const isText = choices === undefined && schema.type === "string";
+  const isNumber = schema.type === "number" || schema.type === "integer";
+  const value = isText && typeof given === "string" ? given : (JSON.stringify(given) ?? "");
+  const control =
+    choices === undefined
+      ? Object.assign(element(isText || isNumber ? "input" : "textarea", ""), { value, spellcheck: false })
+      : select([["", ""], ...choices.map((each) => [JSON.stringify(each), String(each)] as const)], value);
+  const kind = isText || choices !== undefined ? [] : [isNumber ? "number" : "JSON"];
+  const hints = [
+    ...kind,
+    ...(isRequired ? [] : ["optional"]),
+    ...(schema.description === undefined ? [] : [schema.description]),
+  ];
+  const read = (): unknown => {
+    if (control.value === "") return isText && isRequired ? "" : undefined;
+    if (isText) return control.value;
+    const json = parseJson(control.value);
+    if (json.ok) return json.value;
+    throw new Error(isNumber ? `${name} is not a number that can be kept exactly` : `${name} ${json.error}`);
+  };
+  return { labels: [labelled(hints.length === 0 ? name : `${name} (${hints.join(", ")})`, control)], read };
+}

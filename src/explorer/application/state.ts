@@ -1,0 +1,20 @@
+/** What the pages of an application ask of its state. */
+import { historyName } from "../../application/history/versions.ts";
+import { requestOf } from "../address.ts";
+import { ask } from "../answers.ts";
+
+/** The collections. `shown` lacks those that hold the history of another. */
+export async function askCollections() {
+  const answer = await ask("/v1/collections");
+  const histories = new Set(answer.versioned?.map(historyName));
+  return { ...answer, shown: answer.collections.filter((name) => !histories.has(name)) };
+}
+
+export function entryRequest(collection: string, key: unknown, proof?: "true") {
+  return requestOf(`/v1/collections/${encodeURIComponent(collection)}`, { key: JSON.stringify(key), proof });
+}
+
+/** The value of an entry; undefined if there is none. */
+export async function askValue(collection: string, key: unknown): Promise<unknown> {
+  return (await ask(entryRequest(collection, key))).entries[0]?.value;
+}

@@ -1,0 +1,100 @@
+/** Requests that wait for approvals, under either version of accounts. */
+import { addressOf, requestOf } from "../address.ts";
+import { ask } from "../answers.ts";
+import { bodyOf, type Child, countText, element, link, row, shortId, table, timeText } from "../dom.ts";
+import { operationLines } from "../operations.ts";
+import { accountLink } from "./authors.ts";
+import { paged } from "./controls.ts";
+
+interface Party {
+  readonly organisations: readonly string[];
+  readonly roles?: readonly string[];
+  readonly account?: string;
+  readonly count: number;
+}
+
+/** An answer of the query `pendingApprovals`. Version 1 has the members `proposer`, `organisation` and `approvals`. */
+interface Pending {
+  readonly request: string;
+  readonly operation: string;
+  readonly input: unknown;
+  readonly expiresAt: number;
+  readonly requester?: string;
+  readonly parties?: readonly Party[];
+  readonly approvedBy?: readonly string[];
+  readonly proposer?: string;
+  readonly organisation?: string;
+  readonly approvals?: readonly { readonly account: string }[];
+}
+
+/** Size of a full page of that query. */
+const PAGE = 100;
+
+/** The parties that may still have to approve. One that shares an organisation with another stays, since approvals count once. */
+export function awaitedParties({ parties = [], approvedBy = [] }: Pick<Pending, "parties" | "approvedBy">): Party[] {
+  return parties.flatMap((party) => {
+    const has = (organisation: string): boolean => party.organisations.includes(organisation);
+    if (parties.some((other) => other !== party && other.organisations.some(has))) return party;
+    const count = party.count - approvedBy.filter((name) => has(name.split("/")[0] ?? "")).length;
+    return count > 0 ? { ...party, count } : [];
+  });
+}
+
+/** Lists the requests that wait for an account, for an organisation, or for anybody. */
+export async function waitingRequests(filter: {
+  readonly account?: string;
+  readonly organisation?: string;
+}): Promise<HTMLElement[]> {
+  const all = table(["Request", "Asked by", "Waits for", "Expires"], []);
+  all.classList.add("stacked");
+  let after: string | undefined;
+  const isAwaited = (each: Pending): boolean =>
+    filter.organisation === undefined ||
+    each.parties === undefined ||
+    awaitedParties(each).some(({ organisations }) => organisations.includes(filter.organisation ?? ""));
+  const foot = await paged(async () => {
+    const input = JSON.stringify({ ...filter, after });
+    const page = (await ask(requestOf(`/v1/query/${"pendingApprovals" as string}`, { input })))
+      .result as readonly Pending[];
+    after = page.at(-1)?.request;
+    bodyOf(all).append(...page.filter(isAwaited).map(requestRow));
+    const count = bodyOf(all).childElementCount;
+    all.hidden = count === 0;
+    const isAll = page.length < PAGE;
+    return {
+      note: count === 0 && isAll ? "No request waits." : `${countText(count, "request")}${isAll ? "" : " so far"}`,
+      isAll,
+    };
+  });
+  return [all, foot];
+}
+
+function requestRow(each: Pending): HTMLElement {
+  const { request, operation, input, expiresAt, requester = each.proposer ?? "" } = each;
+  const others = (each.approvedBy ?? each.approvals?.map(({ account }) => account) ?? []).filter(
+    (name) => name !== requester,
+  );
+  const approved = others.length === 0 ? [] : [element("div", "faint", `approved by ${others.join(", ")}`)];
+  const awaited = each.parties === undefined ? ["further approvals"] : awaitedParties(each).map(partyLine);
+  const what = operationLines({ operations: [{ [operation]: input }], payload: "" });
+  const made = row(
+    element("div", "", ...what, link(addressOf("transactions", "", { request }), shortId(request))),
+    element("span", "", accountLink(requester), ...approved),
+    element("span", "", ...awaited),
+    timeText(expiresAt),
+  );
+  for (const [at, label] of ["asked by", "waits for", "expires"].entries())
+    made.cells[at + 1]?.setAttribute("data-label", label);
+  return made;
+}
+
+function partyLine({ organisations, roles, account, count }: Party): HTMLElement {
+  if (account !== undefined) return element("span", "party", accountLink(account));
+  const of = organisations.flatMap((name, at): Child[] => [at === 0 ? "" : " or ", accountLink(name)]);
+  return element(
+    "span",
+    "party",
+    ...of,
+    element("span", "faint", ` (${count} × ${roles?.join(" or ") ?? "any role"})`),
+  );
+}

@@ -1,0 +1,93 @@
+/** Entries of a collection in the order of an index, in descending order, or with one value. A page reads only its own rows. */
+import { toBase64Url } from "../../../base/base64url.ts";
+import { fromBinaryString, fromUtf8, toBinaryString } from "../../../base/bytes.ts";
+import type { collectionRoute } from "../../api/collections.ts";
+import type { Received } from "../../api/route.ts";
+import { collectionPrefix } from "../../application/collection.ts";
+import { indexPrefix } from "../../application/indexes.ts";
+import { decodeKey, encodeParts, isEncodedKey, type Key, startOfText } from "../../application/key.ts";
+import { parseJson } from "../../application/parseJson.ts";
+import { KV_PAGE, LIST_BYTES } from "../../directory/limits.ts";
+import type { NodeApi } from "../../node/api.ts";
+import { httpError } from "../errors.ts";
+import { keyBytes } from "../json/receiptText.ts";
+
+type Query = Received<typeof collectionRoute, "query">;
+
+export interface ListedEntry {
+  readonly key: Key;
+  readonly value: Uint8Array;
+  /** The value of the entry in the index. */
+  readonly indexed?: Key;
+}
+
+/** Names of the indexes of a collection. */
+export function indexesOf(api: NodeApi, collection: string): string[] {
+  const names = (api.describe()?.indexes ?? []).filter((name) => name.startsWith(`${collection}.`));
+  return names.map((name) => name.slice(collection.length + 1)).filter((name) => /^\w+$/.test(name));
+}
+
+/** Throws HttpError for parameters that do not fit. */
+export function orderedEntries(
+  api: NodeApi,
+  collection: string,
+  query: Query,
+): { entries: ListedEntry[]; bytes: number; next: string | null } {
+  const { index, reverse, limit, at } = query;
+  if (query.proof || query.key !== undefined)
+    throw httpError("INVALID_REQUEST", "index, value and reverse cannot be used with key or proof");
+  const known = indexesOf(api, collection);
+  if (index !== undefined && !known.includes(index))
+    throw httpError("INVALID_REQUEST", `index: ${collection} has no such index, it has ${known.join(", ") || "none"}`);
+  const begin = index === undefined ? collectionPrefix(collection) : indexPrefix(collection, index);
+  const entryOf = (row: string, stored: Uint8Array): ListedEntry | undefined => {
+    if (index === undefined) return { key: decodeKey(row), value: stored };
+    const length = Number(fromUtf8(stored));
+    const [indexed, key] = [row.slice(0, length), row.slice(length)];
+    const value = api.read(fromBinaryString(collectionPrefix(collection) + key), at);
+    // Isolated code writes the rows of its indexes itself, and may write anything.
+    return value && isEncodedKey(indexed) ? { key: decodeKey(key), value, indexed: decodeKey(indexed) } : undefined;
+  };
+  let [start, end] = rangeOf(begin, query);
+  const entries: ListedEntry[] = [];
+  let [rows, bytes, last] = [0, 0, ""];
+  while (start < end) {
+    const asked = Math.min(KV_PAGE, limit + 1 - rows);
+    const page = api.readRange(fromBinaryString(start), fromBinaryString(end), asked, at, reverse);
+    for (const { key, value } of page) {
+      if (rows++ === limit || bytes >= LIST_BYTES) return { entries, bytes, next: toBase64Url(fromBinaryString(last)) };
+      last = toBinaryString(key);
+      const entry = entryOf(last.slice(begin.length), value);
+      if (entry !== undefined) entries.push(entry);
+      bytes += key.length + (entry?.value.length ?? 0);
+    }
+    if (page.length < asked) break;
+    [start, end] = reverse ? [start, last] : [`${last}\0`, end];
+  }
+  return { entries, bytes, next: null };
+}
+
+function rangeOf(begin: string, { value, prefix, cursor, reverse }: Query): [start: string, end: string] {
+  if (value !== undefined && prefix !== "") throw httpError("INVALID_REQUEST", "give either value or prefix");
+  const start = begin + (value === undefined ? (prefix === "" ? "" : startOfText(prefix)) : encodedValue(value));
+  // The byte after a prefix is always below 0xff.
+  const end = `${start}\xff`;
+  if (cursor === undefined) return [start, end];
+  const last = toBinaryString(keyBytes(cursor, "base64url", "cursor"));
+  if (reverse) return [start, last < end ? last : end];
+  return [last < start ? start : `${last}\0`, end];
+}
+
+function encodedValue(text: string): string {
+  const json = parseJson(text);
+  if (!json.ok)
+    throw httpError(
+      "INVALID_REQUEST",
+      `value: ${json.error}; give a number, a boolean, a string in quotes, or an array of these`,
+    );
+  try {
+    return encodeParts((Array.isArray(json.value) ? json.value : [json.value]) as Parameters<typeof encodeParts>[0]);
+  } catch (error) {
+    throw httpError("INVALID_REQUEST", `value: ${(error as Error).message}`);
+  }
+}

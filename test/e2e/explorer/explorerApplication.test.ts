@@ -1,0 +1,159 @@
+/** The explorer's pages of an application, in Chromium on a running node: tables, entries, accounts, and forms. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Browser, Page } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { z } from "zod";
+import { accounts, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
+import { application, collection, fail } from "../../../src/application/index.ts";
+import { newSigner } from "../../../src/client/index.ts";
+import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
+
+const MARKUP = "=<img src=x>";
+const [ann, bob, cid, dee] = await Promise.all([newSigner(), newSigner(), newSigner(), newSigner()]);
+const organisations = {
+  north: { title: "North", admins: { ann: ann.publicKey, bob: bob.publicKey } },
+  bank: { title: "Bank", admins: { cid: cid.publicKey, dee: dee.publicKey } },
+};
+const lot = z.object({ lot: z.string(), owner: z.string(), size: z.int() });
+const lots = application("lots", {
+  lots: collection<{ owner: string; size: number }>({ key: "lot" })
+    .index("owner", ({ owner }) => owner)
+    .index("size", ({ size }) => size)
+    .versioned(),
+})
+  .use(accounts({ organisations }))
+  .operation("give", lot, allow("admin"), ({ lot: key, ...value }, state) => {
+    if (value.size < 0) fail("NEGATIVE", "a size is not negative");
+    state.lots.set(key, value);
+  })
+  .operation(
+    "pledge",
+    z.object({ lot: z.string() }),
+    approvedBy([{ organisation: "north" }, { organisation: "bank" }]),
+    () => undefined,
+  )
+  .query("ownerOf", z.object({ lot: z.string() }), (input, state) => state.lots.get(input.lot)?.owner);
+
+describe.skipIf(CHROMIUM === undefined)(
+  `an application on the page ${CHROMIUM === undefined ? WITHOUT_CHROMIUM : ""}`,
+  () => {
+    let [browser, node, page] = [] as unknown as [Browser, SoleNode, Page];
+    let sale = "";
+    const open = (hash: string) => page.goto(`${node.url}/${hash}`);
+    const shown = (selector: string) =>
+      expect.poll(() => page.locator(`#shown ${selector}`).allInnerTexts(), { timeout: 20_000 });
+    const click = (name: string) => page.locator("#shown").getByText(name, { exact: true }).first().click();
+    const verifies = async (words: string): Promise<void> => {
+      await click("Verify in this browser");
+      await shown("#result").toEqual([expect.stringContaining(`verified ${words}`)]);
+    };
+
+    beforeAll(async () => {
+      [browser, node] = await Promise.all([
+        openBrowser(),
+        startSoleNode(join(scratchDirectory(), "node"), lots, undefined, 6),
+      ]);
+      page = await browser.newPage({ timezoneId: "Asia/Tokyo" });
+      const as = (signer: typeof ann) => node.client.for<typeof lots>("lots", { signer }).submit;
+      await as(ann).give({ lot: "wheat", owner: "north", size: 20 });
+      await as(ann).give({ lot: "rye", owner: MARKUP, size: 3 });
+      await as(ann).give({ lot: "oats", owner: "north", size: 100 });
+      sale = (await as(cid).give({ lot: "wheat", owner: "bank", size: 20 })).id;
+      await as(ann).pledge({ lot: "oats" });
+    }, 60_000);
+    afterAll(() => Promise.all([browser.close(), node.stop()]));
+
+    it("A table is ordered and filtered by its indexes, and saved as CSV", async () => {
+      await open("#/collections/lots");
+      await shown(".entries th").toEqual(["lot", "owner", "size"]);
+      expect(await page.locator("#shown .tabs").innerText()).not.toContain("history");
+      await page.locator("th").getByText("size").click();
+      await shown(".entries td:first-child").toEqual(["rye", "wheat", "oats"]);
+      await page.locator("th").getByText("size").click();
+      await shown(".entries td:first-child").toEqual(["oats", "wheat", "rye"]);
+      await page.getByLabel("Value").fill("3");
+      await click("Show");
+      await shown(".entries td").toEqual(["rye", MARKUP, "3"]);
+      const [download] = await Promise.all([page.waitForEvent("download"), click("Save as CSV")]);
+      expect(readFileSync(await download.path(), "utf8")).toBe(
+        `\ufeff"lot","owner","size"\r\n"rye","'${MARKUP}",3\r\n`,
+      );
+      await open("#/collections/lots?index=owner&is=north");
+      await shown(".entries td:first-child").toEqual(["oats"]);
+    });
+
+    it("An entry has its fields, its history, its earlier state, and proofs of both", async () => {
+      await open("#/find/wheat");
+      await shown(".record dd").toEqual(["bank", "20"]);
+      await shown("tbody td:nth-child(2)").toEqual(["give by bank/cid", "give by north/ann"]);
+      await shown("tbody tr:first-child .difference").toEqual(["owner north → bank"]);
+      await verifies("that the entry has these fields");
+      await click("Version 1");
+      await shown(".record dd").toEqual(["north", "20"]);
+      await verifies("that version 1 is as shown");
+      const inTokyo = (ms: number): string => new Date(ms + 9 * 3_600_000).toISOString().slice(0, 16);
+      for (const [hours, words] of [
+        [-1, "did not exist yet"],
+        [1, "version 2"],
+      ] as const) {
+        const time = inTokyo(Date.now() + hours * 3_600_000);
+        await page.getByLabel("As it was on").fill(time);
+        await click("Show");
+        await shown(".past").toEqual([expect.stringContaining(words)]);
+        expect(await page.getByLabel("As it was on").inputValue()).toBe(time);
+      }
+    });
+
+    it("A transaction is headed by who did what, and shows the entries before and after", async () => {
+      await open(`#/tx/${sale}`);
+      await shown("h2.good").toEqual(["bank/cid ran give: lot wheat, owner bank, size 20"]);
+      await shown(".changes td").toEqual(["lots wheat", "owner north → bank"]);
+      await page
+        .locator("#shown")
+        .getByRole("link", { name: /^block \d+$/ })
+        .click();
+      await shown(".does").toEqual(["bank/cid give: lot wheat, owner bank, size 20"]);
+    });
+
+    it("An organisation and an account list the requests that wait for them, and an account its transactions", async () => {
+      await open("#/find/bank");
+      await shown(".stacked td:nth-child(-n+3)").toEqual([
+        expect.stringContaining("pledge: lot oats"),
+        "north/ann",
+        "bank (1 × any role)",
+      ]);
+      await click("bank/cid");
+      await shown(".does").toEqual(["give: lot wheat, owner bank, size 20"]);
+      await shown(".stacked td:first-child").toEqual([expect.stringContaining("pledge")]);
+      for (const name of ["north", "north%2Fbob"]) {
+        await open(`#/account/${name}`);
+        await shown("h2").toEqual([decodeURIComponent(name)]);
+        await shown(".foot").toContain("No request waits.");
+      }
+    });
+
+    it("Forms run a query, and an operation as a dry run that changes nothing", async () => {
+      const { head } = await node.client.status();
+      await open("#/run");
+      await click("ownerOf");
+      await page.getByLabel("lot").fill("wheat");
+      await click("Run query");
+      await shown(".answer > .text").toEqual(["bank"]);
+      await click("give");
+      for (const [label, text] of Object.entries({ "Run as": "north/ann", lot: "wheat", owner: "7", size: "x" }))
+        await page.getByLabel(label).fill(text);
+      await click("Dry run");
+      await shown("[role=alert]").toEqual([expect.stringContaining("size is not a number")]);
+      await page.getByLabel("size").fill("-1");
+      await click("Dry run");
+      await shown(".answer h3").toEqual([expect.stringContaining("a size is not negative")]);
+      await page.getByLabel("size").fill("20");
+      await click("Dry run");
+      await shown(".changes td").toEqual(["lots wheat", "owner bank → 7"]);
+      expect((await node.client.status()).head).toEqual(head);
+    });
+  },
+);

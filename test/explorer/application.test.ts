@@ -1,0 +1,58 @@
+/** How the explorer turns an application's entries into columns, CSV and differences. */
+import { expect, test } from "vitest";
+import { columnsOf, csvOf } from "../../src/explorer/application/columns.ts";
+import { changedFields } from "../../src/explorer/application/values.ts";
+import { awaitedParties } from "../../src/explorer/application/waiting.ts";
+
+test("CSV has a column for each element of the key and each field, and keeps values that have no fields", () => {
+  const entries = [
+    { key: ["a", 1], value: { n: -2, text: 'Müller, "Jr"\nline', list: [1] } },
+    { key: ["b", 2], value: { toString: true, n: null } },
+    { key: ["c", 3], value: "plain" },
+  ];
+  expect(csvOf(entries, ["lot"]).split("\r\n")).toEqual([
+    '\ufeff"lot","key 2","n","text","list","toString","value"',
+    '"a",1,-2,"Müller, ""Jr""\nline","[1]",,',
+    '"b",2,,,,true,',
+    '"c",3,,,,,"plain"',
+    "",
+  ]);
+});
+
+test.each(["=1+1", "+1", "-1", "@A1", " =1", "\t=1", "＝1", "007", "1e5", "1-2", "12345678901234567890", "TRUE", "'a"])(
+  "A text that a spreadsheet would run or convert gets an apostrophe, also as a key or a heading: %j",
+  (text) => {
+    const cells = csvOf([{ key: text, value: { [text]: text } }])
+      .slice(1)
+      .trim()
+      .split(/,|\r\n/);
+    expect(cells.map((cell) => cell.startsWith(`"'`))).toEqual([false, true, true, true]);
+  },
+);
+
+test("CSV has no formula for a spreadsheet that splits at semicolons, and leaves plain amounts alone", () => {
+  expect(csvOf([{ key: "1200", value: "a;=1\n @b" }])).toContain(`"1200","a;'=1\n' @b"`);
+});
+
+test("Values that are maps with many names get one column", () => {
+  const entries = Array.from({ length: 60 }, (_, at) => ({ key: at, value: { [`name${at}`]: 1 } }));
+  expect(columnsOf(entries).map(({ name }) => name)).toEqual(["key", "value"]);
+});
+
+test("A difference has only the fields that changed, or the whole of a value without fields", () => {
+  expect(changedFields({ a: 1, b: [1], c: 1 }, { a: 2, b: [1] })).toEqual([
+    { name: "a", before: 1, after: 2 },
+    { name: "c", before: 1, after: undefined },
+  ]);
+  expect(changedFields({ a: 1 }, null)).toEqual([{ name: "", before: { a: 1 }, after: null }]);
+});
+
+test("A party that has approved is not awaited, unless its approval may count for another party", () => {
+  const [north, south, either] = [["north"], ["south"], ["north", "south"]].map((organisations) => ({
+    organisations,
+    count: 1,
+  }));
+  const approvedBy = ["north/ann"];
+  expect(awaitedParties({ parties: [north!, south!], approvedBy })).toEqual([south]);
+  expect(awaitedParties({ parties: [north!, either!], approvedBy })).toContainEqual(either);
+});
