@@ -16,7 +16,7 @@ const SOURCES = [
 const CODE =
   /(?:\b(?:code:|refused:|refuse\(|fail\(|invalidLine\(|TransactionFailed\()\s*|\| |Code = )"([A-Z][A-Z_]+)"/gm;
 /** The producer of a block handles these itself: it leaves the transaction out, or tries again later. */
-const INTERNAL = ["DUPLICATE", "DUPLICATE_WINDOW_FULL", "BLOCK_FULL"];
+const INTERNAL = ["DUPLICATE", "DUPLICATE_WINDOW_FULL", "BLOCK_FULL", "CALL_LEFT_OUT", "CALL_NOT_DUE"];
 
 test("The table has every code of refused or failed transactions and queries, and of the clients", () => {
   const sources = globSync(SOURCES, { cwd: REPOSITORY }).map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
