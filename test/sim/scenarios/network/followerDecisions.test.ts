@@ -10,3 +10,11 @@ test.each(ENGINE_NAMES)("Under %s, no order of restores, rotations and replaceme
   const steps = Array.from({ length: SEEDS }, (_, i) => drawFollowerDecisions(first + i, engine)).flat();
   expect(new Set(steps).size).toBe(7);
 });
+
+test("A rotation after a restore does not admit a revoked follower for a moment", () => {
+  expect(drawFollowerDecisions(17, "raft").join()).toContain("revoke,loseFiles,rotate");
+});
+
+test("A producer rotates its key twice in a row", () => {
+  expect(drawFollowerDecisions(2_025, "bft").join()).toContain("rotate,rotate");
+});
