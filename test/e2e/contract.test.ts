@@ -13,6 +13,7 @@ const ELSEWHERE = [
   "BUDGET_EXCEEDED",
   "BUSY",
   "CHANGE_UNDER_WAY",
+  "CLAUSE_INVALID", // test/chain/producers
   "CLIENT_LIMIT",
   "FORBIDDEN",
   "HEADERS_TOO_LARGE",
