@@ -50,6 +50,7 @@ const ONE_ANSWER = { ...MEMORY, answersBytes: 1, smallAnswerBytes: 0 };
 const BYTES = "application/octet-stream";
 const STREAM = "/v1/transactions/stream";
 const QUERY = "/v1/query/list";
+const DRY_RUN = "/v1/dry-run";
 const LIVE = "/v1/live";
 const PROPOSALS = "/v1/proposals";
 const { paths } = (await (await appOf(new FakeNode())).inject("/openapi.json")).json();
@@ -75,11 +76,17 @@ function makeNode(name = "kv"): FakeNode {
   node.publishProposal = () => ({ ok: true, value: PROPOSAL });
   node.lostBlock = () => ({ block: exampleOf(paths["/v1/forks/lost/{id}"].get), transactions: [] });
   if (name === "kv") return node;
-  node.description = application(name, { list: collection<number>() }).describe();
+  node.description = application(name, {
+    list: collection<number>(),
+    assets: collection<number>().versioned(),
+  }).describe();
   const entry = { key: fromBinaryString(`list\0${encodeKey("a")}`), value: utf8("1") };
   node.state.set("a", entry);
   node.changesPage = { height: 2, changes: packChanges([entry]), next: undefined };
-  return Object.assign(node, { ask: () => ({ ok: true, value: 1 }) });
+  return Object.assign(node, {
+    ask: () => ({ ok: true, value: 1 }),
+    dryRun: () => ({ ok: true, value: { ok: true } }),
+  });
 }
 
 async function serve(node: FakeNode, memory: HttpOptions["memory"] = MEMORY): Promise<FastifyInstance> {
@@ -158,7 +165,7 @@ function routeOf({ method, path, parameters, requestBody }: Operation, name: str
     name: `${method} ${path}`,
     application: name,
     method,
-    path: filled,
+    path: path.endsWith("/history") ? `${filled}?key=%22a%22` : filled,
     types: Object.keys(requestBody?.content ?? {}),
   };
 }
@@ -178,6 +185,7 @@ const BODIES = WRITING.flatMap((route) =>
 function requestOf({ method, path, types }: Route): (string | Uint8Array)[] {
   if (types.length === 0) return [head(method, path)];
   if (path === QUERY) return post(path, "application/json", "{}");
+  if (path === DRY_RUN) return post(path, "application/json", '{"open":{}}');
   if (path === LIVE) return post(path, "application/json", '{"queries":[{"name":"list"}]}');
   if (path === PROPOSALS) return post(path, "application/json", JSON.stringify(PROPOSAL.signed));
   return post(path, BYTES, path === "/v1/transactions" ? PUT : framed(5_000));
@@ -344,6 +352,7 @@ describe("Bodies", () => {
       "/v1/transactions/batch": BATCH_BODY_BYTES,
       [PROPOSALS]: PROPOSAL_BODY_BYTES,
       [QUERY]: QUERY_BODY_BYTES,
+      [DRY_RUN]: QUERY_BODY_BYTES,
       [LIVE]: QUERY_BODY_BYTES,
     })[path] ?? SINGLE_BODY_BYTES;
   /** The beginning of a body that is too large not to count: a transaction of 60,000 bytes, behind its length. */
