@@ -36,6 +36,8 @@ export interface ScheduleSetting {
   readonly time: number;
   /** False if the code takes other steps than the code that made the block, so that no rule can go by them. */
   readonly knowsSteps: boolean;
+  /** Number of transactions in the duplicate window, with those of the block so far. */
+  readonly windowCount: () => number;
   /** Takes from the budget of the running transaction, and throws beyond it. */
   readonly charge: (operations: number, bytes: number) => void;
 }
@@ -60,18 +62,21 @@ export class BlockSchedule {
     const fitting = Math.min(transactionBytes, blockBytes) - ENVELOPE_BYTES;
     this.#payloadBytesMax = Math.min(SCHEDULE_LIMITS.payloadBytes, fitting);
     const half = Math.min(blockTransactions, blockBytes / (this.#payloadBytesMax + ENVELOPE_BYTES)) / 2;
-    this.#blockCallsMax = Math.max(1, Math.min(SCHEDULE_LIMITS.blockCalls, Math.floor(half)));
+    // If half a block holds no call, they get every second block.
+    this.#blockCallsMax = Math.min(SCHEDULE_LIMITS.blockCalls, half < 1 ? setting.height % 2 : Math.floor(half));
   }
 
   /** The only call that may come next; undefined if none may [Q2]. */
   next(): WaitingCall | undefined {
     if (this.#isOver) return undefined;
-    const { state, time, knowsSteps } = this.#setting;
+    const { state, time, knowsSteps, limits, windowCount } = this.#setting;
     const first = waitingCalls(state, 1).find(({ nonce }) => timeInNonce(nonce) <= time);
     if (first === undefined) return undefined;
     // The producers may have lowered the limits since. No block would hold the call then, so it fails as an empty one.
     const due = utf8(first.payload).length > this.#payloadBytesMax ? { ...first, payload: "{}" } : first;
     if (queueOf(due) === 0) return due;
+    // Calls that repeat would otherwise take each place of the window as soon as it is free.
+    if (2 * (windowCount() + 1) > limits.duplicateWindowCount) return undefined;
     const { calls, steps } = this.#withoutPriority;
     return calls < this.#blockCallsMax && (steps < SCHEDULE_LIMITS.blockSteps || !knowsSteps) ? due : undefined;
   }

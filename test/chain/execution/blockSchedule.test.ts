@@ -25,10 +25,11 @@ interface Given {
   readonly steps?: number;
   readonly payload?: string;
   readonly limits?: Partial<ChainLimits>;
+  readonly applicationHeight?: number;
   readonly application?: Partial<Application>;
 }
 
-function open({ credits = [], steps = 1, payload = "{}", limits = {}, application: given }: Given) {
+function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicationHeight, application: given }: Given) {
   const { setting } = makeSetting(testGenesis());
   const { state } = setting;
   state.beginBlock(1);
@@ -43,6 +44,7 @@ function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicatio
     {
       ...setting,
       application: { ...metered(plain, () => steps), code: CODE },
+      applicationHeight,
       terms: { code: CODE },
       limits: {
         ...setting.limits,
@@ -75,11 +77,17 @@ it.each([
   ["light calls", { credits: many(0) }, SCHEDULE_LIMITS.blockCalls],
   ["calls that each take all steps", { credits: many(0), steps: CALL_STEPS_MAX }, 1],
   ["a small block", { credits: many(0), limits: { blockTransactions: 10 } }, 5],
+  ["a small duplicate window", { credits: many(0), limits: { duplicateWindowCount: 7 } }, 3],
+  ["blocks of one transaction", { credits: many(0), limits: { blockTransactions: 1 } }, 0],
   ["a chain that requires signatures", { credits: [0, 8], limits: { signaturesRequired: true } }, 2],
 ])("Calls without priority leave room for submitted transactions: %s", (_, given: Given, count) => {
   const { runCalls, submit } = open(given);
   expect(runCalls()).toBe(count);
   expect(submit()).toBe(given.limits?.signaturesRequired ? "AUTHOR_MISSING" : "done");
+});
+
+it("Calls without priority get every second block if a block holds one transaction", () => {
+  expect(open({ credits: many(0), limits: { blockTransactions: 1 }, applicationHeight: 1 }).runCalls()).toBe(1);
 });
 
 it("Calls with priority end at the block's limit of steps, and no submitted transaction follows them", () => {
