@@ -46,9 +46,11 @@ export function callerOf({ name, organisation, roles }: Signer): Caller {
   return { name, organisation, roles };
 }
 
-/** Whether a signature still counts: its key signs for the account, which has lost no role since. */
-export function stillCounts(state: View, { key, demotions }: Signer): boolean {
-  return findSigner(state, key)?.demotions === demotions;
+/** The roles of a signer that its account has held ever since; undefined if its key does not sign any more. */
+export function rolesKept(state: View, { name, key, roles, demotions }: Signer): string[] | undefined {
+  if (findSigner(state, key) === undefined) return undefined;
+  const lost = new Map(Object.entries(accountOf(state, name).lostRoles ?? {}));
+  return roles.filter((role) => (lost.get(role) ?? 0) <= demotions);
 }
 
 export function accountOf({ namedAccounts, organisations }: View, name: string): Account {

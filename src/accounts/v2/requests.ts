@@ -4,7 +4,7 @@
  * Some ends are not written when they happen: no transaction marks an expiry, and an organisation can have too many requests
  * for the transaction that removes it. These ends follow from facts that never change back, so they are final, too.
  */
-import { accountOf, removalOf, stillCounts } from "./members.ts";
+import { accountOf, removalOf, rolesKept } from "./members.ts";
 import { belongsTo, countApprovals, seatsOf } from "./parties.ts";
 import {
   type Account,
@@ -82,9 +82,21 @@ export function waitingRequest(id: string, state: View, now: Moment): OpenReques
   return status === "waiting" ? (request as OpenRequest) : refuse("REQUEST_ENDED", `the request has ended: ${status}`);
 }
 
+/**
+ * An approval with the roles that it has left; undefined if it has lost its key, or a role that its party names. Other roles
+ * do not matter: one administrator can give and take those, and could so block the request for their own removal.
+ */
+function standing(signer: Signer, { parties }: OpenRequest, state: View): Signer | undefined {
+  const roles = rolesKept(state, signer);
+  if (roles === undefined) return undefined;
+  const named = parties.flatMap((party) => (belongsTo(party, signer) ? (party.roles ?? []) : []));
+  return signer.roles.every((role) => roles.includes(role) || !named.includes(role)) ? { ...signer, roles } : undefined;
+}
+
 /** The approvals that count at present. */
-export function approvalsOf({ approvals }: OpenRequest, parties: readonly NamedParty[], state: View): Signer[] {
-  return approvals.filter((signer) => parties.some((party) => belongsTo(party, signer)) && stillCounts(state, signer));
+export function approvalsOf(request: OpenRequest, parties: readonly NamedParty[], state: View): Signer[] {
+  const ofParties = request.approvals.filter((signer) => parties.some((party) => belongsTo(party, signer)));
+  return ofParties.flatMap((signer) => standing(signer, request, state) ?? []);
 }
 
 /** Whether the approval of an account brings a request nearer to its end. */
@@ -106,7 +118,7 @@ function settle(requester: string, state: State, block: Block): number {
   for (const [id, request] of [...state.operationRequests.by("requester", requester).entries()] as Entry[]) {
     const status = statusOf(request, state, block);
     if (status !== "waiting") end(id, request, status, state, block);
-    else if (stillCounts(state, request.approvals[0] as Signer)) waiting++;
+    else if (standing(request.approvals[0] as Signer, request, state) !== undefined) waiting++;
     else end(id, request, "void", state, block);
   }
   return waiting;
@@ -119,7 +131,7 @@ export function requireRoom(requester: string, state: State, block: Block): void
     refuse("TOO_MANY_REQUESTS", `${REQUESTS_MAX} requests of ${requester} wait; end some with withdrawApproval`);
 }
 
-/** Changes an account. Its requests become void if it loses a role, or the key that signed them. */
+/** Changes an account. Its requests become void if it loses a role that they name, or the key that signed them. */
 export function changeAccount(
   name: string,
   what: "removed" | "roles" | "keys",
@@ -129,8 +141,10 @@ export function changeAccount(
 ): void {
   const before = accountOf(state, name);
   const after = { ...before, ...change };
-  const isDemoted = before.roles.some((role) => !after.roles.includes(role));
-  state.namedAccounts.set(name, isDemoted ? { ...after, demotions: (before.demotions ?? 0) + 1 } : after);
+  const demotions = (before.demotions ?? 0) + 1;
+  const lost = before.roles.filter((role) => !after.roles.includes(role));
+  const lostRoles = { ...before.lostRoles, ...Object.fromEntries(lost.map((role) => [role, demotions])) };
+  state.namedAccounts.set(name, lost.length > 0 ? { ...after, demotions, lostRoles } : after);
   state.accountChanged({ account: name, what });
   settle(name, state, block);
 }

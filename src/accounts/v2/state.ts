@@ -52,8 +52,10 @@ export interface Organisation {
 }
 
 export interface Account<Role extends string = string> extends Account1<Role> {
-  /** Number of times that the account has lost a role; absent for none. Each loss ends the approvals that it has given. */
+  /** Number of times that the account has lost roles; absent for none. */
   readonly demotions?: number;
+  /** The roles that it has ever lost, each with the value of `demotions` after its last loss. */
+  readonly lostRoles?: Readonly<Record<string, number>>;
 }
 
 /** A point in the life of a chain: the time of a block, and the version of the application in it. */

@@ -23,6 +23,7 @@ const lots = (options: AccountsOptions<"clerk"> = {}) =>
     .use(accounts({ roles: ["clerk"], ...options }))
     .operation("whoAmI", none, allow(), (_, __, { caller, author }) => [caller.name, author])
     .operation("unguarded", none, (_, __, { author, call }) => [author, call("whoAmI", {})])
+    .operation("ofClerk", none, allow("clerk"), () => "ran")
     .operation("ofTwo", none, approvedBy({ role: "admin", count: 2 }), () => "ran")
     .operation("ofSouth", none, approvedBy([{}, { account: "south/sam" }]), () => "ran")
     .operation("wrapper", none, (_, __, { call }) => call("ofTwo", {}))
@@ -71,6 +72,26 @@ describe("identity", () => {
 });
 
 describe("requests", () => {
+  it("An administrator cannot stop their own removal by taking an ordinary role from those who ask for it", () => {
+    const { as, approve } = begin();
+    as("cat").setRoles({ account: "north/ann", roles: ["admin", "clerk"] });
+    const removal = as("ann").removeAccount({ account: "north/cat" });
+    as("cat").setRoles({ account: "north/ann", roles: ["admin"] });
+    expect(approve(removal, "bob")).toMatchObject({ status: "executed" });
+  });
+
+  it("An approved operation does not get a role that its requester has lost meanwhile, even if it was given back", () => {
+    const { as, approve } = begin();
+    const setRoles = (...roles: "clerk"[]) => as("bob").setRoles({ account: "north/ann", roles: ["admin", ...roles] });
+    setRoles("clerk");
+    const asked = () => as("ann").transfer({ to: "south", calls: "ofClerk" });
+    const before = asked();
+    setRoles();
+    setRoles("clerk");
+    expect(() => approve(before, "sam")).toThrow(failure("NO_RIGHT"));
+    expect(approve(asked(), "sam")).toMatchObject({ result: "ran" });
+  });
+
   it("The first party alone makes a request, and an outsider can neither approve nor decline it", () => {
     const { as } = begin();
     expect(() => as("sam").transfer({ to: "south" })).toThrow(failure("OTHER_ORGANISATION"));
@@ -241,5 +262,5 @@ it("Version 2 of accounts gives the same results, events and entries in every re
   all.push(as("sam").approve(ask(as("ann").removeOrganisation({ name: "west" }))));
   all.push(as("sam").approve(ask(as("ann").addOrganisation({ name: "east", ...founding("East", "x", "y") }))));
   all.push(as("ann").removeAccount({ account: "north/eve" }));
-  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("d280d005e574e7e1");
+  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("e311b9566d52f7d3");
 });

@@ -123,7 +123,7 @@ class Both {
   setRoles(account: string, roles: Role[]): void {
     const before = this.model.accounts.get(account);
     this.#step(before !== undefined, () => this.#admin(account).setRoles({ account, roles }));
-    if (before?.some((role) => !roles.includes(role as Role)) === true) this.model.lapse(account);
+    this.model.lapse(account, before?.filter((role) => !roles.includes(role as Role)) ?? []);
     if (before !== undefined) this.model.accounts.set(account, roles);
   }
 

@@ -10,6 +10,8 @@ export interface Seat {
 export interface ModelRequest {
   status: "waiting" | "executed" | "declined" | "withdrawn" | "expired" | "void";
   readonly seats: Seat[];
+  /** The seats as they were before any organisation left them. */
+  readonly named: readonly Seat[];
   readonly needed: number;
   readonly expiresAt: number;
   /** True if every change of organisations makes the request void. */
@@ -56,7 +58,7 @@ export class Model {
   }
 
   /** Each of these methods returns whether the transaction succeeds. */
-  request(name: string, terms: Omit<ModelRequest, "status" | "approvals">): boolean {
+  request(name: string, terms: Omit<ModelRequest, "status" | "approvals" | "named">): boolean {
     const approval = { name, roles: this.accounts.get(name) ?? [] };
     const seats = terms.seats.map(({ organisations, role }) => ({
       organisations: organisations.filter((each) => this.organisations.has(each)),
@@ -64,7 +66,7 @@ export class Model {
     }));
     if (!fits(seats[0]!, approval) || usable(seats) < terms.needed) return false;
     if (terms.needed === 1) return terms.run(name);
-    this.requests.push({ ...terms, seats, status: "waiting", approvals: [approval] });
+    this.requests.push({ ...terms, seats, named: terms.seats, status: "waiting", approvals: [approval] });
     return true;
   }
 
@@ -91,9 +93,13 @@ export class Model {
     return true;
   }
 
-  /** Ends all approvals of an account, which has lost a role or its key. */
-  lapse(name: string): void {
-    for (const request of this.#waiting) this.#dropApproval(request, name, "void");
+  /** Ends the approvals of an account that has lost its key, or those that it has given in one of the `lost` roles. */
+  lapse(name: string, lost?: readonly string[]): void {
+    for (const request of this.#waiting) {
+      const given = request.approvals.find((approval) => approval.name === name);
+      if (given && request.named.some((seat) => fits(seat, given) && (lost?.includes(seat.role) ?? true)))
+        this.#dropApproval(request, name, "void");
+    }
   }
 
   setOrganisation(name: string, exists: boolean): void {
