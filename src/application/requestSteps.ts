@@ -29,12 +29,22 @@ const ENDINGS: readonly unknown[] = ["executed", "declined", "withdrawn", "expir
 
 const fieldsOf = (value: unknown) => Object(value) as Readonly<Record<string, unknown>>;
 
-/** The last step of each request in the JSON of a receipt. */
+/**
+ * The steps of requests in the JSON of a receipt. A transaction that opens a request and ends it without an execution has
+ * both steps: its operation must not pass for one that has run.
+ */
 export function requestStepsOf(receipt: unknown): RequestStep[] {
   const { events } = fieldsOf(receipt);
   if (!Array.isArray(events)) return [];
   const steps = events.flatMap((event) => stepOf(fieldsOf(event)) ?? []);
-  return [...new Map(steps.map((step) => [step.request, step])).values()];
+  const placeOf = ({ request, status }: RequestStep): string =>
+    status === "waiting" || status === "executed" ? request : `end of ${request}`;
+  return [...new Map(steps.map((step) => [placeOf(step), step])).values()];
+}
+
+/** Ids of the requests that have a step in the JSON of a receipt. */
+export function requestsIn(receipt: unknown): string[] {
+  return [...new Set(requestStepsOf(receipt).map(({ request }) => request))];
 }
 
 function stepOf({ approvalGiven, requestEnded }: Readonly<Record<string, unknown>>): RequestStep | undefined {
@@ -50,7 +60,7 @@ function stepOf({ approvalGiven, requestEnded }: Readonly<Record<string, unknown
   return { status: status as Ended["status"], request, operation, requester, ...(input !== undefined && { input }) };
 }
 
-/** The field `waiting` for the outcome of a transaction; no field if the receipt leaves no request waiting. */
+/** The field `waiting` for the outcome of a transaction; no field if every requested operation has run. */
 export function waitingIn(receipt: unknown): { readonly waiting?: readonly Waiting[] } {
   const waiting = requestStepsOf(receipt).filter((step) => step.status === "waiting");
   return waiting.length === 0 ? {} : { waiting };

@@ -41,13 +41,16 @@ export async function requestHistory(
       `/v1/transactions?request=${request}&limit=100${before && `&before=${before}`}`,
     )) as SearchAnswer;
     for (const { id, receipt, transaction } of page.transactions) {
-      const step = requestStepsOf(receipt).find((each) => each.request === request);
+      const steps = requestStepsOf(receipt).filter((each) => each.request === request);
+      const end = steps.find((each) => each.status !== "waiting");
+      if (end !== undefined) history = { ...history, status: end.status, endedIn: id };
+      const step = steps.find((each) => each.status === "waiting");
       if (step === undefined) continue;
-      if (step.status !== "waiting") history = { ...history, status: step.status, endedIn: id };
-      // The id is a hash of the opening operation, so only the later transactions can have it in their input.
-      if (JSON.stringify(transaction.operations ?? []).includes(request)) continue;
-      const named = (transaction.operations ?? []).filter((each) => isObject(each) && step.operation in each);
-      if (step.status !== "waiting" || named.length === 0) continue;
+      const operations = transaction.operations ?? [];
+      // Anybody can compute the id, so the opening transaction can have it in its input, too. But it cannot approve again.
+      if (operations.some((each) => isApprovalOf(request, each))) continue;
+      const named = operations.filter((each) => isObject(each) && step.operation in each);
+      if (named.length === 0) continue;
       const isOnly = named.length === 1;
       history = { ...history, requestedIn: id, ...(isOnly && { operation: named[0] as Record<string, unknown> }) };
     }
@@ -59,4 +62,8 @@ export async function requestHistory(
   for (let left = SEARCHES_MAX; left > 0 && next !== null && history.requestedIn === undefined; left--)
     next = await search(next);
   return history;
+}
+
+function isApprovalOf(request: string, operation: unknown): boolean {
+  return isObject(operation) && isObject(operation["approve"]) && operation["approve"]["request"] === request;
 }

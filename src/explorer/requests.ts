@@ -1,5 +1,5 @@
 /** Leads from one transaction of a request for approval to the others. */
-import { requestStepsOf } from "../application/requestSteps.ts";
+import { requestsIn } from "../application/requestSteps.ts";
 import { requestHistory } from "../client/requestHistory.ts";
 import { addressOf } from "./address.ts";
 import { ask, messageOf, NodeError } from "./answers.ts";
@@ -11,8 +11,8 @@ const REQUESTS_SHOWN = 3;
 
 /** Facts about the requests in the receipt of the transaction `id`, as they stand at present. */
 export async function requestFacts(id: string, receipt: unknown): Promise<[string, Child][]> {
-  const steps = requestStepsOf(receipt).slice(0, REQUESTS_SHOWN);
-  return (await Promise.all(steps.map(({ request }) => factsOf(request, id)))).flat();
+  const requests = requestsIn(receipt).slice(0, REQUESTS_SHOWN);
+  return (await Promise.all(requests.map((request) => factsOf(request, id)))).flat();
 }
 
 async function factsOf(request: string, shown: string): Promise<[string, Child][]> {

@@ -4,6 +4,7 @@ import * as v1 from "../../src/accounts/v1/index.ts";
 import * as v2 from "../../src/accounts/v2/index.ts";
 import { application } from "../../src/application/index.ts";
 import { requestStepsOf, stepLine, waitingIn } from "../../src/application/requestSteps.ts";
+import { requestHistory } from "../../src/client/requestHistory.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
 
 const admins = { ann: keyOf("ann"), bob: keyOf("bob"), cat: keyOf("cat") };
@@ -39,6 +40,19 @@ it("A declined request is told as an operation that will not run", () => {
   expect(requestStepsOf(chain.as("bob").decline({ request })).map(stepLine)).toEqual([
     `sell will not run: its request was declined (request ${request})`,
   ]);
+});
+
+it("A transaction that ends its own request has still only asked for the operation, and is found as its opening", async () => {
+  const open = { sell: { lot: "a" } };
+  const { request } = testChain(second, { initialState }).as("ann").sell(open.sell).result;
+  const operations = [open, { withdrawApproval: { request } }];
+  const receipt = testChain(second, { initialState }).submit(operations, "ann");
+  expect(requestStepsOf(receipt).map(({ status }) => status)).toEqual(["waiting", "withdrawn"]);
+  expect(waitingIn(receipt)).toMatchObject({ waiting: [{ request, operation: "sell" }] });
+
+  const page = { transactions: [{ id: "t", receipt, transaction: { operations } }], next: null };
+  const history = await requestHistory(request, () => Promise.resolve(page), Boolean);
+  expect(history).toEqual({ request, status: "withdrawn", requestedIn: "t", endedIn: "t", operation: open });
 });
 
 it("An application's own event of the same name is no step of a request", () => {
