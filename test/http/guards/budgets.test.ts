@@ -9,6 +9,7 @@ import { fastify, type FastifyInstance } from "fastify";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { fromBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { sinceKey } from "../../../src/application/history/versions.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import { encodeKey } from "../../../src/application/key.ts";
 import {
@@ -82,6 +83,7 @@ function makeNode(name = "kv"): FakeNode {
   }).describe();
   const entry = { key: fromBinaryString(`list\0${encodeKey("a")}`), value: utf8("1") };
   node.state.set("a", entry);
+  node.state.set(sinceKey("assets"), { key: fromBinaryString(sinceKey("assets")), value: utf8('{"height":0}') });
   node.changesPage = { height: 2, changes: packChanges([entry]), next: undefined };
   return Object.assign(node, {
     ask: () => ({ ok: true, value: 1 }),
@@ -165,7 +167,7 @@ function routeOf({ method, path, parameters, requestBody }: Operation, name: str
     name: `${method} ${path}`,
     application: name,
     method,
-    path: path.endsWith("/history") ? `${filled}?key=%22a%22` : filled,
+    path: path === "/v1/collections/{name}/history" ? `${filled}?key=%22a%22` : filled,
     types: Object.keys(requestBody?.content ?? {}),
   };
 }
