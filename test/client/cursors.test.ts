@@ -172,12 +172,18 @@ describe("A stream that one node cannot serve", () => {
       (asked) => (asked.path === "/v1/stream" ? streamed("id: 1\ndata: {}\n\n") : node(whole)(asked)),
     ],
     ["refuses it", (asked) => (asked.path === "/v1/stream" ? failure(401, "UNAUTHORIZED") : node(whole)(asked))],
+    ["refuses every request", () => failure(401, "UNAUTHORIZED")],
     ["is cut off", { chain: OLD, height: 1, stale: "NO_PEERS" }],
   ])("continues at the next node if the first one %s", async (_, first) => {
     expect(await read(networkOf(first, whole), { from: 1 })).toMatchObject({
       seen: eventsOf("old", 1, 4),
       error: undefined,
     });
+  });
+
+  test("begins at the newest block of the next node if the first one refuses every request", async () => {
+    const nodes = networkOf(() => failure(401, "UNAUTHORIZED"), whole);
+    expect(await read(nodes, {})).toMatchObject({ cursors: [cursorAt(4)], error: undefined });
   });
 
   test("ends with the smallest gap if no node can, and its cursor skips only that gap", async () => {
