@@ -61,6 +61,8 @@ export interface Backup {
   readonly folder: string;
   readonly manifest: Manifest;
   readonly genesis: GenesisFile;
+  /** Present if the manifest was made from the other files. Then nothing shows that the last part is among them. */
+  readonly damage?: BackupError;
 }
 
 /** A backup is damaged or incomplete, or cannot be continued from a node. The message says what to do. */
@@ -71,6 +73,17 @@ export class BackupError extends Error {
 const REPAIR = "take that file from another copy of this backup, or make a new backup in another folder";
 const FROM_A_NODE = "cairn backup create repairs it from a node, or take that file from another copy of this backup";
 
+export class ManifestDamaged extends BackupError {
+  /** The message without its remedy. */
+  readonly what: string;
+
+  constructor(file: string, why: string) {
+    const what = `${file} is damaged: ${why}`;
+    super(`${what}; ${REPAIR}`);
+    this.what = what;
+  }
+}
+
 /** Throws BackupError, or the system's error. */
 export function readManifest(folder: string): Manifest {
   const file = join(folder, MANIFEST_FILE);
@@ -78,8 +91,8 @@ export function readManifest(folder: string): Manifest {
   try {
     value = readJsonValue(file, MANIFEST_MAX_BYTES);
   } catch (error) {
-    if (error instanceof RepeatedName) throw damaged(file, `it ${error.message}`);
-    throw error instanceof SyntaxError ? damaged(file, "it is not JSON") : error;
+    if (error instanceof RepeatedName) throw new ManifestDamaged(file, `it ${error.message}`);
+    throw error instanceof SyntaxError ? new ManifestDamaged(file, "it is not JSON") : error;
   }
   const { format } = Object(value) as { readonly format?: unknown };
   if (typeof format === "string" && /^cairn-backup\/(?![12]$)\d+$/.test(format))
@@ -89,7 +102,7 @@ export function readManifest(folder: string): Manifest {
   const read = manifestSchema.safeParse(value);
   if (read.success) return read.data;
   const { path, message } = issueOf(read.error, value);
-  throw damaged(file, `${path}: ${message}`);
+  throw new ManifestDamaged(file, `${path}: ${message}`);
 }
 
 /** Throws the system's error. */
@@ -120,7 +133,7 @@ export function partFile(folder: string, index: number): string {
 }
 
 /** First byte of a record: a block as nodes send it, or the certificate of the block before the record. */
-const TAGS = { block: "b".charCodeAt(0), certificate: "c".charCodeAt(0) } as const;
+export const TAGS = { block: "b".charCodeAt(0), certificate: "c".charCodeAt(0) } as const;
 
 export function encodeRecord(kind: keyof typeof TAGS, ...content: readonly Uint8Array[]): Uint8Array {
   return withLength(Buffer.concat([Uint8Array.of(TAGS[kind]), ...content]));
@@ -146,7 +159,7 @@ export async function isIntact(file: string, part: Part, onRead: (bytes: number)
  * The blocks of a backup after its genesis or snapshot, each with its own certificate. The blocks before a damage come first.
  * Throws BackupError, or the system's error.
  */
-export async function* blocksOf({ folder, manifest }: Backup): AsyncGenerator<ReadBlock, void, undefined> {
+export async function* blocksOf({ folder, manifest, damage }: Backup): AsyncGenerator<ReadBlock, void, undefined> {
   // A block waits for the next record, which may be its certificate, also in the next part.
   let held: ReadBlock | undefined;
   for (const [index, part] of manifest.parts.entries()) {
@@ -176,6 +189,7 @@ export async function* blocksOf({ folder, manifest }: Backup): AsyncGenerator<Re
     }
   }
   if (held !== undefined) yield held;
+  if (damage !== undefined) throw damage;
 }
 
 /** The snapshot with which a backup begins. Throws BackupError, or the system's error. */

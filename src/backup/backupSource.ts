@@ -32,6 +32,8 @@ export interface BackupSource {
   readonly irreversibleHeight: number;
   /** Number of blocks above the irreversible one in the directory of a node that does not run. */
   readonly uncommitted?: number;
+  /** True for the directory of a node that runs. It does not show whether the node is current. */
+  readonly isRunning?: boolean;
   readonly evidence: Manifest["evidence"];
   /** Irreversible blocks from a height on. The blocks end early if one is missing. */
   blocks(from: number): AsyncIterable<ReadBlock> | Iterable<ReadBlock>;
@@ -65,6 +67,7 @@ export async function directorySource(dir: string): Promise<BackupSource> {
       firstState: existsSync(firstState) ? firstState : undefined,
       firstHeight,
       irreversibleHeight,
+      isRunning,
       uncommitted: isRunning ? 0 : [...chain.blocksAbove(irreversibleHeight)].length,
       evidence: chain.evidence().map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),
       *blocks(from) {

@@ -23,7 +23,8 @@ import {
   writeManifest,
 } from "./backupFolder.ts";
 import type { BackupSource } from "./backupSource.ts";
-import { writeBase, writePart } from "./writePart.ts";
+import { withoutManifest } from "./lostManifest.ts";
+import { writeBase, writePart, type Written } from "./writePart.ts";
 import { genesisFileText, readGenesisFile } from "../directory/genesisFile.ts";
 import { makeDirectory } from "../system/ownership.ts";
 
@@ -59,21 +60,33 @@ const NAMES_OF_EMPTY_FOLDER: ReadonlySet<string> = new Set([
 
 /**
  * Rejects with a BackupError, a StorageError (LOCKED while another run writes to the folder), the system's error, or the
- * error of the source. The backup is as it was before then.
+ * error of the source. The backup is as it was before then, except for repaired files.
  */
 export async function createBackup(source: BackupSource, folder: string, onProgress: OnProgress): Promise<Created> {
-  if (!existsSync(join(folder, MANIFEST_FILE))) {
+  if (!existsSync(join(folder, MANIFEST_FILE)) && (await withoutManifest(folder)) === undefined) {
     refuseFirstBackup(source, folder);
     makeDirectory(folder, source.genesis.terms.private);
   }
   const lock = acquireLock(folder);
   try {
-    const before = existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined;
+    const salvaged = await withoutManifest(folder);
+    // New parts would overwrite those after a damaged one, and the node may lack their blocks.
+    if (salvaged?.isWhole === false) throw salvaged.damage as BackupError;
+    const before = salvaged?.manifest ?? (existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined);
     const begun = before === undefined || before.completedAt === null ? await beginBackup(source, folder) : before;
     const found = { folder, manifest: begun, genesis: source.genesis };
-    refuseUnfitting(source, found);
+    refuseOtherChain(source, found);
     const repaired: string[] = [];
-    const backup = await repair(source, found, repaired, onProgress);
+    let backup: Backup;
+    try {
+      // A node that cannot continue the backup may be the only one that has the blocks of a damaged part.
+      backup = await repair(source, found, repaired, onProgress);
+      refuseUnfitting(source, backup);
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error;
+      throw new BackupError(`${repairsText(repaired)}${error.message}`);
+    }
+    if (salvaged !== undefined) repaired.push(join(folder, MANIFEST_FILE));
     const after = endOf(backup.manifest);
     const start = after?.height ?? 0;
     const to = { height: Math.max(start, source.irreversibleHeight) };
@@ -98,6 +111,10 @@ export async function createBackup(source: BackupSource, folder: string, onProgr
   } finally {
     lock.release();
   }
+}
+
+export function repairsText(repaired: readonly string[]): string {
+  return repaired.map((file) => `${file} was damaged or missing, and is repaired\n`).join("");
 }
 
 /** Refuses what can be refused before a folder is made. */
@@ -130,6 +147,7 @@ async function beginBackup(source: BackupSource, folder: string): Promise<Manife
     code,
   };
   writeManifest(folder, manifest);
+  rmSync(join(folder, BASE_FILE), { force: true }); // of a first run that has failed
   if (firstHeight === 1) return manifest;
   const base = await writeBase(source, join(folder, BASE_FILE));
   if (base !== undefined) return { ...manifest, format: BASED_FORMAT, base: base.part, code: [...code, ...base.code] };
@@ -139,9 +157,8 @@ async function beginBackup(source: BackupSource, folder: string): Promise<Manife
   );
 }
 
-function refuseUnfitting(source: BackupSource, { folder, manifest }: Backup): void {
+function refuseOtherChain({ name, genesis }: BackupSource, { folder, manifest }: Backup): void {
   const { chainId } = manifest;
-  const { name, genesis, irreversibleHeight } = source;
   if (genesis.chainId !== chainId) {
     const remedy =
       genesis.continues?.chainId === chainId
@@ -151,6 +168,10 @@ function refuseUnfitting(source: BackupSource, { folder, manifest }: Backup): vo
       `${folder} is a backup of chain ${chainId}, but ${name} belongs to ${genesis.chainId}; ${remedy}`,
     );
   }
+}
+
+function refuseUnfitting(source: BackupSource, { manifest }: Backup): void {
+  const { name, irreversibleHeight } = source;
   const height = endOf(manifest)?.height ?? 0;
   // A snapshot that was just taken may be newer than the height that was read before it.
   if (irreversibleHeight < height && manifest.completedAt !== null) {
@@ -188,6 +209,7 @@ async function repair(
   let done = 0;
   const onRead = (bytes: number): void => onProgress({ step: "checks", done: (done += bytes), total });
   if (base !== undefined) for await (const chunk of baseOf(backup, base)) onRead(chunk.length);
+  let refusal: BackupError | undefined;
   for (const [index, part] of parts.entries()) {
     const file = partFile(folder, index);
     if (await isIntact(file, part, onRead)) continue;
@@ -196,14 +218,15 @@ async function repair(
     if (source.firstHeight > good + 1) {
       const why = `${file} is damaged or missing, and ${source.name} lacks blocks from ${good + 1} on to repair it`;
       const remedy = "Back up a node that has them, take the file from another copy, or choose a new folder";
-      throw new BackupError(`${why}\n${remedy}. cairn backup verify names the last good block`);
+      refusal ??= new BackupError(`${why}\n${remedy}. cairn backup verify names the last good block`);
+      continue; // the node may have the blocks of later parts
     }
     const written = await writePart(source, file, { after, to: part }, () => undefined);
-    if (written === undefined) throw new BackupError(`${file} is damaged, and ${source.name} lacks its certificate`);
-    parts[index] = written.part;
+    parts[index] = (written as Written).part;
     writeManifest(folder, { ...manifest, parts });
     repaired.push(file);
   }
+  if (refusal !== undefined) throw refusal;
   return { ...backup, manifest: { ...manifest, parts } };
 }
 

@@ -91,13 +91,17 @@ async function replayBlocks(
   onProgress: (counts: Counts) => void,
 ): Promise<Replayed> {
   let chain: RestoredChain | undefined;
+  let checked: Block | undefined;
+  let newestSpoiled: number | undefined;
   try {
     chain = dir === undefined ? undefined : new RestoredChain(dir);
     let spoiled: Replayed["spoiled"];
     const tolerate = (height: number) => (): void => {
+      newestSpoiled = Math.max(newestSpoiled ?? height, height);
       spoiled = { blocks: (spoiled?.blocks ?? 0) + 1, firstHeight: Math.min(spoiled?.firstHeight ?? height, height) };
     };
     const check = async (block: Block, certificate?: Uint8Array, onSpoiled?: () => void): Promise<void> => {
+      checked = block;
       verifier.add(block, onSpoiled);
       if (certificate !== undefined) verifier.addCertificate(certificate);
       verifier.execute();
@@ -138,7 +142,14 @@ async function replayBlocks(
       ...(spoiled && { spoiled }),
     };
   } catch (error) {
-    throw error instanceof FaultFound ? await verifier.firstOf(error) : error;
+    if (!(error instanceof FaultFound)) throw error;
+    const first = await verifier.firstOf(error);
+    const { id, height = 0 } = first.fault;
+    const isRefused = checked !== undefined && id === checked.id && verifier.block !== checked;
+    const below = isRefused ? verifier.block.header.height : height - 1;
+    // A block with a changed header passes for a spoiled copy, until the next block does not link to it.
+    first.lastGood = below === newestSpoiled ? below - 1 : below;
+    throw first;
   } finally {
     chain?.close();
     await verifier.close();

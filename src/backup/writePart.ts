@@ -28,7 +28,7 @@ export interface Written {
 
 /**
  * Writes the blocks of a range. A file of that name is replaced only by a whole one.
- * @returns undefined if the node has nothing new
+ * @returns undefined if the node has nothing new, unless the part replaces one: that may have had only a certificate
  */
 export async function writePart(
   source: BackupSource,
@@ -70,7 +70,7 @@ export async function writePart(
       throw new BackupError(`${source.name} does not give block ${height + 1}; back up another node`);
     requireSame(to.id, id);
   };
-  const written = await writeFile(file, records());
+  const written = await writeFile(file, records(), to.id !== undefined);
   return written && { part: { ...written, height, id: id as string, time, certifiedHeight }, transactions, code };
 }
 
@@ -98,14 +98,15 @@ export async function writeBase(source: BackupSource, file: string): Promise<Wri
 
 const UNSIGNED = new Error("nobody has signed the snapshot");
 
-/** @returns undefined if there are no bytes. Then nothing is written */
+/** @returns undefined if there are no bytes and the file may not be empty. Then nothing is written */
 async function writeFile(
   file: string,
   pieces: AsyncIterable<Uint8Array>,
+  mayBeEmpty = false,
 ): Promise<Pick<Part, "bytes" | "sha256"> | undefined> {
   const chunks = inChunks(pieces);
   let next = await chunks.next();
-  if (next.done === true) return undefined;
+  if (next.done === true && !mayBeEmpty) return undefined;
   const whole = `${file}.new`;
   rmSync(whole, { force: true }); // of a run that was killed
   const digest = createHash("sha256");

@@ -56,6 +56,8 @@ export interface Fault extends FaultPlace {
 export class FaultFound extends Error {
   override readonly name = "FaultFound";
   readonly fault: Fault;
+  /** Height up to which the blocks are right, if the check knows it. A damaged block may claim any height. */
+  lastGood: number | undefined;
   constructor(kind: FaultKind, detail: string, place: FaultPlace = {}) {
     super(detail);
     this.fault = { kind, detail, ...place };

@@ -1,14 +1,17 @@
 /** `cairn backup` on chains of `makeChain`, whose blocks are the same for the same shape. */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import Database from "better-sqlite3";
 import { beforeAll, describe, expect, test } from "vitest";
 import { toHex } from "../../base/bytes.ts";
+import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { ENGINE_RULES } from "../../chain/versions.ts";
+import { readManifest } from "../../src/backup/backupFolder.ts";
 import { directorySource } from "../../src/backup/backupSource.ts";
 import { createBackup } from "../../src/backup/createBackup.ts";
 import { writeNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
+import type { ReadBlock } from "../../src/inspect/exportChain.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -173,6 +176,8 @@ describe("A damaged backup", () => {
       expect.any(Number),
     ],
     ["a flipped bit", "000001.blocks", flip, /000001.blocks is damaged/, 11],
+    ["a truncated manifest", "backup.json", cut, /backup.json is damaged.*create writes it again/, 25],
+    ["a missing manifest", "backup.json", rmSync, /backup.json is missing/, 25],
     ["a missing genesis", "genesis.json", rmSync, /genesis.json.*create repairs it/, undefined],
   ])(
     "With %s, the good blocks can be restored, and the next run repairs the folder",
@@ -210,21 +215,62 @@ describe("A damaged backup", () => {
     expect(await cairn("backup verify whole --to 26")).toMatchObject(refusal(1, /ends with block 25/));
   });
 
-  test.each([
-    ["A truncated manifest", "backup.json", (file: string) => truncateSync(file, 99), /backup.json is damaged/],
-    ["A missing manifest", "backup.json", rmSync, /has no backup.json/],
-    [
-      "A later format",
-      "backup.json",
-      (file: string) => writeFileSync(file, '{"format":"cairn-backup/3"}'),
-      /later release/,
-    ],
-  ])("%s is named", async (_, name, damage, words) => {
+  test("A manifest of a later format is named, and not replaced", async () => {
     const folder = copyOf("whole");
-    damage(at(folder, name));
+    writeFileSync(at(folder, "backup.json"), '{"format":"cairn-backup/3"}');
     for (const line of [`verify ${folder}`, `restore ${folder} never`, `create node ${folder}`])
-      expect(await cairn(`backup ${line}`)).toMatchObject(refusal(1, words));
+      expect(await cairn(`backup ${line}`)).toMatchObject(refusal(1, /later release/));
     expect(existsSync(at("never"))).toBe(false);
+  });
+
+  test("A lost manifest gets its former entries, and none is made while a part is damaged, too", async () => {
+    const folder = copyOf("whole");
+    const { parts } = readManifest(at(folder));
+    rmSync(at(folder, "backup.json"));
+    await cairn(`backup create node ${folder}`);
+    expect(readManifest(at(folder)).parts).toEqual(parts);
+    for (const name of ["backup.json", "000002.blocks"]) cut(at(folder, name));
+    const before = filesOf(folder);
+    expect(await cairn(`backup create node ${folder}`)).toMatchObject(refusal(1, /000002.blocks is damaged/));
+    expect(filesOf(folder)).toEqual(before);
+    expect(await json(`backup verify ${folder}`)).toMatchObject({ ok: false, lastGood: 12 });
+  });
+
+  test.each([
+    ["time", (header: Header) => ({ ...header, time: header.time + 1 })],
+    ["height", (header: Header) => ({ ...header, height: 70 })],
+  ])("A block with a changed %s is not among the good blocks", async (_, change) => {
+    const source = await directorySource(at("node"));
+    const { block } = [...(source.blocks(6) as Iterable<ReadBlock>)][0]!;
+    source.close();
+    const file = at(copyOf("whole"), "000001.blocks");
+    const bytes = readFileSync(file);
+    bytes.set(headerMessage.encode(change(block.header)), bytes.indexOf(block.headerBytes));
+    writeFileSync(file, bytes);
+    expect(await json(`backup verify ${dirname(file)}`)).toMatchObject({ ok: false, lastGood: 5 });
+    expect(await json(`backup verify ${dirname(file)} --to 5`)).toMatchObject({ ok: true });
+  });
+
+  test("A part with only a certificate is repaired, also if the part before it takes that certificate", async () => {
+    const lacking = copyOf("early");
+    edit(lacking, "DELETE FROM certificates WHERE height = 12");
+    for (const node of [lacking, "early"]) await cairn(`backup create ${node} proven`);
+    for (const name of ["000001.blocks", "000002.blocks"]) rmSync(at("proven", name));
+    expect((await json("backup create node proven")).repaired).toHaveLength(2);
+    expect(await json("backup verify proven")).toMatchObject({ ok: true, irreversibleHeight: 25 });
+  });
+
+  test("Two nodes that each have the blocks of one part repair both, although neither can continue the backup", async () => {
+    const [folder, pruned] = [copyOf("whole"), copyOf("node")];
+    deleteBlocks(at(pruned), 13);
+    for (const name of ["000001.blocks", "000002.blocks"]) cut(at(folder, name));
+    expect(await cairn(`backup create ${pruned} ${folder}`)).toMatchObject(
+      refusal(1, /000002.blocks was damaged[^]*lacks blocks from 1 on/),
+    );
+    expect(await cairn(`backup create early ${folder}`)).toMatchObject(
+      refusal(1, /000001.blocks was damaged[^]*only up to 12/),
+    );
+    expect(filesOf(folder)).toEqual(filesOf("whole"));
   });
 });
 
@@ -266,6 +312,7 @@ describe("cairn backup restore", () => {
       expect(await answerOf(["kv", "get", "key 1.0", "--verify", ...trust.split(" ")], root)).toMatchObject({
         status: 0,
       });
+      expect((await cairn(`backup create restored ${copyOf("whole")}`)).err).toContain("Only its URL shows");
       const folder = copyOf("first");
       // The node has no peers, so the command takes all its blocks and says that newer ones may exist.
       const notCurrent = { status: 1, err: expect.stringContaining("the backup is not current") };

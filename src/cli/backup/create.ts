@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { BackupError, endOf, evidenceSchema } from "../../backup/backupFolder.ts";
 import { type BackupSource, directorySource } from "../../backup/backupSource.ts";
-import { type BackupProgress, createBackup } from "../../backup/createBackup.ts";
+import { type BackupProgress, createBackup, repairsText } from "../../backup/createBackup.ts";
 import { readCode } from "../../directory/codeFiles.ts";
 import { firstStateBeside } from "../../directory/firstStateFile.ts";
 import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
@@ -50,6 +50,10 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
           "again",
       );
     }
+    if (source.isRunning === true && added.blocks === 0)
+      printError(
+        `warning: ${where} has no new block. Only its URL shows whether the node is cut off; give that instead`,
+      );
     for (const code of manifest.code.filter((each) => !readCode(folder, "installed", each).ok)) {
       const what = `${folder} has the blocks up to ${height}, but not the application code ${code}, which ${where} lacks`;
       const remedy = "run this command with a node that has the code";
@@ -76,8 +80,7 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
         base === undefined ? "blocks 1" : `a signed snapshot at height ${base.height}, and the blocks from there`;
       const all =
         time === null ? "the genesis; the chain has no blocks yet" : `${begin} to ${height}, up to ${timeText(time)}`;
-      const repairs = repaired.map((file) => `${file} was damaged or missing, and is repaired\n`).join("");
-      return `${repairs}${added.bytes === 0 ? "nothing is new" : news}\n${folder} has ${all}`;
+      return `${repairsText(repaired)}${added.bytes === 0 ? "nothing is new" : news}\n${folder} has ${all}`;
     });
     stale.requireCurrent("the backup");
     return status;

@@ -3,6 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Backup, BackupError, baseOf, blocksOf, endOf, openBackup } from "../../backup/backupFolder.ts";
+import { withoutManifest } from "../../backup/lostManifest.ts";
 import { type Log, type Replayed, replayLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
@@ -38,7 +39,7 @@ interface OpenLog extends Log, LogCode {
 export function backupVerifyCommand(folder: string, flags: VerifyFlags): Promise<ExitStatus> {
   const temporary = `${tmpdir()} (TMPDIR), where verification needs about as much space as state.db,`;
   return withErrors(temporary, flags, async () => {
-    const log = backupLog(folder, flags);
+    const log = await backupLog(folder, flags);
     const replayed = await replay(log, undefined);
     const verdict = replayed.spoiled === undefined ? "everything checked is right" : "the backup can be restored";
     return report(log, replayed, flags, colour("green", `ok: ${verdict}`));
@@ -46,17 +47,17 @@ export function backupVerifyCommand(folder: string, flags: VerifyFlags): Promise
 }
 
 export function backupRestoreCommand(folder: string, dir: string, flags: RestoreFlags): Promise<ExitStatus> {
-  return withErrors(dir, flags, () => restore(backupLog(folder, flags), dir, flags));
+  return withErrors(dir, flags, async () => restore(await backupLog(folder, flags), dir, flags));
 }
 
 export function importCommand(file: string, dir: string, flags: ImportFlags): Promise<ExitStatus> {
   return withErrors(dir, flags, () => restore(exportLog(file, flags), dir, flags));
 }
 
-function backupLog(folder: string, flags: VerifyFlags): OpenLog {
+async function backupLog(folder: string, flags: VerifyFlags): Promise<OpenLog> {
   let backup: Backup;
   try {
-    backup = openBackup(folder);
+    backup = (await withoutManifest(folder)) ?? openBackup(folder);
   } catch (error) {
     throw readFailure(folder, error);
   }
@@ -170,9 +171,9 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> 
     replayLog(shortened, dir, (counts) => show((seconds) => textOf(counts, seconds))),
   ).catch((error: unknown) => {
     if (!(error instanceof FaultFound)) throw error;
-    const { kind, height = 0 } = error.fault;
+    const { kind } = error.fault;
     // A log that lacks the trusted block has no good part.
-    const lastGood = kind === "block id" || kind === "chain row" ? 0 : height - 1;
+    const lastGood = kind === "block id" || kind === "chain row" ? 0 : (error.lastGood ?? 0);
     throw new Damaged(damage?.message ?? wrongText(error), lastGood, error.fault);
   });
   if (damage !== undefined) throw new Damaged(damage.message, replayed.blocks);
