@@ -23,8 +23,11 @@ function linesOf(answer: DryRun): string[] {
     `nothing was submitted (state of block ${answer.height}${steps})`,
   ];
   if (!answer.ok) return [`it would fail: ${answer.error.message} (${answer.error.code})`, ...end];
+  const success =
+    answer.result === undefined ? "it would succeed" : `it would succeed with ${stringify(answer.result)}`;
+  const waits = answer.waiting?.map(({ operation }) => `it would wait for approvals: ${operation} was not tried`);
   return [
-    answer.result === undefined ? "it would succeed" : `it would succeed with ${stringify(answer.result)}`,
+    ...(waits ?? [success]),
     ...answer.events.map((event) => `emits ${stringify(event)}`),
     ...answer.changes.map(({ collection, key, before, after }) => {
       const entry = `${collection} ${stringify(key)}`;

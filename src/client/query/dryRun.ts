@@ -1,4 +1,5 @@
 /** Dry runs: a node runs a transaction without submitting it. */
+import { waitingIn } from "../../application/requestSteps.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import { type Begun, read, type ReadResult } from "../request/reads.ts";
 import { isHeight, isObject } from "../shape.ts";
@@ -10,7 +11,8 @@ export function askDryRun(operations: unknown, options: DryRunOptions & Begun, c
   const take = (body: unknown): ReadResult<DryRun> => {
     if (!isObject(body) || typeof body["ok"] !== "boolean" || !isHeight(body["height"])) return { kind: "invalid" };
     const height = body["height"];
-    return height < minHeight ? { kind: "behind", height, minHeight } : { kind: "value", value: body as never };
+    if (height < minHeight) return { kind: "behind", height, minHeight };
+    return { kind: "value", value: { ...body, ...waitingIn(body) } as never };
   };
   const signed = author === undefined ? "" : `&author=${encodeURIComponent(author)}`;
   const path = `/v1/dry-run?at=${at}${linearizable ? "&linearizable=true" : ""}${signed}`;

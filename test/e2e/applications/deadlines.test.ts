@@ -61,3 +61,36 @@ test("A call that waits during a recovery runs on the new chain, and every reade
   await stop();
   await cairn("inspect new verify");
 }, 240_000);
+
+test("Nodes from a snapshot and from a backup know the calls that wait, and execute the blocks that run them", async () => {
+  const port = await reservePorts();
+  await cairn("pack application.ts --out sole.cairn");
+  await cairn(`testnet sole --producers 1 --base-port ${port} --application sole.cairn`);
+  const producer = await start(join(root, "sole/node0"));
+  const seller = producer.client.for("auctions", { signer: await newSigner() });
+  await seller.outcome([{ offer: { id: "desk", endsAt: Date.now() + 8_000 } }, { bid: { id: "desk", price: 3 } }]);
+  await producer.stop();
+
+  await cairn("snapshot create sole/node0 --out sole.snapshot");
+  await cairn("backup create sole/node0 sole.backup");
+  const copies = [];
+  for (const [kind, own] of [
+    ["snapshot", port + 2],
+    ["backup", port + 4],
+  ] as const) {
+    const addresses = `--listen 127.0.0.1:${own} --http 127.0.0.1:${own + 1}`;
+    await cairn(
+      `${kind} restore sole.${kind} ${kind} --genesis sole/node0/genesis.json --application sole.cairn ${addresses}`,
+    );
+    const copy = await start(join(root, kind));
+    expect(await (await fetch(`${copy.url}/v1/collections/open`)).text(), kind).toContain("desk");
+    copies.push({ ...copy, from: copy.api.status().irreversible.height + 1 });
+  }
+
+  await start(join(root, "sole/node0"));
+  for (const { client, from } of copies) {
+    const events = client.for("auctions").events({ from });
+    expect((await events.next()).value).toMatchObject({ name: "sold", data: { id: "desk", price: 3 } });
+    await events.return();
+  }
+}, 240_000);

@@ -65,6 +65,9 @@ test.for([
       ),
     ).toBe("NO_LOT_7");
 
+    expect(await cairn(`call sell {"lot":"a"} --dry-run --key ${signers.ann.publicKey}`)).toMatch(
+      /^it would wait for approvals: sell was not tried\n/,
+    );
     const opened = await as("ann").submit.sell({ lot: "a" });
     const { request } = opened.result;
     expect(opened.waiting).toEqual([{ status: "waiting", request, operation: "sell", missing: 1 }]);
