@@ -15,11 +15,16 @@ import {
 import { CLAUSES_MAX_BYTES } from "./configuration.ts";
 import type { Terms } from "./terms.ts";
 
-/**
- * Smallest values to which a proposal can lower a limit. Below them the proposal that undoes it might not fit into a
- * transaction, or expire on its way.
- */
-const FLOORS: Readonly<Record<string, number>> = { transactionBytes: 128 * 1024, expiryAheadMs: 10_000 };
+/** Smallest values to which a proposal can lower a limit. Below them the proposal that undoes it might not get through. */
+const FLOORS: Readonly<Record<string, number>> = {
+  // Scheduled calls may take half of each block, and at least one place.
+  blockTransactions: 2,
+  // A full window takes no proposal either.
+  duplicateWindowCount: 100_000,
+  // Clients and commands sign for 30 s, by clocks that differ a little.
+  expiryAheadMs: 40_000,
+  transactionBytes: 128 * 1024,
+};
 
 /** Longest text of decided clauses. The rest is room for the clause that the chain adds. */
 const DECIDED_MAX_BYTES = CLAUSES_MAX_BYTES - 32;
@@ -77,6 +82,11 @@ export function clausesFault(text: string, producers: readonly string[], first: 
   const { transactionBytes, blockBytes } = limitsUnder({ clauses: text }, { limits: first });
   if (lengthDelimitedBytes(transactionBytes) <= blockBytes) return undefined;
   return `a transaction of ${transactionBytes} bytes would not fit a block of ${blockBytes} bytes`;
+}
+
+/** Whether clauses name a governance key for a node outside the set. Approvers would not see it, and that node might join. */
+export function governsOutsider(text: string, producers: readonly string[]): boolean {
+  return subjectsOf(clausesIn(text), CLAUSE.governanceKey).some(([key]) => !producers.includes(key));
 }
 
 /** Sets the clause of {@link keptLongerMs} in decided clauses, whatever they say about it. */

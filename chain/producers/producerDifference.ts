@@ -153,10 +153,13 @@ export function differenceLines(difference: ProducerDifference): [label: string,
   if (difference.private) lines.push(["access", difference.private.to ? TO_PRIVATE : TO_OPEN]);
   for (const { producer, from, to } of difference.governanceKeys ?? [])
     lines.push(["governance key", `${producerText(producer)}: ${from ?? "none"} -> ${to ?? NO_GOVERNANCE_KEY}`]);
-  for (const { name, from, to } of difference.limits ?? [])
+  for (const { name, from, to } of difference.limits ?? []) {
     lines.push(["limit", `${quoted(name)}: ${limitText(from)} -> ${limitText(to)}`]);
+    if (name === "expiryAheadMs" && Number(to) > Number(from)) lines.push(["warning", LONGER_WINDOW]);
+  }
   for (const key of difference.barred ?? []) lines.push(["barred", `${quoted(key)} gets no links, whoever admits it`]);
-  for (const key of difference.unbarred ?? []) lines.push(["unbarred", `${quoted(key)} can be admitted again`]);
+  for (const key of difference.unbarred ?? [])
+    lines.push(["unbarred", `${quoted(key)} gets links again while a producer admits it`]);
   if (difference.force === true) lines.push(["forced", "the change begins before all new producers can vote"]);
   if (difference.cancelsWaiting === true) lines.push(["cancels", "the change that waits for its new producers"]);
   const [from, to] = [failuresText(tolerates.from), failuresText(tolerates.to)];
@@ -165,6 +168,8 @@ export function differenceLines(difference: ProducerDifference): [label: string,
 }
 
 const NO_GOVERNANCE_KEY = "none, so its node key decides";
+const LONGER_WINDOW =
+  "the chain takes only duplicateWindowCount transactions within this time, even if it is lowered again";
 const TO_PRIVATE = "open -> private: only admitted nodes get links";
 const TO_OPEN = "private -> open: anybody who reaches a node's peer port can read and write";
 

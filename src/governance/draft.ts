@@ -1,5 +1,5 @@
 /** Drafts the proposal for a change that an operator wants. */
-import { ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
+import { type ChainLimits, ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { termsOf } from "../../chain/producers/terms.ts";
 import { EXPIRY_RULES, ISOLATION_RULES, NEWCOMER_RULES, TERMS_RULES } from "../../chain/versions.ts";
@@ -41,8 +41,14 @@ function namesMoreThanUpgrade(wanted: Wanted): boolean {
 /**
  * The proposal for a wanted change. Throws a Failure.
  * @param expiresAt ms since the epoch, by the node's clock
+ * @param first limits of the genesis, if it is at hand
  */
-export function draftOf({ now, status }: Asked, wanted: Wanted, expiresAt: number): ProducerProposal {
+export function draftOf(
+  { now, status }: Asked,
+  wanted: Wanted,
+  expiresAt: number,
+  first?: ChainLimits,
+): ProducerProposal {
   const { engine, upgrade = false } = wanted;
   if (wanted.cancelWaiting === true && (upgrade || namesMoreThanUpgrade(wanted))) {
     const why = "leave it out to propose another change, which replaces the waiting change";
@@ -67,7 +73,7 @@ export function draftOf({ now, status }: Asked, wanted: Wanted, expiresAt: numbe
     ...accessOf(now, wanted),
     ...(wanted.force === true && hasNewcomers && rules >= NEWCOMER_RULES && { force: true }),
     ...(rules >= EXPIRY_RULES && { expiresAt }),
-    ...proposedClauses(now, set, wanted),
+    ...proposedClauses(now, set, wanted, first),
   };
 }
 

@@ -1,6 +1,7 @@
 /** Lists the admitted followers, and changes `followers.json` of a producer, which its node signs. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { CLAUSE, clausesUnder, subjectsOf } from "../../chain/producers/clauses.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { configurationsOf, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import { termsOf } from "../../chain/producers/terms.ts";
@@ -48,6 +49,8 @@ export interface Known {
   readonly dir: string;
   readonly self: string;
   readonly isPrivate: boolean;
+  /** Node keys that the producers have barred. */
+  readonly barred: readonly string[];
   readonly producers: readonly ProducerEntry[];
   /** The decisions in `followers.json`. */
   readonly inFile: readonly OwnDecision[];
@@ -66,6 +69,8 @@ export interface Follower {
   readonly producer: { readonly key: string; readonly name: string };
   /** Time of the admission, ms since the epoch. */
   readonly since: number;
+  /** True if the producers have barred it, so that the admission has no effect. */
+  readonly barred?: true;
 }
 
 /** The effect of an admission or a revocation. */
@@ -100,6 +105,10 @@ export async function admitFollower(
   }
   const own = ownDecisions(known);
   const { key } = given;
+  if (known.barred.includes(key)) {
+    const remedy = `they can undo that with: cairn producers propose DIR --unbar ${key}`;
+    throw new Failure("refused", `the producers have barred this key, so it gets no links; ${remedy}`);
+  }
   const name = given.name ?? own.find((each) => each.key === key)?.name ?? "";
   if (!isFollowerName(name))
     throw new Failure("invalid", `--name: must be printable text of at most ${FOLLOWER_NAME_BYTES} bytes`);
@@ -224,6 +233,7 @@ export function knownIn(dir: string): Known {
       dir,
       self: orFail(readPublicKey(join(dir, NODE_FILES.key))),
       isPrivate: termsOf(chain.nextSets().current, chain.genesis.terms).private,
+      barred: subjectsOf(clausesUnder(chain.nextSets().current, chain.genesis), CLAUSE.barred).map(([key]) => key),
       producers: chain.producers(),
       inFile: withLastDecisions(dir, orFail(readDecisions(dir))),
       history: chain.producerSets(),
@@ -265,6 +275,7 @@ function followersOf(known: Known): Follower[] {
   return admissionsIn([...own, ...lists.filter(({ producer }) => producer !== self)]).map((each) => ({
     ...each,
     producer: { key: each.producer, name: producers.find(({ key }) => key === each.producer)?.name ?? "" },
+    ...(known.barred.includes(each.key) && { barred: true }),
   }));
 }
 

@@ -1,13 +1,20 @@
 /** The clauses that result from wanted changes of limits, governance keys and barred nodes. */
 import { isUsableKey } from "../../chain/block/ed25519.ts";
 import { clausesFault } from "../../chain/producers/clauseRules.ts";
-import { CLAUSE, clausesIn, clausesText, governanceKeyOf, subjectsOf } from "../../chain/producers/clauses.ts";
+import {
+  CLAUSE,
+  type Clauses,
+  clausesIn,
+  clausesText,
+  governanceKeyOf,
+  subjectsOf,
+} from "../../chain/producers/clauses.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { CLAUSE_RULES } from "../../chain/versions.ts";
 import type { Producers } from "../client/answers.ts";
 import { publicKeyIn } from "../directory/signing/signer.ts";
 import { Failure } from "../system/failure.ts";
-import { asHex } from "../system/shownText.ts";
+import { asHex, printable } from "../system/shownText.ts";
 import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
 
 export interface ClauseChanges {
@@ -24,15 +31,20 @@ export interface ClauseChanges {
 /**
  * The field `clauses` of a proposal, unless they stay. Throws a Failure.
  * @param set the producers that the proposal brings
+ * @param first limits of the genesis, to which a limit can always return
  */
 export function proposedClauses(
   now: Producers,
   set: readonly ProposedEntry[],
   changes: ClauseChanges,
+  first = now.limits,
 ): Pick<ProducerProposal, "clauses"> {
   const before = now.terms?.clauses ?? "";
   const clauses = new Map(clausesIn(before));
-  setGovernanceKeys(clauses, set, changes.governanceKey ?? []);
+  const governed = withGovernanceKeys(set, clausesIn(before), changes.governanceKey ?? []);
+  for (const [producer] of subjectsOf(clauses, CLAUSE.governanceKey)) clauses.delete(CLAUSE.governanceKey + producer);
+  for (const { key, governanceKey } of governed)
+    if (governanceKey !== undefined) clauses.set(CLAUSE.governanceKey + key, governanceKey);
   for (const text of changes.limit ?? []) {
     const [name, value] = assignmentIn(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
     if (String(Reflect.get(now.limits ?? {}, name)) === value)
@@ -55,26 +67,38 @@ export function proposedClauses(
     throw new Failure("refused", `${what} can be changed from version ${CLAUSE_RULES} of the rules on\n${remedy}`);
   }
   const keys = set.map(({ key }) => key);
-  const fault = now.limits && clausesFault(text, keys, now.limits);
+  const fault = first && clausesFault(text, keys, first);
   if (fault !== undefined) throw new Failure("invalid", fault);
   return text === before ? {} : { clauses: text };
 }
 
-/** Leaves exactly the governance keys of the new set. A node key that replaces another one inherits its governance key. */
-function setGovernanceKeys(
-  clauses: Map<string, string>,
+/**
+ * Gives each producer of a new set its governance key. A node key inherits that of the one that it replaces, unless it has
+ * another name: it may then belong to another organisation. Throws a Failure.
+ * @param given values of `--governance-key`
+ */
+export function withGovernanceKeys(
   set: readonly ProposedEntry[],
+  before: Clauses,
   given: readonly string[],
-): void {
-  const keys = new Map(
-    set.map(({ key, governanceKey, replaces = key }) => [key, governanceKey ?? governanceKeyOf(clauses, replaces)]),
+): ProposedEntry[] {
+  const named = new Map(
+    given.map((text) => {
+      const [producer, key] = assignmentIn(text, "--governance-key", "PRODUCER=KEY or PRODUCER=none");
+      return [memberOf(set, producer, "--governance-key").key, key === "none" ? undefined : publicKeyIn(key)];
+    }),
   );
-  for (const text of given) {
-    const [producer, key] = assignmentIn(text, "--governance-key", "PRODUCER=KEY or PRODUCER=none");
-    keys.set(memberOf(set, producer, "--governance-key").key, key === "none" ? undefined : publicKeyIn(key));
-  }
-  for (const [producer] of subjectsOf(clauses, CLAUSE.governanceKey)) clauses.delete(CLAUSE.governanceKey + producer);
-  for (const [producer, key] of keys) if (key !== undefined) clauses.set(CLAUSE.governanceKey + producer, key);
+  return set.map((entry) => {
+    const { key, name, governanceKey, replaces = entry } = entry;
+    if (named.has(key)) return { ...entry, governanceKey: named.get(key) };
+    if (governanceKey !== undefined) return entry;
+    const inherited = governanceKeyOf(before, replaces.key);
+    if (inherited === undefined || replaces.key === key || name === "" || name === replaces.name)
+      return { ...entry, governanceKey: inherited };
+    const why = `${name} replaces ${replaces.name}, whose governance key is ${inherited}`;
+    const remedy = `Say who decides for ${name}: --governance-key ${name}=KEY, or ${name}=none`;
+    throw new Failure("invalid", `${printable(why)}\n${remedy}`);
+  });
 }
 
 /** Whether the same keys stay in their order, and one of them gets another name or address. */

@@ -26,8 +26,8 @@ export interface SetChanges {
 export interface ProposedEntry extends ProducerEntry {
   /** The governance key that its member file names. */
   readonly governanceKey?: string | undefined;
-  /** The node key whose place it takes. */
-  readonly replaces?: string;
+  /** The producer whose place it takes. */
+  readonly replaces?: ProducerEntry;
 }
 
 /** Splits the value of a flag at its first `=`. Throws a Failure. @param form what the value must look like */
@@ -41,7 +41,7 @@ export function assignmentIn(text: string, flag: string, form: string): [name: s
 export function proposedSet(current: readonly ProducerEntry[], changes: SetChanges): ProposedEntry[] {
   let set: ProposedEntry[] = [...current];
   const edits = [
-    ["--replace", "OLD=NEW", changes.replace, (old, text) => ({ ...readEntry(text, "--replace"), replaces: old.key })],
+    ["--replace", "OLD=NEW", changes.replace, (old, text) => ({ ...readEntry(text, "--replace"), replaces: old })],
     ["--rename", "PRODUCER=NAME", changes.rename, (old, name) => checkedEntry({ ...old, name }, name, "--rename")],
     [
       "--move",

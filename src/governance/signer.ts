@@ -8,7 +8,7 @@ import { clausesIn, governanceKeyOf } from "../../chain/producers/clauses.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { shortName } from "../../chain/producers/producerDifference.ts";
 import type { Signer as PromptSigner } from "../../consensus/replica/gossip/signedProposal.ts";
-import type { Producers } from "../client/answers.ts";
+import type { Terms } from "../../chain/producers/terms.ts";
 import { openSigner, type Signer } from "../directory/signing/signer.ts";
 import { printable } from "../system/shownText.ts";
 
@@ -16,16 +16,19 @@ export function genesisIn(dir: string): GenesisFile {
   return orFail(readGenesisFile(join(dir, NODE_FILES.genesis)));
 }
 
+/** Throws a Failure if the directory is of another chain. */
+export function genesisFor(dir: string, chainId: string): GenesisFile {
+  const genesis = genesisIn(dir);
+  if (genesis.chainId === chainId) return genesis;
+  throw new Failure("invalid", `${dir} is of chain ${genesis.chainId}, the proposal is for chain ${chainId}`);
+}
+
 /**
  * The keys that sign for a command: the given one, or else the node keys of the directories. Throws a Failure if a directory is
  * of another chain.
  */
 export function signersFor(dirs: readonly string[], chainId: string, given: Signer | undefined): Signer[] {
-  for (const dir of dirs) {
-    const { chainId: own } = genesisIn(dir);
-    if (own !== chainId)
-      throw new Failure("invalid", `${dir} is of chain ${own}, the proposal is for chain ${chainId}`);
-  }
+  for (const dir of dirs) genesisFor(dir, chainId);
   return given === undefined ? dirs.map((dir) => openSigner(join(dir, NODE_FILES.key))) : [given];
 }
 
@@ -35,8 +38,10 @@ export function nodeKeyIn(dir: string): string | undefined {
   return key.ok ? key.value : undefined;
 }
 
+export type Governing = { readonly producers: readonly ProducerEntry[]; readonly terms?: Terms | undefined };
+
 /** The producers in force, each with its governance key if it has one. */
-export function governedProducers({ producers, terms }: Producers): (ProducerEntry & { governanceKey?: string })[] {
+export function governedProducers({ producers, terms }: Governing): (ProducerEntry & { governanceKey?: string })[] {
   const clauses = clausesIn(terms?.clauses);
   return producers.map(({ key, name, address }) => {
     const governanceKey = governanceKeyOf(clauses, key);
@@ -45,7 +50,7 @@ export function governedProducers({ producers, terms }: Producers): (ProducerEnt
 }
 
 /** Throws a Failure for the node key of a producer whose governance key decides. */
-export function requireDeciding(keys: readonly Pick<Signer, "publicKey">[], now: Producers): void {
+export function requireDeciding(keys: readonly Pick<Signer, "publicKey">[], now: Governing): void {
   for (const producer of governedProducers(now)) {
     if (producer.governanceKey === undefined || !keys.some(({ publicKey }) => publicKey === producer.key)) continue;
     const why = `${shortName(producer)} decides by its governance key ${producer.governanceKey}, not by its node key`;

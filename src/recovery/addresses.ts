@@ -1,24 +1,29 @@
 /** The addresses of old producers in a new chain. A producer may have moved since the old chain named its address. */
-import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { knownVersions } from "../../chain/versions.ts";
 import { isAddress, parseAddress } from "../../net/link/address.ts";
 import { findNodes } from "../diagnosis/whoAnswers.ts";
 import { addressFault, hostAndPort } from "../directory/publicAddress.ts";
-import type { Recovery } from "./newChain.ts";
+import type { NewProducer, Recovery } from "./newChain.ts";
 import type { FoundNode } from "./safety.ts";
 
 export interface Addressed {
-  readonly producers: readonly ProducerEntry[];
+  readonly producers: readonly NewProducer[];
   /** A sentence for each address that was replaced, or at which its producer is not. */
   readonly notes: readonly string[];
 }
 
-/** Replaces each address of the old chain at which its producer is not by one at which it is. Rejects with a LinkError. */
-export async function presentAddresses(recovery: Recovery, nodes: readonly FoundNode[]): Promise<Addressed> {
-  const { node, application, last, lost } = recovery;
+/**
+ * Replaces each address of the old chain at which its producer is not by one at which it is. Rejects with a LinkError.
+ * @param typed keys of the producers whose addresses the operator has given
+ */
+export async function presentAddresses(
+  recovery: Recovery,
+  typed: readonly string[],
+  nodes: readonly FoundNode[],
+): Promise<Addressed> {
+  const { node, application, lost } = recovery;
   const own = node.key.publicKey;
-  // The operator has typed the other entries.
-  const taken = recovery.producers.filter((each) => last.producers.includes(each) && !lost.includes(each.key));
+  const taken = recovery.producers.filter(({ key }) => !typed.includes(key) && !lost.includes(key));
   const reachedAt = (key: string): string | undefined => nodes.find((each) => each.key === key)?.reachedAt;
   const doubted = taken.filter(({ key, address }) => key !== own && !isSame(address, reachedAt(key)));
   const chain = { chainId: node.genesis.chainId, understands: knownVersions(application) };

@@ -25,14 +25,11 @@ import { writeWhole } from "../system/wholeFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import { type LastBlock, type LastState, withLastState } from "./lastBlock.ts";
 import { handOverNewFiles, makeDirectory } from "../system/ownership.ts";
-import {
-  CLAUSE,
-  clausesUnder,
-  governanceKeyOf,
-  keptLongerMs,
-  limitsUnder,
-  subjectsOf,
-} from "../../chain/producers/clauses.ts";
+import { CLAUSE, clausesUnder, keptLongerMs, limitsUnder, subjectsOf } from "../../chain/producers/clauses.ts";
+
+export interface NewProducer extends ProducerEntry {
+  readonly governanceKey?: string | undefined;
+}
 
 export interface Recovery {
   readonly node: NodeDirectory;
@@ -40,8 +37,8 @@ export interface Recovery {
   readonly last: LastBlock;
   /** Keys of the producers that are lost. */
   readonly lost: readonly string[];
-  /** Producers of the new chain, with names and addresses. */
-  readonly producers: readonly ProducerEntry[];
+  /** Producers of the new chain, with names, addresses and governance keys. */
+  readonly producers: readonly NewProducer[];
   /** Directory for genesis.json and the state; new or empty. */
   readonly out: string;
   readonly nowMs: number;
@@ -59,10 +56,6 @@ export function newGenesis(
   const limits = current.clauses === undefined ? named : limitsUnder(current, genesis);
   const clauses = clausesUnder(current, genesis);
   const barred = subjectsOf(clauses, CLAUSE.barred).map(([key]) => key);
-  const entryOf = ({ name, key, address }: ProducerEntry): object => {
-    const governanceKey = governanceKeyOf(clauses, key);
-    return { name, key, address, ...(governanceKey !== undefined && { governanceKey }) };
-  };
   const { rules, application: version } = last.versions;
   const terms = termsOf(last.sets.current, genesis.terms);
   const made = parseGenesis({
@@ -70,7 +63,12 @@ export function newGenesis(
     // All transactions of the old chain have expired by then. So none is executed twice, and nobody needs the old blocks.
     time: Math.max(nowMs, last.time + genesis.limits.expiryAheadMs + keptLongerMs(current)),
     engine,
-    producers: producers.map(entryOf),
+    producers: producers.map(({ name, key, address, governanceKey }) => ({
+      name,
+      key,
+      address,
+      ...(governanceKey !== undefined && { governanceKey }),
+    })),
     application: { name: genesis.application.name, version, ...(terms.code !== undefined && { code: terms.code }) },
     ...(terms.private && { private: true }),
     ...(barred.length > 0 && { barred }),

@@ -20,7 +20,7 @@ const IS_OPEN = "The chain is open: any node can connect until cairn producers p
 export function followersListCommand(dir: string, flags: JsonFlag): ExitStatus {
   return printResult(flags, listFollowers(dir), (known) => {
     const rows = known.followers.map((each) => [
-      printable(each.name) || "-",
+      `${printable(each.name) || "-"}${each.barred ? " (barred)" : ""}`,
       each.key,
       nameOrKey(each.producer),
       timeText(each.since),

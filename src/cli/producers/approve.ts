@@ -58,7 +58,7 @@ async function find(id: string, dir: string, flags: ClientFlags & SignerFlags): 
   const { chainId } = await answerOf(client.status());
   const key = signerFor(dir, chainId, flags);
   const found = await answerOf(findProposal(client, chainId, id));
-  return { asked: await ask(flags), key, ...found };
+  return { asked: await ask(flags, dir), key, ...found };
 }
 
 /** Throws CliError 1 unless the proposal is open, and the key is among those that decide about it. */
@@ -119,7 +119,8 @@ async function approveFile(file: string, dir: string, flags: ApproveFlags): Prom
   const { chainId, proposal } = read;
   const key = signerFor(dir, chainId, flags);
   const client = await answeringNode(dir, flags);
-  const difference = await fileDifference(proposal, dir, client);
+  const { before, difference } = (await fileDifference(proposal, dir, client)) ?? {};
+  if (before !== undefined) requireDeciding([key], before);
   showBeforeAsking(difference ? differenceText(difference, proposal.expiresAt) : wholeProposalText(proposal), flags);
   const shown = await showDependents(proposal, difference, { client, dir }, flags);
   const engine = engineOf(proposal);

@@ -7,7 +7,8 @@ import type { CodeChange } from "../../governance/codeChange.ts";
 import { closingConcerns } from "../../governance/closing.ts";
 import { type Concern, type CutOff, forbids, type Tried } from "../../governance/concern.ts";
 import { type EngineFacts, factsOf } from "../../governance/engine.ts";
-import { nodeKeyIn } from "../../governance/signer.ts";
+import { checkedSet } from "../../governance/setInForce.ts";
+import { genesisFor, nodeKeyIn } from "../../governance/signer.ts";
 import { type NamedClient, trialConcerns } from "../../governance/trials.ts";
 import { answerOf, type ClientFlags, clientOf, cliErrorOf, urlsOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
@@ -28,9 +29,11 @@ export interface CheckFlags extends ClientFlags {
   readonly engine?: EngineName;
 }
 
-export async function ask(flags: ClientFlags): Promise<Asked> {
+/** @param dir a directory whose genesis checks the answer; needed before anything is signed */
+export async function ask(flags: ClientFlags, dir: string | undefined): Promise<Asked> {
   const client = clientOf(flags);
-  return { client, status: await answerOf(client.status()), now: await answerOf(client.producers()) };
+  const [status, now] = [await answerOf(client.status()), await answerOf(client.producers())];
+  return { client, status, now: dir === undefined ? now : checkedSet(now, genesisFor(dir, status.chainId)) };
 }
 
 /** Throws CliError 1 if the proposal would harm the chain. @param dirs directories whose keys sign */

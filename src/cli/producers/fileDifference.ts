@@ -8,7 +8,8 @@ import { type ProducerDifference, proposedDifference } from "../../../chain/prod
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { engineOf } from "../../governance/engine.ts";
-import { genesisIn } from "../../governance/signer.ts";
+import { checkedSet } from "../../governance/setInForce.ts";
+import { genesisIn, type Governing } from "../../governance/signer.ts";
 import { governedBy } from "../../node/proposals/pastChanges.ts";
 import { StorageError } from "../../storage/types.ts";
 import { shortId, timeText } from "../../system/shownText.ts";
@@ -19,19 +20,25 @@ import { differenceAt, entryCells } from "./shownProposals.ts";
 
 const ANSWER_MS = 2_500;
 
+interface Compared {
+  /** The set that the proposal replaces. */
+  readonly before: Governing;
+  readonly difference: ProducerDifference;
+}
+
 /** Undefined, after a warning, if nothing here knows the set that the proposal replaces. */
 export async function fileDifference(
   proposal: ProducerProposal,
   dir: string,
   client: CairnClient | undefined,
-): Promise<ProducerDifference | undefined> {
+): Promise<Compared | undefined> {
   const genesis = genesisIn(dir);
   const first = makeConfiguration(genesis.producers.map(({ key }) => key));
-  const difference =
+  const compared =
     (proposal.changesBefore === 0 ? against(first, genesis.producers, genesis, proposal) : undefined) ??
     (await atNode(proposal, genesis, client)) ??
     (await inDatabase(proposal, genesis, dir));
-  if (difference !== undefined) return difference;
+  if (compared !== undefined) return compared;
   const why = `${dir} does not have the set ${shortId(proposal.base)} in force, which this proposal replaces`;
   const remedy =
     "Every producer that is not listed is removed. To see the difference, name a node that you trust with --url";
@@ -44,11 +51,12 @@ function against(
   entries: readonly ProducerEntry[],
   genesis: GenesisFile,
   proposal: ProducerProposal,
-): ProducerDifference | undefined {
+): Compared | undefined {
   if (configuration.hash !== proposal.base) return undefined;
   const entryOf = (key: string): ProducerEntry =>
     entries.find((each) => each.key === key) ?? { key, name: "", address: "" };
-  return proposedDifference(governedBy(configuration, genesis, entryOf), proposal);
+  const before = governedBy(configuration, genesis, entryOf);
+  return { before, difference: proposedDifference(before, proposal) };
 }
 
 /** A client of the node that `--url` or the directory names; undefined if no node of this chain answers there. */
@@ -65,13 +73,15 @@ export async function answeringNode(dir: string, flags: ClientFlags): Promise<Ca
 
 async function atNode(
   proposal: ProducerProposal,
-  { engine }: GenesisFile,
+  genesis: GenesisFile,
   client: CairnClient | undefined,
-): Promise<ProducerDifference | undefined> {
+): Promise<Compared | undefined> {
   if (client === undefined) return undefined;
   try {
     const now = await client.producers({ timeoutMs: ANSWER_MS });
-    return now.config === proposal.base && now.change === null ? differenceAt(now, engine, proposal) : undefined;
+    if (now.config !== proposal.base || now.change !== null) return undefined;
+    const before = checkedSet(now, genesis);
+    return { before, difference: differenceAt(before, genesis.engine, proposal) };
   } catch (error) {
     if (error instanceof ClientError) return undefined;
     throw error;
@@ -82,7 +92,7 @@ async function inDatabase(
   proposal: ProducerProposal,
   genesis: GenesisFile,
   dir: string,
-): Promise<ProducerDifference | undefined> {
+): Promise<Compared | undefined> {
   const { ChainDirectory } = await import("../../inspect/chainDirectory.ts");
   try {
     const chain = ChainDirectory.open(dir);

@@ -15,7 +15,7 @@ import {
   writeProposal,
 } from "../../governance/proposalFile.ts";
 import { entriesOf, proposalsAt, publish, submittedByNodes } from "../../governance/published.ts";
-import { governedProducers, requireDeciding, signedBy, signersFor } from "../../governance/signer.ts";
+import { genesisIn, governedProducers, requireDeciding, signedBy, signersFor } from "../../governance/signer.ts";
 import { signerOf } from "../../../consensus/replica/gossip/proposalBoard.ts";
 import {
   approvalsIn,
@@ -55,9 +55,14 @@ export function lifetimeOf({ expires = "14d" }: Pick<ProposeFlags, "expires">): 
 
 export async function producersProposeCommand(dirs: readonly string[], given: ProposeFlags): Promise<ExitStatus> {
   lifetimeOf(given);
+  if (given.key !== undefined && dirs.length === 0)
+    throw new CliError(
+      EXIT.usage,
+      "--key: name a directory with the chain's genesis.json, which checks the node's answers",
+    );
   const named = given.url ?? process.env["CAIRN_URL"];
   const flags = await askingOwnNode(dirs, named === undefined ? given : { ...given, url: named });
-  const asked = await ask(flags);
+  const asked = await ask(flags, dirs[0]);
   const { client, status, now } = asked;
   const listed = await answerOf(proposalsAt(client));
   const known = { ...asked, listed, time: listed?.time ?? Date.now() };
@@ -72,7 +77,8 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   // With files, a node key may be there only to sign the transaction.
   if (files.length === 0) requireDeciding(keys, now);
   if (flags.private === true) await requireClosable(now, flags);
-  const draft = namesChange(flags) ? draftOf(known, flags, known.time + lifetimeOf(flags)) : undefined;
+  const first = dirs[0] === undefined ? undefined : genesisIn(dirs[0]).limits;
+  const draft = namesChange(flags) ? draftOf(known, flags, known.time + lifetimeOf(flags), first) : undefined;
   const unsigned = proposalOf(files, known, keys, draft);
   const { proposal } = unsigned;
   requireChange(proposal, now, flags);

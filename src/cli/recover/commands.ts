@@ -13,6 +13,11 @@ export function addCommands(program: Command, runs: Runs): void {
       "a producer of the new chain: the name of an old producer, or KEY,NAME,ADDRESS; may be repeated",
       collect,
     )
+    .option(
+      "--governance-key <producer=key>",
+      "set the public key that decides for a producer of the new chain, or none; may be repeated (default: the old one)",
+      collect,
+    )
     .option("--out <dir>", "a new or empty directory; receives genesis.json and the state", "recovered")
     .option("--confirm", "proceed: you have read the conditions below")
     .option("--json", "print JSON")

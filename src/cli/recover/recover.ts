@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BlockRank } from "../../../chain/block/header.ts";
-import type { ProducerEntry } from "../../../chain/producers/producerChange.ts";
+import { clausesUnder } from "../../../chain/producers/clauses.ts";
 import { RestoreError } from "../../../consensus/replica/restore.ts";
 import { LinkError } from "../../../net/link/error.ts";
 import { checkFree, DECISION_LOGS, type NodeDirectory, readNodeDirectory } from "../../directory/directory.ts";
@@ -10,7 +10,8 @@ import { findApplicationOf } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
 import { toleranceText } from "../../governance/engine.ts";
-import { memberOf, namesOf, readEntry } from "../../governance/proposedSet.ts";
+import { withGovernanceKeys } from "../../governance/proposedClauses.ts";
+import { memberOf, namesOf, type ProposedEntry, readEntry } from "../../governance/proposedSet.ts";
 import { type LastBlock, readLastBlock } from "../../recovery/lastBlock.ts";
 import { newGenesis, recover } from "../../recovery/newChain.ts";
 import {
@@ -34,6 +35,8 @@ interface RecoverFlags {
   readonly lost?: readonly string[];
   /** The name of an old producer, or `KEY,NAME,ADDRESS`. */
   readonly producer?: readonly string[];
+  /** `PRODUCER=KEY` or `PRODUCER=none`. */
+  readonly governanceKey?: readonly string[];
   readonly out: string;
   readonly confirm?: boolean;
   readonly json?: boolean;
@@ -65,7 +68,12 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
   };
   const lost = lostOf(last, flags);
   refuse(checkLoss({ node, last, lost }));
-  const recovery = { node, application, last, lost, producers: newProducers(last, flags), nowMs: Date.now(), out };
+  const named = newProducers(last, flags);
+  const typed = named.filter((each) => !last.producers.includes(each)).map(({ key }) => key);
+  const governed = withGovernanceKeys(named, clausesUnder(last.sets.current, genesis), flags.governanceKey ?? []).map(
+    ({ replaces: _, ...producer }) => producer,
+  );
+  const recovery = { node, application, last, lost, producers: governed, nowMs: Date.now(), out };
   checkProducers(recovery);
   refuse(checkFirstRecovery(dir));
   orThrow(checkFree(out));
@@ -76,8 +84,11 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
   if (!json) print(`${findings(node, last, nodes)}\n\nthe new chain: ${toleranceText(recovery.producers, engine)}`);
   else if (!confirm)
     printJson({ chainId: genesis.chainId, height, id, time, undecided: uncommitted, unproven, damaged, nodes });
+  if (!json)
+    for (const { name, governanceKey } of governed)
+      if (governanceKey !== undefined) print(`governance key of ${printable(name)}: ${governanceKey}`);
   refuse(refusal);
-  const { producers, notes } = await presentAddresses(recovery, nodes);
+  const { producers, notes } = await presentAddresses(recovery, typed, nodes);
   for (const note of notes) printError(`warning: ${note}`);
   if (!confirm) {
     const next = "read --help, compare with the other operators, then add --confirm";
@@ -109,7 +120,7 @@ function lostOf({ producers }: LastBlock, { lost: given = [] }: RecoverFlags): s
   return [...new Set(given.map((text) => memberOf(producers, text, "--lost").key))];
 }
 
-function newProducers({ producers }: LastBlock, { producer: given = [] }: RecoverFlags): ProducerEntry[] {
+function newProducers({ producers }: LastBlock, { producer: given = [] }: RecoverFlags): ProposedEntry[] {
   if (given.length === 0) {
     const how = "an old producer by its name, a new producer as KEY,NAME,ADDRESS";
     throw new CliError(EXIT.usage, `name each producer of the new chain with --producer: ${how}`);
@@ -117,7 +128,12 @@ function newProducers({ producers }: LastBlock, { producer: given = [] }: Recove
   const next = given.map((text) => {
     if (!text.includes(",")) return memberOf(producers, text, "--producer");
     const entry = readEntry(text, "--producer");
-    if (entry.name !== "" && entry.address !== "") return entry;
+    // A member that returns with a new node key keeps its governance key.
+    const replaces = [
+      ...producers.filter(({ key }) => key === entry.key),
+      ...producers.filter(({ name }) => name === entry.name),
+    ][0];
+    if (entry.name !== "" && entry.address !== "") return { ...entry, ...(replaces && { replaces }) };
     throw new CliError(EXIT.usage, `--producer ${text}: must be KEY,NAME,ADDRESS`);
   });
   const fault = addressFault(next, (entry) => !producers.includes(entry));

@@ -125,7 +125,8 @@ const newestRules = () => aliasFlag("--newest-rules", "the default of --rules");
 const ROTATE_HELP = `
 A running producer keeps voting with its current key. The command creates DIR/next.key and opens a proposal, which the
 other producers approve with cairn producers approve ID DIR. After the last approval the node switches to the new key.
-Nothing changes if the proposal is withdrawn or expires.
+Nothing changes if the proposal is withdrawn or expires. If a governance key decides and --key is not given, the command
+only prints the proposal, for the holder of that key.
 
 A stopped node gets the new key at once, and the command prints the proposal for another producer. Do this if the key was stolen.
 The producer does not vote until the change is made.

@@ -1,8 +1,8 @@
 /** `cairn keys rotate DIR`: replaces the key of a stopped node, or proposes the next key of a running producer. */
 import { unlistedFollowers } from "../../governance/formerFollowers.ts";
 import { prepareNextKey, type ReplacedKey, replaceKeyIfStopped } from "../../governance/keyRotation.ts";
-import { keyIn, requireDeciding } from "../../governance/signer.ts";
-import { nameOrKey, shortId } from "../../system/shownText.ts";
+import { governedProducers, keyIn } from "../../governance/signer.ts";
+import { nameOrKey, printable, shortId } from "../../system/shownText.ts";
 import { type ClientFlags, urlsOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { ask } from "../producers/checks.ts";
@@ -27,13 +27,12 @@ async function proposeNextKey(dir: string, { force, ...given }: RotateFlags): Pr
   if (force) throw new CliError(EXIT.usage, `--force is for a stopped node, and a node runs in ${dir}`);
   lifetimeOf(given);
   const flags = await askingOwnNode([dir], given);
-  const { status, now } = await ask(flags);
+  const { status, now } = await ask(flags, dir);
   if (status.node.key !== keyIn(dir).publicKey)
     throw new CliError(
       EXIT.usage,
       `${urlsOf(flags).join()} is not the node that runs in ${dir}; name that node with --url`,
     );
-  if (flags.key === undefined) requireDeciding([{ publicKey: status.node.key }], now);
   const { key, name, address } = prepareNextKey(dir, now);
   const unlisted = unlistedFollowers(dir).map(nameOrKey).join(", ");
   if (unlisted !== "") {
@@ -44,7 +43,16 @@ async function proposeNextKey(dir: string, { force, ...given }: RotateFlags): Pr
     print(`new key  ${key}`);
     print("The node votes with its current key until the change is approved, and then switches automatically.\n");
   }
-  return producersProposeCommand([dir], { ...flags, replace: [`${status.node.key}=${key},${name},${address}`] });
+  const replace = `${status.node.key}=${key},${name},${address}`;
+  const own = governedProducers(now).find((each) => each.key === status.node.key);
+  if (flags.key !== undefined || own?.governanceKey === undefined)
+    return producersProposeCommand([dir], { ...flags, replace: [replace] });
+  return printResult(flags, { status: "not proposed", key, replace }, () =>
+    [
+      "Nothing is proposed yet. The holder of the governance key does that, on any machine:",
+      `  cairn producers propose DIR --key KEY --replace ${printable(replace)}`,
+    ].join("\n"),
+  );
 }
 
 function printReplaced({ producer, ...replaced }: ReplacedKey, flags: RotateFlags): ExitStatus {

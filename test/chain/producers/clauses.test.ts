@@ -48,7 +48,10 @@ describe("clauses", () => {
     ["an unknown limit", { "limit/toString": "1" }],
     ["a limit above its range", { "limit/blockBytes": "4194305" }],
     ["a number in another spelling", { "limit/blockTransactions": "010" }],
-    ["an expiry too short for the next proposal", { "limit/expiryAheadMs": "9999" }],
+    ["an expiry too short for clients", { "limit/expiryAheadMs": "29000" }],
+    ["a duplicate window that a few transactions fill", { "limit/duplicateWindowCount": "10" }],
+    ["blocks that one scheduled call fills", { "limit/blockTransactions": "1" }],
+    ["a governance key for a node that is no producer", { [`governanceKey/${key(4)}`]: key(14) }],
     ["a transaction size too small for the next proposal", { "limit/transactionBytes": "100" }],
     ["blocks that are smaller than a transaction", { "limit/blockBytes": "500000" }],
     ["an unknown approval policy", { "limit/producerApproval": "nobody" }],
@@ -83,9 +86,9 @@ describe("clauses", () => {
 
   it("The duplicate window grows with the expiry, and no proposal shortens it", () => {
     const longer = judged({ "limit/expiryAheadMs": "100000" });
-    const shorter = judged({ keptLongerMs: "0", "limit/expiryAheadMs": "10000" }, { configuration: longer });
+    const shorter = judged({ keptLongerMs: "0", "limit/expiryAheadMs": "50000" }, { configuration: longer });
     expect([longer, shorter].map(keptLongerMs)).toEqual([40_000, 40_000]);
-    expect(limitsUnder(shorter, { limits: DEFAULT_LIMITS })).toEqual({ ...DEFAULT_LIMITS, expiryAheadMs: 10_000 });
+    expect(limitsUnder(shorter, { limits: DEFAULT_LIMITS })).toEqual({ ...DEFAULT_LIMITS, expiryAheadMs: 50_000 });
   });
 
   it("An approver is shown every clause that changes, also a governance key that is dropped with a new node key", () => {
@@ -94,6 +97,7 @@ describe("clauses", () => {
     const clauses = text({
       [`governanceKey/${key(2)}`]: key(12),
       [`barred/${key(9)}`]: "",
+      "limit/expiryAheadMs": "90000",
       "limit/signaturesRequired": "true",
     });
     const producers = [{ ...ENTRIES[0], key: key(4) }, ...ENTRIES.slice(1)];
@@ -101,9 +105,11 @@ describe("clauses", () => {
     expect(differenceLines(difference).slice(1, -1)).toEqual([
       ["governance key", `node0 (000000000000): ${key(11)} -> none, so its node key decides`],
       ["limit", "blockTransactions: 5 -> as in the genesis"],
+      ["limit", "expiryAheadMs: 60000 -> 90000"],
+      ["warning", expect.stringContaining("even if it is lowered again")],
       ["limit", "signaturesRequired: false -> true"],
       ["barred", `${key(9)} gets no links, whoever admits it`],
-      ["unbarred", `${key(8)} can be admitted again`],
+      ["unbarred", `${key(8)} gets links again while a producer admits it`],
     ]);
   });
 });

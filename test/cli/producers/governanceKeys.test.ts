@@ -1,7 +1,8 @@
 /** Three real nodes of a private chain have governance keys. Their terms change, and a thief gets one node's key. */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { opened, proposalIn, withWithdrawal } from "../../../consensus/replica/gossip/signedProposal.ts";
 import { EXIT } from "../../../src/cli/error.ts";
@@ -62,7 +63,9 @@ beforeAll(async () => {
       `member ${name} --address 127.0.0.1:${basePort + 10 * index} --listen 127.0.0.1:${basePort + 10 * index} --governance-key ${name}.key`,
     );
   }
-  await json(`found ${NAMES.map((name) => `${name}/${name}.member.json`).join(" ")} --name trade --engine raft`);
+  await json(
+    `found ${NAMES.map((name) => `${name}/${name}.member.json`).join(" ")} --name trade --engine raft --limit transactionBytes=100000`,
+  );
 });
 afterAll(() => Promise.all(Object.keys(nodes).map(stop)));
 
@@ -97,6 +100,55 @@ test("A governance key signs only after a yes, and needs no more than the genesi
   expect(await cairn(line)).toMatchObject({ status: EXIT.no, err: expect.stringContaining("--yes") });
   const { proposal } = await json(`${line} --yes`);
   expect(await json(`producers withdraw ${proposal} west --key west.key`)).toMatchObject({ status: "withdrawn" });
+});
+
+test("A server that lies about the set in force gets no signature from a governance key", async () => {
+  const thief = (await json("keys generate thief.key")).key;
+  const liar = createServer(async (request, response) => {
+    const answer = await fetch(nodes.west.url + request.url);
+    const text = await answer.text();
+    response.writeHead(answer.status, { "content-type": "application/json" });
+    response.end(request.url === "/v1/producers" ? text.replace(genesis().producers[2].governanceKey, thief) : text);
+  });
+  await new Promise((resolve) => liar.listen(0, "127.0.0.1", resolve));
+  onTestFinished(() => liar.close().closeAllConnections());
+  const { proposal } = await json(`producers propose ${as("north")} --governance-key west=thief.key --out theft.json`);
+  const officer = `officer --key west.key --yes --url http://127.0.0.1:${liar.address().port}`;
+  for (const line of [
+    `propose ${officer} --limit blockTransactions=61`,
+    `approve ${proposal} ${officer}`,
+    `approve theft.json ${officer}`,
+  ])
+    expect(await cairn(`producers ${line}`)).toMatchObject({
+      status: EXIT.no,
+      err: expect.stringContaining("broken into"),
+    });
+  expect((await cairn("producers approve theft.json west")).err).toContain("decides by its governance key");
+  await json(`producers withdraw ${proposal} north --key north.key`);
+});
+
+test("A limit returns to the value of the genesis, and a barred key cannot be admitted", async () => {
+  const { key } = await json("keys show thief.key");
+  await json(`followers admit north ${key}`);
+  await decide(`--limit transactionBytes=200000 --bar ${key}`);
+  await decide("--limit transactionBytes=100000");
+  await vi.waitUntil(async () => (await json("followers north")).followers[0].barred, PATIENCE);
+  expect((await cairn(`followers admit north ${key}`)).err).toContain("--unbar");
+});
+
+test("A producer of another name does not inherit a governance key unasked", async () => {
+  const { key } = await json("keys generate east.key");
+  const { err } = await cairn(`producers propose ${as("north")} --replace west=${key},east,127.0.0.1:${basePort + 20}`);
+  expect(err).toContain("--governance-key east=KEY");
+});
+
+test("A rotation needs no governance key on the server", async () => {
+  const { key, replace } = await json("keys rotate west");
+  expect((await json("keys show west/next.key")).key).toBe(key);
+  const { proposal } = await json(
+    `producers propose officer --key west.key --yes --replace ${replace} --url ${nodes.north.url}`,
+  );
+  await json(`producers withdraw ${proposal} west --key west.key`);
 });
 
 test("A thief of a node key can neither propose, approve nor withdraw, and the member replaces the key", async () => {
@@ -137,4 +189,16 @@ test("The other producers replace a lost governance key, and require signatures"
   const { proposal } = await json(`producers propose ${as("north")} --limit signaturesRequired=false`);
   expect((await cairn(`producers approve ${proposal} ${as("west")}`)).err).toContain("decides for no current producer");
   expect(await json(`producers approve ${proposal} west --key second.key --yes`)).toMatchObject({ status: "active" });
+});
+
+test("A recovered chain keeps the governance key of a member with a new node key, and replaces a lost one", async () => {
+  await Promise.all(NAMES.map(stop));
+  const { key } = await json("keys generate fresh.key");
+  const producers = `--producer north --producer ${key},south,127.0.0.1:${basePort + 10} --governance-key north=east.key`;
+  await json(`recover north --lost south --lost west ${producers} --confirm`);
+  const recovered = JSON.parse(readFileSync(join(root, "recovered/genesis.json"), "utf8"));
+  expect(recovered.producers.map(({ governanceKey }) => governanceKey)).toEqual([
+    (await json("keys show east.key")).key,
+    genesis().producers[1].governanceKey,
+  ]);
 });

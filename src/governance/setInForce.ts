@@ -1,0 +1,57 @@
+/**
+ * Checks what a node says about the producer set in force. A proposal names that set only by its hash, and a signer sees the
+ * difference to what the node says. So a node that was broken into could otherwise hide any change from a governance key.
+ */
+import { limitsUnder } from "../../chain/producers/clauses.ts";
+import { type Configuration, makeConfiguration } from "../../chain/producers/configuration.ts";
+import { termsOf } from "../../chain/producers/terms.ts";
+import type { Producers } from "../client/answers.ts";
+import { type GenesisFile, toGenesis } from "../directory/genesisFile.ts";
+import { Failure } from "../system/failure.ts";
+import { shortId } from "../system/shownText.ts";
+
+/**
+ * The node's answer, with keys, engine, versions, terms and limits that its hash vouches for. Names and addresses stay the
+ * node's word. Nobody approves during a change, so that answer is not checked. Throws a Failure.
+ */
+export function checkedSet(now: Producers, genesis: GenesisFile): Producers {
+  if (now.change !== null) return now;
+  const configuration = candidatesFor(now, genesis).find(({ hash }) => hash === now.config);
+  if (configuration === undefined) {
+    const why = `the producers and terms that the node reports are not those of the set ${shortId(now.config)} that it names`;
+    throw new Failure(
+      "refused",
+      `${why}; nothing was signed\nIt may have been broken into: ask another node with --url`,
+    );
+  }
+  return {
+    ...now,
+    engine: configuration.engine ?? genesis.engine,
+    terms: termsOf(configuration, genesis.terms),
+    ...(now.limits && { limits: limitsUnder(configuration, genesis) }),
+  };
+}
+
+/** The configurations of which a node gives this answer. A term with the value of the genesis may have been changed back. */
+function candidatesFor(now: Producers, genesis: GenesisFile): Configuration[] {
+  const keys = now.producers.map(({ key }) => key);
+  if (keys.length === 0 || new Set(keys).size < keys.length) return [];
+  const { versions: first, engine: firstEngine } = toGenesis(genesis);
+  const { versions: { rules, application } = first, engine = firstEngine, skippedVersion = 0 } = now;
+  const [terms, firstTerms] = [termsOf(now.terms ?? {}), termsOf(genesis.terms)];
+  const decided = Math.max(application, skippedVersion);
+  const versions = {
+    ...(rules !== first.rules && { rules }),
+    ...(decided !== first.application && { application: decided }),
+  };
+  const named = <T>(value: T, atFirst: T): (T | undefined)[] => (value === atFirst ? [undefined, value] : [value]);
+  return named(engine, firstEngine).flatMap((itsEngine) =>
+    named(terms.private, firstTerms.private).flatMap((isPrivate) =>
+      named(terms.code, firstTerms.code).flatMap((code) =>
+        named(terms.clauses, firstTerms.clauses).map((clauses) =>
+          makeConfiguration(keys, versions, itsEngine, { private: isPrivate, code, clauses }),
+        ),
+      ),
+    ),
+  );
+}
