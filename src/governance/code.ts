@@ -11,6 +11,7 @@ import { codeRoute } from "../api/upgrade.ts";
 import { call } from "../client/call.ts";
 import { findCode } from "../directory/codeFiles.ts";
 import type { Concern } from "./concern.ts";
+import { onceArrived } from "./arrival.ts";
 
 /** A producer that is about to sign a proposal, and so consents to its code. */
 export interface Signer {
@@ -37,8 +38,15 @@ export async function* codeConcerns(
   if (file !== undefined && file.version < inForce) yield { code: "CODE_OUTDATED", version: file.version, inForce };
   const mayIsolate = (rulesVersion ?? rules) >= ISOLATION_RULES;
   if (file?.isIsolated === true && !mayIsolate) yield { code: "ISOLATION_NEEDS_RULES", rules };
+  // Nodes fetch a file from each other, and never from an officer's directory.
+  if (
+    signers.length > 0 &&
+    signers.every(({ key }) => key === undefined) &&
+    !(await onceArrived(() => heldAt(client, code)))
+  )
+    yield { code: "CODE_NOT_AT_NODE" };
   // Every node fetches isolated code, and runs it without consent.
-  if (file?.isIsolated ?? (mayIsolate && (await isIsolatedAt(client, code)))) return;
+  if (file?.isIsolated ?? (mayIsolate && (await heldAt(client, code))?.isolated === true)) return;
   const { nodes } = await call(client, nodesRoute, {});
   const consenting = new Set([
     ...signers.map(({ key }) => key),
@@ -54,12 +62,15 @@ export async function* codeConcerns(
   if (have + coming < needed) yield { code: "CODE_LACKS_QUORUM", needed, have };
 }
 
-/** Takes a node's word for it, which only decides about a warning. */
-async function isIsolatedAt(client: CairnClient, hash: string): Promise<boolean> {
+/** A node's word about a file; undefined if it lacks the file, or does not answer. */
+async function heldAt(
+  client: CairnClient,
+  hash: string,
+): Promise<{ readonly isolated?: boolean | undefined } | undefined> {
   try {
-    return (await call(client, codeRoute, { params: { hash } })).isolated === true;
+    return await call(client, codeRoute, { params: { hash } });
   } catch (error) {
-    if (error instanceof ClientError) return false;
+    if (error instanceof ClientError) return undefined;
     throw error;
   }
 }

@@ -14,6 +14,8 @@ export type Concern =
   | { readonly code: "VERSIONS_LACKING"; readonly lacking: readonly LackingVersion[] }
   | { readonly code: "CODE_OUTDATED"; readonly version: number; readonly inForce: number }
   | { readonly code: "ISOLATION_NEEDS_RULES"; readonly rules: number }
+  /** Only the signer's own computer is known to have the file. */
+  | { readonly code: "CODE_NOT_AT_NODE" }
   | { readonly code: "CODE_NOT_INSTALLED"; readonly producers: readonly ProducerEntry[] }
   /** Even after the missing approvals, fewer producers than a quorum have the code. */
   | { readonly code: "CODE_LACKS_QUORUM"; readonly needed: number; readonly have: number }
@@ -39,6 +41,7 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   VERSIONS_LACKING: "unsafe",
   CODE_OUTDATED: "fatal",
   ISOLATION_NEEDS_RULES: "fatal",
+  CODE_NOT_AT_NODE: "fatal",
   CODE_NOT_INSTALLED: "notice",
   CODE_LACKS_QUORUM: "notice",
   NOT_TRIED: "notice",

@@ -1,5 +1,4 @@
 /** The code that a proposal names, as its approver gets it. Trusted code does not run without the operator's consent. */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { APPLICATION_NAMES } from "../application/loading/applicationByName.ts";
@@ -9,14 +8,11 @@ import { signerOf } from "../../consensus/replica/gossip/proposalBoard.ts";
 import { isLive } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure, orFail } from "../system/failure.ts";
 import { whyNotWritten } from "../system/systemError.ts";
+import { onceArrived } from "./arrival.ts";
 import type { Asked } from "./checks.ts";
 import { type CodeChange, codeChangeOf } from "./codeChange.ts";
 import { proposalsAt } from "./published.ts";
 import { genesisIn } from "./signer.ts";
-
-/** Time in which a running node fetches the file of a new proposal, ms. */
-const ARRIVES_WITHIN_MS = 5_000;
-const LOOK_EVERY_MS = 100;
 
 /** Throws a Failure. */
 export function readPackedFile(file: string): Packed {
@@ -148,13 +144,5 @@ export function installCode(dir: string, packed: Packed): void {
     writeCode(dir, "installed", packed);
   } catch (error) {
     throw new Failure("unavailable", whyNotWritten(codeFile(dir, "installed", packed.code), error));
-  }
-}
-
-/** Looks for a file until a node has had the time to fetch it. Undefined if the file has not arrived by then. */
-export async function onceArrived<T>(look: () => T | undefined | Promise<T | undefined>): Promise<T | undefined> {
-  for (const until = Date.now() + ARRIVES_WITHIN_MS; ; await sleep(LOOK_EVERY_MS)) {
-    const found = await look();
-    if (found !== undefined || Date.now() >= until) return found;
   }
 }

@@ -68,6 +68,12 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
       const why = `isolated code needs version ${ISOLATION_RULES} of the rules, and the proposal keeps version ${concern.rules}`;
       return { refusal: `${why}\nPropose the file again: cairn producers propose DIR --application FILE` };
     }
+    case "CODE_NOT_AT_NODE":
+      return {
+        refusal:
+          "the node lacks the proposed code, and the chain would stop if no node has it\n" +
+          "Copy the file to the node's machine, and run there: cairn code install DIR FILE",
+      };
     case "CODE_NOT_INSTALLED": {
       const names = concern.producers.map(nameOrKey).join(", ");
       return warning(

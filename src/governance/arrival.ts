@@ -1,0 +1,14 @@
+/** Waits for the file of a proposal, which a node fetches from its peers. */
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** Time in which a running node fetches the file of a new proposal, ms. */
+const ARRIVES_WITHIN_MS = 5_000;
+const LOOK_EVERY_MS = 100;
+
+/** Looks for a file until a node has had the time to fetch it. Undefined if the file has not arrived by then. */
+export async function onceArrived<T>(look: () => T | undefined | Promise<T | undefined>): Promise<T | undefined> {
+  for (const until = Date.now() + ARRIVES_WITHIN_MS; ; await sleep(LOOK_EVERY_MS)) {
+    const found = await look();
+    if (found !== undefined || Date.now() >= until) return found;
+  }
+}
