@@ -3,6 +3,7 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { EngineName } from "../../chain/genesis.ts";
+import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import { EVIDENCE } from "../../src/api/evidence.ts";
 import { EXIT } from "../../src/cli/error.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
@@ -51,10 +52,12 @@ describe("A proposal of another engine", () => {
     const set = SET.slice(0, producers).map((each) => ({ ...each, state: "active" }));
     const accused = EVIDENCE.evidence.map((each) => ({ ...each, producer: SET[byzantine]?.key }));
     const setting = { versions: { rules, application: 1 }, engine, approval: { rule: "quorum", needed: 2 } };
+    const keys = set.map(({ key }) => key);
+    const { hash } = makeConfiguration(keys, rules > 1 ? { rules } : {}, engine);
     const before = new FakeNode(node.genesis).producerSet();
     Object.assign(node, {
       producers: () => set,
-      producerSet: () => ({ ...before, config: "ab".repeat(32), ...setting }),
+      producerSet: () => ({ ...before, config: hash, ...setting }),
       evidence: () => (byzantine < 0 ? [] : accused),
     });
   }
