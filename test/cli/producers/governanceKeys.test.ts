@@ -102,18 +102,19 @@ test("A governance key signs only after a yes, and needs no more than the genesi
   expect(await json(`producers withdraw ${proposal} west --key west.key`)).toMatchObject({ status: "withdrawn" });
 });
 
-test("A server that lies about the set in force gets no signature from a governance key", async () => {
+test("A server that misreports the set in force gets no signature from a governance key", async () => {
   const thief = (await json("keys generate thief.key")).key;
-  const liar = createServer(async (request, response) => {
+  const forward = async (request, response) => {
     const answer = await fetch(nodes.west.url + request.url);
     const text = await answer.text();
     response.writeHead(answer.status, { "content-type": "application/json" });
     response.end(request.url === "/v1/producers" ? text.replace(genesis().producers[2].governanceKey, thief) : text);
-  });
-  await new Promise((resolve) => liar.listen(0, "127.0.0.1", resolve));
-  onTestFinished(() => liar.close().closeAllConnections());
+  };
+  const proxy = createServer((request, response) => void forward(request, response));
+  await new Promise((resolve) => proxy.listen(0, "127.0.0.1", resolve));
+  onTestFinished(() => proxy.close().closeAllConnections());
   const { proposal } = await json(`producers propose ${as("north")} --governance-key west=thief.key --out theft.json`);
-  const officer = `officer --key west.key --yes --url http://127.0.0.1:${liar.address().port}`;
+  const officer = `officer --key west.key --yes --url http://127.0.0.1:${proxy.address().port}`;
   for (const line of [
     `propose ${officer} --limit blockTransactions=61`,
     `approve ${proposal} ${officer}`,
