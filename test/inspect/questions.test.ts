@@ -213,7 +213,7 @@ test("inspect refuses flags that a subcommand does not use, and a failing comman
     { height: 4 },
     { height: 5 },
   ]);
-  for (const asked of ["forks --limit 3", "verify --to 3", "blocks --format jsonl", "summary --token t", "block 1 2"])
+  for (const asked of ["forks --limit 3", "verify --from 3", "blocks --format jsonl", "summary --token t", "block 1 2"])
     expect((await inspect("stopped", ...asked.split(" "))).status, asked).toBe(2);
   writeFileSync(join(root, "other.json"), JSON.stringify(chainGenesis("bft").value));
   for (const asked of [
