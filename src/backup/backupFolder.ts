@@ -12,6 +12,7 @@ import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { issueOf } from "../directory/zodIssue.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
 import { MessageStreamError, readMessages, withLength } from "../system/messageStream.ts";
+import { systemCode } from "../system/systemError.ts";
 import { readChunks, readJsonValue } from "../system/textFile.ts";
 import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
 import { RepeatedName } from "../../base/jsonText.ts";
@@ -201,10 +202,14 @@ async function* chunksOf(file: string, part: Part, remedy = FROM_A_NODE): AsyncG
   if (!existsSync(file)) throw new BackupError(`${file} is missing; ${remedy}`);
   const digest = createHash("sha256");
   let bytes = 0;
-  for await (const chunk of readChunks(file)) {
-    digest.update(chunk);
-    bytes += chunk.length;
-    yield chunk;
+  try {
+    for await (const chunk of readChunks(file)) {
+      digest.update(chunk);
+      bytes += chunk.length;
+      yield chunk;
+    }
+  } catch (error) {
+    throw systemCode(error) === "EIO" ? damaged(file, `the disk cannot read it after ${bytes} bytes`, remedy) : error;
   }
   if (bytes !== part.bytes) throw damaged(file, `it has ${bytes} bytes instead of ${part.bytes}`, remedy);
   if (digest.digest("hex") !== part.sha256) throw damaged(file, "its checksum is wrong", remedy);

@@ -1,17 +1,29 @@
 /** `cairn backup` on chains of `makeChain`, whose blocks are the same for the same shape. */
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import fs, {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import Database from "better-sqlite3";
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { ENGINE_RULES } from "../../chain/versions.ts";
+import { rootDigest, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
 import { directorySource } from "../../src/backup/backupSource.ts";
 import { createBackup } from "../../src/backup/createBackup.ts";
 import { writeNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
 import type { ReadBlock } from "../../src/inspect/exportChain.ts";
+import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
+import { SnapshotFolder } from "../../src/snapshot/snapshotFolder.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -20,7 +32,7 @@ import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { ALL_KEYS, type ChainShape, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { packedToy } from "../node/code/packedToy.ts";
-import { startIn } from "../node/filledNode.ts";
+import { chainOf, startIn } from "../node/filledNode.ts";
 
 const root = scratchDirectory();
 const at = (...names: string[]): string => join(root, ...names);
@@ -249,6 +261,37 @@ describe("A damaged backup", () => {
     writeFileSync(file, bytes);
     expect(await json(`backup verify ${dirname(file)}`)).toMatchObject({ ok: false, lastGood: 5 });
     expect(await json(`backup verify ${dirname(file)} --to 5`)).toMatchObject({ ok: true });
+  });
+
+  test("A part that the disk cannot read is repaired", async () => {
+    const failure = Object.assign(new Error("i/o error"), { code: "EIO", syscall: "read" });
+    const fail = (...asked: unknown[]): void => (asked.at(-1) as (error: Error) => void)(failure);
+    const spy = vi.spyOn(fs, "read").mockImplementationOnce(fail);
+    const { repaired } = await json(`backup create node ${copyOf("whole")}`).finally(() => spy.mockRestore());
+    expect(repaired).toEqual([expect.stringContaining("000001.blocks")]);
+  });
+
+  test("A backup that begins with a snapshot survives the loss of its manifest, and of its first part", async () => {
+    const dir = at(copyOf("early"));
+    const [chain, snapshots] = [chainOf(dir), SnapshotFolder.open(dir, Number.POSITIVE_INFINITY, SILENT)];
+    makeSnapshot({ ...chain, height: 12, file: snapshots.unfinished(12) });
+    const signed = await snapshots.add(snapshots.unfinished(12), 12);
+    const signatures = ALL_KEYS.slice(0, 4)
+      .map((key) => ({ signer: key.publicKey, signature: key.sign(rootDigest(chain.chainId, signed)) }))
+      .sort((a, b) => a.signer.localeCompare(b.signer));
+    await snapshots.prove(12, signedRootMessage.encode({ root: signed, signatures }));
+    snapshots.close();
+    const source = await directorySource(dir);
+    await createBackup({ ...source, firstHeight: 2 }, at("based"), () => undefined).finally(() => source.close());
+    await cairn("backup create node based");
+    const { format, base, parts } = readManifest(at("based"));
+    rmSync(at("based", "backup.json"));
+    expect(await json("backup verify based")).toMatchObject({ ok: false, lastGood: 25 });
+    await cairn("backup create node based");
+    expect(readManifest(at("based"))).toMatchObject({ format, base, parts });
+    rmSync(at("based", "000001.blocks"));
+    expect(await json("backup verify based")).toMatchObject({ ok: false, lastGood: 12 });
+    expect(await json("backup restore based of-base --to 12")).toMatchObject({ ok: true, baseHeight: 12 });
   });
 
   test("A part with only a certificate is repaired, also if the part before it takes that certificate", async () => {

@@ -195,3 +195,19 @@ test("Clients of a web page share a connection if they have the same nodes and t
   }
   expect(asked).toHaveLength(2);
 });
+
+test("Each client of a web page hears that the node of their shared connection is stale", async () => {
+  vi.stubGlobal("document", {});
+  const text = `${events(1, 1)}stale: NO_PEERS\n\n${events(2, 2)}`;
+  vi.stubGlobal("fetch", () => Promise.resolve(streamed(text, "stays")));
+  const told: string[] = [];
+  try {
+    const clients = ["first", "second"].map((name) => new CairnClient("http://a", { onStale: () => told.push(name) }));
+    const streams = clients.map((client) => client.stream({ from: 1 }));
+    for (const _ of [1, 2]) await Promise.all(streams.map((stream) => stream.next()));
+    await Promise.all(streams.map((stream) => stream.return()));
+  } finally {
+    vi.unstubAllGlobals();
+  }
+  expect(told).toEqual(["first", "second"]);
+});

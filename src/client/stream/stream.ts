@@ -9,7 +9,7 @@ import type { Answer, Caller, NoAnswer } from "../request/httpRequest.ts";
 import type { NodeEntry } from "../request/nodes.ts";
 import { backoffMs } from "../request/platform.ts";
 import { classifyFailure } from "../request/refusals.ts";
-import { staleError } from "../request/stale.ts";
+import { type OnStale, staleError } from "../request/stale.ts";
 import { isHeight, isId, isObject, parseJson } from "../shape.ts";
 import { droppedBy, gapBefore, OtherChains, type Successor, unrelated } from "./chains.ts";
 import { isSameChain, type Position } from "./cursor.ts";
@@ -52,6 +52,7 @@ export class BlockStream {
   readonly #place: Place;
   readonly #wanted: Wanted;
   readonly #caller: Caller;
+  readonly #onStale: OnStale;
   readonly #chains = new OtherChains();
   readonly #failures: Failures;
   /** First height that was asked for on the present chain. */
@@ -61,7 +62,8 @@ export class BlockStream {
   /** Number of times that another node was asked for its height. */
   #looks = 0;
 
-  constructor({ next, lastId, chainId }: Place, wanted: Wanted, caller: Caller) {
+  constructor({ next, lastId, chainId }: Place, wanted: Wanted, caller: Caller, onStale: OnStale) {
+    this.#onStale = onStale;
     this.#place = { next, lastId, chainId };
     this.#wanted = wanted;
     this.#caller = caller;
@@ -265,7 +267,7 @@ export class BlockStream {
     let leaves = false;
     for (const other of this.#caller.nodes.all)
       leaves ||= other !== node && (await this.#isBetter(other, true, signal));
-    if (!signal.aborted && (!leaves || left.has(node))) this.#caller.onStale(staleError(node.url, reason));
+    if (!signal.aborted && (!leaves || left.has(node))) this.#onStale(staleError(node.url, reason));
     if (leaves) left.add(node);
     return leaves;
   }
