@@ -65,7 +65,7 @@ groups:
           action: Keep its directory. cairn status says why.
 
       - alert: CairnBehind
-        expr: max by (job, instance) (cairn_problem{code=~"BEHIND|STALLED|SEARCHING|NO_NEWS"}) == 1
+        expr: max by (job, instance) (cairn_problem{code=~"BEHIND|TOO_SLOW|STALLED|SEARCHING|NO_NEWS"}) == 1
         for: 15m
         labels: { severity: warning }
         annotations:
