@@ -137,13 +137,18 @@ test("Four BFT producers refuse the orders that they cannot execute, and commit 
 test("a fix that adds an index, a count or a history is refused, because no migration would fill them", async () => {
   const source = (kept: string) => `import { application, collection } from "cairn-ledger/application";
 export default application("rows", { rows: collection<string>()${kept} });`;
-  const node = project("indexes", source(""), { "fix.ts": source('.index("who", (row) => row).counted()'), "kept.ts": source(".versioned()") });
+  const node = project("indexes", source(""), {
+    "fix.ts": source('.index("who", (row) => row).counted()'),
+    "kept.ts": source(".versioned()"),
+  });
   const [dir, module] = [join(root, "indexes"), "./application.ts"];
   await node(CAIRN, "pack", module, "--out", "first.cairn");
   await node(CAIRN, "pack", "./fix.ts", "--out", "fix.cairn");
   await node(CAIRN, "pack", "./kept.ts", "--out", "kept.cairn");
   await node(CAIRN, "init", "node", "--application", "first.cairn");
-  const [first, fix, kept] = ["first", "fix", "kept"].map((name) => decodePacked(readFileSync(join(dir, `${name}.cairn`))).value);
+  const [first, fix, kept] = ["first", "fix", "kept"].map(
+    (name) => decodePacked(readFileSync(join(dir, `${name}.cairn`))).value,
+  );
   expect(() => codeChangeOf(join(dir, "node"), fix, { code: { from: first.code, to: fix.code } })).toThrow(
     "rows.who, rows.count() would lack the stored entries",
   );
