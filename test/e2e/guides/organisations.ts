@@ -2,8 +2,11 @@
 import { copyFileSync, globSync, readFileSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import type { NodeStatus } from "../../../src/client/answers.ts";
+import { poll } from "../../../tools/network/processes.ts";
 import type { Reader } from "./guide.ts";
 import { Terminal } from "./terminal.ts";
+
+const SERVES_WITHIN_MS = 100_000;
 
 /** An organisation has a folder, a shell and a node of its own. */
 export class Organisation extends Terminal {
@@ -56,6 +59,9 @@ export class Organisations implements Reader {
     // Status 1 of diff means that the files differ. A script answers questions by --yes.
     const typed = line.replace(/^diff .*/, "$& >changes; test $? = 1").replace(/ --key governance$/, "$& --yes");
     for (const name of this.#typists) said += await this.of(name).type(typed);
+    // A new node fetches the application once it is admitted, and does not answer for a moment while it starts with it.
+    const [, admitted] = /^cairn followers admit \S+ (\w+)\.member\.json/.exec(line) ?? [];
+    if (admitted !== undefined) await poll(`${admitted} serves`, SERVES_WITHIN_MS, () => this.of(admitted).status());
     this.effort.commands += this.#typists.length;
     return said;
   }
