@@ -39,8 +39,9 @@ export function takeMany({ engine, producers, followers, transactions, port, not
 
 /** Number of blocks that a node keeps: as few as it may. */
 const KEEP_BLOCKS = 512;
-/** Blocks are kept as long as their transactions may be repeated, which is as long as KEEP_BLOCKS take. */
-const EXPIRY_MS = KEEP_BLOCKS * BLOCK_INTERVAL_MS;
+/** Blocks are also kept while their transactions may be repeated, and back to the newest snapshot. Both times are short. */
+const EXPIRY_MS = 5_000;
+const SNAPSHOT_SECONDS = 2;
 const TRANSACTIONS_PER_BLOCK = 2;
 const VALUE_BYTES = 2_000;
 const LOOK_EVERY_MS = 1_000;
@@ -50,8 +51,8 @@ const WATCH_MS = 3_600_000;
 const MAY_GROW = 1.25;
 
 /**
- * A producer with a long chain begins to delete it, and a new follower replaces all blocks that it keeps `times` times.
- * The follower's directory must not grow meanwhile. Another producer keeps all blocks.
+ * A producer with a chain of `times` times KEEP_BLOCKS blocks begins to delete it. A new follower joins, and follows as
+ * many new blocks. Its directory must not grow meanwhile. Another producer keeps all blocks.
  */
 export function prune({ times, port, note }: SoakOptions): Promise<SoakReport> {
   const blocks = times * KEEP_BLOCKS;
@@ -68,20 +69,20 @@ export function prune({ times, port, note }: SoakOptions): Promise<SoakReport> {
       transaction: (_, at) => putAgain(at).bytes,
       note,
     });
-    const all = ["--set", "storage.snapshotSeconds=0"];
+    const all = ["--set", `storage.snapshotSeconds=${SNAPSHOT_SECONDS}`];
     const newest = [...all, "--set", `storage.keepBlocks=${KEEP_BLOCKS}`];
     await Promise.all([archive.start(all), producer.start(newest), follower.start(newest)]);
     await network.awaitLeader();
     const load = new Load([archive], { batch: 1, transaction: () => putAgain(Date.now()) });
     try {
-      const sizes = await watchDisks(producer, follower, blocks, note);
+      const sizes = await watchDisks(producer, follower, 2 * blocks, note);
       await load.stop();
       await network.awaitEqual();
       const kept = await Promise.all(network.nodes.map(async (node) => (await node.status()).firstHeight ?? 0));
       const faults = kept.map((first) => first > 0).join() === "false,true,true" ? [] : [`first blocks ${kept.join()}`];
       const mostMegabytes = (isFirstHalf: boolean): number =>
         Math.max(
-          ...sizes.filter(({ height }) => height < blocks / 2 === isFirstHalf).map(({ megabytes }) => megabytes),
+          ...sizes.filter(({ height }) => height < 1.5 * blocks === isFirstHalf).map(({ megabytes }) => megabytes),
         );
       const [before, after] = [mostMegabytes(true), mostMegabytes(false)];
       if (after > MAY_GROW * before) faults.push(`the follower's directory grows: ${before} MB, then ${after} MB`);
@@ -105,7 +106,7 @@ interface DiskSize {
   readonly megabytes: number;
 }
 
-/** Looks at the follower's directory until it has all blocks and the producer has deleted its old ones. */
+/** Looks at the follower's directory until it has reached a height and the producer has deleted its old ones. */
 async function watchDisks(
   producer: NodeProcess,
   follower: NodeProcess,

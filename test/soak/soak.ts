@@ -109,7 +109,7 @@ const SOAKS = {
   },
   prune: {
     about: "watches the disks of nodes that keep their newest blocks only",
-    defaults: { times: 100 },
+    defaults: { times: 20 },
     run: async (options) => (await growth()).prune(options),
   },
   namespaces: {
