@@ -53,11 +53,28 @@ test("A block without a test or without a language is found", () => {
   ]);
 });
 
-test("Output matches a shown line except for numbers, ids and spacing", () => {
-  const output = "first\n3db16566ee07  irreversible at height 12 (raft)\n";
-  expect(hasLine(output, "4f0c81d2... irreversible at height 2 (raft)")).toBe(true);
-  expect(hasLine(output, "4f0c81d2... included at height 2 (raft)")).toBe(false);
-  expect(hasLine(output, "irreversible")).toBe(false);
+test.each([
+  ["3db16566ee07  irreversible at height 12 (raft)", "4f0c81d2... irreversible at height 2 (raft)"],
+  ["fingerprint a9943-52b34-dcedb", "fingerprint 12345-abcde-61f40"],
+  ["committed 840 ms ago, clock -0.1 s", "committed 2.7 s ago, clock +0.0 s"],
+  ["signed by node1, node2, node0", "signed by node0, node2"],
+  ["wrote /tmp/a-Xb/backup for http://127.0.0.1:15703", "wrote /srv/backup for http://127.0.0.1:26601"],
+  ["raft, view 1, non-leader; leader node1", "raft, view 2, ...; leader node0"],
+])("The output %j matches %j, but not with another word", (printed, shown) => {
+  const output = `warning: a peer is slow\n${printed}\n`;
+  expect(hasLine(output, shown)).toBe(true);
+  expect(hasLine(output, shown.replace(/[g-z][a-z]+/, "other"))).toBe(false);
+  expect(hasLine(output, shown.replace(/ \S+$/, ""))).toBe(false);
+});
+
+test("A console block has comments, commands and their output", () => {
+  const text = "# north:\n$ a \\\n  b\none\n  two\n\n# south:\n$ c\n";
+  expect(commandsOf({ heading: "", language: "console", text })).toEqual([
+    { line: "# north:", shown: [] },
+    { line: "a \\\n  b", shown: ["one", "  two"] },
+    { line: "# south:", shown: [] },
+    { line: "c", shown: [] },
+  ]);
 });
 
 test.each(NOT_RUN)("The commands of $guide.md that are not run exist, and so does $coveredBy", (entry) => {

@@ -5,6 +5,9 @@
  *     const guide = new Guide("backup", terminal);
  *     test("A backup is made", async () => expect(await guide.follow("Make a backup")).toContain("blocks"));
  *
+ * In a `console` block, the lines after `$ command` are its output, and `hasLine` compares each with the real output. Write
+ * `...` for words that depend on timing, such as a node's role in an election.
+ *
  * The test file fails if it leaves a shell block of the page out. `notRun.ts` lists the commands that no test can type.
  */
 import { afterAll, expect } from "vitest";
@@ -73,7 +76,8 @@ export class Guide {
   async #type({ line, shown }: Command): Promise<string> {
     const output = await this.#reader.type(this.#filledIn(line));
     const missing = shown.filter((each) => !hasLine(output, each));
-    expect(missing, `${line} has printed:\n${output}`).toEqual([]);
+    // A line that differs fails the test, but the later commands still run, so one run finds all such lines.
+    expect.soft(missing, `${line} has printed:\n${output}`).toEqual([]);
     for (const [word, pattern] of this.#printed) {
       const value = pattern.exec(output)?.[1];
       if (value !== undefined) this.values.set(word, value);

@@ -42,8 +42,8 @@ export function commandsOf({ language, text }: Block): Command[] {
       .map((line) => ({ line, shown: [] }));
   if (language !== "console") return [];
   return text
-    .split(/^\$ /m)
-    .slice(1)
+    .split(/^(?:\$ |(?=# ))/m)
+    .filter((part) => part !== "")
     .map((part) => {
       // Output can be indented, too, so here only a backslash continues a command.
       const [line = "", ...shown] = part.trimEnd().split(/(?<!\\)\n/);
@@ -51,14 +51,24 @@ export function commandsOf({ language, text }: Block): Command[] {
     });
 }
 
-/** Tells whether a line of the output is the shown line. Numbers, ids and spacing can differ, and `...` stands for any text. */
+/** These parts of a line differ from run to run, so each is replaced by a placeholder, in this order. */
+const VARYING: readonly (readonly [name: string, pattern: RegExp, placeholder: string])[] = [
+  ["absolute paths", /(?<=^|[\s[(])\/[\w./-]+/g, "/"],
+  ["hashes, keys and fingerprints", /\b(?:[0-9a-f]{8,}|(?:[0-9a-f]{5}-)+[0-9a-f]{5})\b/g, "0"],
+  ["numbers, also in times, ports and names", /(?:(?<= )[+-])?\d+(?:\.\d+)*/g, "0"],
+  ["units", /\b0 (?:ms|s|min|h|bytes|[kMG]B)\b/g, "0 unit"],
+  ["lists of numbered nodes, such as signers", /\bnode0(?:, node0)+\b/g, "node0"],
+  ["spacing", /\s+/g, " "],
+];
+
+/**
+ * Tells whether any line of the output is the shown line, so neither the order of lines nor further lines matter. Words must
+ * be equal, except for the parts in `VARYING`, and `...` stands for any text.
+ */
 export function hasLine(output: string, shown: string): boolean {
   const plain = (line: string): string =>
-    line
-      .replaceAll(/\b[0-9a-f]{8,}\b|\d+/g, "0")
-      .replaceAll(/\s+/g, " ")
-      .trim();
+    VARYING.reduce((text, [, pattern, placeholder]) => text.replaceAll(pattern, placeholder), line).trim();
   const parts = plain(shown).split(/ ?\.\.\. ?/);
   const pattern = new RegExp(`^${parts.map((part) => part.replaceAll(/[^\w ]/g, "\\$&")).join(".*")}$`);
-  return output.split("\n").some((line) => pattern.test(plain(line)));
+  return shown.trim() === "" || output.split("\n").some((line) => pattern.test(plain(line)));
 }
