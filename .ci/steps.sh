@@ -45,7 +45,8 @@ step() {
     77) skip "$name" "$(tail -n 1 "$work/log")" ;;
     *)
       failed=$((failed + 1))
-      printf 'FAILED  %-18s %s   %s\n' "$name" "$took" "$*"
+      printf 'FAILED  %-18s %s   %s\n' "$name" "$took" "$*" | tee -a "$work/failures"
+      tail -n 6 "$work/log" | cut -c 1-200 | indent >>"$work/failures"
       tail -n 100 "$work/log" | indent
       return 1
       ;;
@@ -69,6 +70,8 @@ skip() {
 finish() {
   local line="$passed passed, $failed failed"
   [ "$skipped" -gt 0 ] && line="$line, $skipped skipped"
+  # The failures stand at the end once more, because a log is often cut in the middle.
+  [ -s "$work/failures" ] && head -n 40 "$work/failures"
   echo "in all $SECONDS s, CPU $cpu s"
   echo "$line"
   [ "$failed" -eq 0 ]
