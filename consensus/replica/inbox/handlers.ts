@@ -126,7 +126,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
     proofRequest: ({ above }) => ({ claims: [], take: (source) => catchUp.proofRequested(source, above) }),
     proofResponse({ steps }, { source }) {
       if (!catchUp.isProofDue(source)) return "drop";
-      const opened = kit().openProof(steps);
+      const opened = kit().openProof(steps, catchUp.shownBy(source));
       if (!opened.ok) return refusalOf("a proof", opened.error);
       const { chain, certificates } = opened.value;
       const take = (): void => {

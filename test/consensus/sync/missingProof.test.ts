@@ -11,7 +11,14 @@ import { encodeQuorumCertificate } from "../../../consensus/bft/certificates.ts"
 import { certificateMessage, claimsOf } from "../../../consensus/certificate.ts";
 import { engineKit } from "../../../consensus/engines.ts";
 import { encodeProofResponse } from "../../../consensus/messages.ts";
-import { type HeldProof, PROOF_MAX_BYTES, proofAbove, type ProofStep } from "../../../consensus/sync/missingProof.ts";
+import {
+  CHANGES_PROVEN_MAX,
+  type HeldProof,
+  PROOF_MAX_BYTES,
+  PROOF_STEPS_MAX,
+  proofAbove,
+  type ProofStep,
+} from "../../../consensus/sync/missingProof.ts";
 import { fakeSignature, KEYS, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
 const genesis = testGenesis();
@@ -131,6 +138,34 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
   it("The error is CERTIFICATE_INVALID for a proof with an impossible producer set", () => {
     const producers = encodeConfiguration({ ...SECOND, producers: [KEYS[1], KEYS[1]] as string[] });
     expect(opened(engine, [{ certificate: one.certificate, producers }])).toBe("CERTIFICATE_INVALID");
+  });
+
+  /** Returns the chains that one page after the other proves, of changes back and forth between two sets. */
+  function pagesOf(changes: number) {
+    const held = Array.from({ length: changes }, (_, i) =>
+      i % 2 === 0 ? change(engine, 10 * i + 5, FIRST, SECOND) : change(engine, 10 * i + 5, SECOND, FIRST),
+    );
+    const kit = engineKit({ ...genesis, engine }, "00".repeat(32), lookupOf(FIRST));
+    const pageAbove = (height) => proofAbove(height, changesOf(...held), plain(engine, 10 * changes + 5, FIRST));
+    const chains = [kit.openProof(pageAbove(0)).value.chain];
+    for (let last = chains[0]; last.continuation !== undefined; last = chains.at(-1))
+      chains.push(kit.openProof(pageAbove(last.newest.height), last).value.chain);
+    return { chains, kit, pageAbove };
+  }
+
+  it("Each page continues the chain of the one before, and a repeated first page begins again", () => {
+    const { chains, kit, pageAbove } = pagesOf(40);
+    expect(chains.map(({ ends, newest }) => [ends.length, newest.height])).toEqual([
+      [16, 155],
+      [32, 315],
+      [40, 405],
+    ]);
+    expect(kit.openProof(pageAbove(0), chains[1]).value.chain.ends).toEqual(chains[0].ends);
+  });
+
+  it("Pages cannot make a node hold changes without a bound", () => {
+    const { chains } = pagesOf(2 * CHANGES_PROVEN_MAX);
+    expect(chains.at(-1).ends).toHaveLength(CHANGES_PROVEN_MAX + PROOF_STEPS_MAX);
   });
 
   it("The proof ends at its maximum size, and the next one continues from there", () => {

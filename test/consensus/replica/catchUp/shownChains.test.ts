@@ -278,3 +278,12 @@ it.each([
   bench.pass(CHAINS_HEARD_MS);
   expect(bench.halted).toHaveLength(halts);
 });
+
+it("A chain whose next page does not come is chosen as far as it is proven, after one request", () => {
+  const bench = new Bench("one");
+  bench.pass(CHAINS_HEARD_MS);
+  bench.chains.received("one", { ...chainOf(300, 300), continuation: {} });
+  expect([bench.look(), bench.asked.length]).toEqual([undefined, 2]);
+  expect(bench.pass(PROOF_AGAIN_MS - 1)).toBeUndefined();
+  expect(bench.pass(1)).toBe(300);
+});

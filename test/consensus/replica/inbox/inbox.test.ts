@@ -181,6 +181,7 @@ class Node {
       isFar: () => false,
       doubtsView: () => false,
       isProofDue: (peer) => this.isProofDue && [A, B].includes(peer),
+      shownBy: () => undefined,
       isRangeDue: (peer, { from, anchorHeight }) => this.rangesOwed.has(peer) && from === 1 && anchorHeight === 9,
       proofRequested: (from, above) => this.#got(from, "proofRequest", { above }),
       shown: (from, chain) => this.#got(from, "proofResponse", { chain }),

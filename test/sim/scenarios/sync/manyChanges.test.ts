@@ -1,0 +1,49 @@
+/** A new node joins a chain whose producers have changed more often than one page of a proof shows. */
+import { describe, expect, it } from "vitest";
+import { ENGINE_NAMES } from "../../../../chain/genesis.ts";
+import { PROOF_STEPS_MAX } from "../../../../consensus/sync/missingProof.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
+const NEWCOMER = 3;
+
+/** Each change makes another node the only producer. The last blocks are old enough to be deleted. */
+function changedOften(changes, options) {
+  const cluster = Cluster.open(1, { followers: 3, changes: true, syncLimits: LIMITS, ...options });
+  cluster.crash(NEWCOMER);
+  for (let i = 1; i <= changes; i++) cluster.change(0, [i % 3]);
+  cluster.advance(9_000);
+  for (let seconds = 0; seconds < 8; seconds++) {
+    cluster.grow(0, 10);
+    cluster.advance(1_000);
+  }
+  const { finality, snapshots } = cluster.simulation.oracles;
+  const catchUp = (boundMs) => {
+    cluster.start(NEWCOMER);
+    cluster.until("it has caught up", () => cluster.height(NEWCOMER) >= finality.height, boundMs);
+  };
+  return { cluster, finality, snapshots, catchUp };
+}
+
+describe.each(ENGINE_NAMES)("under %s", (engine) => {
+  it.each([PROOF_STEPS_MAX, 2 * PROOF_STEPS_MAX + 3])(
+    "A new node joins by a snapshot at once, after %i changes whose blocks all nodes have deleted",
+    (changes) => {
+      const { cluster, snapshots, catchUp } = changedOften(changes, { engine, snapshots: true, prunes: () => 1 });
+      for (const index of cluster.others(NEWCOMER))
+        expect(cluster.node(index).disk.firstHeight).toBeGreaterThan(2 * changes);
+      catchUp(5_000);
+      expect(snapshots.joined).toBe(1);
+      cluster.settle();
+    },
+  );
+
+  it("A new node finds a trusted block that lies beyond the first page", () => {
+    let trusted;
+    const trustedBy = (index) => (index === NEWCOMER ? trusted : undefined);
+    const { cluster, finality, catchUp } = changedOften(PROOF_STEPS_MAX + 4, { engine, trustedBy });
+    trusted = { height: finality.height - 5, id: finality.idAt(finality.height - 5) };
+    catchUp(10_000);
+    cluster.settle();
+  });
+});
