@@ -2,9 +2,10 @@
 import { utf8 } from "../../base/bytes.ts";
 import { SCHEDULED_TIME_MAX, scheduledNonce, timeInNonce } from "../block/scheduledCall.ts";
 import type { ChainLimits } from "../genesis.ts";
-import type { ApplicationRefusal, StateAccess } from "./application.ts";
+import type { ApplicationRefusal, CallTerms, StateAccess } from "./application.ts";
 import { BLOCK_STEPS_MAX } from "./isolation.ts";
-import { addCall, countsIn, queueOf, removeCall, type WaitingCall, waitingCalls } from "./schedule.ts";
+import { addCall, callWithKey, queueOf, removeCall, type WaitingCall, waitingCalls } from "./schedule.ts";
+import { freeRoom, hasRoom, SECOND_STEPS, spendRoom, takeRoom } from "./scheduleRoom.ts";
 
 /** Results depend on all of these values. */
 export const SCHEDULE_LIMITS = {
@@ -16,8 +17,10 @@ export const SCHEDULE_LIMITS = {
   credit: 8,
   /** Least time after which a call without priority runs, ms. */
   pauseMs: 1_000,
-  /** Calls without priority that may wait. They can multiply without any submitted transaction. */
-  waitingWithoutPriority: 100_000,
+  /** Steps that a call may take: unless it names them, at least, and at most. */
+  steps: 1_000_000,
+  stepsMin: 100_000,
+  stepsMax: SECOND_STEPS / 2,
   /** Calls without priority in one block, and their steps after which no other may begin. */
   blockCalls: 32,
   blockSteps: BLOCK_STEPS_MAX / 2,
@@ -26,7 +29,13 @@ export const SCHEDULE_LIMITS = {
 /** More than a call takes in a block besides its payload, bytes. */
 const ENVELOPE_BYTES = 32;
 /** Operations on the state that scheduling or cancelling takes from the budget of a transaction. */
-const OPERATIONS = 5;
+const OPERATIONS = 15;
+
+/** Receipts contain this message, so it has to stay the same in all releases. */
+export const NOT_ISOLATED: ApplicationRefusal = {
+  code: "NOT_ISOLATED",
+  message: "with several producers, only isolated code has scheduled calls; pack the application without --trusted",
+};
 
 export interface ScheduleSetting {
   readonly state: StateAccess;
@@ -36,6 +45,8 @@ export interface ScheduleSetting {
   readonly time: number;
   /** False if the code takes other steps than the code that made the block, so that no rule can go by them. */
   readonly knowsSteps: boolean;
+  /** False if producers could disagree on the result of a call. No call is scheduled then, and each due one fails [Q6]. */
+  readonly runsCalls: boolean;
   /** Number of transactions in the duplicate window, with those of the block so far. */
   readonly windowCount: () => number;
   /** Takes from the budget of the running transaction, and throws beyond it. */
@@ -51,9 +62,10 @@ export class BlockSchedule {
   readonly #withoutPriority = { calls: 0, steps: 0 };
   /** Whether a submitted transaction is in the block, so that no call may follow. */
   #isOver = false;
-  /** The running transaction: its index, its credit if it is a call, and the calls that it has scheduled. */
+  /** The running transaction: its index, itself if it is a call, its author, and the calls that it has scheduled. */
   #index = 0;
-  #credit: number | undefined;
+  #running: WaitingCall | undefined;
+  #author = "";
   #ordinal = 0;
 
   constructor(setting: ScheduleSetting) {
@@ -91,14 +103,18 @@ export class BlockSchedule {
   /** Notes a transaction of the block before it runs. A call leaves the schedule, whatever its result will be. */
   take(index: number, call: WaitingCall | undefined): void {
     this.#index = index;
-    this.#credit = call?.credit;
-    if (call === undefined) this.#isOver = true;
-    else removeCall(this.#setting.state, call.key);
+    this.#running = call;
+    this.#isOver ||= call === undefined;
+    if (call === undefined) return;
+    removeCall(this.#setting.state, call);
+    spendRoom(this.#setting.state, call, this.#setting.time);
   }
 
-  /** Begins an execution of that transaction. */
-  beginAttempt(): void {
+  /** Begins an execution of that transaction. @returns why it fails without any code of the application */
+  beginAttempt(author = ""): ApplicationRefusal | undefined {
     this.#ordinal = 0;
+    this.#author = author;
+    return this.#running === undefined || this.#setting.runsCalls ? undefined : NOT_ISOLATED;
   }
 
   ranWithoutPriority(steps: number): void {
@@ -107,10 +123,16 @@ export class BlockSchedule {
   }
 
   /** Receipts contain these messages, so they have to stay the same in all releases. */
-  schedule(key: string, at: number, payload: string): ApplicationRefusal | undefined {
-    const { state, height, time, charge } = this.#setting;
-    const { keyBytes, transactionCalls, waitingWithoutPriority, pauseMs } = SCHEDULE_LIMITS;
+  schedule(key: string, at: number, payload: string, terms: CallTerms = {}): ApplicationRefusal | undefined {
+    const { state, charge, runsCalls } = this.#setting;
+    const { keyBytes, transactionCalls, stepsMin, stepsMax } = SCHEDULE_LIMITS;
+    const { steps = SCHEDULE_LIMITS.steps } = terms;
+    const party = this.#running?.party ?? terms.party ?? this.#author;
     charge(OPERATIONS, key.length + payload.length);
+    if (!runsCalls) return NOT_ISOLATED;
+    if (party !== "" && !isKey(party)) return invalid(`its party must be text of at most ${keyBytes} bytes`);
+    if (!Number.isInteger(steps) || steps < stepsMin || steps > stepsMax)
+      return invalid(`its steps must be a whole number from ${stepsMin} to ${stepsMax}`);
     if (!isKey(key)) return invalid(`its key must be text of 1 to ${keyBytes} bytes`);
     if (!(at <= SCHEDULED_TIME_MAX)) return invalid("its time must be milliseconds since the epoch");
     // Any other payload could be one of the chain's own, such as a change of the producers.
@@ -118,21 +140,43 @@ export class BlockSchedule {
     if (utf8(payload).length > this.#payloadBytesMax)
       return invalid(`it may have at most ${this.#payloadBytesMax} bytes`);
     if (this.#ordinal === transactionCalls) return tooMany(`a transaction schedules at most ${transactionCalls} calls`);
-    const credit = this.#credit === undefined ? SCHEDULE_LIMITS.credit : Math.max(0, this.#credit - this.#ordinal - 1);
-    if (credit === 0 && countsIn(state)[1] >= waitingWithoutPriority)
-      return tooMany(`${waitingWithoutPriority} calls without priority wait already`);
-    const dueAt = Math.max(Math.ceil(at), time + (credit === 0 ? pauseMs : 1));
-    const nonce = scheduledNonce(dueAt, { height, index: this.#index, ordinal: this.#ordinal++ });
-    removeCall(state, key);
-    addCall(state, { key, payload, credit, nonce });
+    const replaced = callWithKey(state, key);
+    if (replaced !== undefined) freeRoom(state, replaced);
+    const call = this.#placesFor({ key, payload, steps, party }, at).find((each) => hasRoom(state, each));
+    const kept = call ?? replaced;
+    if (kept !== undefined) takeRoom(state, kept);
+    if (call === undefined) return tooMany(this.#running === undefined ? SECOND_IS_FULL : QUEUE_IS_FULL);
+    if (replaced !== undefined) removeCall(state, replaced);
+    addCall(state, call);
+    this.#ordinal++;
     return undefined;
   }
 
+  /** The places that a new call can take, the best first. A call of a call does without priority, since nobody could try again. */
+  #placesFor(call: Omit<WaitingCall, "credit" | "nonce">, at: number): WaitingCall[] {
+    const { height, time } = this.#setting;
+    const placed = (credit: number): WaitingCall => {
+      const dueAt = Math.max(Math.ceil(at), time + (credit === 0 ? SCHEDULE_LIMITS.pauseMs : 1));
+      return { ...call, credit, nonce: scheduledNonce(dueAt, { height, index: this.#index, ordinal: this.#ordinal }) };
+    };
+    if (this.#running === undefined) return [placed(SCHEDULE_LIMITS.credit)];
+    const credit = this.#running.credit - this.#ordinal - 1;
+    return credit > 0 ? [placed(credit), placed(0)] : [placed(0)];
+  }
+
   cancel(key: string): boolean {
-    this.#setting.charge(OPERATIONS, key.length);
-    return isKey(key) && removeCall(this.#setting.state, key);
+    const { state, charge } = this.#setting;
+    charge(OPERATIONS, key.length);
+    const call = isKey(key) ? callWithKey(state, key) : undefined;
+    if (call === undefined) return false;
+    removeCall(state, call);
+    freeRoom(state, call);
+    return true;
   }
 }
+
+const SECOND_IS_FULL = "the scheduler has used its share of that second; choose another second, or fewer steps";
+const QUEUE_IS_FULL = "the scheduler has used its share of the calls without priority";
 
 function isKey(key: string): boolean {
   return key !== "" && key.isWellFormed() && utf8(key).length <= SCHEDULE_LIMITS.keyBytes;

@@ -23,6 +23,16 @@ export function applicationUnder(application: Application, sets: Sets, first: Fi
   return application.withCode?.(codeOf(sets, first), versionsOf(sets, first.versions).application) ?? ok(application);
 }
 
+/**
+ * Whether the producers of a block are sure to agree on the result of a scheduled call, which no leader can leave out [Q6].
+ * @param application the code that executes the block. If it stands in for other code, that code counts as isolated
+ */
+export function agreesOnCalls(application: Application, sets: ProducerSets, first: First): boolean {
+  if (sets.members.length === 1 || application.standsForIsolated === true) return true;
+  const named = codeOf(sets, first);
+  return named !== undefined && (application.code !== named || application.usedSteps !== undefined);
+}
+
 /** A version or code without which a program cannot judge blocks. */
 export type Lack =
   | MissingVersion

@@ -7,7 +7,7 @@
  *     PREFIX 1 NONCE        a call without priority
  *     PREFIX k KEY          queue and nonce of the call with this key
  *
- * All values are JSON, like those of collections.
+ * scheduleRoom.ts has further keys. All values are JSON, like those of collections.
  */
 import { fromBinaryString, fromUtf8, toBinaryString, utf8 } from "../../base/bytes.ts";
 import { SCHEDULED_EXPIRY, timeInNonce } from "../block/scheduledCall.ts";
@@ -32,6 +32,10 @@ export interface WaitingCall {
   /** The call has priority if this is above 0 [Q3]. */
   readonly credit: number;
   readonly nonce: Uint8Array;
+  /** Most steps that the call may take. */
+  readonly steps: number;
+  /** The party whose room the call takes [Q5]. */
+  readonly party: string;
 }
 
 export function hasSchedule({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
@@ -47,7 +51,7 @@ export function transactionOf({ payload, nonce }: WaitingCall): Uint8Array {
 }
 
 /** Numbers of the waiting calls, by queue. */
-export function countsIn(state: StateView): [number, number] {
+function countsIn(state: StateView): [number, number] {
   const counts = jsonAt(state.get(COUNTS_KEY));
   return Array.isArray(counts) ? [Number(counts[0]), Number(counts[1])] : [0, 0];
 }
@@ -58,14 +62,24 @@ export function waitingCalls(state: StateView, limit: number): WaitingCall[] {
   return QUEUES.flatMap((queue) => {
     const start = `${SCHEDULE_PREFIX}${queue}`;
     const rows = counts[queue] > 0 ? state.range(start, `${SCHEDULE_PREFIX}${queue + 1}`, limit) : [];
-    return rows.flatMap((row) => {
-      const { key, payload, credit } = Object(jsonAt(row.value)) as Partial<WaitingCall>;
-      const nonce = fromBinaryString(row.key.slice(start.length));
-      // Under earlier rules an application with its own keys could write anything here.
-      const isCall = typeof key === "string" && typeof credit === "number" && nonce.length === NONCE_BYTES;
-      return isCall && typeof payload === "string" && payload.startsWith("{") ? [{ key, payload, credit, nonce }] : [];
-    });
+    return rows.flatMap(({ key, value }) => callOf(key.slice(start.length), value) ?? []);
   });
+}
+
+export function callWithKey(state: StateView, key: string): WaitingCall | undefined {
+  const place = jsonAt(state.get(keyOfName(key)));
+  return typeof place === "string" ? callOf(place.slice(1), state.get(SCHEDULE_PREFIX + place)) : undefined;
+}
+
+/** Under earlier rules, an application with its own keys could write anything in the place of a call. */
+function callOf(binaryNonce: string, value: Uint8Array | undefined): WaitingCall | undefined {
+  const { key, payload, credit, steps, party } = Object(jsonAt(value)) as Partial<WaitingCall>;
+  if (typeof key !== "string" || typeof payload !== "string" || typeof party !== "string") return undefined;
+  if (typeof credit !== "number" || typeof steps !== "number") return undefined;
+  const nonce = fromBinaryString(binaryNonce);
+  return nonce.length === NONCE_BYTES && payload.startsWith("{")
+    ? { key, payload, credit, nonce, steps, party }
+    : undefined;
 }
 
 /** Time of the earliest call, ms; Infinity if none waits. */
@@ -74,22 +88,19 @@ export function nextCallTime(state: StateView): number {
 }
 
 /** Adds a call whose key no other has. */
-export function addCall(state: StateAccess, { nonce, key, payload, credit }: WaitingCall): void {
+export function addCall(state: StateAccess, { nonce, key, payload, credit, steps, party }: WaitingCall): void {
   const queue = queueOf({ credit });
   const place = `${queue}${toBinaryString(nonce)}`;
-  state.put(SCHEDULE_PREFIX + place, utf8(JSON.stringify({ key, payload, credit })));
+  state.put(SCHEDULE_PREFIX + place, utf8(JSON.stringify({ key, payload, credit, steps, party })));
   state.put(keyOfName(key), utf8(JSON.stringify(place)));
   count(state, queue, 1);
 }
 
-/** @returns whether a call with this key was waiting */
-export function removeCall(state: StateAccess, key: string): boolean {
-  const place = jsonAt(state.get(keyOfName(key)));
-  if (typeof place !== "string") return false;
-  state.delete(SCHEDULE_PREFIX + place);
-  state.delete(keyOfName(key));
-  count(state, place.startsWith("0") ? 0 : 1, -1);
-  return true;
+export function removeCall(state: StateAccess, call: WaitingCall): void {
+  const queue = queueOf(call);
+  state.delete(`${SCHEDULE_PREFIX}${queue}${toBinaryString(call.nonce)}`);
+  state.delete(keyOfName(call.key));
+  count(state, queue, -1);
 }
 
 function count(state: StateAccess, queue: Queue, more: number): void {

@@ -17,7 +17,7 @@ export default (async ({ as, query, client }) => {
   console.log(`the offer ${offer.id} is ${offer.result.status}`);
 
   // The buyer finds the offer, reads the price, and agrees. The bank confirms the payment.
-  const [{ request, input }] = await query.pendingApprovals({ account: "buyer/trader" });
+  const [{ request, input }] = (await query.pendingApprovals({ account: "buyer/trader" })).requests;
   const { value } = await unseal((input as { price: Sealed<string> }).price, identityOf("buyer"), cents);
   await as("buyer-trader").approve({ request });
   await as("bank-bob").approve({ request: (await as("bank-ann").confirmPayment(sale)).result.request });

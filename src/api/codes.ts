@@ -13,8 +13,10 @@ const TRANSACTION = {
   NOT_AN_OPERATION: "The payload is not a transaction of this application.",
   INVALID_INPUT: "The input does not match the operation's schema in the version that executes it.",
   INVALID_SCHEDULE:
-    "An operation has scheduled a call with a wrong key, time, name or input, or the chain's rules are before version 6.",
-  TOO_MANY_SCHEDULED: "A transaction has scheduled more than 1,000 calls, or 100,000 calls without priority wait.",
+    "An operation has scheduled a call with a wrong key, time, name, input or number of steps, or the chain's rules are before version 6.",
+  TOO_MANY_SCHEDULED:
+    "The scheduler has used its share of a second or of the calls without priority, or schedules over 1,000 calls at once.",
+  NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",
   NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
   NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
   INVALID_KEY: "The application has used an invalid key for a collection.",
@@ -50,13 +52,14 @@ const ACCOUNTS = {
   REQUEST_VOID:
     "Under `accounts/v1`: the request has expired, or its proposer's key or role, or the application, has changed.",
   NOT_A_PARTY: "The policy of the operation does not name this account for this step.",
-  PARTIES_CHANGED: "The policy names other parties than when the request was made. Withdraw it, and ask again.",
+  PARTIES_CHANGED:
+    "The policy names other parties than the request. Send `approve` alone, which ends the request, and ask again.",
   WRONG_SEAL: "A sealed value names another sealer or subject than the operation demands, or lacks a recipient.",
   WRONG_DISCLOSURE: "The value and the salt are not those behind the hash of the sealed value.",
   APPROVALS_MISSING: "An operation has called another that needs more approvals than the calling operation has.",
   ALREADY_APPROVED: "This account or its organisation has already approved the request.",
   NO_APPROVAL: "The account has no approval of this request to withdraw.",
-  TOO_MANY_REQUESTS: "The proposer is at its limit of open requests.",
+  TOO_MANY_REQUESTS: "The requester or its organisation is at a limit of waiting requests.",
   INPUT_TOO_LARGE: "The input is too large to wait for approvals.",
 };
 

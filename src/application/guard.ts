@@ -5,7 +5,7 @@ import type { StateOf, ViewOf } from "./parts.ts";
 /** Information about the block and the author that an operation gets besides its input and the state. */
 export interface OperationContext extends Omit<
   ExecutionContext,
-  "author" | "version" | "rules" | "scheduler" | "transactionId"
+  "author" | "version" | "rules" | "scheduler" | "stepsMax" | "transactionId"
 > {
   /** Public key that signed the transaction, hex. Reading it fails an unsigned transaction. */
   readonly author: string;
@@ -16,8 +16,15 @@ export interface OperationContext extends Omit<
    * Has the chain run an operation once, in the first block at or after a time, before the submitted transactions of that block.
    * @param key names the call, such as `close/${id}`. It replaces a waiting call with the same key
    * @param at milliseconds since the epoch. A time that has passed means the next block
+   * @param options `steps` is the most that the call may take, a million by default. It takes as much of the room of its second
    */
-  readonly schedule: (key: string, at: number, name: string, input: unknown) => void;
+  readonly schedule: (
+    key: string,
+    at: number,
+    name: string,
+    input: unknown,
+    options?: { readonly steps?: number },
+  ) => void;
   /** Cancels the scheduled call with this key. @returns whether one was waiting */
   readonly cancel: (key: string) => boolean;
 }
@@ -47,6 +54,8 @@ export interface GuardedCall<Input> {
   readonly note: unknown;
   /** True if another operation has called this one. */
   readonly isNested: boolean;
+  /** True if the transaction consists of this operation alone, so that nothing else in it relies on the operation. */
+  readonly isAlone: boolean;
   /** The principal that the guard of a calling operation has given to `next`; undefined if there is none. */
   readonly principal: Principal | undefined;
 }
@@ -55,6 +64,8 @@ export interface GuardedCall<Input> {
 export interface Principal {
   /** Public key that these operations see as `author`. */
   readonly author: string;
+  /** Name under which their scheduled calls share the room of a second, such as an organisation. Default: the signing key. */
+  readonly party?: string;
 }
 
 /**

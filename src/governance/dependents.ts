@@ -9,8 +9,9 @@ import { type CairnClient, ClientError } from "../client/index.ts";
 import { admissionsIn, readFollowerLists } from "../directory/followersFile.ts";
 import { proposalsAt } from "./published.ts";
 
-/** Number of pages of approval requests that are read. Accounts give 100 on a page. */
+/** Number of pages of approval requests that are read. */
 const PAGES_MAX = 10;
+/** Length of a full page under version 1 of accounts. */
 const PAGE = 100;
 
 export interface LosingFollower {
@@ -45,14 +46,14 @@ export async function dependentsOf(
     losingFollowers(proposal, difference, { client, dir }),
     client && orUnknown(otherProposals(proposal, client)),
     // Accounts of all versions end a request when the application gets its next version.
-    difference.application === undefined ? [] : client && orUnknown(pendingRequests(client)),
+    difference.application === undefined ? { list: [], isAll: true } : client && orUnknown(pendingRequests(client)),
   ]);
   const incomplete = [
     ...(followers === undefined ? (["followers"] as const) : []),
     ...(proposals === undefined ? (["proposals"] as const) : []),
-    ...(requests === undefined || requests.length >= PAGES_MAX * PAGE ? (["requests"] as const) : []),
+    ...(requests?.isAll !== true ? (["requests"] as const) : []),
   ];
-  return { followers: followers ?? [], proposals: proposals ?? [], requests: requests ?? [], incomplete };
+  return { followers: followers ?? [], proposals: proposals ?? [], requests: requests?.list ?? [], incomplete };
 }
 
 async function losingFollowers(
@@ -90,7 +91,7 @@ async function otherProposals(proposal: ProducerProposal, client: CairnClient): 
     .map(({ id, difference }) => ({ id, summary: differenceSummary(difference) }));
 }
 
-const pageSchema = z.array(
+const requestsSchema = z.array(
   z.object({
     request: z.string(),
     operation: z.string(),
@@ -99,18 +100,28 @@ const pageSchema = z.array(
   }),
 );
 
+/** Version 1 of accounts answers with a plain list. */
+const pageSchema = z.union([
+  z.object({ requests: requestsSchema, next: z.string().optional() }),
+  requestsSchema.transform((requests) => ({ requests, next: requests[PAGE - 1]?.request })),
+]);
+
 /** An application without accounts lacks the query, or answers something else, and has no such requests. */
-async function pendingRequests(client: CairnClient): Promise<Dependents["requests"]> {
-  const requests: Dependents["requests"][number][] = [];
-  for (let pages = 0; pages < PAGES_MAX && requests.length === pages * PAGE; pages++) {
-    const input = encodeURIComponent(JSON.stringify({ after: requests.at(-1)?.id }));
+async function pendingRequests(client: CairnClient): Promise<{ list: Dependents["requests"]; isAll: boolean }> {
+  const list: Dependents["requests"][number][] = [];
+  let after: string | undefined;
+  for (let pages = 0; pages < PAGES_MAX; pages++) {
+    const input = encodeURIComponent(JSON.stringify({ after }));
     const answer = await client.get(`/v1/query/pendingApprovals?input=${input}`).catch((error: unknown) => {
       if (!(error instanceof ClientError) || error.details.httpStatus !== 404) throw error;
     });
-    for (const each of pageSchema.safeParse((answer as { result?: unknown } | undefined)?.result).data ?? [])
-      requests.push({ id: each.request, operation: each.operation, requester: each.requester ?? each.proposer ?? "" });
+    const page = pageSchema.safeParse((answer as { result?: unknown } | undefined)?.result).data;
+    for (const each of page?.requests ?? [])
+      list.push({ id: each.request, operation: each.operation, requester: each.requester ?? each.proposer ?? "" });
+    after = page?.next;
+    if (after === undefined) break;
   }
-  return requests;
+  return { list, isAll: after === undefined };
 }
 
 async function orUnknown<T>(answer: Promise<T>): Promise<T | undefined> {

@@ -13,9 +13,21 @@ export const alarms = application("alarms", {
 })
   .operation(
     "set",
-    z.object({ id, at: z.number(), call: z.string().default("ring"), fails: z.boolean().default(false) }),
+    z.object({
+      id,
+      at: z.number(),
+      call: z.string().default("ring"),
+      fails: z.boolean().default(false),
+      steps: z.number().optional(),
+    }),
     (input, _, { schedule }) => {
-      schedule(input.id, input.at, input.call, { id: input.id });
+      schedule(
+        input.id,
+        input.at,
+        input.call,
+        { id: input.id },
+        input.steps === undefined ? {} : { steps: input.steps },
+      );
       if (input.fails) fail("UNDONE", "it fails after scheduling");
     },
   )

@@ -1,8 +1,9 @@
 /** Scheduled calls as the author of an application meets them, in `testChain`. test/e2e/applications/deadlines.test.ts has isolated code. */
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
+import { accounts, allow } from "../../src/accounts/v2/index.ts";
 import { application } from "../../src/application/index.ts";
-import { testChain } from "../../tools/sim/testing.ts";
+import { keyOf, testChain } from "../../tools/sim/testing.ts";
 import { alarms } from "./alarms.ts";
 
 const T = 1_000_000;
@@ -66,11 +67,75 @@ describe("trusted code", () => {
     [{ id: "a", at: T, call: "nothing" }, "there is no operation nothing"],
     [{ id: "a", at: T, call: "count" }, "its input is not what count takes"],
     [{ id: "a", at: 1e15 }, "its time must be milliseconds"],
+    [{ id: "a", at: T, steps: 99_999 }, "its steps must be a whole number from 100000 to 50000000"],
+    [{ id: "a", at: T, steps: 50_000_001 }, "its steps must be a whole number from 100000 to 50000000"],
     [{ id: "", at: T }, "its key must be text of 1 to 256 bytes"],
     [{ id: "é".repeat(129), at: T }, "its key must be text of 1 to 256 bytes"],
   ])("A wrong call fails the transaction that schedules it: %#", (input, words) => {
     const message = expect.stringContaining(words);
     expect(() => open().ann.set(input)).toThrow(expect.objectContaining({ code: "INVALID_SCHEDULE", message }));
+  });
+});
+
+describe("the room of a second", () => {
+  const FULL = expect.objectContaining({ code: "TOO_MANY_SCHEDULED" }) as Error;
+  const open = () => testChain(alarms, { time: T, trusted: true });
+  /** Schedules calls until one is refused. @returns their number */
+  function fill(chain: ReturnType<typeof open>, author: string, at: number): number {
+    for (let count = 0; count < 200; count++) {
+      try {
+        chain.as(author).set({ id: `${author} ${at} ${count}`, at: at + count });
+      } catch (error) {
+        expect(error).toEqual(FULL);
+        return count;
+      }
+    }
+    return Number.POSITIVE_INFINITY;
+  }
+
+  it("Each author gets half of what the others have left, and all together get less than a hundred calls", () => {
+    const chain = open();
+    expect([..."abcdefgh"].map((author) => fill(chain, author, T + 5_000))).toEqual([50, 25, 12, 6, 3, 2, 1, 0]);
+    expect(fill(chain, "a", T + 6_000)).toBe(50);
+  });
+
+  it("A call that is cancelled or moved frees its room, and one that has run does not", () => {
+    const chain = open();
+    const set = (id: string, at: number) => chain.as("ann").set({ id, at, steps: 50_000_000 });
+    set("a", T + 1_000);
+    set("a", T + 1_001);
+    expect(() => set("b", T + 1_002)).toThrow(FULL);
+    set("a", T + 2_000);
+    set("b", T + 1_002);
+    chain.as("ann").unset({ id: "b" });
+    set("c", T + 1_003);
+    chain.time = T + 1_500;
+    expect(() => set("d", 0)).toThrow(FULL);
+  });
+
+  it("A call whose successor finds no room succeeds, and the successor has no priority", () => {
+    const chain = open();
+    chain.as("ann").set({ id: "a", at: T + 1, call: "repeat", steps: 50_000_000 });
+    chain.time += 1;
+    expect(chain.ran).toMatchObject([{ ok: true }]);
+    expect(chain.scheduled).toMatchObject([{ key: "a", at: T + 1_001 }]);
+  });
+
+  it("All accounts of an organisation have one share", () => {
+    const founding = (...names: string[]) => ({
+      title: "A",
+      admins: Object.fromEntries(names.map((name) => [name, keyOf(name)])),
+    });
+    const members = application("members", {})
+      .use(accounts())
+      .operation("set", z.object({ id: z.string() }), allow(), (input, _, { schedule }) =>
+        schedule(input.id, T + 1, "set", input, { steps: 25_000_000 }),
+      );
+    const organisations = { north: founding("ann", "bob"), south: founding("sam", "sue") };
+    const chain = testChain(members, { time: T, initialState: { organisations } });
+    for (const id of ["a", "b"]) chain.as("ann").set({ id });
+    expect(() => chain.as("bob").set({ id: "c" })).toThrow(FULL);
+    chain.as("sam").set({ id: "c" });
   });
 });
 

@@ -75,7 +75,8 @@ test("an unpaid sale lapses, and a second offer of its round does not serve for 
   chain.as("buyer").approve({ request });
   chain.time += 60_000;
   assert.partialDeepStrictEqual(chain.query.lot({ lot: deal.lot }), { owner: "seller", round: 2, deal: null });
-  assert.throws(() => chain.as("buyer").approve({ request: second.request }), { code: "WRONG_PHASE" });
+  const { result } = chain.as("buyer").approve({ request: second.request });
+  assert.partialDeepStrictEqual(result, { status: "void", reason: "WRONG_PHASE" });
 });
 
 test("an auction closes by itself, and whoever copies a bid loses the deposit", async () => {

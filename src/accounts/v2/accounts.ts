@@ -2,7 +2,7 @@
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
 import { object, optional, record, someOf, text } from "../v1/shapes.ts";
-import { allow, type Approval, approve, type Demand, guardOf } from "./guards.ts";
+import { allow, type Approval, approve, approver, type Demand, guardOf, type Voided } from "./guards.ts";
 import {
   accountOf,
   addAccount,
@@ -27,10 +27,10 @@ import {
   PAGE,
   pending,
   type PendingFilter,
+  type PendingPage,
   type RequestView,
   requireUnreserved,
   viewOf,
-  type WaitingRequest,
   withdraw,
 } from "./requests.ts";
 import {
@@ -74,7 +74,7 @@ export type AccountOperations<Role extends string> = {
   readonly addOrganisation: Call<{ name: string } & Founding, Approval>;
   readonly removeOrganisation: Call<{ name: string }, Approval>;
   readonly setEncryptionKey: Call<{ encryptionKey: string }, Approval>;
-  readonly approve: Call<{ request: string }, Approval>;
+  readonly approve: Call<{ request: string }, Approval | Voided>;
   readonly decline: Call<{ request: string }, { status: "waiting" | "declined" }>;
   readonly withdrawApproval: Call<{ request: string }, void>;
 };
@@ -83,7 +83,7 @@ export type AccountQueries<Role extends string> = {
   readonly accountOfKey: Call<{ key: string }, Caller<Role> | null>;
   readonly listAccounts: Call<{ organisation?: string; after?: string }, ({ readonly name: string } & Account<Role>)[]>;
   readonly listOrganisations: Call<{}, ({ readonly name: string } & Organisation)[]>;
-  readonly pendingApprovals: Call<PendingFilter, WaitingRequest[]>;
+  readonly pendingApprovals: Call<PendingFilter, PendingPage>;
   readonly requestStatus: Call<{ request: string }, RequestView | null>;
 };
 
@@ -111,6 +111,7 @@ const name = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "1 to 40 lower-case letters, digi
 const account = text(/^[a-z0-9-]{1,40}\/[a-z0-9-]{1,40}$/, "ORGANISATION/NAME, such as north/ann");
 const key = text(/^[0-9a-f]{64}$/, "a public key, 64 hex digits");
 const request = text(/^[0-9a-f]{64}$/, "the id of a request, 64 hex digits");
+const place = text(/^\d{1,16}-[0-9a-f]{64}$/, "the field next of the page before");
 const encryptionKey = text(
   /^age1[02-9ac-hj-np-z]{58}$/,
   "the public key that age-keygen prints, which begins with age1",
@@ -145,7 +146,7 @@ export function accounts<const Role extends string = never>(
   const protectedRoles = [ADMIN, ...(options.protectedRoles ?? [])];
 
   const byAdmins = <Input>(demand: (input: Input, state: View, requester: Caller) => Demand) =>
-    guardOf<Input>({ roles: [ADMIN], demand });
+    guardOf<Input>({ roles: [ADMIN], isAdministration: true, demand });
   const neededFor = (before: readonly string[], after: readonly string[]): number =>
     protectedRoles.some((role) => before.includes(role) !== after.includes(role)) ? adminApprovals : 1;
 
@@ -256,7 +257,7 @@ export function accounts<const Role extends string = never>(
           state.organisationChanged({ organisation, what: "encryptionKey" });
         },
       )
-      .operation("approve", object({ request }), allow(), (input, state, context) =>
+      .operation("approve", object({ request }), approver, (input, state, context) =>
         approve(input.request, signerOf(state, context.author), state, context),
       )
       .operation("decline", object({ request }), allow(), (input, state, context) =>
@@ -286,7 +287,7 @@ export function accounts<const Role extends string = never>(
       )
       .query(
         "pendingApprovals",
-        object({ organisation: optional(name), account: optional(account), after: optional(request) }),
+        object({ organisation: optional(name), account: optional(account), after: optional(place) }),
         (filter, state, { now, version }) => pending(filter, state, { time: now, version }),
       )
       .query("requestStatus", object({ request }), (input, state, { now, version }) => {

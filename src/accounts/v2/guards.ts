@@ -48,6 +48,14 @@ export type Approval = {
   readonly missing: number;
 } & ({ readonly status: "waiting" } | { readonly status: "executed"; readonly result?: unknown });
 
+/** Result of `approve` if the policy has ceased to name the parties of the request. The request has ended, and nothing has run. */
+export interface Voided {
+  readonly status: "void";
+  readonly request: string;
+  /** `PARTIES_CHANGED`, or the code with which the policy has failed. */
+  readonly reason: string;
+}
+
 export interface Approved<Role extends string = string> {
   /** The account that has asked for the operation. `author` is the key with which it did. */
   readonly caller: Caller<Role>;
@@ -78,9 +86,12 @@ class Identity implements Principal {
   /** The first is the account for which the operation runs. */
   readonly signers: readonly Signer[];
   readonly author: string;
+  /** An organisation can make any number of accounts and keys, so its scheduled calls count together. */
+  readonly party: string;
   constructor(signers: readonly Signer[]) {
     this.signers = signers;
     this.author = (signers[0] as Signer).key;
+    this.party = (signers[0] as Signer).organisation;
   }
 }
 
@@ -181,11 +192,17 @@ interface Rule<Input> {
   /** Roles without which nodes refuse a request before it enters a block. */
   readonly roles: readonly string[] | undefined;
   readonly withinMs?: number;
+  readonly isAdministration?: boolean;
   readonly demand: (input: Input, state: View, requester: Caller) => Demand;
 }
 
+interface Numbered {
+  readonly id: string;
+  readonly request: OpenRequest;
+}
+
 /** Note by which `approve` hands a request, with the new approval, to the guard of its operation. */
-class Approving {
+class Approving implements Numbered {
   readonly id: string;
   readonly request: OpenRequest;
   constructor(id: string, request: OpenRequest) {
@@ -197,17 +214,14 @@ class Approving {
 export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Approved, Approval> {
   return {
     admit: (_, state, { author }) => requireRole(signerOf(state, author), rule.roles),
-    run(call, state, context, next): Approval {
+    run(call, state, context, next): Approval | Voided {
       const approving = call.note instanceof Approving ? call.note : undefined;
       const signers = approving?.request.approvals ?? identityOf(call, state, context).signers;
       const caller = callerOf(signers[0] as Signer);
-      const demand = rule.demand(call.input, state, caller);
-      const terms = termsOf(demand.parties, demand.atLeast, caller, state);
-      if (approving === undefined) requireFirstParty(caller, terms);
-      else requireSameTerms(approving.request, terms);
-      if (approving === undefined) requireUnreserved(demand.keys ?? [], caller, state, context);
-      const { id, request } = approving ?? newRequest(call, signers, demand, terms, rule, state, context);
-      const missing = Math.max(0, terms.needed - countApprovals(partiesLeft(request, state), signers));
+      const reason = approving && changeOfTerms(approving.request, rule, call.input, caller, state);
+      if (approving !== undefined && reason !== undefined) return { status: "void", request: approving.id, reason };
+      const { id, request } = approving ?? newRequest(call, signers, rule, state, context);
+      const missing = Math.max(0, request.needed - countApprovals(partiesLeft(request, state), signers));
       const names = signers.map(({ name }) => name);
       if (approving === undefined && missing > 0) requireCanWait(call, request, state, context);
       if (approving !== undefined || missing > 0) {
@@ -230,9 +244,25 @@ function requireFirstParty(caller: Caller, { parties }: Terms): void {
   refuse(code, `${first.account ?? partyText(first)} has to ask for this, and not ${caller.name}`);
 }
 
-function requireSameTerms(request: Terms, terms: Terms): void {
-  if (JSON.stringify([request.parties, request.needed]) !== JSON.stringify([terms.parties, terms.needed]))
-    refuse("PARTIES_CHANGED", "the operation has other parties than when it was requested; ask again");
+/** The code that says why the policy does not give the terms of a request any more; undefined if it does. */
+function changeOfTerms<Input>(
+  request: Terms,
+  rule: Rule<Input>,
+  input: Input,
+  caller: Caller,
+  state: View,
+): string | undefined {
+  try {
+    const demand = rule.demand(input, state, caller);
+    const { parties, needed } = termsOf(demand.parties, demand.atLeast, caller, state);
+    if (JSON.stringify([request.parties, request.needed]) === JSON.stringify([parties, needed])) return undefined;
+  } catch (error) {
+    const { name, code } = Object(error) as { readonly name?: string; readonly code: string };
+    if (name === "TransactionFailed") return code;
+    // A lookup that finds nothing leads to a TypeError. Other errors may be faults of the node.
+    if (name !== "TypeError") throw error;
+  }
+  return "PARTIES_CHANGED";
 }
 
 function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state: State, context: CallContext): void {
@@ -242,7 +272,7 @@ function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state:
     refuse("APPROVALS_MISSING", `${call.name} needs more approvals than the operation that calls it has`);
   if (utf8Length(JSON.stringify(request.input)) > INPUT_MAX_BYTES)
     refuse("INPUT_TOO_LARGE", `an input that waits for approvals has at most ${INPUT_MAX_BYTES} bytes`);
-  requireRoom(request.requester, state, context);
+  requireRoom(request, state, context);
 }
 
 /** `JSON.stringify` leaves no lone surrogate, so each surrogate is half of four bytes. */
@@ -252,19 +282,23 @@ function utf8Length(json: string): number {
 }
 
 function newRequest<Input>(
-  { name: operation, sent: input }: GuardedCall<Input>,
+  { name: operation, input: parsed, sent: input }: GuardedCall<Input>,
   approvals: readonly Signer[],
-  { keys, subject, namesAll = false }: Demand,
-  terms: Terms,
-  { withinMs = WEEK_MS }: Rule<Input>,
+  { demand, withinMs = WEEK_MS, isAdministration = false }: Rule<Input>,
   state: State,
-  { version, time, height }: CallContext,
-): Approving {
-  const requester = (approvals[0] as Signer).name;
+  context: CallContext,
+): Numbered {
+  const { version, time, height } = context;
+  const caller = callerOf(approvals[0] as Signer);
+  const { parties, atLeast, keys, subject, namesAll = false } = demand(parsed, state, caller);
+  const terms = termsOf(parties, atLeast, caller, state);
+  requireFirstParty(caller, terms);
+  requireUnreserved(keys ?? [], caller, state, context);
+  const requester = caller.name;
   const account = accountOf(state, requester);
   const requests = account.requests + 1;
   state.namedAccounts.set(requester, { ...account, requests });
-  return new Approving(sha256(JSON.stringify([operation, input, version, requester, requests])), {
+  const request: OpenRequest = {
     status: "waiting",
     operation,
     input,
@@ -278,10 +312,27 @@ function newRequest<Input>(
     ...(keys !== undefined && { keys }),
     ...(subject !== undefined && { subject }),
     ...(namesAll && { untilChange: nextChangeNumber(state) }),
-  });
+    ...(isAdministration && { isAdministration }),
+  };
+  return { id: sha256(JSON.stringify([operation, input, version, requester, requests])), request };
 }
 
-export function approve(id: string, signer: Signer, state: State, context: CallContext): Approval {
+const anyAccount = allow<AccountParts, unknown>();
+
+/** The guard of the operation `approve`. */
+export const approver: Guard<AccountParts, unknown, { readonly isAlone: boolean }> = {
+  ...anyAccount,
+  run: (call, state, context, next) =>
+    anyAccount.run(call, state, context, (_, identity) => next({ isAlone: call.isAlone }, identity)),
+};
+
+/** A failed transaction records nothing. So an approval that finds other parties succeeds, and ends the request. */
+export function approve(
+  id: string,
+  signer: Signer,
+  state: State,
+  context: CallContext & { readonly isAlone: boolean },
+): Approval | Voided {
   const request = waitingRequest(id, state, context);
   const parties = partiesLeft(request, state);
   if (!parties.some((party) => belongsTo(party, signer)))
@@ -290,5 +341,14 @@ export function approve(id: string, signer: Signer, state: State, context: CallC
   if (!isWanted(signer, parties, approvals))
     refuse("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
   const approving = new Approving(id, { ...request, approvals: [...approvals, signer] });
-  return context.call(request.operation, request.input, approving) as Approval;
+  const result = context.call(request.operation, request.input, approving) as Approval | Voided;
+  if (result.status !== "void") return result;
+  // The other operations of the transaction, such as a payment, would go on as if the approved one had run.
+  if (!context.isAlone)
+    refuse(
+      "PARTIES_CHANGED",
+      "the policy names other parties at present; the request waits until approve, sent alone, ends it",
+    );
+  end(id, request, "void", state, context);
+  return result;
 }

@@ -21,10 +21,11 @@ export {
   type Approved,
   approvedBy,
   type Policy,
+  type Voided,
 } from "./guards.ts";
 export type { Founding } from "./members.ts";
 export type { Party } from "./parties.ts";
-export type { RequestView, WaitingRequest } from "./requests.ts";
+export type { PendingPage, RequestView, WaitingRequest } from "./requests.ts";
 export { disclosed, requireSealed, type SealedTerms } from "./sealed.ts";
 export { type Disclosure, isSealed, type Sealed } from "./sealedFormat.ts";
 export type { Account, AccountFailure, AccountParts, Caller, Organisation } from "./state.ts";

@@ -15,6 +15,7 @@ import {
   type Moment,
   type NamedParty,
   type OpenRequest,
+  quotasOf,
   refuse,
   type Signer,
   type State,
@@ -25,6 +26,8 @@ import {
 const REQUESTS_MAX = 20;
 /** Most entries in the answer of a query. */
 export const PAGE = 100;
+/** Characters of stored requests after which a page of them ends. Other organisations choose the inputs. */
+const PAGE_CHARACTERS = 65_536;
 
 export interface Block extends Moment {
   readonly height: number;
@@ -126,9 +129,15 @@ function settle(requester: string, state: State, block: Block): number {
 
 type Entry = [id: string, request: OpenRequest];
 
-export function requireRoom(requester: string, state: State, block: Block): void {
+export function requireRoom(request: OpenRequest, state: State, block: Block): void {
+  const { requester, version } = request;
   if (settle(requester, state, block) >= REQUESTS_MAX)
     refuse("TOO_MANY_REQUESTS", `${REQUESTS_MAX} requests of ${requester} wait; end some with withdrawApproval`);
+  for (const { name, most } of quotasOf(request)) {
+    const range = { prefix: [name, version], from: [name, version, block.time + 1], limit: most } as const;
+    if (state.operationRequests.by("quota").count(range) === most)
+      refuse("TOO_MANY_REQUESTS", `${most} requests ${name} wait; their requesters can end some with withdrawApproval`);
+  }
 }
 
 /** Changes an account. Its requests become void if it loses a role that they name, or the key that signed them. */
@@ -211,31 +220,43 @@ export interface PendingFilter {
   readonly organisation?: string | undefined;
   /** Lists the requests that wait for the approval of this account. */
   readonly account?: string | undefined;
-  /** Id of the last request of the page before. */
+  /** The field `next` of the page before. */
   readonly after?: string | undefined;
 }
 
-/** The waiting requests in the order in which they expire. */
-export function pending({ organisation, account, after }: PendingFilter, state: View, now: Moment): WaitingRequest[] {
+export interface PendingPage {
+  /** The waiting requests, in the order in which they expire. */
+  readonly requests: readonly WaitingRequest[];
+  /** The value for `after`, if the list may go on. That can also follow a short or empty page. */
+  readonly next?: string;
+}
+
+/**
+ * A page ends by the work that it takes, and not by the requests that it shows. Its `next` names a place in the index, so that
+ * a requester cannot break the list by ending a request.
+ */
+export function pending({ organisation, account, after }: PendingFilter, state: View, now: Moment): PendingPage {
   const caller = account === undefined ? undefined : { name: account, ...accountOf(state, account) };
   const party = organisation ?? caller?.organisation ?? ANY_PARTY;
-  const last = after === undefined ? undefined : state.operationRequests.get(after);
-  if (after !== undefined && last?.status !== "waiting")
-    refuse("NO_REQUEST", "the request in `after` does not wait any more; list from the beginning");
+  const [lastExpiry, lastId] = after?.split("-") ?? [];
   const range = {
     prefix: [party] as const,
     from: [party, now.time + 1] as const,
-    after: last && ([party, (last as OpenRequest).expiresAt, after as string] as const),
+    after: lastId === undefined ? undefined : ([party, Number(lastExpiry), lastId] as const),
   };
-  const page: WaitingRequest[] = [];
-  for (const [[, , id], entry] of state.operationRequests.by("party").entries(range)) {
-    const request = entry as OpenRequest;
+  const requests: WaitingRequest[] = [];
+  const read = { count: 0, characters: 0, last: "" };
+  for (const [, expiresAt, id] of state.operationRequests.by("party").keys(range)) {
+    if (read.count++ === PAGE || read.characters >= PAGE_CHARACTERS) return { requests, next: read.last };
+    const request = state.operationRequests.get(id) as OpenRequest;
+    read.characters += JSON.stringify(request).length;
+    read.last = `${expiresAt}-${id}`;
     if (caller !== undefined) {
       const parties = partiesLeft(request, state);
       if (!isWanted(caller, parties, approvalsOf(request, parties, state))) continue;
     }
     const view = viewOf(id, request, state, now);
-    if (view.status === "waiting" && page.push(view) === PAGE) break;
+    if (view.status === "waiting") requests.push(view);
   }
-  return page;
+  return { requests };
 }

@@ -119,6 +119,8 @@ export interface OpenRequest extends Requested, Terms {
   readonly subject?: string;
   /** Number of the next change of organisations, if that change makes the request void. */
   readonly untilChange?: number;
+  /** True if the request changes accounts or organisations. */
+  readonly isAdministration?: boolean;
 }
 
 /** The record that a request leaves for ever. */
@@ -147,6 +149,7 @@ export type AccountParts<Role extends string = string> = Pick<
       readonly requester: string;
       readonly party: readonly [organisation: string, expiresAt: number];
       readonly key: string;
+      readonly quota: readonly [quota: string, version: number, expiresAt: number];
     }
   >;
   readonly organisationChanged: EventPart<{
@@ -166,6 +169,22 @@ export type AccountParts<Role extends string = string> = Pick<
 
 /** The value under which the index `party` has every open request. */
 export const ANY_PARTY = "";
+
+/** A limit on the waiting requests of an organisation, which can make any number of accounts. */
+export interface Quota {
+  /** Says which requests count, such as `of north to south`. */
+  readonly name: string;
+  readonly most: number;
+}
+
+/** The quotas that a request counts towards. Administration has its own, so that an account cannot keep off its removal. */
+export function quotasOf({ approvals, parties, isAdministration }: OpenRequest): Quota[] {
+  const own = (approvals[0] as Signer).organisation;
+  if (isAdministration === true) return [{ name: `of the administrators of ${own}`, most: 100 }];
+  const others = [...new Set(parties.flatMap(({ organisations }) => organisations))].filter((name) => name !== own);
+  if (others.length === 0) return [{ name: `within ${own}`, most: 1_000 }];
+  return others.map((other) => ({ name: `of ${own} to ${other}`, most: 100 }));
+}
 
 const ifOpen =
   <T>(of: (request: OpenRequest) => T) =>
@@ -197,6 +216,12 @@ export const PARTS: AccountParts = {
     .index(
       "key",
       ifOpen(({ keys }) => new Set(keys)),
+    )
+    .index(
+      "quota",
+      ifOpen(
+        (request) => new Set(quotasOf(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
+      ),
     ),
   organisationChanged: event(),
   requestEnded: event(),

@@ -10,7 +10,7 @@ interface Host {
   readonly fact: (name: "height" | "time" | "now" | "producers" | "transaction") => string;
   readonly propose: (keys: string) => string;
   readonly hash: (data: string, salt: string) => string;
-  /** @param call time, a space and the payload; empty to cancel @returns JSON of the scheduler's answer */
+  /** @param call JSON of `at` and the terms, a line break and the payload; empty to cancel @returns JSON of the scheduler's answer */
   readonly schedule: (key: string, call: string) => string;
   readonly log: (text: string) => void;
   readonly refuse: (what: "Date.now()" | "Math.random()") => never;

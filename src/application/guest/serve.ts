@@ -27,7 +27,8 @@ const state: StateAccess = {
 };
 
 const scheduler: Scheduler = {
-  schedule: (key, at, payload) => (parse(host.schedule(key, `${at} ${payload}`)) as never) ?? undefined,
+  schedule: (key, at, payload, terms) =>
+    (parse(host.schedule(key, `${stringify({ at, ...terms })}\n${payload}`)) as never) ?? undefined,
   cancel: (key) => key.isWellFormed() && host.schedule(key, "") === "true",
 };
 

@@ -5,7 +5,13 @@
 import { createHash, createHmac } from "node:crypto";
 import { fromBinaryString, fromHex, fromUtf8 } from "../../../base/bytes.ts";
 import { PRODUCERS_MAX } from "../../../chain/constants.ts";
-import type { ExecutionContext, QueryContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
+import type {
+  CallTerms,
+  ExecutionContext,
+  QueryContext,
+  StateAccess,
+  StateView,
+} from "../../../chain/execution/application.ts";
 import { printable } from "../../system/shownText.ts";
 import { VERSION_KEY, written } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
@@ -96,10 +102,12 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
         charge(SCHEDULE_STEPS + first.length + second.length);
         const scheduler = need("scheduler", name);
         if (second === "") return String(scheduler.cancel(first));
-        const space = second.indexOf(" ");
-        return JSON.stringify(
-          scheduler.schedule(first, Number(second.slice(0, space)), second.slice(space + 1)) ?? null,
-        );
+        const end = second.indexOf("\n");
+        const { at, steps, party } = Object(jsonFrom(second.slice(0, end))) as Readonly<Record<string, unknown>>;
+        if (typeof at !== "number" || typeof (steps ?? 0) !== "number" || typeof (party ?? "") !== "string")
+          throw engineFault("a call has a time, and may have a number of steps and the name of a party");
+        const terms = { steps: steps ?? undefined, party: party ?? undefined } as CallTerms;
+        return JSON.stringify(scheduler.schedule(first, at, second.slice(end + 1), terms) ?? null);
       }
       case "hash":
         charge(HASH_STEPS + first.length + second.length);

@@ -203,7 +203,7 @@ class Isolated {
         scheduler,
         transactionId,
       };
-      const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach);
+      const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach, context.stepsMax);
       requireReceipt(receipt);
       isDone = true;
       return written.utf8(receipt);

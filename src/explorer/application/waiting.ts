@@ -13,7 +13,7 @@ interface Party {
   readonly count: number;
 }
 
-/** An answer of the query `pendingApprovals`. Version 1 has the members `proposer`, `organisation` and `approvals`. */
+/** A request in the answer of the query `pendingApprovals`. Version 1 has the members `proposer`, `organisation` and `approvals`. */
 interface Pending {
   readonly request: string;
   readonly operation: string;
@@ -27,8 +27,16 @@ interface Pending {
   readonly approvals?: readonly { readonly account: string }[];
 }
 
-/** Size of a full page of that query. */
-const PAGE = 100;
+interface Page {
+  readonly requests: readonly Pending[];
+  readonly next?: string | undefined;
+}
+
+/** Version 1 answers with a plain list, which goes on if it has 100 requests. */
+function pageOf(result: unknown): Page {
+  if (!Array.isArray(result)) return result as Page;
+  return { requests: result as Pending[], next: (result as Pending[])[99]?.request };
+}
 
 /** The parties that may still have to approve. One that shares an organisation with another stays, since approvals count once. */
 export function awaitedParties({ parties = [], approvedBy = [] }: Pick<Pending, "parties" | "approvedBy">): Party[] {
@@ -54,13 +62,12 @@ export async function waitingRequests(filter: {
     awaitedParties(each).some(({ organisations }) => organisations.includes(filter.organisation ?? ""));
   const foot = await paged(async () => {
     const input = JSON.stringify({ ...filter, after });
-    const page = (await ask(requestOf(`/v1/query/${"pendingApprovals" as string}`, { input })))
-      .result as readonly Pending[];
-    after = page.at(-1)?.request;
-    bodyOf(all).append(...page.filter(isAwaited).map(requestRow));
+    const page = pageOf((await ask(requestOf(`/v1/query/${"pendingApprovals" as string}`, { input }))).result);
+    after = page.next;
+    bodyOf(all).append(...page.requests.filter(isAwaited).map(requestRow));
     const count = bodyOf(all).childElementCount;
     all.hidden = count === 0;
-    const isAll = page.length < PAGE;
+    const isAll = after === undefined;
     return {
       note: count === 0 && isAll ? "No request waits." : `${countText(count, "request")}${isAll ? "" : " so far"}`,
       isAll,

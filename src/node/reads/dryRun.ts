@@ -128,8 +128,8 @@ function noting(application: Application, scheduled: Map<string, unknown>): Appl
     application.execute(payload, state, {
       ...context,
       scheduler: scheduler && {
-        schedule: (key, at, call) => {
-          const refusal = scheduler.schedule(key, at, call);
+        schedule: (key, at, call, terms) => {
+          const refusal = scheduler.schedule(key, at, call, terms);
           const due = Math.max(Math.ceil(at), context.time + 1);
           if (refusal === undefined) scheduled.set(key, { key, at: due, operation: decodeJson(Buffer.from(call)) });
           return refusal;

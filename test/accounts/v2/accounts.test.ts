@@ -26,6 +26,8 @@ const lots = (options: AccountsOptions<"clerk"> = {}) =>
     .operation("ofClerk", none, allow("clerk"), () => "ran")
     .operation("ofTwo", none, approvedBy({ role: "admin", count: 2 }), () => "ran")
     .operation("ofSouth", none, approvedBy([{}, { account: "south/sam" }]), () => "ran")
+    .operation("approving", z.object({ request: z.string() }), (input, _, { call }) => call("approve", input))
+    .operation("ofClerks", none, approvedBy({ role: "clerk", count: 2 }), () => "ran")
     .operation("wrapper", none, (_, __, { call }) => call("ofTwo", {}))
     .operation(
       "transfer",
@@ -119,11 +121,30 @@ describe("requests", () => {
     expect(() => chain.as("ann").x()).toThrow("a party has no field organization");
   });
 
-  it("The approval of a former owner does not move the lot of the new owner", () => {
+  it.each([
+    ["another owner", "west", "PARTIES_CHANGED"],
+    ["no owner", undefined, "PARTIES_CHANGED"],
+    ["an owner for which the policy fails", "nowhere", "NO_ORGANISATION"],
+  ])("An approval that finds %s ends the request, also for the time when the owner is back", (_, owner, reason) => {
     const { chain, as, approve } = begin();
     const requested = as("ann").transfer({ to: "south" });
+    const { request } = requested.result;
+    if (owner === undefined) chain.state.owners.delete("lot");
+    else chain.state.owners.set("lot", owner);
+    expect(as("sam").approve({ request })).toMatchObject({
+      result: { status: "void", request, reason },
+      events: [{ requestEnded: { request, status: "void" } }],
+    });
+    chain.state.owners.set("lot", "north");
+    expect(() => approve(requested, "sam")).toThrow(failure("REQUEST_ENDED"));
+  });
+
+  it("An approval that finds other parties fails a transaction whose other operations could rely on it", () => {
+    const { chain, as } = begin();
+    const { request } = as("ann").transfer({ to: "south" }).result;
     chain.state.owners.set("lot", "west");
-    expect(() => approve(requested, "sam")).toThrow(failure("PARTIES_CHANGED"));
+    expect(() => chain.submit([{ approve: { request } }, { whoAmI: {} }], "sam")).toThrow(failure("PARTIES_CHANGED"));
+    expect(() => as("sam").approving({ request })).toThrow(failure("PARTIES_CHANGED"));
   });
 
   it("The receipt of the last approval has the operation that ran, and the state has the heights of both transactions", () => {
@@ -146,14 +167,75 @@ describe("requests", () => {
     chain.time += 7 * 86_400_000;
     expect(as("ann").ofTwo().result.status).toBe("waiting");
   });
+});
 
-  it("The list of waiting requests goes on behind a request", () => {
-    const { chain, as } = begin();
-    for (const step of [0, 0, 1, 0]) [chain.time] = [chain.time + step, as("ann").transfer({ to: "south" })];
-    const ids = (after?: string) =>
-      chain.query.pendingApprovals({ organisation: "south", after }).map(({ request }) => request);
-    expect(ids()).toHaveLength(4);
-    for (const [at, id] of ids().entries()) expect(ids(id)).toEqual(ids().slice(at + 1));
+describe("an organisation with many accounts", () => {
+  /** Lets new accounts of north ask until one is refused. @returns the ids of the requests */
+  function flood(
+    { as }: ReturnType<typeof begin>,
+    ask: (author: ReturnType<typeof as>) => { result: { request: string } },
+  ) {
+    const ids: string[] = [];
+    expect(() => {
+      for (; ids.length < 1_100;) {
+        const name = `clerk${Math.floor(ids.length / 19)}`;
+        if (ids.length % 19 === 0) as("ann").addAccount({ name, roles: ["clerk"], key: keyOf(name) });
+        ids.push(ask(as(name)).result.request);
+      }
+    }).toThrow(failure("TOO_MANY_REQUESTS"));
+    return ids;
+  }
+
+  it("It has 100 waiting requests to each other organisation, until they end or expire", () => {
+    const begun = begin();
+    const { chain, as } = begun;
+    const ids = flood(begun, (clerk) => clerk.transfer({ to: "south" }));
+    expect(ids).toHaveLength(100);
+    as("ann").transfer({ to: "west" });
+    as("wes").ofSouth();
+    as("sam").decline({ request: ids[0]! });
+    as("ann").transfer({ to: "south" });
+    expect(() => as("ann").transfer({ to: "south" })).toThrow("100 requests of north to south wait");
+    chain.time += 7 * 86_400_000;
+    as("cat").transfer({ to: "south" });
+  });
+
+  it("It has 1,000 waiting requests among its own accounts, which keep off no change of an account", () => {
+    const begun = begin();
+    const { operationRequests } = begun.chain.state;
+    const stored = operationRequests.get(begun.as("bob").ofTwo().result.request)!;
+    for (let copy = 1; copy < 995; copy++) operationRequests.set(`${copy}`, { ...stored, requester: "north/copy" });
+    expect(flood(begun, (clerk) => clerk.ofClerks())).toHaveLength(5);
+    expect(begun.approve(begun.as("ann").removeAccount({ account: "north/cat" }), "bob")?.status).toBe("executed");
+  });
+
+  it("It hides no other request by large inputs, nor by ending the request at which a page ends", () => {
+    const begun = begin();
+    const { chain, as } = begun;
+    const ids = flood(begun, (clerk) => clerk.transfer({ to: "south", note: "a".repeat(16_000) }));
+    chain.time++;
+    ids.push(as("wes").ofSouth().result.request);
+    const found: string[] = [];
+    let after: string | undefined;
+    do {
+      const { requests, next } = chain.query.pendingApprovals({ account: "south/sam", after });
+      expect(requests.length).toBeLessThanOrEqual(4);
+      found.push(...requests.map(({ request }) => request));
+      const { requester, request } = requests.at(-1)!;
+      as(requester.split("/")[1]!).withdrawApproval({ request });
+      after = next;
+    } while (after !== undefined);
+    expect(found.sort()).toEqual(ids.sort());
+  });
+
+  it("A page also ends after requests that wait for somebody else", () => {
+    const begun = begin();
+    flood(begun, (clerk) => clerk.ofSouth());
+    begun.chain.time++;
+    const { request } = begun.as("ann").ofTwo().result;
+    const page = (after?: string) => begun.chain.query.pendingApprovals({ account: "north/bob", after });
+    expect(page().requests).toEqual([]);
+    expect(page(page().next)).toEqual({ requests: [expect.objectContaining({ request })] });
   });
 });
 
@@ -262,5 +344,5 @@ it("Version 2 of accounts gives the same results, events and entries in every re
   all.push(as("sam").approve(ask(as("ann").removeOrganisation({ name: "west" }))));
   all.push(as("sam").approve(ask(as("ann").addOrganisation({ name: "east", ...founding("East", "x", "y") }))));
   all.push(as("ann").removeAccount({ account: "north/eve" }));
-  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("e311b9566d52f7d3");
+  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("a158c4a3fc2d23cb");
 });

@@ -16,9 +16,15 @@ const party = z.object({ organisation: z.array(z.string()), role: z.enum(ROLES),
 const deal = z.object({ parties: z.array(party) });
 const partiesOf = ({ parties }: { parties: Party<Role>[] }) => parties;
 
-const deals = application("deals", { ran: collection<string, number>() })
+const deals = application("deals", { ran: collection<string, number>(), owners: collection<string>() })
   .use(accounts({ roles: ROLES, adminApprovals: 1 }))
   .operation("note", z.object({}), allow(), (_, { ran }, { caller }) => ran.set(ran.count(), caller.name))
+  .operation(
+    "buy",
+    z.object({}),
+    approvedBy((_, { owners }) => [{ role: "trader" }, { organisation: owners.get("lot")!, role: "trader", count: 2 }]),
+    (_, __, { call }) => call("note", {}),
+  )
   .operation("all", deal, approvedBy(partiesOf, { withinMs: 3 * DAY_MS }), (_, __, { call }) => call("note", {}))
   .operation("two", deal, approvedBy(partiesOf, { atLeast: 2 }), (_, __, { call }) => call("note", {}));
 
@@ -30,12 +36,16 @@ class Both {
   readonly ran: string[] = [];
   readonly #keys = new Map<string, string>();
   #made = 0;
+  #owner: string | null = null;
+  /** Approvals that have found other parties. */
+  changesFound = 0;
   chain = testChain(deals, {
     initialState: { organisations: Object.fromEntries(ORGANISATIONS.map((name) => [name, this.#founding(name)])) },
   });
   #application = deals;
 
   constructor() {
+    this.setOwner("a");
     for (const name of ORGANISATIONS) this.#found(name);
     for (const account of STAFF) {
       this.#admin(account).addAccount({ name: account.slice(2), roles: ROLES, key: keyOf(account) });
@@ -82,6 +92,23 @@ class Both {
     const run = (requester: string) => this.ran.push(requester) > 0;
     const terms = { seats, needed, expiresAt: this.chain.time + days * DAY_MS, isVote: false, run };
     this.#step(this.model.request(by, terms), () => this.#as(by)[kind]({ parties }));
+  }
+
+  setOwner(owner: string | null): void {
+    this.#owner = owner;
+    if (owner === null) this.chain.state.owners.delete("lot");
+    else this.chain.state.owners.set("lot", owner);
+  }
+
+  /** Asks for a deal whose other party is the present owner of the lot. */
+  buy(by: string): void {
+    const owner = this.#owner;
+    if (owner === null) return;
+    const seats = [organisationOf(by), owner, owner].map((each) => ({ organisations: [each], role: "trader" }));
+    const hasSameParties = () => this.#owner === owner || (this.changesFound++, false);
+    const run = (requester: string) => this.ran.push(requester) > 0;
+    const terms = { seats, needed: 3, expiresAt: this.chain.time + 7 * DAY_MS, isVote: false, hasSameParties, run };
+    this.#step(this.model.request(by, terms), () => this.#as(by).buy());
   }
 
   /** @param removed the organisation to remove; null adds a new one */
@@ -164,7 +191,7 @@ class Both {
   compareLists(): void {
     const { model, chain, ids } = this;
     for (const account of model.accounts.keys())
-      expect(new Set(chain.query.pendingApprovals({ account }).map(({ request }) => request))).toEqual(
+      expect(new Set(chain.query.pendingApprovals({ account }).requests.map(({ request }) => request))).toEqual(
         new Set(ids.filter((_, at) => model.waitsFor(model.requests[at]!, account))),
       );
     const active = chain.query
@@ -194,6 +221,8 @@ const answer = (weight: number, kind: "approve" | "decline" | "withdraw") =>
 const steps = fc.oneof(
   step(12, fc.constant("deal"), fc.constantFrom("all", "all", "two"), staff, role, parties),
   step(3, fc.constant("vote"), organisation, fc.option(organisation, { freq: 2 })),
+  step(6, fc.constant("buy"), staff),
+  step(6, fc.constant("setOwner"), fc.constantFrom("a", "a", "b", null)),
   step(3, fc.constant("note"), staff),
   answer(20, "approve"),
   answer(3, "decline"),
@@ -206,10 +235,11 @@ const steps = fc.oneof(
 );
 
 it(
-  "Requests, approvals and changes of roles, keys and organisations have the results of the model",
+  "Requests, approvals and changes of parties, roles, keys and organisations have the results of the model",
   { timeout: 120_000 },
   () => {
     const seen = new Set<string>();
+    let changesFound = 0;
     fc.assert(
       fc.property(fc.array(steps, { minLength: 1, maxLength: 60, size: "max" }), (drawn) => {
         const both = new Both();
@@ -219,9 +249,11 @@ it(
         }
         both.compareLists();
         for (const { status } of both.model.requests) seen.add(status);
+        changesFound += both.changesFound;
       }),
       { numRuns: 100 },
     );
+    expect(changesFound).toBeGreaterThan(0);
     expect([...seen].sort()).toEqual(["declined", "executed", "expired", "void", "waiting", "withdrawn"]);
   },
 );

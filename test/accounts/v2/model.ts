@@ -16,6 +16,8 @@ export interface ModelRequest {
   readonly expiresAt: number;
   /** True if every change of organisations makes the request void. */
   readonly isVote: boolean;
+  /** Tells whether the policy still names the parties of the request. */
+  readonly hasSameParties?: () => boolean;
   readonly run: (requester: string) => boolean;
   /** The accounts that have approved, with the roles that they had. The first is the requester. */
   approvals: { readonly name: string; readonly roles: readonly string[] }[];
@@ -72,6 +74,10 @@ export class Model {
 
   approve(request: ModelRequest, name: string): boolean {
     if (!this.waitsFor(request, name)) return false;
+    if (request.hasSameParties?.() === false) {
+      request.status = "void";
+      return true;
+    }
     const approval = { name, roles: this.accounts.get(name)! };
     if (this.missing(request, approval) > 0) return request.approvals.push(approval) > 0;
     request.status = "executed";

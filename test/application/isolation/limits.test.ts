@@ -1,11 +1,12 @@
 /** The engine ends whatever goes on for too long, and nothing of a call stays. */
 import { describe, expect, it } from "vitest";
+import type { Scheduler } from "../../../chain/execution/application.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { placedText } from "../../../src/application/faultMessages.ts";
 import { isolatedApplication, machineOf } from "../../../src/application/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { BLOCK, fromScript, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
+import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
 
 const RECURSIONS = [
   "const down = () => { try { return down() + 1; } catch { return 0; } }; return down()",
@@ -157,4 +158,35 @@ describe("the other calls of isolated code", () => {
     expect(unfit.unfit).toContain(why);
     expect(outcomeOf(unfit, { run: 0 })).toBe("ENGINE_FAULT: the application cannot be loaded");
   });
+});
+
+describe("a scheduled call", () => {
+  const scheduler = (noted: unknown[]): Scheduler => ({
+    schedule: (...given) => void noted.push(given),
+    cancel: () => false,
+  });
+
+  it("The terms of a call cross the border, and the engine stops the call at its steps", async () => {
+    const source = `const guard = { run: (_, __, ___, next) => next({}, { author: "a", party: "north" }) };
+export default application("odd", {}).operation("run", any, guard, (count, _, { schedule }) => {
+  for (let i = 0; i < count; i++);
+  schedule("key", 9, "run", 1, { steps: 200_000 });
+});`;
+    const isolated = isolatedApplication(await packSource(source));
+    const noted: unknown[] = [];
+    const run = (stepsMax: number) =>
+      isolated.execute(encodePayload({ run: 1e5 }), newState(), { ...BLOCK, scheduler: scheduler(noted), stepsMax });
+    expect(() => run(1_000_000)).toThrow("more than 1000000 steps");
+    run(50_000_000);
+    expect(noted).toEqual([["key", 9, '{"run":1}', { steps: 200_000, party: "north" }]]);
+  });
+
+  it.each(['{"at":"9"}', '{"at":9,"steps":"1"}', '{"at":9,"party":{}}', "9 "])(
+    "The border refuses the terms %s",
+    (terms) => {
+      const application = hostile(`() => host.schedule("key", ${JSON.stringify(`${terms}\n{}`)})`);
+      const run = () => application.execute(encodePayload({}), newState(), { ...BLOCK, scheduler: scheduler([]) });
+      expect(run).toThrow(expect.objectContaining({ code: "ENGINE_FAULT" }));
+    },
+  );
 });

@@ -5,10 +5,13 @@ import { scheduledNonce } from "../../../chain/block/scheduledCall.ts";
 import { transactionId } from "../../../chain/block/transaction.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/blockSchedule.ts";
+import { agreesOnCalls } from "../../../chain/execution/code.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
 import { decodeFailure } from "../../../chain/execution/failure.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { addCall, SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
+import { spendRoom, takeRoom } from "../../../chain/execution/scheduleRoom.ts";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
 import { singleSet } from "../../../chain/producers/producerSets.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
@@ -35,7 +38,7 @@ function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicatio
   state.beginBlock(1);
   for (const [ordinal, credit] of credits.entries()) {
     const nonce = scheduledNonce(START_TIME, { height: 1, index: 0, ordinal });
-    addCall(state, { key: `${ordinal}`, payload, credit, nonce });
+    addCall(state, { key: `${ordinal}`, payload, credit, nonce, steps, party: "" });
   }
   state.commitTransaction();
   state.endBlock();
@@ -103,6 +106,29 @@ it("A call that lowered limits no longer admit runs without its payload", () => 
   expect(submit()).toBe("whole");
 });
 
+const TWO = singleSet(makeConfiguration(["1".repeat(64), "2".repeat(64)]));
+
+it.each([
+  ["the named code, if it is isolated", CODE, () => 0, CODE, true],
+  ["the named code, if it is trusted", CODE, undefined, CODE, false],
+  ["code that stands in for the named code", "b".repeat(64), undefined, CODE, true],
+  ["any code, if the chain names none", CODE, () => 0, undefined, false],
+])("Whether several producers run calls follows from the chain: %s", (_, code, usedSteps, named, agrees) => {
+  const { application, versions } = makeSetting(testGenesis()).setting;
+  const first = { versions, terms: named === undefined ? undefined : { code: named } };
+  expect(agreesOnCalls({ ...application, code, usedSteps }, TWO, first)).toBe(agrees);
+});
+
+it("The records of a second's room are deleted when that second is over", () => {
+  const { state } = makeSetting(testGenesis()).setting;
+  const nonce = scheduledNonce(5_000, { height: 1, index: 0, ordinal: 0 });
+  const call = { key: "a", payload: "{}", credit: 1, nonce, steps: 1, party: "ann" };
+  const records = () => state.range(SCHEDULE_PREFIX, `${SCHEDULE_PREFIX}\xff`, 9).length;
+  state.beginBlock(1);
+  takeRoom(state, call);
+  expect([5_999, 6_000].map((time) => (spendRoom(state, call, time), records()))).toEqual([2, 0]);
+});
+
 it("An application cannot write the keys of the schedule, unless it has all keys and no schedule", () => {
   const execute: Application["execute"] = (_, state) => (state.put(`${SCHEDULE_PREFIX}n`, utf8("[]")), utf8("done"));
   expect(open({ application: { execute } }).submit()).toMatch(/^RESERVED_KEY/);
@@ -113,10 +139,13 @@ it.each([
   ["a payload of the chain itself", 1, "\0cairn/producers", "INVALID_SCHEDULE"],
   ["the largest payload", 1, "{".repeat(SCHEDULE_LIMITS.payloadBytes), "done"],
   ["a larger payload", 1, "{".repeat(SCHEDULE_LIMITS.payloadBytes + 1), "INVALID_SCHEDULE"],
+  ["the most calls", SCHEDULE_LIMITS.transactionCalls, "{}", "done"],
   ["too many calls", SCHEDULE_LIMITS.transactionCalls + 1, "{}", "TOO_MANY_SCHEDULED"],
 ])("The scheduler judges %s", (_, count, payload, code) => {
   const execute: Application["execute"] = (_payload, _state, { scheduler }) => {
-    const refusals = Array.from({ length: count }, (__, key) => scheduler?.schedule(`${key}`, 0, payload));
+    const refusals = Array.from({ length: count }, (__, key) =>
+      scheduler?.schedule(`${key}`, START_TIME + 1_000 * key, payload),
+    );
     return utf8(refusals.at(-1)?.code ?? "done");
   };
   const limits = { executionOperations: 100_000, executionBytes: 1_000_000 };

@@ -59,8 +59,8 @@ export class ScheduleOracle {
 
 function noting(context: ExecutionContext, real: Scheduler, changes: Map<string, Call | undefined>): Scheduler {
   return {
-    schedule: (key, at, payload) => {
-      const refusal = real.schedule(key, at, payload);
+    schedule: (key, at, payload, terms) => {
+      const refusal = real.schedule(key, at, payload, terms);
       const call = { at: Math.max(at, context.time + 1), payload, isFirst: context.isScheduled !== true };
       if (refusal === undefined) changes.set(key, call);
       return refusal;

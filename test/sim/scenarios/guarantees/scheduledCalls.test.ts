@@ -1,22 +1,26 @@
 /** Scheduled calls run on time under every engine, and neither a leader nor an application can stall them or the chain. */
 import { describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../../../base/bytes.ts";
-import { scheduledTimeOf } from "../../../../chain/block/scheduledCall.ts";
+import { scheduledNonce, scheduledTimeOf } from "../../../../chain/block/scheduledCall.ts";
 import { elementAt } from "../../../../chain/block/byteList.ts";
 import { decodeTransaction, encodeTransaction } from "../../../../chain/block/transaction.ts";
-import { transactionOf, type WaitingCall, waitingCalls } from "../../../../chain/execution/schedule.ts";
+import type { Application } from "../../../../chain/execution/application.ts";
+import { addCall, transactionOf, type WaitingCall, waitingCalls } from "../../../../chain/execution/schedule.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
+import { withStepLimit } from "../../../../src/application/loading/sandbox.ts";
 import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
 import { assertStates } from "../../../../tools/sim/oracles/convergence.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { simulate } from "../../../../tools/sim/testing.ts";
 import type { TestedApplication } from "../../../../tools/sim/world/application.ts";
 import { alarms } from "../../../application/alarms.ts";
+import { START_TIME_MS } from "../../../../tools/sim/world/clocks.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
+const asIsolated = { ...withStepLimit(alarms), standsForIsolated: true };
 const tested: TestedApplication = {
-  application: () => alarms,
+  application: () => asIsolated,
   rules: RULES_VERSION,
   initialState: null,
   next: () => ({ payload: utf8('{"count":{"n":1}}'), author: 0 }),
@@ -63,6 +67,22 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     assertStates(cluster.simulation);
   });
 
+  it("Trusted code schedules nothing, and a waiting call fails without it, so differing results stall nothing", () => {
+    let runs = 0;
+    const nonce = scheduledNonce(START_TIME_MS + 3_000, { height: 0, index: 0, ordinal: 0 });
+    const trusted: Application = {
+      ...withStepLimit(alarms),
+      initialize: (_, state) => addCall(state, { key: "a", payload: "{}", credit: 8, nonce, steps: 1, party: "" }),
+      execute: (payload, state, context) =>
+        context.isScheduled === true ? utf8(`${++runs}`) : alarms.execute(payload, state, context),
+    };
+    const cluster = Cluster.open(4, { engine, tested: { ...tested, application: () => trusted } });
+    cluster.advance(4_000);
+    commit(cluster, 0, { set: { id: "b", at: timeOf(cluster, 0) + 60_000 } });
+    const { failed } = cluster.simulation.workload.counts;
+    expect([runs, failed, waitingCalls(stateOf(cluster, 0), 1)]).toEqual([0, 1, []]);
+  });
+
   it("Calls that multiply for ever keep out neither transactions nor other calls", () => {
     const cluster = Cluster.open(4, { engine, tested });
     commit(cluster, 0, { set: { id: "s", at: 0, call: "split" } });
@@ -86,7 +106,7 @@ it("All due calls run before a waiting transaction, even if they need several bl
   commit(
     cluster,
     leader,
-    ids.map((id) => ({ set: { id, at } })),
+    ids.map((id) => ({ set: { id, at, steps: 100_000 } })),
   );
   cluster.advance(at - timeOf(cluster, leader));
   commit(cluster, leader, { look: { id: "a99" } });
@@ -161,11 +181,10 @@ it("Under version 5 of the rules a transaction that schedules a call fails", () 
 });
 
 it.each(["raft", "bft"] as const)("simulate runs scheduled calls among the faults of %s", (engine) => {
-  const report = simulate(alarms, {
+  const report = simulate(alarms.nextVersion(), {
     engine,
     seeds: 1,
     durationMs: 4_000,
-    trusted: true,
     diagram: null,
     next: (random, _authors, _state, time) => {
       const id = random.text(1);

@@ -1,0 +1,66 @@
+/**
+ * The room that scheduled calls take, and its division among those who schedule them [Q5]. A party may hold at most as much of
+ * a room as it leaves free. So one party takes at most half, and no list of the parties is needed.
+ *
+ *     PREFIX r SECOND         steps of the calls with priority that are due in this second
+ *     PREFIX w                number of the calls without priority
+ *     ROOM / PARTY            the part that one party has of either
+ */
+import { fromUtf8, toBinaryString, utf8 } from "../../base/bytes.ts";
+import { timeInNonce } from "../block/scheduledCall.ts";
+import type { StateAccess, StateView } from "./application.ts";
+import { queueOf, SCHEDULE_PREFIX, type WaitingCall } from "./schedule.ts";
+
+/** Steps of the calls with priority that can be due in one second. They take about half a second. */
+export const SECOND_STEPS = 100_000_000;
+/** Calls without priority that may wait. They can multiply without any submitted transaction. */
+export const WAITING_WITHOUT_PRIORITY = 100_000;
+
+const SECONDS = `${SCHEDULE_PREFIX}r`;
+/** Records of past seconds that one call deletes. A call adds at most two. */
+const FORGOTTEN_AT_ONCE = 4;
+
+function secondOf(time: number): string {
+  return SECONDS + String(Math.floor(time / 1_000)).padStart(12, "0");
+}
+
+function claimOf(call: WaitingCall) {
+  const [all, amount, size] =
+    queueOf(call) === 0
+      ? [secondOf(timeInNonce(call.nonce)), call.steps, SECOND_STEPS]
+      : [`${SCHEDULE_PREFIX}w`, 1, WAITING_WITHOUT_PRIORITY];
+  return { all, own: `${all}/${toBinaryString(utf8(call.party))}`, amount, size };
+}
+
+export function hasRoom(state: StateView, call: WaitingCall): boolean {
+  const { all, own, amount, size } = claimOf(call);
+  return numberAt(state, own) + amount <= size - numberAt(state, all) - amount;
+}
+
+export function takeRoom(state: StateAccess, call: WaitingCall): void {
+  const { all, own, amount } = claimOf(call);
+  for (const key of [all, own]) add(state, key, amount);
+}
+
+/** Frees the room of a call that will not run. */
+export function freeRoom(state: StateAccess, call: WaitingCall): void {
+  const { all, own, amount } = claimOf(call);
+  for (const key of [all, own]) add(state, key, -amount);
+}
+
+/** Notes that a call runs. Its steps stay taken until their second is over, or its descendants could take them again. */
+export function spendRoom(state: StateAccess, call: WaitingCall, time: number): void {
+  if (queueOf(call) === 1) freeRoom(state, call);
+  for (const { key } of state.range(SECONDS, secondOf(time), FORGOTTEN_AT_ONCE)) state.delete(key);
+}
+
+function numberAt(state: StateView, key: string): number {
+  const value = state.get(key);
+  return value === undefined ? 0 : Number(fromUtf8(value)) || 0;
+}
+
+function add(state: StateAccess, key: string, more: number): void {
+  const sum = numberAt(state, key) + more;
+  if (sum > 0) state.put(key, utf8(String(sum)));
+  else state.delete(key);
+}
