@@ -7,11 +7,13 @@ import { FRAME } from "../../../net/link/frame.ts";
 import { encodeCredit } from "../../../net/link/control.ts";
 import { encodeInit, readClose } from "../../../net/link/init.ts";
 import { DEFAULT_LIMITS } from "../../../net/link/index.ts";
-import type { LinkLimits } from "../../../net/link/index.ts";
 import { initOf, RawClient, RawHost, startNode, stopAll } from "./nodes.ts";
 import type { Node } from "./nodes.ts";
 
 afterEach(stopAll);
+
+/** Limits of a node that does not give up a peer for its silence within a test. */
+const PATIENT = { pingTimeoutsMs: [600_000] };
 
 /** Reproducible noise (xorshift32). */
 function noiseBytes(length: number, seed: number): Uint8Array {
@@ -52,14 +54,20 @@ describe("faulty input on the TCP port", () => {
     await expectServing(node);
   });
 
-  test("Silent connections are bounded in number and time", async () => {
-    const limits: Partial<LinkLimits> = { handshakeTimeoutMs: 2_000, maxHandshakes: 4 };
-    const node = await startNode({ seed: 1, limits });
+  test("Silent connections are bounded in number", async () => {
+    const node = await startNode({ seed: 1, limits: { handshakeTimeoutMs: 600_000, maxHandshakes: 4 } });
     const sockets = await Promise.all(Array.from({ length: 12 }, () => tcpTo(node)));
     let open = sockets.length;
     for (const { closed } of sockets) void closed.then(() => (open -= 1));
-    // Eight connections are closed at once, before any timeout. The other four are closed after the timeout.
-    await expect.poll(() => open, { interval: 5, timeout: 1_700 }).toBe(4);
+    await expect.poll(() => open, { interval: 5 }).toBe(4);
+    for (const { socket } of sockets) socket.end();
+    await Promise.all(sockets.map(({ closed }) => closed));
+    await expectServing(node);
+  });
+
+  test("Silent connections are closed after the timeout", async () => {
+    const node = await startNode({ seed: 1, limits: { handshakeTimeoutMs: 2_000, maxHandshakes: 4 } });
+    const sockets = await Promise.all(Array.from({ length: 4 }, () => tcpTo(node)));
     await Promise.all(sockets.map(({ closed }) => closed));
     await expectServing(node);
   });
@@ -309,7 +317,8 @@ describe("faulty input on a link", () => {
   });
 
   test("Endless yamux pings with unread answers end the connection", async () => {
-    const node = await startNode({ seed: 1 });
+    // The kernel's buffers take up to a million answers first, which lasts longer than the node waits for its own pings.
+    const node = await startNode({ seed: 1, limits: PATIENT });
     const client = await RawClient.dial(11, node.address);
     await client.link();
     await node.seen.first("up");
@@ -332,7 +341,7 @@ describe("faulty input on a link", () => {
 
   test("Unread answers to pings do not accumulate", async () => {
     const queueBytes = { urgent: 300 * 1024, chain: 8 << 20, bulk: 8 << 20 };
-    const node = await startNode({ seed: 1, limits: { queueBytes } });
+    const node = await startNode({ seed: 1, limits: { ...PATIENT, queueBytes } });
     const client = await RawClient.dial(11, node.address);
     await client.link();
     await node.seen.first("up");
