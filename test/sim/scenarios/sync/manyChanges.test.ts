@@ -38,7 +38,7 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
     },
   );
 
-  it("A new node finds a trusted block that lies beyond the first page", () => {
+  it("A new node finds a trusted block beyond the first page", () => {
     let trusted;
     const trustedBy = (index) => (index === NEWCOMER ? trusted : undefined);
     const { cluster, finality, catchUp } = changedOften(PROOF_STEPS_MAX + 4, { engine, trustedBy });
