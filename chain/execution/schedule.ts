@@ -23,6 +23,8 @@ const COUNTS_KEY = `${SCHEDULE_PREFIX}n`;
 /** Calls with priority are in the queue 0, and the others in the queue 1. */
 export type Queue = 0 | 1;
 const QUEUES = [0, 1] as const;
+/** The keys of both queues are at least `start`, and less than `end`. */
+export const QUEUE_KEYS = { start: `${SCHEDULE_PREFIX}0`, end: `${SCHEDULE_PREFIX}2` } as const;
 
 export interface WaitingCall {
   /** The name by which the application replaces or cancels it. */
@@ -62,21 +64,21 @@ export function waitingCalls(state: StateView, limit: number): WaitingCall[] {
   return QUEUES.flatMap((queue) => {
     const start = `${SCHEDULE_PREFIX}${queue}`;
     const rows = counts[queue] > 0 ? state.range(start, `${SCHEDULE_PREFIX}${queue + 1}`, limit) : [];
-    return rows.flatMap(({ key, value }) => callOf(key.slice(start.length), value) ?? []);
+    return rows.flatMap(({ key, value }) => callAt(key, value) ?? []);
   });
 }
 
 export function callWithKey(state: StateView, key: string): WaitingCall | undefined {
   const place = jsonAt(state.get(keyOfName(key)));
-  return typeof place === "string" ? callOf(place.slice(1), state.get(SCHEDULE_PREFIX + place)) : undefined;
+  return typeof place === "string" ? callAt(SCHEDULE_PREFIX + place, state.get(SCHEDULE_PREFIX + place)) : undefined;
 }
 
-/** Under earlier rules, an application with its own keys could write anything in the place of a call. */
-function callOf(binaryNonce: string, value: Uint8Array | undefined): WaitingCall | undefined {
+/** Reads an entry of a queue. Under earlier rules, an application with its own keys could write anything there. */
+export function callAt(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
   const { key, payload, credit, steps, party } = Object(jsonAt(value)) as Partial<WaitingCall>;
   if (typeof key !== "string" || typeof payload !== "string" || typeof party !== "string") return undefined;
   if (typeof credit !== "number" || typeof steps !== "number") return undefined;
-  const nonce = fromBinaryString(binaryNonce);
+  const nonce = fromBinaryString(place.slice(SCHEDULE_PREFIX.length + 1));
   return nonce.length === NONCE_BYTES && payload.startsWith("{")
     ? { key, payload, credit, nonce, steps, party }
     : undefined;

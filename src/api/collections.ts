@@ -3,7 +3,7 @@ import { z } from "zod";
 import { KV_LIMIT } from "../directory/limits.ts";
 import { producersWith, PROVEN_PAGE, provenWith } from "./proofs.ts";
 import { route } from "./route.ts";
-import { addedLater, type AnswerOf, at, cursor, flag, height, wholeNumber, withProof } from "./schemas.ts";
+import { addedLater, type AnswerOf, at, cursor, flag, height, time, wholeNumber, withProof } from "./schemas.ts";
 
 export type CollectionAnswer = AnswerOf<typeof collectionSchema>;
 export type ChangesAnswer = AnswerOf<typeof changesSchema>;
@@ -117,6 +117,48 @@ export const operationsRoute = route({
   notForKv: true,
   answer: operationsSchema,
   example: { operations: [{ name: "open", executed: 12, failed: 1, seconds: 0.0021 }] },
+});
+
+const scheduledSchema = z.object({
+  calls: z.array(
+    z.object({
+      key: z.string().describe("the name by which the application replaces or cancels the call"),
+      scheduledFor: time,
+      operation: z.unknown(),
+      hasPriority: z.boolean().describe("false: submitted transactions may go ahead of it"),
+      steps: z.number().int().describe("most steps that the call may take"),
+      scheduler: z.string().describe("the organisation or key whose share the call uses; empty if nobody has signed"),
+    }),
+  ),
+  height: height.describe("height of the state that was read"),
+  next: z.string().nullable().describe("cursor of the next request; null at the end"),
+});
+
+export const scheduledRoute = route({
+  method: "GET",
+  path: "/v1/scheduled",
+  right: "read",
+  operationId: "scheduledCalls",
+  tag: "application",
+  summary: "The scheduled calls that wait for their time",
+  description: "Calls with priority come first, and then the others. Within each kind, the earliest comes first.",
+  notForKv: true,
+  query: z.strictObject({ cursor, limit: wholeNumber(1, 100).default(100).meta({ example: "20" }), at }),
+  answer: scheduledSchema,
+  example: {
+    calls: [
+      {
+        key: "close/lamp",
+        scheduledFor: 1_767_225_660_000,
+        operation: { close: { id: "lamp" } },
+        hasPriority: true,
+        steps: 1_000_000,
+        scheduler: "north",
+      },
+    ],
+    height: 2,
+    next: null,
+  },
 });
 
 function isKey(value: unknown): boolean {

@@ -1,7 +1,7 @@
 /** Finds what JSON would lose or change of a value that somebody is about to send. */
 import { findNonJson } from "./json.ts";
 
-/** What is lost first, such as `pay.amount is NaN`; undefined if everything arrives as it is. */
+/** Names the first part of a value that JSON loses, such as `pay.amount is NaN`; undefined if everything arrives as it is. */
 export function findLost(value: unknown): string | undefined {
   return (findNonJson(value) ?? findChanged(value))?.replace(/^[. ]/, "");
 }

@@ -1,5 +1,5 @@
 /**
- * What a receipt says about requests for approval. Both versions of accounts emit the event `approvalGiven`, and version 2 also
+ * Reads the steps of approval requests from a receipt. Both versions of accounts emit the event `approvalGiven`, and version 2 also
  * `requestEnded`. The names are fixed, so a tool or a saved proof needs no code of the application to read them.
  */
 

@@ -54,17 +54,29 @@ CREATE TABLE cairn_position (
   block_id text NOT NULL
 );`;
 
-/** The view reads the event `approvalGiven` of accounts, as `requestSteps.ts` does. */
+/** A role that may only write rows goes on without the table, until a block has a scheduled call. */
+const CALLS = `
+DO $$ BEGIN IF to_regclass('cairn_calls') IS NULL THEN
+  CREATE TABLE cairn_calls (id text COLLATE "C" PRIMARY KEY, scheduled_for timestamptz NOT NULL);
+END IF;
+EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
+
+/** The view reads the events of accounts, as `requestSteps.ts` does. */
 const OUTCOMES = `
 DO $$ BEGIN IF to_regclass('cairn_outcomes') IS NULL THEN
   CREATE VIEW cairn_outcomes AS
   SELECT height, transaction_index, id,
-    CASE WHEN NOT ok THEN 'failed' WHEN given IS NULL THEN 'done'
+    CASE WHEN NOT ok THEN 'failed' WHEN given IS NULL THEN 'done' WHEN given ->> 'status' = 'void' THEN 'void'
       WHEN given -> 'missing' > '0' THEN 'waiting' ELSE 'executed' END AS outcome,
     given ->> 'request' AS request,
     given ->> 'operation' AS operation
   FROM transactions
-  LEFT JOIN LATERAL jsonb_path_query(receipt, '$.events[*].approvalGiven ? (@.missing.type() == "number")') AS given ON true;
+  LEFT JOIN LATERAL (
+    SELECT jsonb_path_query(receipt, '$.events[*].approvalGiven ? (@.missing.type() == "number")')
+    UNION ALL
+    SELECT ended FROM jsonb_path_query(receipt, '$.events[*].requestEnded ? (@.status == "void")') AS ended
+    WHERE ended -> 'request' = operations #> '{0,approve,request}'
+  ) AS step (given) ON true;
 END IF;
 -- A role that may only write rows goes on without the view.
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
@@ -100,8 +112,12 @@ WITH moved AS (
   WHERE EXISTS (SELECT FROM moved)
   ON CONFLICT (key_bytes)
   DO UPDATE SET value = excluded.value, value_bytes = excluded.value_bytes, version = excluded.version
-)
-SELECT height FROM moved`;
+)`;
+const WRITE_CALLS = `, new_calls AS (
+  INSERT INTO cairn_calls (id, scheduled_for)
+  SELECT id, to_timestamp(time / 1000.0) FROM unnest($27::text[], $28::bigint[]) AS row (id, time)
+  WHERE EXISTS (SELECT FROM moved)
+)`;
 
 /** The lock keeps another run from moving the position until the keys are deleted. */
 const CLEAR_KEYS = "DELETE FROM keys WHERE EXISTS (SELECT FROM cairn_position WHERE block_id = $1 FOR UPDATE)";
@@ -140,6 +156,7 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string):
     }
     try {
       const stored = await readPosition(client, chainId);
+      await client.query(CALLS);
       await client.query(OUTCOMES);
       const query: Query = (text, values) => client.query(text, values).then(({ rows }) => rows, refuse);
       return {
@@ -209,7 +226,9 @@ async function makeTables(client: Client, chainId: string, encoding: string | un
 async function write(client: Client, { after, last, blocks, transactions, keys }: Batch): Promise<void> {
   const deleted = keys.filter(({ value }) => value === undefined);
   const put = keys.filter(({ value }) => value !== undefined);
-  const { rows } = await client.query(WRITE, [
+  const calls = transactions.filter(({ scheduledFor }) => scheduledFor !== undefined);
+  const statement = `${WRITE}${calls.length > 0 ? WRITE_CALLS : ""} SELECT height FROM moved`;
+  const { rows } = await client.query(statement, [
     last.height,
     last.id,
     after.height,
@@ -236,6 +255,7 @@ async function write(client: Client, { after, last, blocks, transactions, keys }
     texts(put.map(({ value }) => textOf(value))),
     byteas(put.map(({ value }) => bytesOf(value))),
     put.map(({ version }) => version),
+    ...(calls.length > 0 ? [texts(calls.map(({ id }) => id)), calls.map(({ scheduledFor }) => scheduledFor)] : []),
   ]);
   if (rows.length !== 1) throw movedError();
 }
@@ -260,7 +280,7 @@ const HINTS: Readonly<Record<string, string>> = {
   "3D000": "make it: createdb -O USER NAME",
   "42501": `the user must own the database, or ${A_SCHEMA}`,
   "42703": `a column was dropped or renamed; undo that, or ${NEW_DATABASE}`,
-  "42P01": `a table was dropped or renamed; undo that, or ${NEW_DATABASE}`,
+  "42P01": `a table was dropped or renamed, or this user may not create it; undo that, run the command once as the database's owner, or ${NEW_DATABASE}`,
   "42P07": `cairn did not make it; use another database, or ${A_SCHEMA}`,
 };
 

@@ -49,16 +49,26 @@ CREATE TABLE cairn_position (
   block_id TEXT NOT NULL
 ) STRICT;`;
 
-/** The view reads the event `approvalGiven` of accounts, as `requestSteps.ts` does. */
+/** A column of `transactions` in place of this table would break the statements of 0.3.0. */
+const CALLS = `
+CREATE TABLE IF NOT EXISTS cairn_calls (
+  id TEXT PRIMARY KEY NOT NULL,
+  scheduled_for TEXT NOT NULL
+) STRICT`;
+
+/** The view reads the events of accounts, as `requestSteps.ts` does. */
 const OUTCOMES = `
 CREATE VIEW IF NOT EXISTS cairn_outcomes AS
 SELECT height, transaction_index, transactions.id,
   CASE WHEN NOT ok THEN 'failed' WHEN event.value IS NULL THEN 'done'
+    WHEN event.value ->> '$.requestEnded.status' = 'void' THEN 'void'
     WHEN event.value ->> '$.approvalGiven.missing' > 0 THEN 'waiting' ELSE 'executed' END AS outcome,
-  event.value ->> '$.approvalGiven.request' AS request,
-  event.value ->> '$.approvalGiven.operation' AS operation
+  coalesce(event.value ->> '$.approvalGiven.request', event.value ->> '$.requestEnded.request') AS request,
+  coalesce(event.value ->> '$.approvalGiven.operation', event.value ->> '$.requestEnded.operation') AS operation
 FROM transactions LEFT JOIN json_each(receipt, '$.events') AS event
-  ON json_type(event.value, '$.approvalGiven.missing') = 'integer'`;
+  ON json_type(event.value, '$.approvalGiven.missing') = 'integer'
+  OR event.value ->> '$.requestEnded.status' = 'void'
+    AND event.value ->> '$.requestEnded.request' = operations ->> '$[0].approve.request'`;
 
 const CLEAR_KEYS = "DELETE FROM keys WHERE EXISTS (SELECT 1 FROM cairn_position WHERE block_id = ?)";
 
@@ -77,7 +87,7 @@ export async function openSqlite(file: string, chainId: string): Promise<Target>
       connection.pragma("synchronous = NORMAL");
       connection.pragma(`cache_size = -${CACHE_KIB}`);
       const stored = connection.transaction(() => readPosition(connection, chainId)).immediate();
-      connection.exec(OUTCOMES);
+      connection.exec(CALLS).exec(OUTCOMES);
       const write = writerOf(connection);
       return {
         ...stored,
@@ -143,6 +153,9 @@ function writerOf(connection: Database.Database): Database.Transaction<(batch: B
     "INSERT INTO blocks VALUES (?, ?, ?, strftime('%Y-%m-%dT%H:%M:%fZ', ? / 1000.0, 'unixepoch'), ?, ?, ?)",
   );
   const addTransaction = connection.prepare("INSERT INTO transactions VALUES (?, ?, ?, ?, ?, ?, ?, ?)");
+  const addCall = connection.prepare(
+    "INSERT INTO cairn_calls VALUES (?, strftime('%Y-%m-%dT%H:%M:%fZ', ? / 1000.0, 'unixepoch'))",
+  );
   const putKey = connection.prepare(
     `INSERT INTO keys (key, value, version, key_bytes, value_bytes) VALUES (?, ?, ?, ?, ?) ON CONFLICT (key_bytes)
      DO UPDATE SET value = excluded.value, value_bytes = excluded.value_bytes, version = excluded.version`,
@@ -153,8 +166,9 @@ function writerOf(connection: Database.Database): Database.Transaction<(batch: B
     for (const { height, id, parent, time, producer, view, transactionCount } of blocks) {
       addBlock.run(height, id, parent, time, producer, view, transactionCount);
     }
-    for (const { height, index, id, ok, receipt, operations, payload, author } of transactions) {
+    for (const { height, index, id, ok, receipt, operations, payload, author, scheduledFor } of transactions) {
       addTransaction.run(height, index, id, ok ? 1 : 0, receipt, operations, payload, author);
+      if (scheduledFor !== undefined) addCall.run(id, scheduledFor);
     }
     for (const { key, value, version } of keys) {
       if (value === undefined) deleteKey.run(bytesOf(key));

@@ -147,6 +147,43 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
   });
   afterAll(() => databases?.end());
 
+  test.skipIf(!isThere)(
+    "Scheduled calls and approvals that end a request as void differ from other transactions",
+    async () => {
+      const ended = (request: string) => ({
+        ok: true,
+        events: [{ requestEnded: { request, status: "void", operation: "sell" } }],
+      });
+      const transactions = [
+        { id: "call", operations: [{ close: {} }], scheduledFor: 1_767_225_600_123 },
+        { id: "approval", operations: [{ approve: { request: "a" } }] },
+        { id: "demotion", operations: [{ setRoles: {} }] },
+      ].map((each, index) => ({ ...each, index, bytes: "AAAA" }));
+      const header = { parent: CHAIN, view: 1, producer: "p", time: 1 };
+      const target = await databases.open("calls");
+      const batch = new Batch(target.position, false);
+      const receipts = [{ ok: true }, ended("a"), ended("b")];
+      batch.add({ height: 0, id: "block", header, transactionCount: 3, transactions, receipts } as never);
+      await target.write(batch);
+      await target.close();
+      const calls = await databases.query(
+        "calls",
+        "SELECT id, scheduled_for FROM transactions JOIN cairn_calls USING (id)",
+      );
+      expect(JSON.stringify(calls)).toBe('[{"id":"call","scheduled_for":"2026-01-01T00:00:00.123Z"}]');
+      expect(
+        await databases.query(
+          "calls",
+          "SELECT outcome, request, operation FROM cairn_outcomes ORDER BY transaction_index",
+        ),
+      ).toEqual([
+        { outcome: "done", request: null, operation: null },
+        { outcome: "void", request: "a", operation: "sell" },
+        { outcome: "done", request: null, operation: null },
+      ]);
+    },
+  );
+
   /** Writes entries as the state of the next block. */
   async function write(name: string, ...entries: readonly Entry[]): Promise<void> {
     const target = await databases.open(name);

@@ -176,7 +176,7 @@ export function approvedBy<P, Input>(
   }) as never;
 }
 
-/** What a rule demands for one input. */
+/** The approvals that a rule demands for one input. */
 export interface Demand {
   readonly parties: readonly Party[];
   readonly atLeast?: number | undefined;

@@ -5,7 +5,7 @@ import { refuse } from "./state.ts";
 export interface SealedTerms {
   /** The organisation that must have sealed the value, usually that of the caller. */
   readonly by: string;
-  /** What the value must be for. Use a text that no other deal has, so that a value cannot be used twice. */
+  /** The purpose that the sealed value must name. Use a text that no other deal has, so that a value cannot be used twice. */
   readonly about: string;
   /** Organisations that must be named as recipients. */
   readonly to?: readonly string[];

@@ -5,7 +5,7 @@ import { saltedHash } from "../../application/saltedHash.ts";
 export interface Sealed<T = unknown> {
   /** The organisation that has sealed it. */
   readonly by: string;
-  /** What the value is for, such as `bid/17`. */
+  /** The purpose of the value, such as `bid/17`. */
   readonly about: string;
   /** The organisations for which it was sealed, as the sealer says. Only each of them can tell whether that is true. */
   readonly to: readonly string[];
@@ -17,7 +17,7 @@ export interface Sealed<T = unknown> {
   readonly type?: T;
 }
 
-/** What a recipient finds in a sealed value. Whoever has it can check it against the hash. */
+/** The content of a sealed value, as a recipient finds it. Whoever has it can check it against the hash. */
 export interface Disclosure<T = unknown> {
   readonly value: T;
   readonly salt: string;

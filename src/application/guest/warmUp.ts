@@ -44,7 +44,7 @@ export function warmUp(application: Application, state: StateAccess): void {
     // This binds the collections to the state. No operation has this name, so nothing is read or written.
     application.execute('{"":0}' as never, state, { version, rules: Number.POSITIVE_INFINITY } as never);
   } catch {
-    // It fails.
+    // The call fails, because the operation does not exist.
   }
   for (const name of Object.getOwnPropertyNames(globalThis)) {
     const builtIn = Object(Reflect.get(globalThis, name)) as { readonly prototype?: object };

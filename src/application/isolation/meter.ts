@@ -24,7 +24,7 @@ import type { Global, Memory } from "./webAssembly.ts";
 
 export const PAGE_BYTES = 65_536;
 
-/** What a metered module may use. */
+/** The resources that a metered module may use. */
 export interface Room {
   readonly pages: number;
   readonly countsSteps: boolean;

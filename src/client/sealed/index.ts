@@ -38,7 +38,7 @@ export interface KeySource {
 export interface SealOptions {
   /** Your organisation. It can always open the value. */
   readonly by: string;
-  /** What the value is for, as the operation demands it. Everybody can read this text. */
+  /** The purpose of the value, as the operation demands it. Everybody can read this text. */
   readonly about: string;
   /** Further organisations that can open the value. */
   readonly to?: readonly string[];

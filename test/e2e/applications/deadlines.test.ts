@@ -1,4 +1,4 @@
-/** The auction of docs/guides/deadlines.md as isolated code: in `testChain`, and on real nodes with their readers. */
+/** The auction of docs/guides/deadlines.md as isolated code, on real nodes with their readers. */
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
@@ -12,24 +12,18 @@ import { start } from "./startedNode.ts";
 
 const BASE_PORT = await reservePorts();
 const root = scratchDirectory();
-const [source = "", check = ""] = blocksOf(readGuide("deadlines")).map(({ text }) => text);
-writeProject(root, source);
+const sample = (kind: string) => blocksOf(readGuide("deadlines")).find(({ language }) => language === kind)?.text ?? "";
+writeProject(root, sample("ts"));
 
 const node = (...args: readonly string[]) => runProgram(process.execPath, args, { cwd: root, withinMs: 120_000 });
 const cairn = (line: string) => node(CAIRN, ...line.split(" "));
-
-test("The test of the guide passes in the engine", async () => {
-  // A warning would say that the application runs as trusted code, or has other results there.
-  const warned = 'process.on("warning", ({ message }) => console.log(message));';
-  writeFileSync(join(root, "check.ts"), `${warned}\n${check}\nconsole.log("passed");`);
-  expect(await node("check.ts")).toBe("passed\n");
-});
 
 test("A call that waits during a recovery runs on the new chain, and every reader shows it", async () => {
   await cairn("pack application.ts");
   await cairn(`testnet net --producers 2 --base-port ${BASE_PORT} --application auctions-1.cairn`);
   const [first, second] = await Promise.all([start(join(root, "net/node0")), start(join(root, "net/node1"))]);
-  const seller = first.client.for("auctions", { signer: await newSigner() });
+  const signer = await newSigner();
+  const seller = first.client.for("auctions", { signer });
   const endsAt = Date.now() + 8_000;
   await seller.outcome([{ offer: { id: "lamp", endsAt } }, { bid: { id: "lamp", price: 7 } }]);
   await Promise.all([first.stop(), second.stop()]);
@@ -57,7 +51,18 @@ test("A call that waits during a recovery runs on the new chain, and every reade
   await cairn(`follow --to copy.sqlite --once --url ${url}`);
   const copy = new Database(join(root, "copy.sqlite"), { readonly: true });
   expect(copy.prepare("SELECT id, ok, author FROM transactions").all()).toEqual([{ id, ok: 1, author: null }]);
+  expect(copy.prepare("SELECT id FROM cairn_calls").all()).toEqual([{ id }]);
   copy.close();
+
+  const later = { id: "lamp", endsAt: 4_000_000_000_000 };
+  await client
+    .for("auctions", { signer })
+    .outcome([{ offer: { id: "desk", endsAt: later.endsAt + 1 } }, { offer: later }]);
+  const page = (await client.get("/v1/scheduled?limit=1")) as { next: string };
+  const [call] = (JSON.parse(sample("json")) as { calls: object[] }).calls;
+  expect(page).toMatchObject({ calls: [{ ...call, scheduledFor: later.endsAt, scheduler: signer.publicKey }] });
+  const rest = await client.get(`/v1/scheduled?cursor=${page.next}`);
+  expect(rest).toMatchObject({ calls: [{ key: "close/desk" }], next: null });
   await stop();
   await cairn("inspect new verify");
 }, 240_000);

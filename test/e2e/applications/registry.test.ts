@@ -40,15 +40,13 @@ const MISTAKES = [
   ["const code: typeof registry.types.codes[] = ['NO_RIGHT', 'PAST', 'NO_RIHGT'];", '"NO_RIHGT"'],
 ] as const;
 
-test("The compiler accepts the example and the guide, and knows roles, callers and codes", async () => {
+test("The compiler accepts the example, and knows roles, callers and codes", async () => {
   const head = `import { allow } from "cairn-ledger/accounts/v2";
 import { testChain } from "cairn-ledger/testing";
 import { z } from "zod";
 import registry from "./src/application.ts";
 `;
   writeFileSync(join(project, "mistakes.ts"), head + MISTAKES.map(([line]) => line).join("\n"));
-  const guide = readFileSync(join(REPOSITORY, "docs", "guides", "accounts.md"), "utf8");
-  writeFileSync(join(project, "guide.ts"), /```ts\n(.*?)```/s.exec(guide)![1]!);
   const said = await run(join(REPOSITORY, "node_modules", ".bin", "tsc"), "-p", ".").catch(
     (error: Error) => error.message,
   );

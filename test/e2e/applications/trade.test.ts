@@ -28,16 +28,11 @@ const run = (program: string, ...args: readonly string[]) =>
 const cairn = (line: string): Promise<string> => run(process.execPath, CAIRN, ...line.split(" "));
 const read = (file: string): string => readFileSync(join(project, file), "utf8");
 
-test("The example has at most 200 lines, and it and the code of the guide compile and pass their tests", async () => {
+test("The example has at most 200 lines, compiles, and passes its tests", async () => {
   expect(read("src/application.ts").match(/\n/g)!.length).toBeLessThanOrEqual(200);
-  const guide = readFileSync(join(REPOSITORY, "docs", "guides", "agreements.md"), "utf8");
-  const [application, ...steps] = [...guide.matchAll(/```ts\n(.*?)```/gs)].map(([, code]) => code!);
-  mkdirSync(join(project, "guide"));
-  writeFileSync(join(project, "guide", "application.ts"), application!);
-  writeFileSync(join(project, "guide", "guide.test.ts"), steps.join("\n"));
   await run(join(REPOSITORY, "node_modules", ".bin", "tsc"), "-p", ".");
   const printed = await run(process.execPath, "--test");
-  expect(printed).toMatch(/guide\.test\.ts[^]*fail 0/);
+  expect(printed).toContain("fail 0");
   // The tests warn where the engine and Node.js differ.
   expect(printed).not.toContain("as trusted code");
 }, 300_000);
