@@ -52,6 +52,12 @@ const SOAKS = {
     defaults: { engine: "raft", producers: 4, followers: 1 },
     run: async (options) => (await import("./upgrade.ts")).upgrade(options),
   },
+  "upgrade-consortium": {
+    about:
+      "takes a private BFT chain of release 0.3.0 to the newest rules, isolated code and governance keys, by the guide",
+    defaults: {},
+    run: async (options) => (await import("./upgradeConsortium.ts")).upgradeConsortium(options),
+  },
   "grow-shrink": {
     about: "adds, replaces and removes producers, and restarts them",
     defaults: { engine: "raft", producers: 7, times: 1 },

@@ -1,6 +1,6 @@
 /** A cluster of the previous release is upgraded under load and made private, by the commands of docs/guides/upgrade.md. */
 import assert from "node:assert/strict";
-import { readFileSync, symlinkSync } from "node:fs";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import type { Nodes, Producers } from "../../src/api/node.ts";
@@ -49,18 +49,18 @@ export async function producersOf({ url }: NodeProcess): Promise<Producers> {
 }
 
 /** Returns the commands of the guide's shell blocks. Throws if the guide has a block that this soak does not type. */
-function readCommands() {
+export function readCommands() {
   const blocks = blocksOf(readGuide("upgrade")).map((block) => commandsOf(block).map(({ line }) => line));
-  const [restart = [], propose = [], approve = [], admit = [], close = [], ...others] = blocks;
-  assert.deepEqual([close.length > 0, others], [true, []], "The guide has five shell blocks");
-  return { restart, propose, approve, admit, close };
+  const [restart, propose, approve, isolate, generate, govern, admit, close, ...others] = blocks;
+  assert.deepEqual([close?.length, others], [1, []], "The guide has eight shell blocks");
+  return { restart, propose, approve, isolate, generate, govern, admit, close };
 }
 
 /** The machine of a node. It stands in for systemd and npm, and gives all other commands to a shell. */
-class Machine {
+export class Machine {
   readonly process: NodeProcess;
   readonly isProducer: boolean;
-  readonly #home = scratchDirectory();
+  readonly home = scratchDirectory();
   readonly #previous: string;
   #installed: string;
 
@@ -68,7 +68,8 @@ class Machine {
     this.process = node;
     this.isProducer = isProducer;
     this.#installed = this.#previous = previous;
-    symlinkSync(CAIRN, join(this.#home, "cairn"));
+    symlinkSync(CAIRN, join(this.home, "cairn"));
+    writeFileSync(join(this.home, "passphrase"), "of this machine\n");
   }
 
   /** Types commands, and returns their output. @param values replace the guide's words in capitals */
@@ -89,10 +90,10 @@ class Machine {
       const release = /^npm install -g \.\/cairn-ledger-(.*)\.tgz$/.exec(line)?.[1] ?? "";
       this.#installed = releases[release] ?? assert.fail(`${line}: there is no such release`);
     } else {
-      const PATH = [this.#home, dirname(process.execPath), process.env["PATH"]].join(delimiter);
+      const PATH = [this.home, dirname(process.execPath), process.env["PATH"]].join(delimiter);
       const command = this.isProducer ? line : line.replace("--until votes", "--until synced");
-      const env = { PATH, CAIRN_URL: this.process.url };
-      return runProgram("sh", ["-ec", command], { cwd: this.#home, env, withinMs });
+      const env = { PATH, CAIRN_URL: this.process.url, CAIRN_PASSPHRASE_FILE: "passphrase" };
+      return runProgram("sh", ["-ec", command], { cwd: this.home, env, withinMs });
     }
     return "";
   }
