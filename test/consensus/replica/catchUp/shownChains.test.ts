@@ -287,3 +287,28 @@ it("A chain whose next page does not come is chosen as far as it is proven, afte
   expect(bench.pass(PROOF_AGAIN_MS - 1)).toBeUndefined();
   expect(bench.pass(1)).toBe(300);
 });
+
+it.each([
+  ["repeats a page", []],
+  ["repeats a page that another neighbour refutes", [chainOf(800, 300, 400)]],
+])("A neighbour that %s is not asked again without a pause", (_, others) => {
+  const bench = new Bench("byzantine", "honest");
+  bench.pass(CHAINS_HEARD_MS);
+  for (const chain of others) bench.chains.received("honest", chain);
+  const page = chainOf(500, 300);
+  for (let answers = 0; answers < 100 && bench.chains.isDue("byzantine"); answers++) {
+    bench.chains.received("byzantine", { ...page, continuation: {} });
+    bench.look();
+  }
+  expect(bench.asked.filter((peer) => peer === "byzantine")).toHaveLength(2);
+});
+
+it("A neighbour that proves its chain anew is asked for each page at once", () => {
+  const bench = new Bench("honest");
+  bench.chains.received("honest", chainOf(500, 100, 200, 300));
+  bench.pass(PROOF_AGAIN_MS);
+  bench.look(500);
+  bench.chains.received("honest", { ...chainOf(100, 100), continuation: {} });
+  bench.look(500);
+  expect(bench.asked).toHaveLength(3);
+});
