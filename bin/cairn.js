@@ -82,7 +82,7 @@ function installedNode() {
   }
 }
 
-/** What `npx` was asked to install, if it has installed this package. */
+/** The packages that `npx` was asked to install, if `npx` has installed this package. */
 function packagesOfNpx() {
   try {
     return require("../../../package.json")._npx.packages;

@@ -46,7 +46,7 @@ export function keepCompiledCode(folder, caches) {
     isKept = true;
   };
   subscribe("cairn.serves", () => {
-    kept.clear(); // It is some megabytes.
+    kept.clear(); // The kept code takes some megabytes.
     if (isKept) return scripts.clear();
     process.once("exit", keep);
     const keepAll = async () => {

@@ -26,7 +26,7 @@ import {
   wholeNumber,
 } from "./schemas.ts";
 
-/** What a node knows of a transaction. */
+/** The status of a transaction, as a node knows it. */
 export type TransactionAnswer = AnswerOf<typeof transactionStateSchema>;
 
 const proofSchema = z.object({

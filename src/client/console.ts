@@ -2,7 +2,7 @@
 import type { Ask, Submit, TypedApplication } from "./typedApplication.ts";
 import type { CairnClient } from "./client.ts";
 
-/** What a user of the console has, and what the function of a file gets. */
+/** The variables of the console. The function of a script file gets them as its argument. */
 export interface Console<A extends TypedApplication> {
   /** Operations that are signed with the project's key of this name. */
   readonly as: (name: string) => Submit<A>;

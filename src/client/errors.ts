@@ -28,7 +28,7 @@ export interface ClientErrorDetails {
   readonly pending?: boolean;
   /** Error code of the node, such as KEY_NOT_FOUND. */
   readonly nodeCode?: string;
-  /** What the application gave to `fail`. */
+  /** The code that the application gave to `fail`. */
   readonly applicationCode?: string;
   /** Details of the node's error. */
   readonly nodeDetails?: unknown;

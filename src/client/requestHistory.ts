@@ -3,7 +3,7 @@ import type { SearchAnswer } from "../api/transactions.ts";
 import { type RequestStep, requestStepsOf } from "../application/requestSteps.ts";
 import { isHeight, isObject, isText } from "./shape.ts";
 
-/** What a node says about a request. To rely on it, verify the proofs of the transactions. */
+/** The history of a request, as a node reports it. To rely on it, verify the proofs of the transactions. */
 export interface RequestHistory {
   readonly request: string;
   /** `unknown`: the chain has no record of the request, as under version 1 of accounts, and no transaction has executed it. */

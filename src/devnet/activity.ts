@@ -1,4 +1,6 @@
-/** What happens on a node that is used to develop an application: its transactions, and the errors that it logs. */
+/**
+ * Reports the activity of a node that is used to develop an application: its transactions, and the errors that it logs.
+ */
 import { closeSync, openSync, readFileSync } from "node:fs";
 import type { BlockAnswer } from "../client/answers.ts";
 import { CairnClient } from "../client/index.ts";

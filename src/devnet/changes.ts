@@ -63,7 +63,7 @@ function stateOf(stats: Stats | undefined): string {
   return stats === undefined ? "missing" : `${stats.mtimeMs} ${stats.size}`;
 }
 
-/** What `package.json` says of the application. Its other members do not matter. */
+/** Returns the member `cairn` of `package.json` as text. The other members do not matter. */
 function manifestState(file: string | undefined): string {
   try {
     return JSON.stringify(readPackageJson(file ?? "")["cairn"]) ?? "";

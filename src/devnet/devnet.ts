@@ -15,7 +15,7 @@ const STATUS_TIMEOUT_MS = 2_000;
 /** Time after which nodes are killed; longer than a node takes to stop itself. */
 const STOP_LIMIT_MS = 20_000;
 
-/** What `devnet.json` keeps: how the devnet was made, and its nodes. */
+/** The content of `devnet.json`: how the devnet was made, and its nodes. */
 const devnetSchema = z.strictObject({
   engine: z.enum(ENGINE_NAMES),
   producers: z.number().int().min(1).max(200),

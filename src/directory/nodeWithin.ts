@@ -1,4 +1,4 @@
-/** What to do when a user names the directory of a whole network where one node is meant. */
+/** Gives advice when a user names the directory of a whole network where one node is meant. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 

@@ -1,4 +1,4 @@
-/** What depends on a proposal: the followers, open proposals and approval requests that end when it takes effect. */
+/** Finds the followers, open proposals and approval requests that end when a proposal takes effect. */
 import { z } from "zod";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { differenceSummary, type ProducerDifference } from "../../chain/producers/producerDifference.ts";

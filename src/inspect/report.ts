@@ -1,4 +1,4 @@
-/** What the verification of a chain reports: how much was checked, and the first thing that is wrong. */
+/** The report of a chain's verification: how much was checked, and the first thing that is wrong. */
 
 const SPOILED_REMEDY =
   "A node replaces such a copy of an irreversible block by itself, while it runs and a peer has a good copy";

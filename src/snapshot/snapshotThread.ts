@@ -15,7 +15,7 @@ export interface SnapshotOutcome {
   /** False: the thread was stopped. */
   readonly isWhole: boolean;
   readonly root: SnapshotRoot | undefined;
-  /** What is wrong with a snapshot that producers have signed. */
+  /** The fault in a snapshot that producers have signed. */
   readonly falseBecause?: string;
 }
 

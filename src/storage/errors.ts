@@ -1,9 +1,9 @@
 /**
  * Turns errors of SQLite and the system into storage errors, and decides whether a node waits or stops.
  *
- * It waits for a lock, and for room when a write was refused for want of space: both pass, and leave nothing behind. It
- * stops at everything else. After a failed fsync, Linux forgets which pages are not on the disk. Only a new start
- * learns what the file holds.
+ * A node waits for a lock, and for room when a write was refused for want of space: both pass, and leave nothing
+ * behind. It stops at everything else. After a failed fsync, Linux forgets which pages are not on the disk. Only a new
+ * start learns what the file holds.
  */
 import { existsSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { messageOf, systemCode } from "../system/systemError.ts";

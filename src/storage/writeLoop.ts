@@ -263,7 +263,7 @@ function processorWaitMs(): number {
   }
 }
 
-/** What a store sends to its writer thread besides packed writes, which are plain ArrayBuffers. */
+/** The messages that a store sends to its writer thread besides packed writes, which are plain ArrayBuffers. */
 export type ToWriter =
   | { readonly kind: "request"; readonly request: number; readonly body: unknown }
   /** The thread writes what is queued, and ends. */

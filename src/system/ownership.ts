@@ -1,6 +1,6 @@
 /**
- * Who can use new files. What root makes in another user's directory goes to that user, who is usually the service.
- * What holds the data of a private chain is closed to all but its owner.
+ * Sets owner and mode of new files. A file that root makes in another user's directory goes to that user, who is
+ * usually the service. Files with the data of a private chain are closed to all but their owner.
  */
 import {
   chmodSync,

@@ -2,9 +2,9 @@
 import { UNPRINTABLE } from "../../base/printable.ts";
 
 const HARMFUL = new RegExp(`[${UNPRINTABLE}\\p{Zl}\\p{Zp}]`, "gu");
-/** What may harm in a text of several lines, whose ends of lines and tabs stay. */
+/** Harmful characters in a text of several lines. Line feeds and tabs are allowed there. */
 const HARMFUL_IN_LINES = new RegExp(`(?![\\n\\t])${HARMFUL.source}`, "gu");
-/** A colour of our own, or what may harm. Other codes can hide text. */
+/** One of Cairn's own colour codes, or a harmful character. Other codes can hide text. */
 const COLOUR_OR_HARMFUL = new RegExp(`\\x1b\\[(?:[012]|3[1236]|90)m|${HARMFUL_IN_LINES.source}`, "gu");
 
 /** One line without harmful characters: each is replaced by U+FFFD. */

@@ -59,7 +59,7 @@ interface Pending {
   /** Irreversible height at which it was opened. */
   readonly height: number;
   readonly file: Uint8Array;
-  /** What is still to be published, in order. */
+  /** Proposals that are still to be published, in order. */
   readonly left: SignedProposal[];
   /** The node that has stored the withdrawal, and its files at that time. It alone gets the last approval. */
   witness?: { readonly node: SimulatedNode; readonly files: GossipFiles };

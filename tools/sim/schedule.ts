@@ -47,7 +47,7 @@ export type Fault =
   | { readonly kind: "lie"; readonly node: number; readonly how: BehaviourName; readonly durationMs: number };
 
 /**
- * What operators do.
+ * An action of operators.
  * - `passLead`: they ask a leader to pass its lead on.
  * - `stop`: they stop a node, which hands over before, and start it again later.
  * - `reject`: they reject the head of a node, and accept it again with a restart.
@@ -63,7 +63,7 @@ export const OPERATIONS = {
 } as const;
 
 /**
- * What a disk has lost when its process restarts.
+ * The data that a disk has lost when its process restarts.
  * - `record`: the vote record cannot be read.
  * - `backup`: the directory is as it was when the process last started.
  * - `confirmed`: the vote record is lost, and the operator has confirmed the loss.

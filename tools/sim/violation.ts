@@ -4,7 +4,7 @@ export interface Violation {
   readonly oracle: OracleName;
   /** The rule as one sentence. */
   readonly rule: string;
-  /** What the oracle saw. */
+  /** The oracle's observation. */
   readonly detail: string;
   /** Indices of the nodes whose last events a report shows. */
   readonly nodes: readonly number[];

@@ -101,7 +101,7 @@ export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
 
 const LOADED = "loaded";
 
-/** What the process that makes the chain tells the one that runs the node. */
+/** The message from the process that makes the chain to the one that runs the node. */
 interface Prepared {
   readonly files: readonly string[];
   readonly isEmpty: boolean;

@@ -23,7 +23,7 @@ export interface StreamOptions {
    */
   readonly onCursor?: ((cursor: string) => unknown) | undefined;
   /**
-   * What keys begin with, or the name of an event if the application is not the built-in one, in base64url. Only such
+   * A prefix of keys, or the name of an event if the application is not the built-in one, in base64url. Only such
    * transactions are streamed, and only blocks that have any.
    */
   readonly topic?: string | undefined;

@@ -17,7 +17,7 @@ export interface Asked {
   readonly refreshMs?: number | undefined;
 }
 
-/** What blocks have changed since the last round. */
+/** The changes that blocks have made since the last round. */
 export interface Changes {
   readonly height: number;
   /** Sorted keys; undefined if anything may have changed. */

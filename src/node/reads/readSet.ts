@@ -1,4 +1,7 @@
-/** What a query has read, and what blocks have changed. An answer stays valid for as long as the two do not overlap. */
+/**
+ * Tracks the keys that a query has read, and those that blocks have changed. An answer stays valid for as long as the
+ * two do not overlap.
+ */
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { PRODUCER_SET_KEY } from "../../../chain/producers/producerChange.ts";

@@ -4,8 +4,9 @@ import type { Payload } from "../../../consensus/messages.ts";
 
 export interface Strategy {
   /**
-   * What it does in its own turn. `none`: it makes no block. `open`: it makes only the first one. `empty`: it makes empty
-   * blocks, and never closes its view. `late`: it makes empty blocks, and closes its view at the last moment.
+   * The faulty producer's conduct in its own turn. `none`: it makes no block. `open`: it makes only the first one.
+   * `empty`: it makes empty blocks, and never closes its view. `late`: it makes empty blocks, and closes its view at
+   * the last moment.
    */
   readonly leads: "honestly" | "none" | "open" | "empty" | "late";
   /** Whether it votes in the turns of others. */

@@ -14,7 +14,7 @@ export interface SceneHost extends RingHost {
   answer(choice: number): void;
 }
 
-/** What the whole page knows and each network shows. */
+/** The state of the page that all its networks show. */
 export interface Shown {
   readonly selected: number | undefined;
   /** Whether messages have their names in the protocol. */

@@ -15,8 +15,8 @@ import type { SimulatedNode } from "../world/simulatedNode.ts";
 export const EVERYBODY = 0b1111;
 
 /**
- * What an attacker may send in a run. Each figure is above the bound that it attacks, and low enough for a run to take
- * seconds.
+ * The most that an attacker may send in a run. Each figure is above the bound that it attacks, and low enough for a run
+ * to take seconds.
  */
 const BUDGET = { blocks: 4_000, transactions: 120_000, bytes: 96 * 1024 * 1024 };
 

@@ -1,4 +1,4 @@
-/** What a seed has drawn for a run besides its nodes: faults, workload, settings and storage. */
+/** The faults, workload, settings and storage that a seed has drawn for a run. */
 import type { ConsensusSettings } from "../../../consensus/constants.ts";
 import type { TrustedRef } from "../../../consensus/replica/start.ts";
 import type { SyncLimits } from "../../../consensus/sync/constants.ts";
@@ -11,7 +11,7 @@ export interface DrawnWorld {
   readonly profile: FaultProfile;
   readonly workload: WorkloadProfile;
   readonly tested: TestedApplication | undefined;
-  /** What the chain continues. Undefined: nothing. */
+  /** The earlier chain that this one continues. Undefined: none. */
   readonly past: Past | undefined;
   /** Returns the time that the execution of a payload takes. Undefined: it takes none. */
   readonly executionUs: ExecutionUs | undefined;

@@ -1,4 +1,7 @@
-/** What a simulated node keeps for gossip, beside its databases: the proposals that it holds, and packed applications. */
+/**
+ * The files that a simulated node keeps for gossip, beside its databases: the proposals that it holds, and packed
+ * applications.
+ */
 import { utf8 } from "../../../base/bytes.ts";
 import type { TellEffect } from "../../../consensus/replica/driver.ts";
 import type { CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
