@@ -50,7 +50,9 @@ export async function producersOf({ url }: NodeProcess): Promise<Producers> {
 
 /** Returns the commands of the guide's shell blocks. Throws if the guide has a block that this soak does not type. */
 export function readCommands() {
-  const blocks = blocksOf(readGuide("upgrade")).map((block) => commandsOf(block).map(({ line }) => line));
+  const blocks = blocksOf(readGuide("upgrade"))
+    .map((block) => commandsOf(block).map(({ line }) => line))
+    .filter((lines) => lines.length > 0);
   const [restart, propose, approve, isolate, generate, govern, admit, close, ...others] = blocks;
   assert.deepEqual([close?.length, others], [1, []], "The guide has eight shell blocks");
   return { restart, propose, approve, isolate, generate, govern, admit, close };

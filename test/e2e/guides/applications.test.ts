@@ -67,7 +67,7 @@ test("A reader makes a project, and calls it from the command line, a seed and a
 
 test("The project's tests pass, and so do the samples and their types", async () => {
   write("test/application.test.ts", read("test/application.test.ts").replace(/seeds: \d+/, "seeds: 1"));
-  write("test/sample.test.ts", sampleOf("applications", "Test an application"));
+  write("test/sample.test.ts", guide.text("Test an application", "ts"));
   write("src/application1.ts", read("src/application.ts"));
   write("src/next.ts", sampleOf("applications", "Upgrade an application"));
   expect(await guide.follow("Test an application")).toMatch(/pass 2\n.*fail 0\n/);

@@ -21,7 +21,8 @@ const suspend = (suspended: boolean) =>
   of("south").type(`cairn call suspend '{"id": "south/1", "suspended": ${suspended}}' --key ann`);
 
 test("Three organisations found a private BFT chain, and see the same fingerprint", async () => {
-  const said = await guide.follow("Found the chain");
+  let said = "";
+  for (const heading of ["Create your keys", "Found the chain", "Join and start"]) said += await guide.follow(heading);
   const fingerprints = said.match(/^fingerprint .*/gm);
   expect(fingerprints).toEqual(Array.from({ length: 4 }, () => fingerprints?.[0]));
   expect(said).toMatch(/access +private/);

@@ -13,13 +13,9 @@ const programmer = new Programmer(terminal);
 const proofs = new Guide("verify-proofs", terminal)
   .learn("ID", /^([0-9a-f]{64}) +irreversible/m)
   .learn("SHORT_ID", /^\d+ +([0-9a-f]{12}) .*invoice/m);
+const client = new Guide("client", terminal);
 const http = new Guide("../reference/http", terminal);
 const sql = POSTGRES === undefined ? undefined : new Guide("sql", terminal);
-
-function run(program: string): Promise<string> {
-  programmer.write("program.mjs", program);
-  return terminal.type("node program.mjs");
-}
 
 test("A reader proves a transaction, a value and the author of a change", async () => {
   await terminal.type("cairn devnet --producers 1 --followers 0");
@@ -27,7 +23,8 @@ test("A reader proves a transaction, a value and the author of a change", async 
   await proofs.follow("Prove a transaction");
   expect(await proofs.follow("Prove the value of a key")).toMatch(/^value +paid$/m);
   expect(await proofs.follow("Prove who changed a key")).toMatch(new RegExp(`^author +${ann}$`, "m"));
-  expect(await run(sampleOf("verify-proofs", "Verify in a program: the light client"))).toBe("paid state\n");
+  programmer.write("verify.mjs", sampleOf("verify-proofs", "Verify in a program: the light client"));
+  await proofs.follow("Verify in a program: the light client");
   expect(await proofs.follow("Audit nodes")).toContain("current");
 });
 
@@ -52,9 +49,11 @@ test("The requests of the HTTP reference succeed", async () => {
 });
 
 test("The samples of the client write, read, and embed a node", async () => {
-  const program = sampleOf("client", "Use the TypeScript client") + sampleOf("client", "Compare-and-set");
-  expect(await run(program)).toMatch(/^irreversible \d+\nhello\ntrue\n$/);
+  const headings = ["Use the TypeScript client", "Retry safely", "Compare-and-set"];
+  programmer.write("hello.mjs", headings.map((each) => sampleOf("client", each)).join(""));
+  expect(await client.follow("Use the TypeScript client")).toMatch(/^irreversible \d+\nhello\ntrue\ntrue\n$/);
   await terminal.stop("devnet");
   await terminal.type("mv devnet/node0 node");
-  expect(await run(sampleOf("client", "Embed a node in your program"))).toMatch(/^http:\/\/127\.0\.0\.1:\d+ \d+$/m);
+  programmer.write("embed.mjs", sampleOf("client", "Embed a node in your program"));
+  expect(await terminal.type("node embed.mjs")).toMatch(/^http:\/\/127\.0\.0\.1:\d+ \d+$/m);
 });

@@ -24,6 +24,12 @@ export const NOT_RUN: readonly NotRun[] = [
     coveredBy: "test/installed/packaging.test.ts",
   },
   {
+    guide: "follower",
+    commands: ["kubectl "],
+    reason: "Tests have no Kubernetes. The other test runs only the image's command, and none runs the manifest.",
+    coveredBy: "test/installed/packaging.test.ts",
+  },
+  {
     guide: "operate",
     commands: ["useradd ", "install ", "cairn join /var/lib/cairn ", 'cp "$(npm root -g)', "systemctl "],
     reason: "These commands need root and a running systemd. The other test lets systemd check the unit.",

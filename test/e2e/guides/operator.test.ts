@@ -1,5 +1,4 @@
 /** The guides for operators, in the order in which they use the quick start's cluster. */
-import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -19,6 +18,7 @@ const operate = new Guide("operate", terminal);
 const backup = new Guide("backup", terminal);
 const inspect = new Guide("inspect", terminal)
   .learn("TRANSACTION", /^\d+ +([0-9a-f]{12}) .*invoice\/117/m)
+  .learn("HEIGHT", /irreversible at height (\d+)/)
   .learn("AUTHOR", /^([0-9a-f]{64})$/m);
 const producers = new Guide("producers", terminal)
   .learn("ID", /producers approve ([0-9a-f]+) /)
@@ -52,7 +52,8 @@ test("A local cluster takes a write, and proves it", async () => {
 });
 
 test("Three producers elect a leader", async () => {
-  expect(await quickStart.follow("Create your own cluster")).toContain("10.0.0.3:");
+  await quickStart.follow("Create your own cluster");
+  expect(await quickStart.follow("On several machines")).toContain("10.0.0.3:");
   await settled(PRODUCER_PORTS);
 });
 
@@ -83,18 +84,13 @@ test("A follower fetches the chain, and a producer admits it", async () => {
 test("A follower from a snapshot serves HTTPS, and asks for a token", async () => {
   await follower.follow("Start from a snapshot file");
   const dir = join(terminal.dir, "replica");
-  const kind = ["-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"];
-  const names = ["-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost"];
-  execFileSync("openssl", ["req", ...kind, ...names, "-keyout", "key.pem", "-out", "cert.pem"], {
-    cwd: dir,
-    stdio: "ignore",
-  });
-  await terminal.type("cp replica/cert.pem ca.pem");
   operate.values.set("SECRET", "5f0c81d2ae5f0c81d2ae");
   const config = readFileSync(join(dir, "config.toml"), "utf8");
   writeFileSync(join(dir, "config.toml"), config.replace("[http]\n", operate.text("HTTP access and tokens", "toml")));
   await operate.follow("TLS");
-  expect(await terminal.type("curl -si --cacert ca.pem https://localhost:26651/v1/status")).toMatch(/^HTTP\S+ 401/);
+  expect(await terminal.type("curl -si --cacert replica/cert.pem https://localhost:26651/v1/status")).toMatch(
+    /^HTTP\S+ 401/,
+  );
   await terminal.stop("start replica");
 });
 
@@ -147,8 +143,9 @@ test("A producer changes its key while it runs, and again after a theft", async 
 });
 
 test("A producer votes again after the loss of its disk", async () => {
+  await producers.follow("A lost disk", 1);
   await terminal.stop("start net/node2", "SIGKILL");
-  await terminal.type("mkdir saved; mv net/node2/node.key net/node2/config.toml saved; rm -r net/node2");
+  await terminal.type("rm -r net/node2");
   await producers.follow("A lost disk");
   await terminal.stop("start node2");
   expect(await producers.follow("A lost vote record")).toContain("node2: votes");

@@ -57,7 +57,8 @@ const VARYING: readonly (readonly [name: string, pattern: RegExp, placeholder: s
   ["hashes, keys and fingerprints", /\b(?:[0-9a-f]{8,}|(?:[0-9a-f]{5}-)+[0-9a-f]{5})\b/g, "0"],
   ["numbers, also in times, ports and names", /(?:(?<= )[+-])?\d+(?:\.\d+)*/g, "0"],
   ["units", /\b0 (?:ms|s|min|h|bytes|[kMG]B)\b/g, "0 unit"],
-  ["lists of numbered nodes, such as signers", /\bnode0(?:, node0)+\b/g, "node0"],
+  ["lists of numbered nodes, such as signers", /\bnode0(?: 0)?(?:, node0(?: 0)?)+\b/g, "node0"],
+  ["the verdict of `cairn status`, which a slow disk changes", /^health {2}.*/g, "health"],
   ["spacing", /\s+/g, " "],
 ];
 

@@ -31,6 +31,6 @@ test("A reader serves the template's page, and builds it for other nodes", async
 
 test("The samples have the right types", async () => {
   const samples = ["Keep a key in the browser", "Live queries", "Verify a proof"].map((each) => sampleOf("web", each));
-  programmer.write("board/web/samples.ts", `declare const urls: string[], genesis: unknown;\n${samples.join("")}`);
+  programmer.write("board/web/samples.ts", samples.join(""));
   expect(await terminal.type("tsc --listFiles")).toContain("web/samples.ts");
 });
