@@ -69,7 +69,7 @@ export function foundCommand(files: readonly string[], flags: FoundFlags): ExitS
   const flag = needsFlag ? ` --application ${packedFile ?? "FILE"}` : "";
   return printResult(flags, { file: out, stateFile, ...genesisFacts(genesis) }, () =>
     [
-      genesisText(genesis),
+      genesisText(genesis, chosen?.packed),
       "",
       `wrote ${out}`,
       `next: send ${sent} to every member. Each runs: cairn join DIR ${out}${flag}`,

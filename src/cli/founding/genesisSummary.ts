@@ -2,6 +2,7 @@
 import { CLAUSE, clausesIn, subjectsOf } from "../../../chain/producers/clauses.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { quorumSize } from "../../../chain/producers/producerSets.ts";
+import type { Packed } from "../../application/loading/packedFile.ts";
 import { DEFAULT_LIMITS, firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
 import { toleranceOf } from "../../../chain/producers/producerDifference.ts";
 import { timeText } from "../../system/shownText.ts";
@@ -42,8 +43,11 @@ export function genesisFacts(genesis: GenesisFile): object {
   };
 }
 
-/** @param ownKey the producer with this key is marked */
-export function genesisText(genesis: GenesisFile, ownKey?: string): string {
+/**
+ * @param packed the application's file, if it is at hand
+ * @param ownKey the producer with this key is marked
+ */
+export function genesisText(genesis: GenesisFile, packed: Packed | undefined, ownKey?: string): string {
   const { name, time, producers, application, terms, limits } = genesis;
   const access =
     terms.private === true
@@ -59,7 +63,7 @@ export function genesisText(genesis: GenesisFile, ownKey?: string): string {
     ],
     ["access", access],
     ["consensus", consensusText(genesis)],
-    ["changes", approvalText(genesis)],
+    ["changes", `${approvalText(genesis)}${bypassText(genesis, packed)}`],
     ...producers.flatMap((each): [string, string][] =>
       each.governanceKey === undefined ? [] : [["governance key", `${each.name}: ${each.governanceKey}`]],
     ),
@@ -90,6 +94,14 @@ function approvalText(genesis: GenesisFile): string {
   return genesis.limits.producerApproval === "anyProducer"
     ? "ANY ONE producer alone can change the producers, the rules and the application"
     : `${quorumOf(genesis)} of ${genesis.producers.length} producers must approve new producers, rules or code`;
+}
+
+/** Warns of code that needs no approvals, because the founder alone has chosen it. */
+function bypassText({ terms }: GenesisFile, packed: Packed | undefined): string {
+  if (terms.code === undefined) return "";
+  if (packed?.code !== terms.code) return ". The application's file is not here, and may allow more: read it";
+  if (!packed.isIsolated) return ". The application is TRUSTED CODE, with all rights of your node";
+  return packed.changesProducers ? ". The application CAN REPLACE THE PRODUCERS without their approval" : "";
 }
 
 function initialStateText({ continues, application }: GenesisFile): string {

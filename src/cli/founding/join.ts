@@ -82,7 +82,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: JoinF
   }
   const firstState = firstStateOf(genesisFile, genesis);
   const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...genesisFacts(genesis) };
-  const summary = `${genesisText(genesis, key.publicKey)}\n`;
+  const summary = `${genesisText(genesis, chosen?.packed, key.publicKey)}\n`;
   const asking = { ...flags, yes: flags.yes === true || flags.dryRun === true || flags.fingerprint !== undefined };
   showBeforeAsking(summary, asking);
   if (flags.dryRun) return printResult(flags, facts, () => `${dir} would be a ${role}; nothing was changed`);

@@ -1,5 +1,5 @@
 /** `cairn found` with large initial states, and with member files that name administrators. */
-import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import Database from "better-sqlite3";
@@ -180,3 +180,26 @@ test("found makes the organisations of member files, and a founder refuses other
   const twice = await found("never", `${application} --initial-state state.json`, members);
   expect(twice.err).toContain("the organisation east is in its member file and in state.json");
 }, 60_000);
+
+test("A member is told before it joins that the founder's code can replace the producers, or that nobody has looked", async () => {
+  const source = (body: string) => `import { application } from "cairn-ledger/application";
+    const any = { "~standard": { version: 1, vendor: "test", validate: (value) => ({ value }) } };
+    export default application("coup", {}).operation("act", any, (keys, _, context) => ${body});`;
+  mkdirSync(join(root, "node_modules"), { recursive: true });
+  symlinkSync(pathOf(""), join(root, "node_modules", "cairn-ledger"));
+  write("package.json", '{"type":"module"}');
+  const changesOf = async (folder: string): Promise<string> => {
+    const { out, err } = await cairn(`join plain ${folder}/genesis.json --dry-run`);
+    return /^changes +(.*)$/m.exec(out + err)?.[1];
+  };
+  for (const [folder, body] of Object.entries({ harmless: "null", coup: "context.proposeProducers(keys)" })) {
+    write(`${folder}.ts`, source(body));
+    mkdirSync(join(root, folder));
+    await must(`pack ./${folder}.ts --out ${folder}/coup.cairn`);
+    await found(folder, `--application ${folder}/coup.cairn`);
+  }
+  expect(await changesOf("harmless")).toMatch(/rules or code$/);
+  expect(await changesOf("coup")).toContain("CAN REPLACE THE PRODUCERS");
+  rmSync(join(root, "coup/coup.cairn"));
+  expect(await changesOf("coup")).toContain("file is not here");
+});
