@@ -186,7 +186,7 @@ describe("an organisation with many accounts", () => {
     return ids;
   }
 
-  it("It has 100 waiting requests to each other organisation, until they end or expire", () => {
+  it("An organisation has at most 100 waiting requests to each other organisation, until they end or expire", () => {
     const begun = begin();
     const { chain, as } = begun;
     const ids = flood(begun, (clerk) => clerk.transfer({ to: "south" }));
@@ -200,7 +200,7 @@ describe("an organisation with many accounts", () => {
     as("cat").transfer({ to: "south" });
   });
 
-  it("It has 1,000 waiting requests among its own accounts, which keep off no change of an account", () => {
+  it("An organisation has at most 1,000 waiting requests among its own accounts, which keep off no change of an account", () => {
     const begun = begin();
     const { operationRequests } = begun.chain.state;
     const stored = operationRequests.get(begun.as("bob").ofTwo().result.request)!;
@@ -209,7 +209,7 @@ describe("an organisation with many accounts", () => {
     expect(begun.approve(begun.as("ann").removeAccount({ account: "north/cat" }), "bob")?.status).toBe("executed");
   });
 
-  it("It hides no other request by large inputs, nor by ending the request at which a page ends", () => {
+  it("An organisation hides no other request by large inputs, nor by ending the request at which a page ends", () => {
     const begun = begin();
     const { chain, as } = begun;
     const ids = flood(begun, (clerk) => clerk.transfer({ to: "south", note: "a".repeat(16_000) }));

@@ -234,6 +234,10 @@ const steps = fc.oneof(
   step(1, fc.constant("upgrade")),
 );
 
+const APPROVAL: Step = ["answer", "approve", 0, 0, true];
+/** An approval finds another owner, and the first owner returns. Random steps seldom do both. */
+const OWNER_RETURNS: Step[] = [["buy", "b/x"], APPROVAL, ["setOwner", "b"], APPROVAL, ["setOwner", "a"], APPROVAL];
+
 it(
   "Requests, approvals and changes of parties, roles, keys and organisations have the results of the model",
   { timeout: 120_000 },
@@ -251,7 +255,7 @@ it(
         for (const { status } of both.model.requests) seen.add(status);
         changesFound += both.changesFound;
       }),
-      { numRuns: 100 },
+      { numRuns: 100, examples: [[OWNER_RETURNS]] },
     );
     expect(changesFound).toBeGreaterThan(0);
     expect([...seen].sort()).toEqual(["declined", "executed", "expired", "void", "waiting", "withdrawn"]);
