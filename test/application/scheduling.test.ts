@@ -95,7 +95,7 @@ describe("the room of a second", () => {
 
   it("Each author gets half of what the others have left, and all together get less than a hundred calls", () => {
     const chain = open();
-    expect([..."abcdefgh"].map((author) => fill(chain, author, T + 5_000))).toEqual([50, 25, 12, 6, 3, 2, 1, 0]);
+    expect("abcdefgh".split("").map((author) => fill(chain, author, T + 5_000))).toEqual([50, 25, 12, 6, 3, 2, 1, 0]);
     expect(fill(chain, "a", T + 6_000)).toBe(50);
   });
 
