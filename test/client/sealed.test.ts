@@ -53,6 +53,18 @@ it("A recipient notices a sealer who encrypts another value than the hash has, o
   await expect(unseal<unknown>(sealed, south.identity, z.int())).rejects.toThrow(failure("SEAL_BROKEN"));
 });
 
+it("A recipient notices a value that its schema changes, which no operation could take as a disclosure", async () => {
+  const price = z.object({ price: z.int() });
+  await expect(unseal(sealed as never, south.identity, price)).rejects.toThrow(failure("SEAL_BROKEN"));
+  expect((await unseal(sealed as never, south.identity, price.loose())).value).toEqual(value);
+});
+
+it("A sealed empty object is no commitment to every date that a schema makes", async () => {
+  const empty = await seal(keys, {}, terms);
+  const { salt } = await unseal(empty, south.identity);
+  expect(isDisclosureOf(empty, { salt, value: new Date(0) })).toBe(false);
+});
+
 it("A disclosure holds in any order of its fields, and only with its own value and salt", async () => {
   const { salt } = await unseal(sealed, south.identity);
   expect(isDisclosureOf(sealed, { salt, value: { terms: value.terms, price: 1200 } })).toBe(true);

@@ -34,10 +34,9 @@ import {
   type Terms,
   type View,
 } from "./state.ts";
+import { requireListable } from "./waitingInput.ts";
 
 const WEEK_MS = 7 * 86_400_000;
-/** Longest JSON of a request's input, in bytes. The receipt of the last approval repeats the input. */
-const INPUT_MAX_BYTES = 16_384;
 
 /** Result of an operation that needs approvals, and of `approve`. */
 export type Approval = {
@@ -205,6 +204,8 @@ interface Numbered {
 class Approving implements Numbered {
   readonly id: string;
   readonly request: OpenRequest;
+  /** Whether a guard of approvals has got the note. */
+  isReceived = false;
   constructor(id: string, request: OpenRequest) {
     this.id = id;
     this.request = request;
@@ -216,6 +217,7 @@ export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Ap
     admit: (_, state, { author }) => requireRole(signerOf(state, author), rule.roles),
     run(call, state, context, next): Approval | Voided {
       const approving = call.note instanceof Approving ? call.note : undefined;
+      if (approving !== undefined) approving.isReceived = true;
       const signers = approving?.request.approvals ?? identityOf(call, state, context).signers;
       const caller = callerOf(signers[0] as Signer);
       const reason = approving && changeOfTerms(approving.request, rule, call.input, caller, state);
@@ -223,7 +225,10 @@ export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Ap
       const { id, request } = approving ?? newRequest(call, signers, rule, state, context);
       const missing = Math.max(0, request.needed - countApprovals(partiesLeft(request, state), signers));
       const names = signers.map(({ name }) => name);
-      if (approving === undefined && missing > 0) requireCanWait(call, request, state, context);
+      if (approving === undefined && missing > 0) {
+        requireCanWait(call, request, state, context);
+        state.requestInputs.set(id, call.sent);
+      }
       if (approving !== undefined || missing > 0) {
         state.approvalGiven({ request: id, operation: call.name, account: names.at(-1) as string, missing });
         if (missing > 0) state.operationRequests.set(id, request);
@@ -270,15 +275,8 @@ function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state:
   // The calling operation would go on as if this one had run.
   if (call.isNested)
     refuse("APPROVALS_MISSING", `${call.name} needs more approvals than the operation that calls it has`);
-  if (utf8Length(JSON.stringify(request.input)) > INPUT_MAX_BYTES)
-    refuse("INPUT_TOO_LARGE", `an input that waits for approvals has at most ${INPUT_MAX_BYTES} bytes`);
+  requireListable(call.sent);
   requireRoom(request, state, context);
-}
-
-/** `JSON.stringify` leaves no lone surrogate, so each surrogate is half of four bytes. */
-function utf8Length(json: string): number {
-  const count = (pattern: RegExp): number => json.match(pattern)?.length ?? 0;
-  return json.length + count(/[\u0080-\uffff]/g) + count(/[\u0800-\ud7ff\ue000-\uffff]/g);
 }
 
 function newRequest<Input>(
@@ -301,7 +299,6 @@ function newRequest<Input>(
   const request: OpenRequest = {
     status: "waiting",
     operation,
-    input,
     requester,
     height,
     version,
@@ -341,7 +338,10 @@ export function approve(
   if (!isWanted(signer, parties, approvals))
     refuse("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
   const approving = new Approving(id, { ...request, approvals: [...approvals, signer] });
-  const result = context.call(request.operation, request.input, approving) as Approval | Voided;
+  const result = context.call(request.operation, state.requestInputs.get(id), approving) as Approval | Voided;
+  // New code of the same version may have another guard. The operation has then run for the approver, so this must fail.
+  if (!approving.isReceived)
+    refuse("PARTIES_CHANGED", `${request.operation} takes no approvals in the present code; decline the request`);
   if (result.status !== "void") return result;
   // The other operations of the transaction, such as a payment, would go on as if the approved one had run.
   if (!context.isAlone)

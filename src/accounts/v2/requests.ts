@@ -26,8 +26,8 @@ import {
 const REQUESTS_MAX = 20;
 /** Most entries in the answer of a query. */
 export const PAGE = 100;
-/** Characters of stored requests after which a page of them ends. Other organisations choose the inputs. */
-const PAGE_CHARACTERS = 65_536;
+/** Characters of requests and inputs after which a page ends. Other organisations choose them, and so the steps of the query. */
+const PAGE_CHARACTERS = 32_768;
 
 export interface Block extends Moment {
   readonly height: number;
@@ -36,9 +36,10 @@ export interface Block extends Moment {
 /** A request as queries show it while it waits. */
 export interface WaitingRequest extends Pick<
   OpenRequest,
-  "status" | "operation" | "input" | "requester" | "height" | "expiresAt" | "parties"
+  "status" | "operation" | "requester" | "height" | "expiresAt" | "parties"
 > {
   readonly request: string;
+  readonly input: unknown;
   /** Accounts whose approvals count, beginning with the requester. */
   readonly approvedBy: readonly string[];
   readonly declinedBy: readonly string[];
@@ -109,9 +110,13 @@ export function isWanted(caller: Caller, parties: readonly NamedParty[], approva
 }
 
 export function end(id: string, request: OpenRequest, status: Ending, state: State, block: Block): void {
-  const { operation, requester, height, input, approvals } = request;
+  const { operation, requester, height, approvals } = request;
   state.operationRequests.set(id, { status, operation, requester, height, endHeight: block.height });
-  const ran = status === "executed" && { input, approvedBy: approvals.map(({ name }) => name) };
+  const ran = status === "executed" && {
+    input: state.requestInputs.get(id),
+    approvedBy: approvals.map(({ name }) => name),
+  };
+  state.requestInputs.delete(id);
   state.requestEnded({ request: id, status, operation, requester, height, ...ran });
 }
 
@@ -195,7 +200,7 @@ export function decline(id: string, signer: Signer, state: State, block: Block):
 
 export function viewOf(id: string, request: OpenRequest | EndedRequest, state: View, now: Moment): RequestView {
   if (request.status !== "waiting") return { request: id, ...request };
-  const { operation, requester, height, input, expiresAt, parties } = request;
+  const { operation, requester, height, expiresAt, parties } = request;
   const status = statusOf(request, state, now);
   if (status !== "waiting") return { request: id, status, operation, requester, height };
   const left = partiesLeft(request, state);
@@ -206,7 +211,7 @@ export function viewOf(id: string, request: OpenRequest | EndedRequest, state: V
     operation,
     requester,
     height,
-    input,
+    input: state.requestInputs.get(id),
     expiresAt,
     parties,
     approvedBy: approvals.map(({ name }) => name),
@@ -256,7 +261,9 @@ export function pending({ organisation, account, after }: PendingFilter, state: 
       if (!isWanted(caller, parties, approvalsOf(request, parties, state))) continue;
     }
     const view = viewOf(id, request, state, now);
-    if (view.status === "waiting") requests.push(view);
+    if (view.status !== "waiting") continue;
+    read.characters += JSON.stringify(view.input).length;
+    requests.push(view);
   }
   return { requests };
 }

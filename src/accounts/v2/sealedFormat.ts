@@ -1,4 +1,5 @@
 /** The form of a sealed value, which the client makes and opens, and which operations check. */
+import { findNonJson } from "../../application/json.ts";
 import { saltedHash } from "../../application/saltedHash.ts";
 
 /** A value that only some organisations can read. */
@@ -55,6 +56,8 @@ export function hashOf({ by, about }: Subject, { value, salt }: Disclosure): str
 
 /** Whether this is the value behind the hash of a sealed value. */
 export function isDisclosureOf(sealed: Subject & Pick<Sealed, "hash">, disclosure: Disclosure): boolean {
+  // A schema may have made a date or the like of the value, and all of these would have one hash.
+  if (findNonJson(disclosure.value) !== undefined) return false;
   return matches(disclosure.salt, /^(?:[0-9a-f]{2}){16,32}$/) && hashOf(sealed, disclosure) === sealed.hash;
 }
 

@@ -106,7 +106,6 @@ interface Requested {
 /** A request whose end is not recorded. It may have expired or become void since, which `statusOf` tells. */
 export interface OpenRequest extends Requested, Terms {
   readonly status: "waiting";
-  readonly input: unknown;
   /** Version of the application. In another version the operation may mean something else. */
   readonly version: number;
   readonly expiresAt: number;
@@ -152,6 +151,8 @@ export type AccountParts<Role extends string = string> = Pick<
       readonly quota: readonly [quota: string, version: number, expiresAt: number];
     }
   >;
+  /** The inputs of open requests. They are apart, or a requester could choose some whose parsing fails the removal of its account. */
+  readonly requestInputs: CollectionPart<unknown, string>;
   readonly organisationChanged: EventPart<{
     readonly organisation: string;
     readonly what: OrganisationChange["what"] | "encryptionKey";
@@ -223,6 +224,7 @@ export const PARTS: AccountParts = {
         (request) => new Set(quotasOf(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
       ),
     ),
+  requestInputs: collection<unknown>({ key: "id" }),
   organisationChanged: event(),
   requestEnded: event(),
 };

@@ -100,7 +100,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
 /**
  * Opens a sealed value, and checks it against its hash.
  * @param identities your secret key, with those that it has replaced: `AGE-SECRET-KEY-1...`, or the text of a key file
- * @param schema checks the value. Without it, the type is only what the sealer should have put in
+ * @param schema checks the value, and must leave it as it is. Without it, the type is only what the sealer should have put in
  * @throws SealError
  * @example
  * import { newEncryptionKey, seal, unseal } from "cairn-ledger/client/sealed";
@@ -120,7 +120,11 @@ export async function unseal<T>(
   const { value, salt } = isObject(content) ? content : {};
   if (!isText(salt) || value === undefined || findLost(value) !== undefined || !isDisclosureOf(sealed, { value, salt }))
     throw broken(`its content is not what ${sealed.by} has committed to`);
-  if (schema !== undefined && "problem" in validate(schema, value)) throw broken("its content does not fit the schema");
+  const read = schema === undefined ? { value } : validate(schema, value);
+  if ("problem" in read) throw broken("its content does not fit the schema");
+  // An operation checks the output of its schema against the hash, so nobody could disclose this value to it.
+  if (!isDisclosureOf(sealed, { value: read.value, salt }))
+    throw broken("the schema changes its content, for instance by dropping a field");
   return { value: value as T, salt };
 }
 

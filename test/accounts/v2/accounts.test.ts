@@ -63,6 +63,20 @@ describe("identity", () => {
     expect(result).toMatchObject([{ status: "executed" }, ["south/sam", keyOf("sam")]]);
   });
 
+  it("An approval does not run an operation for the approver when new code of the same version has another guard", () => {
+    const { chain } = begin();
+    const { request } = chain.as("ann").ofSouth().result;
+    const fixed = testChain(
+      application("lots", {})
+        .use(accounts())
+        .operation("ofSouth", none, allow(), (_, __, { caller }) => caller),
+      { initialState: { organisations } },
+    );
+    fixed.state.operationRequests.set(request, chain.state.operationRequests.get(request)!);
+    fixed.state.requestInputs.set(request, {});
+    expect(() => fixed.as("sam").approve({ request })).toThrow(failure("PARTIES_CHANGED"));
+  });
+
   it("A nested call counts the approvals of its caller, and fails instead of waiting for more", () => {
     const { as, approve } = begin();
     const nested = (calls: string) => as("ann").transfer({ to: "south", calls });
@@ -166,6 +180,31 @@ describe("requests", () => {
     expect(() => as("ann").ofTwo()).toThrow(failure("TOO_MANY_REQUESTS"));
     chain.time += 7 * 86_400_000;
     expect(as("ann").ofTwo().result.status).toBe("waiting");
+  });
+
+  it("No input is nested so deeply that the list of waiting requests fails", () => {
+    const { chain, as } = begin();
+    const nested = (levels: number) => ({ to: "south", x: JSON.parse("[".repeat(levels) + "]".repeat(levels)) as [] });
+    expect(() => as("ann").transfer(nested(64))).toThrow(failure("INPUT_TOO_LARGE"));
+    as("ann").transfer(nested(63));
+    expect(chain.query.pendingApprovals().requests).toMatchObject([{ input: nested(63) }]);
+  });
+
+  it("No input has numbers that take the list of waiting requests too many steps", () => {
+    const ask = (x: number[]) =>
+      begin()
+        .as("ann")
+        .transfer({ to: "south", x } as never);
+    for (const number of [5e-324, -1e308]) expect(() => ask([number])).toThrow(failure("INPUT_TOO_LARGE"));
+    expect(ask([0, -1e-40, 1e40]).result.status).toBe("waiting");
+  });
+
+  it("The entries that the removal of an account reads are free of its inputs, and the removal deletes these", () => {
+    const { chain, as, approve } = begin();
+    as("ann").transfer({ to: "south", note: "costly" });
+    expect(JSON.stringify([...chain.state.operationRequests.values()])).not.toContain("costly");
+    approve(as("bob").removeAccount({ account: "north/ann" }), "cat");
+    expect(chain.state.requestInputs.count()).toBe(0);
   });
 });
 
@@ -344,5 +383,5 @@ it("Version 2 of accounts gives the same results, events and entries in every re
   all.push(as("sam").approve(ask(as("ann").removeOrganisation({ name: "west" }))));
   all.push(as("sam").approve(ask(as("ann").addOrganisation({ name: "east", ...founding("East", "x", "y") }))));
   all.push(as("ann").removeAccount({ account: "north/eve" }));
-  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("a158c4a3fc2d23cb");
+  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("145e9d1b19c6fe26");
 });
