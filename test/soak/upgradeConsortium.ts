@@ -35,7 +35,6 @@ export async function upgradeConsortium({ note }: Pick<SoakOptions, "note">): Pr
     const node = { name, dir: join(dir, name), url: `http://127.0.0.1:${PORT + 10 * index + 1}` };
     return new Machine(new NodeProcess(node), true, previous);
   });
-  const [first] = machines;
   const urls = machines.map(({ process: node }) => node.url);
   const cairn = (command, line) => runProgram(process.execPath, [command, ...line.split(" ")], { cwd: dir, withinMs });
   const load = await issuing(urls, join(dir, "office.key"));
@@ -57,7 +56,8 @@ export async function upgradeConsortium({ note }: Pick<SoakOptions, "note">): Pr
     await Promise.all(machines.map((machine) => machine.type(["systemctl stop cairn"])));
     const restored = new NodeProcess({ name: "restored", dir: join(dir, "restored"), url: urls[0] });
     await restored.start(["--http", `127.0.0.1:${PORT + 1}`, "--listen", `127.0.0.1:${PORT}`]);
-    await load.expectAllAt(first.process.url).finally(() => restored.end("SIGTERM"));
+    await load.expectAllAt(urls[0]);
+    await restored.end("SIGTERM");
     assert.match(await cairn(CAIRN, "inspect east verify"), /ok: everything checked is right/);
     return { figures: { certificates: load.issued.length, "longest wait ms": load.longestMs }, faults: load.faults };
   } finally {
@@ -125,7 +125,8 @@ async function issuing(urls, keyFile) {
     publicKey: createPublicKey(key).toCryptoKey("Ed25519", true, ["verify"]),
   });
   const fields = { title: "Diploma", documentHash: "1".repeat(64), holderHash: "2".repeat(64), expiresAt: 2 ** 42 };
-  let [serial, isOver, clients] = [0, false, []];
+  let [serial, isOver] = [0, false];
+  let clients: Promise<void>[] = [];
   const issue = async (registry) => {
     while (!isOver) {
       const [id, began] = [`load-${serial++}`, performance.now()];
@@ -137,8 +138,8 @@ async function issuing(urls, keyFile) {
     }
   };
   const load = {
-    issued: [],
-    faults: [],
+    issued: [] as string[],
+    faults: [] as string[],
     longestMs: 0,
     begin() {
       clients = Array.from({ length: CLIENTS }, () => issue(new CairnClient(urls).for("registry", { signer })));

@@ -39,10 +39,10 @@ describe.each(ENGINE_NAMES)("under %s", (engine) => {
   );
 
   it("A new node finds a trusted block beyond the first page", () => {
-    let trusted;
-    const trustedBy = (index) => (index === NEWCOMER ? trusted : undefined);
+    const trusted = new Map();
+    const trustedBy = (index) => trusted.get(index);
     const { cluster, finality, catchUp } = changedOften(PROOF_STEPS_MAX + 4, { engine, trustedBy });
-    trusted = { height: finality.height - 5, id: finality.idAt(finality.height - 5) };
+    trusted.set(NEWCOMER, { height: finality.height - 5, id: finality.idAt(finality.height - 5) });
     catchUp(10_000);
     cluster.settle();
   });
