@@ -5,7 +5,7 @@ import type { ChainLimits } from "../genesis.ts";
 import type { ApplicationRefusal, CallTerms, StateAccess } from "./application.ts";
 import { BLOCK_STEPS_MAX } from "./isolation.ts";
 import { addCall, callWithKey, queueOf, removeCall, type WaitingCall, waitingCalls } from "./schedule.ts";
-import { freeRoom, hasRoom, SECOND_STEPS, spendRoom, takeRoom } from "./scheduleRoom.ts";
+import { bookingOf, freeRoom, hasRoom, SECOND_STEPS, spendRoom, takeRoom } from "./scheduleRoom.ts";
 
 /** Results depend on all of these values. */
 export const SCHEDULE_LIMITS = {
@@ -17,10 +17,10 @@ export const SCHEDULE_LIMITS = {
   credit: 8,
   /** Least time after which a call without priority runs, ms. */
   pauseMs: 1_000,
-  /** Steps that a call may take: unless it names them, at least, and at most. */
+  /** Steps that a call may take: unless it names them, at least, and at most. Two parties always leave room for the most. */
   steps: 1_000_000,
   stepsMin: 100_000,
-  stepsMax: SECOND_STEPS / 2,
+  stepsMax: SECOND_STEPS / 10,
   /** Calls without priority in one block, and their steps after which no other may begin. */
   blockCalls: 32,
   blockSteps: BLOCK_STEPS_MAX / 2,
@@ -124,7 +124,7 @@ export class BlockSchedule {
 
   /** Receipts contain these messages, so they have to stay the same in all releases. */
   schedule(key: string, at: number, payload: string, terms: CallTerms = {}): ApplicationRefusal | undefined {
-    const { state, charge, runsCalls } = this.#setting;
+    const { state, limits, charge, runsCalls } = this.#setting;
     const { keyBytes, transactionCalls, stepsMin, stepsMax } = SCHEDULE_LIMITS;
     const { steps = SCHEDULE_LIMITS.steps } = terms;
     const party = this.#running?.party ?? terms.party ?? this.#author;
@@ -137,12 +137,16 @@ export class BlockSchedule {
     if (!(at <= SCHEDULED_TIME_MAX)) return invalid("its time must be milliseconds since the epoch");
     // Any other payload could be one of the chain's own, such as a change of the producers.
     if (!payload.startsWith("{")) return invalid("it must be an operation");
-    if (utf8(payload).length > this.#payloadBytesMax)
-      return invalid(`it may have at most ${this.#payloadBytesMax} bytes`);
+    const bytes = utf8(payload).length;
+    if (bytes > this.#payloadBytesMax) return invalid(`it may have at most ${this.#payloadBytesMax} bytes`);
     if (this.#ordinal === transactionCalls) return tooMany(`a transaction schedules at most ${transactionCalls} calls`);
     const replaced = callWithKey(state, key);
     if (replaced !== undefined) freeRoom(state, replaced);
-    const call = this.#placesFor({ key, payload, steps, party }, at).find((each) => hasRoom(state, each));
+    const booked = bookingOf(steps, bytes + ENVELOPE_BYTES, limits);
+    const places = this.#placesFor({ key, payload, steps, booked, party }, at);
+    // The first call of a call only succeeds it. If that needed room, a debtor could end its payments by filling its own share.
+    const isSuccessor = this.#running !== undefined && this.#ordinal === 0;
+    const call = places.find((each) => hasRoom(state, each)) ?? (isSuccessor ? places.at(-1) : undefined);
     const kept = call ?? replaced;
     if (kept !== undefined) takeRoom(state, kept);
     if (call === undefined) return tooMany(this.#running === undefined ? SECOND_IS_FULL : QUEUE_IS_FULL);

@@ -36,6 +36,8 @@ export interface WaitingCall {
   readonly nonce: Uint8Array;
   /** Most steps that the call may take. */
   readonly steps: number;
+  /** Steps that it has booked in its second: its own, or more under small limits [Q5]. */
+  readonly booked: number;
   /** The party whose room the call takes [Q5]. */
   readonly party: string;
 }
@@ -75,12 +77,12 @@ export function callWithKey(state: StateView, key: string): WaitingCall | undefi
 
 /** Reads an entry of a queue. Under earlier rules, an application with its own keys could write anything there. */
 export function callAt(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
-  const { key, payload, credit, steps, party } = Object(jsonAt(value)) as Partial<WaitingCall>;
+  const { key, payload, credit, steps, booked, party } = Object(jsonAt(value)) as Partial<WaitingCall>;
   if (typeof key !== "string" || typeof payload !== "string" || typeof party !== "string") return undefined;
-  if (typeof credit !== "number" || typeof steps !== "number") return undefined;
+  if (typeof credit !== "number" || typeof steps !== "number" || typeof booked !== "number") return undefined;
   const nonce = fromBinaryString(place.slice(SCHEDULE_PREFIX.length + 1));
   return nonce.length === NONCE_BYTES && payload.startsWith("{")
-    ? { key, payload, credit, nonce, steps, party }
+    ? { key, payload, credit, nonce, steps, booked, party }
     : undefined;
 }
 
@@ -90,10 +92,11 @@ export function nextCallTime(state: StateView): number {
 }
 
 /** Adds a call whose key no other has. */
-export function addCall(state: StateAccess, { nonce, key, payload, credit, steps, party }: WaitingCall): void {
-  const queue = queueOf({ credit });
+export function addCall(state: StateAccess, { nonce, ...call }: WaitingCall): void {
+  const { key, payload, credit, steps, booked, party } = call;
+  const queue = queueOf(call);
   const place = `${queue}${toBinaryString(nonce)}`;
-  state.put(SCHEDULE_PREFIX + place, utf8(JSON.stringify({ key, payload, credit, steps, party })));
+  state.put(SCHEDULE_PREFIX + place, utf8(JSON.stringify({ key, payload, credit, steps, booked, party })));
   state.put(keyOfName(key), utf8(JSON.stringify(place)));
   count(state, queue, 1);
 }

@@ -8,6 +8,7 @@
  */
 import { fromUtf8, toBinaryString, utf8 } from "../../base/bytes.ts";
 import { timeInNonce } from "../block/scheduledCall.ts";
+import type { ChainLimits } from "../genesis.ts";
 import type { StateAccess, StateView } from "./application.ts";
 import { queueOf, SCHEDULE_PREFIX, type WaitingCall } from "./schedule.ts";
 
@@ -20,6 +21,19 @@ const SECONDS = `${SCHEDULE_PREFIX}r`;
 /** Records of past seconds that one call deletes. A call adds at most two. */
 const FORGOTTEN_AT_ONCE = 4;
 
+/**
+ * Steps that a call books. Small limits make it book more than it takes, so that the calls of a second fit into two blocks, and
+ * into half of the duplicate window's rate. Otherwise calls could fall due faster than the chain runs them.
+ * @param bytes size of the call in a block
+ */
+export function bookingOf(steps: number, bytes: number, limits: ChainLimits): number {
+  const { blockTransactions, blockBytes, duplicateWindowCount, expiryAheadMs } = limits;
+  const perBlock = Math.min(blockTransactions, Math.floor(blockBytes / bytes));
+  const perSecond = Math.min(2 * perBlock, Math.floor((500 * duplicateWindowCount) / expiryAheadMs));
+  // A larger booking would let one party keep all others out.
+  return Math.max(steps, Math.floor(SECOND_STEPS / Math.max(4, perSecond)));
+}
+
 function secondOf(time: number): string {
   return SECONDS + String(Math.floor(time / 1_000)).padStart(12, "0");
 }
@@ -27,7 +41,7 @@ function secondOf(time: number): string {
 function claimOf(call: WaitingCall) {
   const [all, amount, size] =
     queueOf(call) === 0
-      ? [secondOf(timeInNonce(call.nonce)), call.steps, SECOND_STEPS]
+      ? [secondOf(timeInNonce(call.nonce)), call.booked, SECOND_STEPS]
       : [`${SCHEDULE_PREFIX}w`, 1, WAITING_WITHOUT_PRIORITY];
   return { all, own: `${all}/${toBinaryString(utf8(call.party))}`, amount, size };
 }

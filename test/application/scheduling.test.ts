@@ -1,6 +1,7 @@
 /** Scheduled calls as the author of an application meets them, in `testChain`. test/e2e/applications/deadlines.test.ts has isolated code. */
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
+import { SCHEDULE_LIMITS } from "../../chain/execution/blockSchedule.ts";
 import { accounts, allow } from "../../src/accounts/v2/index.ts";
 import { application } from "../../src/application/index.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
@@ -67,8 +68,8 @@ describe("trusted code", () => {
     [{ id: "a", at: T, call: "nothing" }, "there is no operation nothing"],
     [{ id: "a", at: T, call: "count" }, "its input is not what count takes"],
     [{ id: "a", at: 1e15 }, "its time must be milliseconds"],
-    [{ id: "a", at: T, steps: 99_999 }, "its steps must be a whole number from 100000 to 50000000"],
-    [{ id: "a", at: T, steps: 50_000_001 }, "its steps must be a whole number from 100000 to 50000000"],
+    [{ id: "a", at: T, steps: 99_999 }, "its steps must be a whole number from 100000 to 10000000"],
+    [{ id: "a", at: T, steps: 10_000_001 }, "its steps must be a whole number from 100000 to 10000000"],
     [{ id: "", at: T }, "its key must be text of 1 to 256 bytes"],
     [{ id: "é".repeat(129), at: T }, "its key must be text of 1 to 256 bytes"],
   ])("A wrong call fails the transaction that schedules it: %#", (input, words) => {
@@ -99,9 +100,16 @@ describe("the room of a second", () => {
     expect(fill(chain, "a", T + 6_000)).toBe(50);
   });
 
+  it("Two authors who fill their shares leave room for the heaviest call of a third", () => {
+    const chain = open();
+    for (const author of "ab") fill(chain, author, T + 5_000);
+    chain.as("c").set({ id: "heavy", at: T + 5_000, steps: SCHEDULE_LIMITS.stepsMax });
+  });
+
   it("A call that is cancelled or moved frees its room, and one that has run does not", () => {
     const chain = open();
-    const set = (id: string, at: number) => chain.as("ann").set({ id, at, steps: 50_000_000 });
+    const set = (id: string, at: number) => chain.as("ann").set({ id, at, steps: 10_000_000 });
+    for (const id of "wxyz") set(id, T + 1_000);
     set("a", T + 1_000);
     set("a", T + 1_001);
     expect(() => set("b", T + 1_002)).toThrow(FULL);
@@ -115,9 +123,10 @@ describe("the room of a second", () => {
 
   it("A call whose successor finds no room succeeds, and the successor has no priority", () => {
     const chain = open();
-    chain.as("ann").set({ id: "a", at: T + 1, call: "repeat", steps: 50_000_000 });
+    for (const id of "wxyz") chain.as("ann").set({ id, at: T + 1, steps: 10_000_000 });
+    chain.as("ann").set({ id: "a", at: T + 1, call: "repeat", steps: 10_000_000 });
     chain.time += 1;
-    expect(chain.ran).toMatchObject([{ ok: true }]);
+    expect(chain.ran.at(-1)).toMatchObject({ key: "a", ok: true });
     expect(chain.scheduled).toMatchObject([{ key: "a", at: T + 1_001 }]);
   });
 
@@ -129,11 +138,11 @@ describe("the room of a second", () => {
     const members = application("members", {})
       .use(accounts())
       .operation("set", z.object({ id: z.string() }), allow(), (input, _, { schedule }) =>
-        schedule(input.id, T + 1, "set", input, { steps: 25_000_000 }),
+        schedule(input.id, T + 1, "set", input, { steps: 10_000_000 }),
       );
     const organisations = { north: founding("ann", "bob"), south: founding("sam", "sue") };
     const chain = testChain(members, { time: T, initialState: { organisations } });
-    for (const id of ["a", "b"]) chain.as("ann").set({ id });
+    for (const id of "vwxyz") chain.as("ann").set({ id });
     expect(() => chain.as("bob").set({ id: "c" })).toThrow(FULL);
     chain.as("sam").set({ id: "c" });
   });

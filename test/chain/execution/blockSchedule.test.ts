@@ -10,7 +10,7 @@ import { BlockExecution } from "../../../chain/execution/execution.ts";
 import { decodeFailure } from "../../../chain/execution/failure.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { addCall, SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
-import { spendRoom, takeRoom } from "../../../chain/execution/scheduleRoom.ts";
+import { spendRoom, takeRoom, WAITING_WITHOUT_PRIORITY } from "../../../chain/execution/scheduleRoom.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
 import { singleSet } from "../../../chain/producers/producerSets.ts";
@@ -25,6 +25,8 @@ const sets = singleSet(testGenesis().configuration);
 interface Given {
   /** Credits of the calls that are due. */
   readonly credits?: readonly number[];
+  /** Whether the calls without priority have no room left. */
+  readonly isFull?: boolean;
   readonly steps?: number;
   readonly payload?: string;
   readonly limits?: Partial<ChainLimits>;
@@ -32,14 +34,16 @@ interface Given {
   readonly application?: Partial<Application>;
 }
 
-function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicationHeight, application: given }: Given) {
+function open({ credits = [], steps = 1, payload = "{}", limits = {}, application: given, ...rest }: Given) {
+  const { applicationHeight, isFull = false } = rest;
   const { setting } = makeSetting(testGenesis());
   const { state } = setting;
   state.beginBlock(1);
   for (const [ordinal, credit] of credits.entries()) {
     const nonce = scheduledNonce(START_TIME, { height: 1, index: 0, ordinal });
-    addCall(state, { key: `${ordinal}`, payload, credit, nonce, steps, party: "" });
+    addCall(state, { key: `${ordinal}`, payload, credit, nonce, steps, booked: steps, party: "" });
   }
+  if (isFull) state.put(`${SCHEDULE_PREFIX}w`, utf8(`${WAITING_WITHOUT_PRIORITY}`));
   state.commitTransaction();
   state.endBlock();
   const plain = { ...setting.application, execute: () => utf8("done"), ...given };
@@ -106,6 +110,32 @@ it("A call that lowered limits no longer admit runs without its payload", () => 
   expect(submit()).toBe("whole");
 });
 
+it.each([1, 0])("A call with credit %i schedules its successor without any room, and no further call", (credit) => {
+  const codes: unknown[] = [];
+  const execute: Application["execute"] = (_payload, _state, { scheduler }) => {
+    codes.push(...["next", "more"].map((key) => scheduler?.schedule(key, START_TIME + 60_000, "{}")?.code));
+    return utf8("done");
+  };
+  open({ credits: [credit], isFull: true, application: { execute } }).runCalls();
+  expect(codes).toEqual([undefined, "TOO_MANY_SCHEDULED"]);
+});
+
+it.each([
+  ["large limits", {}, 50],
+  ["blocks of ten transactions", { blockTransactions: 10 }, 10],
+  ["blocks with the bytes of five calls", { blockBytes: 5_200 }, 5],
+  ["a duplicate window of 40 transactions a second", { duplicateWindowCount: 2_400 }, 10],
+  ["the smallest limits", { blockTransactions: 1 }, 2],
+])("A party books no more calls in a second than the chain can run: %s", (_, given, count) => {
+  const execute: Application["execute"] = (_payload, _state, { scheduler }) => {
+    let booked = 0;
+    while (scheduler?.schedule(`${booked}`, START_TIME + 60_000, "{".repeat(1_000)) === undefined) booked++;
+    return utf8(`${booked}`);
+  };
+  const large = { executionOperations: 100_000, executionBytes: 1e6, duplicateWindowCount: 1e6, expiryAheadMs: 60_000 };
+  expect(open({ application: { execute }, limits: { ...large, ...given } }).submit()).toBe(`${count}`);
+});
+
 const TWO = singleSet(makeConfiguration(["1".repeat(64), "2".repeat(64)]));
 
 it.each([
@@ -122,7 +152,7 @@ it.each([
 it("The records of a second's room are deleted when that second is over", () => {
   const { state } = makeSetting(testGenesis()).setting;
   const nonce = scheduledNonce(5_000, { height: 1, index: 0, ordinal: 0 });
-  const call = { key: "a", payload: "{}", credit: 1, nonce, steps: 1, party: "ann" };
+  const call = { key: "a", payload: "{}", credit: 1, nonce, steps: 1, booked: 1, party: "ann" };
   const records = () => state.range(SCHEDULE_PREFIX, `${SCHEDULE_PREFIX}\xff`, 9).length;
   state.beginBlock(1);
   takeRoom(state, call);

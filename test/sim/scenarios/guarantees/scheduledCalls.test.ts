@@ -72,7 +72,8 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     const nonce = scheduledNonce(START_TIME_MS + 3_000, { height: 0, index: 0, ordinal: 0 });
     const trusted: Application = {
       ...withStepLimit(alarms),
-      initialize: (_, state) => addCall(state, { key: "a", payload: "{}", credit: 8, nonce, steps: 1, party: "" }),
+      initialize: (_, state) =>
+        addCall(state, { key: "a", payload: "{}", credit: 8, nonce, steps: 1, booked: 1, party: "" }),
       execute: (payload, state, context) =>
         context.isScheduled === true ? utf8(`${++runs}`) : alarms.execute(payload, state, context),
     };
