@@ -22,6 +22,7 @@ import {
 } from "./dom.ts";
 import { lostBlockView } from "./history/lostBlock.ts";
 import { operationsText } from "./operations.ts";
+import { tellSinceThen } from "./requests.ts";
 import { followUntilCommitted } from "./uncommitted.ts";
 
 /** Number of transactions that the page lists for a block. */
@@ -57,6 +58,8 @@ async function blockDetails(block: ShownBlock): Promise<Node[]> {
         withAuthor(operationsText(each, receipts?.[index]), each, names.get(each.author ?? "")),
       ),
     );
+  const list = table(["#", "Transaction", "Operations"], rows);
+  void tellSinceThen(list);
   const certificate = block.certificate === null ? "none" : `${Math.floor((block.certificate.length * 3) / 4)} bytes`;
   const first = rows.length < block.transactionCount ? `, the first ${rows.length}` : "";
   const neighbours = element("p", "above", blockLink(height + 1, "next block"));
@@ -73,7 +76,7 @@ async function blockDetails(block: ShownBlock): Promise<Node[]> {
     ...(block.status === "irreversible" && rows.length > 0 && receipts === null
       ? [element("p", "bad", NO_RECEIPTS)]
       : []),
-    ...(rows.length > 0 ? [table(["#", "Transaction", "Operations"], rows)] : []),
+    ...(rows.length > 0 ? [list] : []),
     details("Header", definitionList([...fields, ["certificate", certificate]])),
   ];
 }

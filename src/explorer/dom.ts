@@ -153,15 +153,26 @@ export function pageElement(id: string): HTMLElement {
 export function fullTime(timeMs: number): HTMLElement {
   const time = new Date(timeMs);
   if (Number.isNaN(time.getTime())) return element("span", "", String(timeMs));
-  const made = element("time", "", time.toLocaleString(undefined, { dateStyle: "long", timeStyle: "long" }));
+  const made = element("time", "", time.toLocaleString(undefined, { dateStyle: "full", timeStyle: "long" }));
   made.dateTime = time.toISOString();
   return made;
 }
 
+/** The month is a word, because 03/01 is another day in another country. */
+const DAY_AND_TIME = new Intl.DateTimeFormat(undefined, {
+  weekday: "short",
+  day: "numeric",
+  month: "short",
+  year: "numeric",
+  hour: "numeric",
+  minute: "2-digit",
+  second: "2-digit",
+});
+
 /** Formats a time of the chain in the reader's language and time zone. */
 export function timeText(timeMs: number): string {
   const time = new Date(timeMs);
-  return Number.isNaN(time.getTime()) ? String(timeMs) : time.toLocaleString();
+  return Number.isNaN(time.getTime()) ? String(timeMs) : DAY_AND_TIME.format(time);
 }
 
 /** Formats a time of the chain without its day. */

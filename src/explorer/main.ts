@@ -4,7 +4,7 @@
  */
 import { type Address, addressOf, readAddress } from "./address.ts";
 import { ask, NodeError } from "./answers.ts";
-import { accountsView } from "./application/accounts.ts";
+import { accountsView, requestsView } from "./application/accounts.ts";
 import { learnOfAccounts } from "./application/authors.ts";
 import { collectionsView } from "./application/collections.ts";
 import { entryView } from "./application/entry.ts";
@@ -38,6 +38,7 @@ const VIEWS: Readonly<Record<string, (address: Address) => Promise<View>>> = {
   collections: ({ target, query }) => collectionsView(target, query),
   entry: ({ target, query }) => entryView(target, query),
   account: ({ target }) => accountsView(target),
+  requests: requestsView,
   run: ({ query }) => runView(query),
   transactions: ({ query }) => transactionsView(query),
   producers: producersView,
@@ -158,9 +159,9 @@ async function readGenesis(): Promise<void> {
   if (genesis.application.name === "kv") return;
   const entry = pageElement("state") as HTMLAnchorElement;
   entry.href = addressOf("collections");
-  entry.textContent = "State";
+  entry.textContent = "Data";
   pageElement("try").hidden = false;
-  pageElement("accounts").hidden = !(await learnOfAccounts());
+  pageElement("accounts").hidden = pageElement("requests").hidden = !(await learnOfAccounts());
 }
 
 async function start(): Promise<void> {

@@ -26,8 +26,21 @@ const FIELDS_SHOWN = 4;
 export type Content = Pick<ShownContent, "payload"> &
   Partial<Pick<ShownContent, "producerChange">> & { readonly operations?: readonly unknown[] };
 
-/** Says what has changed. It is green only if something has, for good. @param who names the author */
-export function headline(content: Content, receipt: unknown, isFinal: boolean, who?: Child): HTMLElement[] {
+/** The present status of requests, by their ids. */
+export type Statuses = ReadonlyMap<string, RequestStep["status"]>;
+
+/**
+ * Says what has changed. It is green only if something has, for good.
+ * @param who names the author
+ * @param statuses of the requests that the transaction has left waiting
+ */
+export function headline(
+  content: Content,
+  receipt: unknown,
+  isFinal: boolean,
+  who?: Child,
+  statuses?: Statuses,
+): HTMLElement[] {
   const effect = hadEffect(receipt);
   if (effect === false)
     return [
@@ -48,7 +61,7 @@ export function headline(content: Content, receipt: unknown, isFinal: boolean, w
     ];
   }
   const steps = requestStepsOf(receipt);
-  if (steps.length > 0) return requestHeadline(content, steps, isFinal, who);
+  if (steps.length > 0) return requestHeadline(content, steps, isFinal, who, statuses);
   const [first, ...others] = effectSentences(content, who);
   const kind = effect === true && isFinal ? "outcome good" : "outcome";
   return [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", kind, other))];
@@ -60,26 +73,56 @@ function requestHeadline(
   steps: readonly RequestStep[],
   isFinal: boolean,
   who?: Child,
+  statuses?: Statuses,
 ): HTMLElement[] {
   const ordered = [...steps].sort((a, b) => RANKS.indexOf(b.status) - RANKS.indexOf(a.status));
-  const [{ status }] = ordered as [RequestStep];
+  const [{ status, request }] = ordered as [RequestStep];
   const sent = element(
     "p",
     "",
     ...(who === undefined ? ["Submitted:"] : [who, " submitted:"]),
     ...operationLines(content),
   );
-  const sentences = shortened(ordered, (step) => stepSentence(step as RequestStep));
+  const sentences = shortened(ordered, (step) => {
+    const since = statuses?.get(step.request) ?? "waiting";
+    if (step.status !== "waiting" || since === "waiting") return stepSentence(step);
+    return [element("strong", "", step.operation), ` was only requested here${SINCE_TEXTS[since]}`];
+  });
   // A change of an account can end requests in passing, and is itself executed.
   const isInPassing = status === "void" || status === "expired";
   const [first, ...others] = isInPassing ? [...effectSentences(content, who), ...sentences] : sentences;
-  const kind = isFinal && (isInPassing || status === "executed") ? "outcome good" : "outcome";
+  const willNotRun = isDropped(statuses?.get(request) ?? status);
+  const kind =
+    isFinal && (isInPassing || status === "executed") ? "outcome good" : willNotRun ? "outcome bad" : "outcome";
   const lines = [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", "", other))];
   return isInPassing ? lines : [...lines, sent];
 }
 
 /** The later a status is here, the more it says about a transaction. */
 const RANKS: readonly RequestStep["status"][] = ["withdrawn", "declined", "executed", "waiting"];
+
+/** Ends of a sentence about a request that a transaction has left waiting, by its present status. */
+export const SINCE_TEXTS: Readonly<Record<RequestStep["status"], string>> = {
+  waiting: ", and still waits for approval",
+  executed: ", and was executed later",
+  declined: ", and was declined later",
+  withdrawn: ", and was withdrawn later",
+  expired: ", and has expired",
+  void: ", and has become void",
+};
+
+/** Whether a request has ended without running its operation. */
+export function isDropped(status: unknown): boolean {
+  return status !== "waiting" && status !== "executed";
+}
+
+/** A list cannot say "waiting" by the receipt alone. `tellSinceThen` ends the sentence. */
+function stepInList(step: RequestStep): Child[] {
+  if (step.status !== "waiting") return stepSentence(step);
+  const since = element("span", "");
+  since.dataset["request"] = step.request;
+  return [element("strong", "", step.operation), " was only requested here", since];
+}
 
 function stepSentence(step: RequestStep): Child[] {
   const input = step.status === "waiting" ? undefined : step.input;
@@ -136,7 +179,7 @@ export function eventLines(receipt: unknown): HTMLElement[] {
 export function operationsText(content: ShownContent, receipt: unknown, key?: string): HTMLElement {
   const failure =
     hadEffect(receipt) === false ? [element("div", "bad", "no effect: ", ...reasonOf(content, receipt))] : [];
-  const steps = shortened(requestStepsOf(receipt), (step) => stepSentence(step as RequestStep));
+  const steps = shortened(requestStepsOf(receipt), stepInList);
   return element("div", "does", ...operationLines(content, key), ...failure, ...steps);
 }
 
@@ -153,7 +196,7 @@ export function operationLines({ operations, producerChange, payload }: Content,
 }
 
 /** Shows the first elements of a list, each on a line of its own, and how many more there are. */
-function shortened(all: readonly unknown[], tell: (each: unknown) => readonly Child[]): HTMLElement[] {
+function shortened<T>(all: readonly T[], tell: (each: T) => readonly Child[]): HTMLElement[] {
   const lines = all.slice(0, OPERATIONS_SHOWN).map((each) => element("div", "", ...tell(each)));
   const more = all.length - lines.length;
   return more > 0 ? [...lines, element("div", "faint", `and ${more} more`)] : lines;

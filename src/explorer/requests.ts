@@ -1,26 +1,55 @@
 /** Leads from one transaction of a request for approval to the others. */
-import { requestsIn } from "../application/requestSteps.ts";
+import { type RequestStep, requestsIn } from "../application/requestSteps.ts";
 import { requestHistory } from "../client/requestHistory.ts";
-import { addressOf } from "./address.ts";
+import { addressOf, requestOf } from "./address.ts";
 import { ask, messageOf, NodeError } from "./answers.ts";
 import { type Child, element, link, shortId } from "./dom.ts";
-import { operationLines } from "./operations.ts";
+import { fieldOf } from "./application/values.ts";
+import { isDropped, operationLines, SINCE_TEXTS, type Statuses } from "./operations.ts";
 
 /** Most requests of one transaction that the page follows. */
 const REQUESTS_SHOWN = 3;
 
 /** Facts about the requests in the receipt of the transaction `id`, as they stand at present. */
-export async function requestFacts(id: string, receipt: unknown): Promise<[string, Child][]> {
+export async function requestFacts(
+  id: string,
+  receipt: unknown,
+): Promise<{ readonly facts: [string, Child][]; readonly statuses: Statuses }> {
   const requests = requestsIn(receipt).slice(0, REQUESTS_SHOWN);
-  return (await Promise.all(requests.map((request) => factsOf(request, id)))).flat();
+  const statuses = new Map<string, RequestStep["status"]>();
+  const facts = await Promise.all(requests.map((request) => factsOf(request, id, statuses)));
+  return { facts: facts.flat(), statuses };
 }
 
-async function factsOf(request: string, shown: string): Promise<[string, Child][]> {
+/**
+ * Adds to the rows of a list what has become of their requests. It asks for one after the other, and gives up at the first
+ * error, such as that of an application without the query. The rows are true without it.
+ */
+export async function tellSinceThen(list: HTMLElement): Promise<void> {
+  for (const place of list.querySelectorAll<HTMLElement>("[data-request]")) {
+    const input = JSON.stringify({ request: place.dataset["request"] });
+    const answer = await ask(requestOf(`/v1/query/${"requestStatus" as string}`, { input })).catch(() => undefined);
+    if (answer === undefined) return;
+    const status = fieldOf(answer.result, "status");
+    const text = fieldOf(SINCE_TEXTS, String(status));
+    place.textContent = typeof text === "string" ? text : "";
+    place.className = isDropped(status) ? "bad" : status === "waiting" ? "warn" : "good";
+    if (status !== "waiting") delete place.dataset["request"];
+  }
+}
+
+/** @param statuses gets the status of the request */
+async function factsOf(
+  request: string,
+  shown: string,
+  statuses: Map<string, RequestStep["status"]>,
+): Promise<[string, Child][]> {
   const facts: [string, Child][] = [["request", link(addressOf("transactions", "", { request }), shortId(request))]];
   const linkTo = (id: string): HTMLElement => link(addressOf("tx", id), "transaction ", shortId(id));
   try {
     const isRefusal = (error: unknown): boolean => error instanceof NodeError && (error.status ?? 500) < 500;
     const { status, requestedIn, endedIn, operation } = await requestHistory(request, ask, isRefusal);
+    if (Object.hasOwn(SINCE_TEXTS, status) && endedIn !== shown) statuses.set(request, status as RequestStep["status"]);
     if (requestedIn !== undefined && requestedIn !== shown) {
       const what = operation === undefined ? [] : operationLines({ operations: [operation], payload: "" });
       facts.push(["requested in", element("div", "", linkTo(requestedIn), ...what)]);

@@ -172,7 +172,8 @@ async function verify(
   const { chainId: found } = light.genesis;
   if (chainId !== "" && chainId !== found)
     throw new CheckFailed("genesis", `the node's genesis belongs to chain ${found}, not ${chainId}`);
-  const known = chainId === "" ? "compare it with the id that you were given" : "it matches the expected id";
+  const known =
+    chainId === "" ? "compare it with the chain id that a member has given you" : "it matches the expected id";
   holds("genesis", `its SHA-256 is the chain id ${found}: ${known}`);
 
   await light.sync().catch((error: unknown) => {
@@ -192,7 +193,10 @@ async function verify(
   const [wrong] = compareFields(shown, { kind: "transaction", proven }, applicationOf(genesis)).wrong;
   if (wrong !== undefined)
     throw new CheckFailed(CHECK_OF[wrong] ?? "inclusion", `the ${wrong} on this page differs from the proof`);
-  holds("inclusion", `transaction ${index} of block ${height}, ${blockId}: ${JSON.stringify(operations ?? payload)}`);
+  holds(
+    "inclusion",
+    `block ${height}, whose id is ${blockId}, has this transaction at index ${index}: ${JSON.stringify(operations ?? payload)}`,
+  );
   holds("receipt", `in the same block: ${JSON.stringify(provenReceipt(proven))}`);
 }
 

@@ -1,76 +1,56 @@
 /**
- * `npm run generate pictures` writes docs/explorer.png: the explorer of a Raft cluster under load. All figures in the
- * picture are measured, so run it on an idle machine.
+ * `npm run generate pictures` writes docs/explorer.png: a lot of examples/trade on four BFT producers, with its history and a
+ * proof that the browser has checked.
  */
-import { randomBytes } from "node:crypto";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { statSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { utf8 } from "../../base/bytes.ts";
-import { encodeTransaction } from "../../chain/block/transaction.ts";
-import { RULES_VERSION } from "../../chain/versions.ts";
-import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
-import { LoadClient, type LoadTransaction } from "../../tools/network/load.ts";
-import { type NetworkProcesses, withNetwork } from "../../tools/network/processes.ts";
+import { CairnClient } from "../../src/client/index.ts";
+import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
+import { CAIRN, poll, runProgram } from "../../tools/network/processes.ts";
 import { reservePorts } from "../fixtures/resources.ts";
+import { copyTradeProject } from "../fixtures/tradeProject.ts";
 import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "./browser.ts";
 
 const OUT = fileURLToPath(new URL("../../docs/explorer.png", import.meta.url));
 const MAX_BYTES = 200_000;
+const PATIENCE_MS = 240_000;
 
-/** Duration of the load before the browser opens the page, ms. */
-const LOAD_MS = 46_000;
-/** Mean number of transactions a second, and the time between two batches, ms. */
-const RATE = 3_000;
-const BATCH_MS = 20;
-
-const PORTS = ["Rotterdam", "Hamburg", "Antwerp", "Gdansk", "Valencia", "Le Havre", "Genoa"];
-const EVENTS = ["loaded in", "cleared customs in", "arrived in", "inspected in", "left"];
-
-function shipmentEvent(number: number): LoadTransaction {
-  const key = utf8(`shipment/${480_000 + ((number * 7_919) % 90_000)}`);
-  const value = utf8(`${EVENTS[number % EVENTS.length]} ${PORTS[number % PORTS.length]}`);
-  const payload = encodeKvPayload([{ kind: "put", key, value }]);
-  return { id: "", bytes: encodeTransaction({ payload, nonce: randomBytes(16), expiresAt: Date.now() + 50_000 }) };
-}
-
-/** Submits transactions at a slowly changing rate until the signal aborts. */
-async function load(url: string, signal: AbortSignal): Promise<void> {
-  const client = new LoadClient(url);
-  const batches: Promise<unknown>[] = [];
-  const began = performance.now();
-  for (let sent = 0; !signal.aborted; await sleep(BATCH_MS)) {
-    const seconds = (performance.now() - began) / 1_000;
-    const due = Math.floor(RATE * (seconds + 0.8 * (1 - Math.cos(seconds / 4))));
-    const batch = Array.from({ length: due - sent }, () => shipmentEvent(sent++));
-    if (batch.length > 0) batches.push(client.batch(batch, "irreversible", 30_000));
-  }
-  await Promise.all(batches).finally(() => client.close());
-}
-
-async function take(network: NetworkProcesses): Promise<void> {
+async function take(url: string): Promise<void> {
   const browser = await openBrowser();
-  const done = new AbortController();
   try {
     const page = await browser.newPage({
-      viewport: { width: 1200, height: 972 },
+      viewport: { width: 1100, height: 900 },
       colorScheme: "light",
       locale: "en-GB",
     });
-    await network.startAll();
-    const { url } = await network.awaitLeader();
-    const loading = load(url, done.signal);
-    await sleep(LOAD_MS);
-    await page.goto(url);
-    await page.locator("#charts .area").first().waitFor();
-    const health = await page.locator("#health h2").innerText();
-    if ((await page.locator("#health.healthy").count()) === 0) throw new Error(`the cluster is not healthy: ${health}`);
-    await page.screenshot({ path: OUT, animations: "disabled" });
-    done.abort();
-    await loading;
+    await page.goto(`${url}/#/entry/lots?key="seller/wheat"`);
+    await page.getByText("Verify in this browser").click();
+    await page.locator("#result.good").waitFor();
+    const { y = 0, height = 0 } = (await page.locator("#shown table").boundingBox()) ?? {};
+    await page.screenshot({ path: OUT, clip: { x: 0, y: 0, width: 1100, height: y + height + 8 } });
   } finally {
-    done.abort();
     await browser.close();
+  }
+}
+
+async function withStory(cwd: string, use: (url: string) => Promise<void>): Promise<void> {
+  const port = await reservePorts();
+  const url = `http://127.0.0.1:${port + 1}`;
+  const cairn = (line: string) =>
+    runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd, withinMs: PATIENCE_MS });
+  const flags = `devnet --engine bft --followers 0 --base-port ${port}`.split(" ");
+  const devnet = spawn(process.execPath, [CAIRN, ...flags], { cwd, stdio: "ignore" });
+  const ended = once(devnet, "exit");
+  try {
+    await poll("the first node", PATIENCE_MS, () => new CairnClient(url).status().catch(() => undefined));
+    await cairn(`wait --until votes --url ${url}`);
+    for (const script of ["seed.ts", "story.ts"]) await cairn(`console ${script} --url ${url}`);
+    await use(url);
+  } finally {
+    devnet.kill("SIGINT");
+    await ended;
   }
 }
 
@@ -79,11 +59,8 @@ async function main(): Promise<number> {
     process.stderr.write(`${WITHOUT_CHROMIUM}\n`);
     return 1;
   }
-  const names = { name: "freight-ledger", nodeNames: ["carrier", "port", "insurer"] };
-  await withNetwork(
-    { ...names, producers: 3, followers: 0, rules: RULES_VERSION, basePort: await reservePorts() },
-    take,
-  );
+  const dir = makeScratch("cairn-picture-");
+  await withStory(copyTradeProject(dir), take).finally(() => removeScratch(dir));
   const { size } = statSync(OUT);
   process.stdout.write(`docs/explorer.png: ${size} bytes\n`);
   return size <= MAX_BYTES ? 0 : 1;

@@ -201,6 +201,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
   readers: ["--seconds 1 --streams 1 --streams-load 1 --pages-load 1 PORT", /\d/],
   snapshots: ["--keys 1 --bytes 1", /\d/],
   state: ["--keys 1 --bytes 1 --runs 1", /\d/],
+  tables: ["--entries 500 --versions 500 --repeat 1 PORT", /as of a random time \| [\d.]+ \| \d/],
   votes: ["--producers 4 --blocks 1 --together 1", /\d/],
 };
 

@@ -13,6 +13,7 @@ import { run as runRates, runAccounts, runEngines } from "./rates/command.ts";
 import { run as runReaders } from "./readers.ts";
 import { run as runSnapshots } from "./snapshots.ts";
 import { run as runState } from "./state.ts";
+import { run as runTables } from "./tables.ts";
 import { run as runVotes } from "./votes.ts";
 
 interface Benchmark {
@@ -37,6 +38,7 @@ const OTHERS: Readonly<Record<string, Benchmark>> = {
   readers: { run: runReaders, about: "cost of event streams and lists of keys for the leader" },
   snapshots: { run: runSnapshots, about: "making a snapshot, and starting a node from one" },
   state: { run: runState, about: "cost of a write, by the size of the state" },
+  tables: { run: runTables, about: "pages of a large table, and of a long history" },
   votes: { run: runVotes, about: "CPU time for votes under BFT" },
 };
 

@@ -43,18 +43,17 @@ export function accountsView(name: string): Promise<View> {
   return name.includes("/") ? accountView(name) : organisationView(name);
 }
 
+export async function requestsView(): Promise<View> {
+  const hint = element("p", "faint", "The name of an organisation or account leads to the requests that wait for it.");
+  return {
+    title: "Requests",
+    content: [element("h2", "", "Requests that wait"), hint, ...(await waitingRequests({}))],
+  };
+}
+
 async function allOrganisations(): Promise<View> {
-  const [requests, organisations] = await Promise.all([
-    orError(waitingRequests({})),
-    listOf("organisations", "", ["Organisation", "Title"], "organisation", (value) => [titleIn(value)]),
-  ]);
-  const content = [
-    element("h2", "", "Organisations"),
-    ...organisations,
-    element("h3", "", "Requests that wait"),
-    ...requests,
-  ];
-  return { title: "Accounts", content };
+  const all = await listOf("organisations", "", ["Organisation", "Title"], "organisation", (value) => [titleIn(value)]);
+  return { title: "Accounts", content: [element("h2", "", "Organisations"), ...all] };
 }
 
 function titleIn(organisation: unknown): HTMLElement {

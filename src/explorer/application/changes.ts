@@ -42,7 +42,7 @@ async function changeList(id: string, versioned: readonly string[]): Promise<HTM
     bodyOf(all).append(...page.changes.map(changeRow));
     const count = bodyOf(all).childElementCount;
     all.hidden = count === 0;
-    const note = `${countText(count, "entry", "entries")} in the collections that keep their history: ${versioned.join(", ")}`;
+    const note = `${count === 0 ? "None" : countText(count, "entry", "entries")} in the collections that keep their history: ${versioned.join(", ")}`;
     return { note, isAll: cursor === undefined };
   });
   return [all, foot];

@@ -2,7 +2,19 @@
 import type { QueryAt } from "../../api/paths.ts";
 import { addressOf, requestOf } from "../address.ts";
 import { ask, messageOf } from "../answers.ts";
-import { countText, element, jsonLinks, link, row, saveText, table, textInput, type View } from "../dom.ts";
+import {
+  countText,
+  details,
+  element,
+  jsonLinks,
+  link,
+  row,
+  saveText,
+  shortId,
+  table,
+  textInput,
+  type View,
+} from "../dom.ts";
 import { stateProof } from "../stateProof.ts";
 import { verifyEntries } from "../verify.ts";
 import { type Column, columnsOf, csvOf, type Entry } from "./columns.ts";
@@ -21,9 +33,9 @@ const PAGE_MAX = 1_000;
 export async function collectionsView(name: string, { index, is, prefix, reverse }: Selection): Promise<View> {
   const { application, shown: all, keyNames = {}, indexes = {} } = await askCollections();
   const shown = name === "" ? all[0] : name;
-  const title = element("h2", "", `State of ${application}`);
+  const title = element("h2", "", `Data of ${application}`);
   if (shown === undefined)
-    return { title: "State", content: [title, element("p", "faint", "This application has no collections.")] };
+    return { title: "Data", content: [title, element("p", "faint", "This application has no collections.")] };
   const own = (byName: Readonly<Record<string, readonly string[]>>) =>
     (Object.hasOwn(byName, shown) && byName[shown]) || [];
   const collection = { name: shown, keyNames: own(keyNames), indexes: own(indexes) };
@@ -110,8 +122,9 @@ function tableOf(collection: Collection, selection: Selection, shown: readonly E
   const rows = shown.map((entry) =>
     row(
       ...columns.map(({ name, isKey, of }, at) => {
-        const cell = shortValue(of(entry), name);
-        if (isKey) return link(entryAddress(collection.name, entry.key), cell);
+        const value = of(entry);
+        const cell = shortValue(value, name);
+        if (isKey) return link(entryAddress(collection.name, entry.key), isHash(value) ? shortId(value) : cell);
         return isNumber[at] === true ? { number: cell } : cell;
       }),
     ),
@@ -122,6 +135,10 @@ function tableOf(collection: Collection, selection: Selection, shown: readonly E
     return head;
   });
   return element("table", "entries", element("thead", "", element("tr", "", ...heads)), element("tbody", "", ...rows));
+}
+
+function isHash(value: unknown): value is string {
+  return typeof value === "string" && /^[0-9a-f]{64}$/.test(value);
 }
 
 function isNumeric(value: unknown): boolean {
@@ -190,6 +207,6 @@ async function operations(): Promise<HTMLElement[]> {
       { number: `${((1_000 * seconds) / executed).toFixed(2)} ms` },
     ),
   );
-  const title = element("h3", "", "Operations since this node started");
-  return [title, table(["Operation", "#Executed", "#Failed", "#Mean time"], rows), jsonLinks(request)];
+  const counts = table(["Operation", "#Executed", "#Failed", "#Mean time"], rows);
+  return [details("Operations since this node started", counts, jsonLinks(request))];
 }

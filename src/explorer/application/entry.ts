@@ -49,9 +49,9 @@ export async function entryView(
     content: [
       above,
       element("h2", "", userText(keyText(key))),
-      ...(isVersioned ? [timeForm(collection, key, moment)] : []),
       ...fields,
       element("h3", "", "History"),
+      ...(isVersioned ? [timeForm(collection, key, moment)] : []),
       ...versions,
       element("p", "", link(mentions, "Transactions that mention this key")),
       jsonLinks(entryRequest(collection, key), ...(isVersioned ? [historyRequest(collection, key, {})] : [])),
@@ -113,19 +113,21 @@ async function pastFields(collection: string, key: unknown, { time, version }: M
 }
 
 function timeForm(collection: string, key: unknown, { time = "" }: Moment): HTMLElement {
-  const input = Object.assign(element("input", ""), { type: "datetime-local", step: "1" });
+  const day = Object.assign(element("input", ""), { type: "date", required: true });
+  const clock = Object.assign(element("input", ""), { type: "time" });
   const chosen = new Date(Number(time) || Date.parse(time));
-  // The input has no time zone, and shows the reader's clock.
-  if (!Number.isNaN(chosen.getTime()))
-    input.valueAsNumber = Math.floor(chosen.getTime() / 1000) * 1000 - 60_000 * chosen.getTimezoneOffset();
-  return formTo("fields", [labelled("As it was on", input), element("button", "quiet", "Show")], () =>
-    // A second on the clock includes the versions that the history lists with it.
-    entryAddress(
-      collection,
-      key,
-      input.value === "" ? {} : { time: new Date(Date.parse(input.value) + 999).toISOString() },
-    ),
-  );
+  if (!Number.isNaN(chosen.getTime())) {
+    // The inputs have no time zone, and show the reader's clock.
+    const local = new Date(chosen.getTime() - 60_000 * chosen.getTimezoneOffset()).toISOString();
+    [day.value, clock.value] = [local.slice(0, 10), local.slice(11, 16)];
+  }
+  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const fields = [labelled("As it was on", day), labelled(`Time in ${zone} (optional)`, clock)];
+  return formTo("fields", [...fields, element("button", "quiet", "Show")], () => {
+    // A minute on the clock includes the versions that the history lists with it.
+    const end = new Date(`${day.value}T${clock.value || "23:59"}:59.999`);
+    return entryAddress(collection, key, { time: end.toISOString() });
+  });
 }
 
 /** Says who wrote a version by which operation. */

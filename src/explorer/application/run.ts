@@ -32,7 +32,7 @@ export async function runView(asked: Readonly<Record<string, string>>): Promise<
     ? await call(kind, name, resolved(components.schemas, `${kind}.${name}`), asked)
     : [
         element("h2", "", "Try a query or an operation"),
-        element("p", "faint", "Nothing is signed or submitted, so nothing changes."),
+        element("p", "faint", "Choose one by its name. Nothing is signed or submitted, so nothing changes."),
       ];
   return { title: name || "Try", content: [element("div", "try", element("div", "", ...chosen), menus)] };
 }

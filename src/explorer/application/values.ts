@@ -1,4 +1,5 @@
 /** Keys and values of an application as people read them: fields by name, and text without quotes. */
+import { isSealed } from "../../accounts/v2/sealedFormat.ts";
 import { isObject } from "../../client/shape.ts";
 import { addressOf } from "../address.ts";
 import { type Child, definitionList, details, element, link, timeText, userText } from "../dom.ts";
@@ -37,6 +38,7 @@ export function shortValue(value: unknown, name = ""): HTMLElement {
 function lineOf(value: unknown, depth: number): string {
   if (typeof value === "string" && value !== "") return value;
   if (typeof value !== "object" || value === null) return value === null ? "none" : JSON.stringify(value);
+  if (isSealed(value)) return `(sealed for ${value.to.join(", ")})`;
   const isList = Array.isArray(value);
   const parts = Object.entries(value).slice(0, FIELDS_SHOWN);
   const line = parts.map(([name, each]) => `${isList ? "" : `${name}: `}${lineOf(each, depth + 1)}`).join(", ");
@@ -48,6 +50,7 @@ function lineOf(value: unknown, depth: number): string {
 export function fullValue(value: unknown, name = "", depth = 0): HTMLElement {
   if (value === null || value === undefined) return shortValue(null);
   if (typeof value !== "object") return timeIn(value, name) ?? foldedIfLong(lineOf(value, 0));
+  if (isSealed(value)) return details(lineOf(value, 0), userText(JSON.stringify(value, null, 1)));
   const fields = Object.entries(value);
   if (fields.length === 0 || fields.length > FIELDS_SHOWN || depth === DEPTH_SHOWN)
     return foldedIfLong(JSON.stringify(value));

@@ -8,6 +8,7 @@ import { ask, type ShownBlock, type Status } from "../answers.ts";
 import { withAuthor } from "../application/authors.ts";
 import { blockLink, clockText, link, pageElement, producerName, row, shortId } from "../dom.ts";
 import { operationsText } from "../operations.ts";
+import { tellSinceThen } from "../requests.ts";
 
 const BLOCKS_SHOWN = 5;
 const TRANSACTIONS_SHOWN = 10;
@@ -29,6 +30,7 @@ export async function showNewest({ irreversible, firstHeight = 0 }: Status): Pro
   showRows(pageElement("transactions"), transactions, transactionRow);
   pageElement("no-transactions").hidden = transactions.length > 0;
   shownId = irreversible.id;
+  await tellSinceThen(pageElement("transactions"));
 }
 
 /** Shows items, newest first. Rows that are already there stay, so that a selection or the focus in them survives. */

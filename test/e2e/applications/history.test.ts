@@ -1,8 +1,8 @@
 /** The application of docs/guides/history.md on real nodes: dry runs, and the history of a collection. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { newSigner } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
@@ -12,7 +12,7 @@ import { blocksOf, readGuide } from "../guides/page.ts";
 import { start } from "./startedNode.ts";
 
 const root = scratchDirectory();
-writeProject(root, blocksOf(readGuide("history"))[0]?.text ?? "");
+writeProject(root, blocksOf(readGuide("history")).find(({ language }) => language === "ts")?.text ?? "");
 writeFileSync(
   join(root, "next.ts"),
   `import first from "./application.ts";
@@ -21,6 +21,12 @@ export default first.nextVersion({}, { assets: (asset) => ({ ...asset, isInsured
 
 const node = (...args: readonly string[]) => runProgram(process.execPath, args, { cwd: root, withinMs: 120_000 });
 const cairn = (line: string) => node(CAIRN, ...line.split(" "));
+
+/** The first versions of the lamp, as a light client proves them with the genesis of a node's directory. */
+async function provenVersions(dir: string, url: string): Promise<readonly unknown[]> {
+  const light = await LightClient.open(JSON.parse(readFileSync(join(root, dir, "genesis.json"), "utf8")), [url]);
+  return (await light.entries("assets_history", { after: ["lamp", 0], limit: 5 })).entries;
+}
 
 test("A dry run shows what an operation would do, and leaves no trace on the node", async () => {
   await cairn("pack application.ts");
@@ -55,7 +61,7 @@ test.each([
   ["isolated", ""],
   ["trusted", " --trusted"],
 ])(
-  "The history of %s code is equal on all nodes through an upgrade, comes with a snapshot, and is proven",
+  "The history of %s code is equal on all nodes through an upgrade, comes with a snapshot and a recovery, and is proven",
   async (net, flag) => {
     const port = await reservePorts();
     await cairn(`pack application.ts --out ${net}1.cairn${flag}`);
@@ -112,6 +118,54 @@ test.each([
     );
     const copy = await start(join(root, net, "copy"));
     expect((await copy.client.for("assets").history("assets", "lamp")).versions).toEqual(versions);
+    await copy.stop();
+
+    await cairn(`recover ${net}/node1 --lost node0 --producer node1 --out ${net}/recovered --confirm`);
+    mkdirSync(join(root, net, "next"), { mode: 0o700 });
+    for (const file of ["node.key", "config.toml"])
+      copyFileSync(join(root, net, "node1", file), join(root, net, "next", file));
+    await cairn(`join ${net}/next ${net}/recovered/genesis.json --vote-record first --yes --application ${net}2.cairn`);
+    const recovered = await start(join(root, net, "next"));
+    const next = recovered.client.for("assets", { signer });
+    expect((await next.history("assets", "lamp")).versions).toEqual(versions);
+    await next.outcome({ give: { id: "desk", to: me } });
+    const { height, time = 0 } = (await next.history("assets", "desk")).versions[0]!;
+    // Heights count on from the earlier chain, so they still order the versions of both.
+    for (const moment of [{ height }, { time }])
+      expect(await next.asOf("assets", "lamp", moment)).toEqual(versions[0]?.value);
+    expect(await next.asOf("assets", "lamp", { height: versions[2]?.height ?? 0 })).toEqual({ owner: me });
+    expect(await provenVersions(`${net}/next`, recovered.url)).toMatchObject(
+      versions.toReversed().map(({ number, value }) => ({ key: ["lamp", number], value: { value } })),
+    );
   },
   300_000,
 );
+
+test("A history outlasts the pruning of its blocks, and its versions are still proven", async () => {
+  await cairn("pack application.ts --out kept.cairn");
+  await cairn(`testnet kept --producers 1 --base-port ${await reservePorts()} --application kept.cairn`);
+  const settings = { CAIRN_STORAGE_KEEP_BLOCKS: "1", CAIRN_STORAGE_SNAPSHOT_SECONDS: "1" };
+  const { now } = Date;
+  let aheadMs = 0;
+  // The node keeps the function that it finds at its start.
+  Date.now = () => now() + aheadMs;
+  onTestFinished(() => void (Date.now = now));
+  const pruned = await start(join(root, "kept/node0"), undefined, settings);
+  const signer = await newSigner();
+  const [app, me] = [pruned.client.for("assets", { signer }), signer.publicKey];
+  const first = await app.outcome({ give: { id: "lamp", to: me } });
+  const { versions } = await app.history("assets", "lamp");
+
+  // A node prunes a block only after some hundred others, and when the transactions of the next one have expired.
+  await app.outcome({ give: { id: "desk", to: me } });
+  aheadMs = 600_000;
+  const isPruned = async (): Promise<boolean> => {
+    await app.outcome({ give: { id: "desk", to: me } });
+    return (pruned.api.status().firstHeight ?? 0) > (versions[0]?.height ?? 0);
+  };
+  await vi.waitUntil(isPruned, { timeout: 240_000, interval: 1 });
+  await expect(pruned.client.get(`/v1/blocks/${versions[0]?.height}`)).rejects.toThrow("is not kept here");
+  expect((await app.history("assets", "lamp")).versions).toEqual(versions);
+  expect(await pruned.client.get(`/v1/transactions/${first.id}/changes`)).toMatchObject({ changes: [{ key: "lamp" }] });
+  expect(await provenVersions("kept/node0", pruned.url)).toMatchObject([{ value: { transaction: first.id } }]);
+}, 300_000);

@@ -4,8 +4,12 @@ import { CairnClient } from "../../../src/client/index.ts";
 import { readNodeDirectory } from "../../../src/directory/directory.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 
-export async function start(dir: string, onProgress = (_doing: string): void => undefined) {
-  const read = readNodeDirectory(dir, {});
+export async function start(
+  dir: string,
+  onProgress = (_doing: string): void => undefined,
+  environment: Record<string, string> = {},
+) {
+  const read = readNodeDirectory(dir, { environment });
   if (!read.ok) throw new Error(read.error.messages.join());
   const { config } = read.value;
   const lines: string[] = [];

@@ -1,27 +1,24 @@
 /** The example of trade: its types and tests, and its story as isolated code on a private BFT chain. */
 import { spawnSync } from "node:child_process";
-import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import type { Page } from "playwright-core";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { readPacked } from "../../../src/application/loading/packedFile.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import type { Sealed } from "../../../src/client/sealed/index.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { copyTradeProject } from "../../fixtures/tradeProject.ts";
+import { blocksOf, hasLine, readGuide } from "../guides/page.ts";
 import { start } from "./startedNode.ts";
 
 const REPOSITORY = join(CAIRN, "..", "..");
 const ORGANISATIONS = ["seller", "buyer", "rival", "bank"];
 /** The price of the sale in `story.ts`. */
 const PRICE = "731905";
-const project = join(scratchDirectory(), "trade");
-
-cpSync(join(REPOSITORY, "examples", "trade"), project, { recursive: true });
-mkdirSync(join(project, "node_modules", "@types"), { recursive: true });
-symlinkSync(REPOSITORY, join(project, "node_modules", "cairn-ledger"));
-for (const name of ["zod", "@types/node"])
-  symlinkSync(join(REPOSITORY, "node_modules", name), join(project, "node_modules", name));
+const project = copyTradeProject(scratchDirectory());
 
 const run = (program: string, ...args: readonly string[]) =>
   runProgram(program, args, { cwd: project, withinMs: 240_000 });
@@ -80,7 +77,12 @@ test("Four organisations sell at a sealed price and hold an auction that closes 
     expect(JSON.parse(byAge("bank").stdout)).toMatchObject({ by: "seller", value: PRICE });
     expect(byAge("rival").status).toBe(1);
   }
-  if (CHROMIUM !== undefined) expect(await openedInBrowser(url, sell.price)).toEqual([PRICE, "from the page"]);
+  if (CHROMIUM !== undefined) {
+    const browser = await openBrowser();
+    onTestFinished(() => browser.close());
+    expect(await openedInBrowser(await browser.newPage(), url, sell.price)).toEqual([PRICE, "from the page"]);
+    await followExplorerGuide(await browser.newPage(), url);
+  }
 
   await Promise.all(nodes.map(({ stop }) => stop()));
   const stored = globSync("rival/*.db*", { cwd: project }).map((file) => readFileSync(join(project, file), "latin1"));
@@ -90,10 +92,7 @@ test("Four organisations sell at a sealed price and hold an auction that closes 
 }, 300_000);
 
 /** Opens a value with the bundle for web pages, and seals and opens another. */
-async function openedInBrowser(url: string, price: Sealed): Promise<unknown> {
-  const browser = await openBrowser();
-  onTestFinished(() => browser.close());
-  const page = await browser.newPage();
+async function openedInBrowser(page: Page, url: string, price: Sealed): Promise<unknown> {
   await page.route(`${url}/`, (route) => route.fulfill({ contentType: "text/html", body: "" }));
   await page.route(`${url}/sealed.js`, (route) =>
     route.fulfill({ path: join(REPOSITORY, "dist", "browser", "sealed.js") }),
@@ -105,4 +104,29 @@ async function openedInBrowser(url: string, price: Sealed): Promise<unknown> {
     const own = await seal(keys, "from the page", { by: "seller", about: "a test", to: ["buyer"] });
     return [(await unseal(price, identity)).value, (await unseal(own, identity)).value];
   })(${JSON.stringify([price, read("buyer.agekey")])})`);
+}
+
+/** Takes the steps of docs/guides/explorer.md, and compares each page with the guide's block of text. */
+async function followExplorerGuide(page: Page, url: string): Promise<void> {
+  const blocks = blocksOf(readGuide("explorer")).map(({ text }) => text.split("\n"));
+  const showsNextBlock = async (): Promise<void> => {
+    const lines = blocks.shift() ?? expect.fail("the guide has no further block");
+    const check = async (): Promise<void> => {
+      const text = await page.innerText("#shown");
+      expect(
+        lines.filter((line) => !hasLine(text, line)),
+        text,
+      ).toEqual([]);
+    };
+    await vi.waitFor(check, 30_000);
+  };
+  await page.goto(`${url}/#/find/wheat`);
+  await page.getByRole("link", { name: "seller/wheat" }).click();
+  await showsNextBlock();
+  await page.getByRole("link", { name: "confirmPayment" }).click();
+  await page.locator("#verify button").click();
+  await showsNextBlock();
+  await page.locator("dt:text-is('requested in') + dd a").click();
+  await showsNextBlock();
+  expect(blocks).toEqual([]);
 }

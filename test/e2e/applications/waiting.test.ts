@@ -110,7 +110,7 @@ test.for([
     onTestFinished(() => browser.close());
     const page = await browser.newPage();
     await page.goto(`${url}/#/tx/${opened.id}`);
-    expect(await page.innerText("h2.outcome:not(.good)")).toBe("Waiting: sell has not run: it needs 1 more approval");
+    expect(await page.innerText("h2.outcome:not(.good)")).toBe("sell was only requested here, and was executed later");
     await page.click(`main a[href="#/tx/${last.id}"]`);
     expect(await page.innerText("h2.outcome.good")).toContain(ran);
     await page.waitForSelector(`main a[href="#/tx/${opened.id}"]`);

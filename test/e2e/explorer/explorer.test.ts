@@ -118,8 +118,10 @@ describe.skipIf(CHROMIUM === undefined)(
 
           const { chainId } = (await network.nodes[0]?.status()) ?? { chainId: "" };
           expect(await verify(page, chainId)).toEqual(ALL_HOLD);
-          await expect.poll(() => page.locator("#result").innerText()).toMatch(/^verified in \d+ ms, \d+\.\d kB$/);
-          await expect.poll(() => page.locator('#steps [data-check="inclusion"]').innerText()).toContain("<script>");
+          await expect
+            .poll(() => page.locator("#result").innerText())
+            .toMatch(/^verified that the chain has .*, in \d+ ms, \d+\.\d kB$/);
+          await expect.poll(() => page.locator('#steps [data-check="inclusion"]').textContent()).toContain("<script>");
           const refused = await verify(page, "ab".repeat(32));
           expect(refused).toEqual({ genesis: "fails", certificates: "waits", inclusion: "waits", receipt: "waits" });
 
@@ -231,7 +233,7 @@ describe.skipIf(CHROMIUM === undefined)(
         path === "/v1/genesis" ? { ...served, body: { ...(served.body as object), name: "another" } } : served;
 
       it.each<[string, Forgery | undefined, Record<string, string>, RegExp]>([
-        ["nothing", undefined, ALL_HOLD, /^verified in/],
+        ["nothing", undefined, ALL_HOLD, /^verified that the chain has/],
         ["the genesis", another, { genesis: "fails", certificates: "waits" }, /not proven/],
         ["a signature", member("certificate", flipped), { certificates: "fails", inclusion: "waits" }, /not proven/],
         ["the transaction", member("transaction", flipped), { inclusion: "fails", receipt: "waits" }, /not proven/],

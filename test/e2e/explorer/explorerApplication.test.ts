@@ -41,7 +41,7 @@ describe.skipIf(CHROMIUM === undefined)(
   `an application on the page ${CHROMIUM === undefined ? WITHOUT_CHROMIUM : ""}`,
   () => {
     let [browser, node, page] = [] as unknown as [Browser, SoleNode, Page];
-    let sale = "";
+    let [sale, declined] = ["", ""];
     const open = (hash: string) => page.goto(`${node.url}/${hash}`);
     const shown = (selector: string) =>
       expect.poll(() => page.locator(`#shown ${selector}`).allInnerTexts(), { timeout: 20_000 });
@@ -63,6 +63,9 @@ describe.skipIf(CHROMIUM === undefined)(
       await as(ann).give({ lot: "oats", owner: "north", size: 100 });
       sale = (await as(cid).give({ lot: "wheat", owner: "bank", size: 20 })).id;
       await as(ann).pledge({ lot: "oats" });
+      const { id, result } = await as(bob).pledge({ lot: "rye" });
+      await as(dee).decline({ request: result.request });
+      declined = id;
     }, 60_000);
     afterAll(() => Promise.all([browser.close(), node.stop()]));
 
@@ -99,11 +102,13 @@ describe.skipIf(CHROMIUM === undefined)(
         [-1, "did not exist yet"],
         [1, "version 2"],
       ] as const) {
-        const time = inTokyo(Date.now() + hours * 3_600_000);
-        await page.getByLabel("As it was on").fill(time);
+        const [day = "", time = ""] = inTokyo(Date.now() + hours * 3_600_000).split("T");
+        await page.getByLabel("As it was on").fill(day);
+        await page.getByLabel("Time in Asia/Tokyo").fill(time);
         await click("Show");
         await shown(".past").toEqual([expect.stringContaining(words)]);
-        expect(await page.getByLabel("As it was on").inputValue()).toBe(time);
+        expect(await page.getByLabel("As it was on").inputValue()).toBe(day);
+        expect(await page.getByLabel("Time in Asia/Tokyo").inputValue()).toBe(time);
       }
     });
 
@@ -118,7 +123,18 @@ describe.skipIf(CHROMIUM === undefined)(
       await shown(".does").toEqual(["bank/cid give: lot wheat, owner bank, size 20"]);
     });
 
+    it("A transaction whose block is pruned is shown by the entries that it changed", async () => {
+      const json = { error: { code: "PRUNED", message: "its block is not kept" } };
+      await page.route(`**/v1/transactions/${sale}`, (route) => route.fulfill({ status: 410, json }));
+      await open(`#/tx/${sale}`);
+      await shown("h2").toEqual(["This node knows only what the transaction has changed"]);
+      await shown(".changes td").toEqual(["lots wheat", "owner north → bank"]);
+      await page.unrouteAll();
+    });
+
     it("An organisation and an account list the requests that wait for them, and an account its transactions", async () => {
+      await page.getByRole("link", { name: "Requests", exact: true }).click();
+      await shown(".party").toEqual(["bank (1 × any role)"]);
       await open("#/find/bank");
       await shown(".stacked td:nth-child(-n+3)").toEqual([
         expect.stringContaining("pledge: lot oats"),
@@ -133,6 +149,21 @@ describe.skipIf(CHROMIUM === undefined)(
         await shown("h2").toEqual([decodeURIComponent(name)]);
         await shown(".foot").toContain("No request waits.");
       }
+    });
+
+    it("A request is told with what has become of it, in its heading and in lists", async () => {
+      await open(`#/tx/${declined}`);
+      await shown("h2.bad").toEqual(["pledge was only requested here, and was declined later"]);
+      await open("#/transactions?text=pledge");
+      await shown(".does > :last-child").toEqual([
+        "pledge was only requested here, and was declined later",
+        "pledge was only requested here, and still waits for approval",
+      ]);
+    });
+
+    it("A search finds an entry by a word inside it", async () => {
+      await open("#/find/IMG");
+      await shown("table:not(.found) td").toEqual(["lots", `rye owner: ${MARKUP}, size: 3`]);
     });
 
     it("Forms run a query, and an operation as a dry run that changes nothing", async () => {

@@ -50,7 +50,7 @@ it.skipIf(CHROMIUM === undefined)(
       await page.goto(`${start}#/tx/${toHex(transactionId(transaction))}`);
       await page.locator("#verify button").click();
       const genesis = page.locator('#steps [data-check="genesis"]');
-      await expect.poll(() => genesis.innerText()).toContain(node.genesis.chainId);
+      await expect.poll(() => genesis.textContent()).toContain(node.genesis.chainId);
       await page.goto(start);
       for (const [name, path] of [
         ["Check a proof", "proof.html"],

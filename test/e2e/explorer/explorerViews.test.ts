@@ -219,9 +219,10 @@ describe.skipIf(CHROMIUM === undefined)(
       const tickets = new FakeNode(testGenesis({ application: { name: "tickets", initialState: {} } }));
       tickets.description = { operations: { open: {} }, queries: {}, collections: ["byId", "byOwner"] };
       const page = await open("", await serve(tickets));
-      await page.getByRole("link", { name: "State" }).click();
-      await page.locator("#shown h2", { hasText: "State of tickets" }).waitFor();
+      await page.getByRole("link", { name: "Data" }).click();
+      await page.locator("#shown h2", { hasText: "Data of tickets" }).waitFor();
       await expect.poll(() => page.locator("#shown .tabs a").allInnerTexts()).toEqual(["byId", "byOwner"]);
+      await page.getByText("Operations since this node started").click();
       const executed = page.locator("#shown table", { hasText: "Mean time" }).locator("tbody tr");
       await expect.poll(() => executed.locator("td").allInnerTexts()).toEqual(["open", "4", "1", "2.50 ms"]);
       await page.close();

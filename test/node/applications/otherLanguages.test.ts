@@ -7,17 +7,17 @@ import { promisify } from "node:util";
 import { afterAll, expect, it } from "vitest";
 import { z } from "zod";
 import { application, collection, event, fail } from "../../../src/application/index.ts";
-import { blocksOf, readGuide } from "../../e2e/guides/page.ts";
+import { blocksOf, hasLine, readGuide } from "../../e2e/guides/page.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 
 const tickets = () =>
   application("tickets", { tickets: collection<string>(), opened: event<object>() })
     .strict()
-    .operation("open", z.object({ id: z.string(), title: z.string() }), ({ id, title }, state, { author }) => {
+    .operation("open", z.object({ id: z.string(), title: z.string() }), ({ id }, state, { author }) => {
       if (state.tickets.has(id)) fail("TICKET_EXISTS", `ticket ${id} exists`);
       state.tickets.set(id, author);
-      state.opened({ id, title });
+      state.opened({ id });
     });
 const root = scratchDirectory();
 const node = await startSoleNode(join(root, "new"), tickets(), undefined, 6);
@@ -51,7 +51,13 @@ it("The Python program of the manual submits, checks a proof, and resumes from i
   copyFileSync(new URL("../../../tools/proofs/check_proof.py", import.meta.url), join(root, "check_proof.py"));
   const run = async (...words: string[]) =>
     (await promisify(execFile)("/usr/bin/python3", ["tickets.py", node.url, ...words], { cwd: root })).stdout;
-  expect(await run("a", "Müller")).toMatch(/^proven in block \d+\n{"opened": {"id": "a", "title": "M\\u00fcller"}}\n$/);
+  const [, shown = ""] = /```text\n(.*?)\n```/s.exec(readGuide("other-languages")) ?? [];
+  const printed = (await run("a", "Müller")).trimEnd().split("\n");
+  expect(
+    shown.split("\n").map((line, at) => hasLine(printed[at] ?? "", line)),
+    printed.join(),
+  ).toEqual([true, true]);
+  expect(printed).toHaveLength(2);
   await post(node, await signedFor(node, '{"open":{"id":"b","title":"between"}}'));
   expect((await run("c", "last")).match(/"id": "\w"/g)).toEqual(['"id": "b"', '"id": "c"']);
   await expect(run("c", "again")).rejects.toThrow("ticket c exists");
