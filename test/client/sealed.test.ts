@@ -33,6 +33,11 @@ it("A value is not sealed for an organisation without a key, nor if JSON would c
     await expect(seal(keys, lost, terms)).rejects.toThrow(failure("INVALID_ARGUMENT"));
 });
 
+it("A value is not sealed for a key of low order, which would let everybody open it", async () => {
+  const weak = [...keys, { name: "weak", encryptionKey: `age1${"q".repeat(52)}5cu47z` }];
+  await expect(seal(weak, 1, { ...terms, to: ["weak"] })).rejects.toThrow(/age refuses the key of one of north, weak/);
+});
+
 it("A copy under another name or for another deal has no disclosure", async () => {
   const disclosure = await unseal(sealed, south.identity);
   for (const edit of [{ by: "west" }, { about: "lot/8" }]) {

@@ -12,7 +12,17 @@ import {
 } from "../../application/index.ts";
 import type { RoleOf } from "../v1/guards.ts";
 import { accountOf, callerOf, nextChangeNumber, signerOf } from "./members.ts";
-import { belongsTo, countApprovals, hasRole, listOf, type Party, partyText, requireCount, termsOf } from "./parties.ts";
+import {
+  type ApprovalOptions,
+  belongsTo,
+  countApprovals,
+  hasRole,
+  listOf,
+  type Party,
+  partyText,
+  requireCount,
+  termsOf,
+} from "./parties.ts";
 import {
   approvalsOf,
   canComplete,
@@ -72,13 +82,6 @@ export interface AllowOptions<P, Input> {
 /** The parties of an operation, or a function that names them. The first party makes the request. */
 export type Policy<P, Input> =
   Some<Party<RoleOf<P>>> | ((input: Input, state: ViewOf<P>, requester: Caller<RoleOf<P>>) => Some<Party<RoleOf<P>>>);
-
-export interface ApprovalOptions {
-  /** Number of approvals that are enough, with that of the requester. Default: all that the parties have to give. */
-  readonly atLeast?: number;
-  /** Time after which a request expires, ms. Default: a week. */
-  readonly withinMs?: number;
-}
 
 /** The accounts behind an operation. The outermost guard finds them, and the guards of nested calls take them from there. */
 class Identity implements Principal {
@@ -178,7 +181,7 @@ export function approvedBy<P, Input>(
 /** The approvals that a rule demands for one input. */
 export interface Demand {
   readonly parties: readonly Party[];
-  readonly atLeast?: number | undefined;
+  readonly atLeast?: ApprovalOptions["atLeast"] | undefined;
   /** New keys that the operation gives out. */
   readonly keys?: readonly string[];
   /** The account that the operation changes. */

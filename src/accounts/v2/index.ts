@@ -17,14 +17,13 @@ export {
   allow,
   type AllowOptions,
   type Approval,
-  type ApprovalOptions,
   type Approved,
   approvedBy,
   type Policy,
   type Voided,
 } from "./guards.ts";
 export type { Founding } from "./members.ts";
-export type { Party } from "./parties.ts";
+export type { ApprovalOptions, Party } from "./parties.ts";
 export type { PendingPage, RequestView, WaitingRequest } from "./requests.ts";
 export { disclosed, requireSealed, type SealedTerms } from "./sealed.ts";
 export { type Disclosure, isSealed, type Sealed } from "./sealedFormat.ts";

@@ -24,6 +24,16 @@ export type Party<Role extends string = string> =
       readonly count?: never;
     };
 
+export interface ApprovalOptions {
+  /**
+   * Number of approvals that are enough, with that of the requester. A function gets the number that all parties have to give,
+   * which is the default.
+   */
+  readonly atLeast?: number | ((all: number) => number);
+  /** Time after which a request expires, ms. Default: a week. */
+  readonly withinMs?: number;
+}
+
 export function listOf<T>(some: T | readonly T[]): readonly T[] {
   return Array.isArray(some) ? some : [some as T];
 }
@@ -33,13 +43,19 @@ export function requireCount(what: string, count: number, most: number): void {
     throw new TypeError(`${what} must be a whole number from 1 to ${most}`);
 }
 
-/** @param atLeast number of approvals that are enough; undefined if all parties have to approve */
-export function termsOf(given: readonly Party[], atLeast: number | undefined, requester: Caller, state: View): Terms {
+/** @param atLeast undefined if all parties have to approve */
+export function termsOf(
+  given: readonly Party[],
+  atLeast: ApprovalOptions["atLeast"],
+  requester: Caller,
+  state: View,
+): Terms {
   const parties = given.map((party) => namedParty(party, requester, state));
   const all = seatsOf(parties);
   requireCount("approvedBy: the number of approvals", all, APPROVALS_MAX);
-  requireCount("approvedBy: atLeast", atLeast ?? all, all);
-  return { parties, needed: atLeast ?? all };
+  const needed = typeof atLeast === "function" ? atLeast(all) : (atLeast ?? all);
+  requireCount("approvedBy: atLeast", needed, all);
+  return { parties, needed };
 }
 
 const FIELDS = ["organisation", "role", "count", "account"];

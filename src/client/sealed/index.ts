@@ -91,7 +91,12 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   const padded = new Uint8Array(Math.ceil((json.length + 1) / PADDING_BYTES) * PADDING_BYTES).fill(0x20);
   padded.set(json);
   padded[padded.length - 1] = 0x0a;
-  const age = armor.encode(await encrypter.encrypt(padded));
+  const encrypted = await encrypter.encrypt(padded).catch(() => {
+    // A key of low order has a valid form, and would let everybody open the value.
+    const remedy = "its administrators replace it with setEncryptionKey";
+    throw new SealError("NO_ENCRYPTION_KEY", `age refuses the key of one of ${to.join(", ")}; ${remedy}`);
+  });
+  const age = armor.encode(encrypted);
   const sealed = { by, about, to, hash: hashOf(options, { value, salt }), age };
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "about must be a text of at most 200 characters");
   return sealed;

@@ -124,6 +124,24 @@ describe("requests", () => {
     expect(() => as("wes").transfer({ to: "south" })).toThrow("the organisation of a party is undefined");
   });
 
+  it("A majority of any number of parties counts each organisation once", () => {
+    const code = lots().operation(
+      "vote",
+      z.object({ of: z.array(z.string()) }),
+      approvedBy(({ of }) => of.map((organisation) => ({ organisation })), {
+        atLeast: (all) => Math.floor(all / 2) + 1,
+      }),
+      () => "ran",
+    );
+    const chain = testChain(code, { initialState: { organisations } });
+    const ask = (...of: string[]) => chain.as("ann").vote({ of }).result;
+    expect(ask("north").status).toBe("executed");
+    const { request, missing } = ask("north", "south", "west");
+    expect(missing).toBe(1);
+    expect(() => chain.as("bob").approve({ request })).toThrow(failure("ALREADY_APPROVED"));
+    expect(chain.as("wes").approve({ request }).result.status).toBe("executed");
+  });
+
   it("A misspelt party does not stand for any account of the requester", () => {
     const misspelt = lots().operation(
       "x",
