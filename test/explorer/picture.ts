@@ -40,7 +40,8 @@ async function withStory(cwd: string, use: (url: string) => Promise<void>): Prom
   const url = `http://127.0.0.1:${port + 1}`;
   const cairn = (line: string) =>
     runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd, withinMs: PATIENCE_MS });
-  const flags = `devnet --engine bft --followers 0 --base-port ${port}`.split(" ");
+  await cairn("pack");
+  const flags = `devnet --application trade-1.cairn --engine bft --followers 0 --base-port ${port}`.split(" ");
   const devnet = spawn(process.execPath, [CAIRN, ...flags], { cwd, stdio: "ignore" });
   const ended = once(devnet, "exit");
   try {
