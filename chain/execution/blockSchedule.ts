@@ -146,7 +146,8 @@ export class BlockSchedule {
     const places = this.#placesFor({ key, payload, steps, booked, party }, at);
     // The first call of a call only succeeds it. If that needed room, a debtor could end its payments by filling its own share.
     const isSuccessor = this.#running !== undefined && this.#ordinal === 0;
-    const call = places.find((each) => hasRoom(state, each)) ?? (isSuccessor ? places.at(-1) : undefined);
+    const unbooked = isSuccessor ? { ...(places.at(-1) as WaitingCall), booked: 0 } : undefined;
+    const call = places.find((each) => hasRoom(state, each)) ?? unbooked;
     const kept = call ?? replaced;
     if (kept !== undefined) takeRoom(state, kept);
     if (call === undefined) return tooMany(this.#running === undefined ? SECOND_IS_FULL : QUEUE_IS_FULL);

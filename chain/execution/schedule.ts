@@ -36,7 +36,7 @@ export interface WaitingCall {
   readonly nonce: Uint8Array;
   /** Most steps that the call may take. */
   readonly steps: number;
-  /** Steps that it has booked in its second: its own, or more under small limits [Q5]. */
+  /** Steps that it has booked in its second: its own, or more under small limits. With 0 it holds no room of any kind [Q5]. */
   readonly booked: number;
   /** The party whose room the call takes [Q5]. */
   readonly party: string;

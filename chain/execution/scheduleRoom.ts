@@ -42,7 +42,7 @@ function claimOf(call: WaitingCall) {
   const [all, amount, size] =
     queueOf(call) === 0
       ? [secondOf(timeInNonce(call.nonce)), call.booked, SECOND_STEPS]
-      : [`${SCHEDULE_PREFIX}w`, 1, WAITING_WITHOUT_PRIORITY];
+      : [`${SCHEDULE_PREFIX}w`, Math.min(1, call.booked), WAITING_WITHOUT_PRIORITY];
   return { all, own: `${all}/${toBinaryString(utf8(call.party))}`, amount, size };
 }
 

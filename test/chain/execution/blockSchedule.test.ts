@@ -74,6 +74,7 @@ function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicatio
       for (let call = block.nextCall(); call !== undefined && apply(call.bytes) === "done"; call = block.nextCall());
       return block.count;
     },
+    placesTaken: () => Number(fromUtf8(state.get(`${SCHEDULE_PREFIX}w`) ?? utf8("0"))),
     submit: () => apply(makeTransaction("put k 1", 1)),
   };
 }
@@ -116,7 +117,10 @@ it.each([1, 0])("A call with credit %i schedules its successor without any room,
     codes.push(...["next", "more"].map((key) => scheduler?.schedule(key, START_TIME + 60_000, "{}")?.code));
     return utf8("done");
   };
-  open({ credits: [credit], isFull: true, application: { execute } }).runCalls();
+  const { runCalls, placesTaken } = open({ credits: [credit], isFull: true, application: { execute } });
+  runCalls();
+  // The successor takes no place from other parties, and the call without priority has freed its own.
+  expect(placesTaken()).toBe(WAITING_WITHOUT_PRIORITY - 1 + credit);
   expect(codes).toEqual([undefined, "TOO_MANY_SCHEDULED"]);
 });
 
