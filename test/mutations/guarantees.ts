@@ -60,6 +60,14 @@ export const GUARANTEES: readonly MutationSpec[] = [
   },
   {
     tag: "B12",
+    name: "a leader that has asked for its own view takes no handoff",
+    file: "consensus/bft/views.ts",
+    find: "else if (!this.#waitsToOpen(view)) return;",
+    replace: "else return;",
+    tests: ["test/sim/scenarios/guarantees/turns.test.ts"],
+  },
+  {
+    tag: "B12",
     name: "a leader gets votes for any number of empty blocks",
     file: "consensus/bft/voting.ts",
     find: "if (!this.#mayBeEmpty(node)) return;",

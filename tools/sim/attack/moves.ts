@@ -1,5 +1,6 @@
 /** All moves of attackers, by name. This file also has those with consensus messages, processes and links. */
 import type { Summary } from "../../../consensus/bft/messages.ts";
+import { bftRecordMessage } from "../../../consensus/bft/record.ts";
 import type { Attacker, Move } from "./attacker.ts";
 import { BLOCK_MOVES } from "./blockMoves.ts";
 import { HABITS } from "./habits.ts";
@@ -36,6 +37,22 @@ const OTHER_MOVES = {
     make(attacker, ahead, audience) {
       const content = { view: viewOf(attacker) + ahead, highQc: attacker.toolkit.genesis };
       attacker.tell(attacker.toolkit.signed({ kind: "viewChange", content }), audience);
+    },
+  },
+  /**
+   * Gives up its turn, with a true report, and goes on all the same. Those who hear it stop voting. They find evidence only
+   * if they also get its later votes.
+   */
+  resign: {
+    needs: "turn",
+    amounts: [0],
+    make(attacker, _, audience) {
+      const { openTurn, node, toolkit } = attacker;
+      const record = node.disk.record && bftRecordMessage.decode(node.disk.record);
+      if (openTurn === undefined || record?.ok !== true) return;
+      const { highQc, highQcBytes } = record.value;
+      const content = { view: openTurn.view + 1, highQc };
+      attacker.tell(toolkit.signed({ kind: "viewChange", content }, highQcBytes), audience);
     },
   },
   /** Says that it may vote only in the view that is this far above its own. */

@@ -1,4 +1,4 @@
-/** Four BFT producers at rest, whose leader a test then plays itself, with that leader's key alone. */
+/** BFT producers at rest, whose leader a test then plays itself, with that leader's key alone. */
 import type { Block } from "../../../../chain/block/block.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
@@ -10,8 +10,8 @@ import {
 } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** @param before runs while the leader is still honest */
-export function withFaultyLeader(options: ClusterOptions = {}, before?: (cluster: Cluster) => void) {
-  const cluster = openBftCluster(4, { rules: RULES_VERSION, ...options });
+export function withFaultyLeader(options: ClusterOptions = {}, before?: (cluster: Cluster) => void, producers = 4) {
+  const cluster = openBftCluster(producers, { rules: RULES_VERSION, ...options });
   cluster.commit(cluster.others(cluster.leader)[0] as number, 3);
   before?.(cluster);
   cluster.settle();
