@@ -9,7 +9,13 @@ import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Delivery } from "../../../net/transport/types.ts";
 import type { EvidenceError } from "../../bft/evidence.ts";
 import { type CertificateError, claimsOf } from "../../certificate.ts";
-import type { ConsensusMessage, Payload, SignedContentKind, SyncMessage } from "../../messages.ts";
+import {
+  type ConsensusMessage,
+  encodeCertificatePayload,
+  type Payload,
+  type SignedContentKind,
+  type SyncMessage,
+} from "../../messages.ts";
 import { rootClaims } from "../../snapshotProof.ts";
 import { openOffer, PIECE } from "../../sync/bulk/snapshotMessages.ts";
 import type { MessageKind } from "./access.ts";
@@ -84,6 +90,15 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
   };
   const isKnown = (id: Uint8Array): boolean =>
     parts.mempool.get(toHex(id)) !== undefined || ledger.findTransaction(id) !== undefined;
+  /**
+   * Treats a checked certificate as if it had come by itself, and tells it to all neighbours. A node that is shown a change of the
+   * producers waits for its blocks [J3]. Nobody would serve them if a Byzantine leader had shown the certificate to no other node.
+   */
+  const publish = (from: PeerKey, certificate: Uint8Array): void => {
+    const validated = checks.certificate(from, certificate);
+    if (validated === "drop") parts.certificates.spread(encodeCertificatePayload(certificate), from);
+    else if (!("fault" in validated)) validated.take?.(from);
+  };
   return {
     signed({ message, claim }, { from, source, isForOthers }) {
       const refused = notOf(source, message.signer, message.kind);
@@ -131,6 +146,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       const { chain, certificates } = opened.value;
       const take = (): void => {
         for (const certificate of certificates) parts.returned.certified(certificate);
+        if (chain.ends.length > 0 && !kit().trustsProducers) publish(source, chain.newest.bytes);
         catchUp.shown(source, chain);
       };
       return { claims: checks.unverified(claimsOf(certificates)), take };

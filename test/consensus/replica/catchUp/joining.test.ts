@@ -62,6 +62,7 @@ function begin({
       },
       nodes: () => [own.greatest],
       isProducer: () => isProducer,
+      isVoter: () => false,
     },
     finality: { newest: undefined },
     effects: { add: ({ kind }) => effects.push(kind), log: () => undefined },

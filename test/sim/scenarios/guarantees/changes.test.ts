@@ -1,0 +1,71 @@
+/** Under BFT a leader cannot use a change of the producers to make the others wait for blocks that nobody serves. */
+import { expect, it } from "vitest";
+import { hexBytes, toHex } from "../../../../base/bytes.ts";
+import type { Block } from "../../../../chain/block/block.ts";
+import type { BlockRef } from "../../../../chain/block/header.ts";
+import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
+import { append, leafHash } from "../../../../chain/history/merkle.ts";
+import { type Configuration, encodeConfiguration } from "../../../../chain/producers/configuration.ts";
+import { jointSets } from "../../../../chain/producers/producerSets.ts";
+import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { encodeProofResponse } from "../../../../consensus/messages.ts";
+import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { proposalPayload } from "../../../../tools/sim/world/application.ts";
+import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
+import { withFaultyLeader } from "./faultyLeader.ts";
+
+it.each([
+  ["all producers", [1, 2, 3]],
+  ["the one producer that lacks the block", [1]],
+])("A leader stops nobody by showing the certificate that begins a change only in a proof, to %s", (_, shownTo) => {
+  const { cluster, byzantine, peer, toolkit, timeMs } = withFaultyLeader({ changes: "proposed", followers: 3 });
+  const { oracles, network } = cluster.simulation;
+  const [ahead, ...voters] = [1, 2, 3].map((after) => (byzantine + after) % 4) as [number, number, number];
+  // Silent followers have the oldest links, and claim to have every block.
+  const followers = [4, 5, 6].map((index) => cluster.scriptPeer(index));
+  for (const follower of followers) follower.connect(ahead);
+  for (const to of voters) network.breakLink(ahead, to);
+  cluster.advance(5_000);
+  for (const follower of followers) sayHello(follower, ahead, 1, FAR_AHEAD);
+  for (const to of [ahead, ...voters]) sayHello(peer, to, 1, FAR_AHEAD);
+  cluster.advance(2_500);
+
+  const top = cluster.head(ahead);
+  const { highQc, highQcBytes } = bftRecordMessage.decode(cluster.node(ahead).disk.record).value;
+  peer.signed(ahead, { kind: "viewChange", content: { view: top.view + 1, highQc } }, highQcBytes);
+  const payload = proposalPayload(top.setsAfter.members.toReversed());
+  const proposal = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: top.block.header.time + 50_000 });
+  oracles.transactions.submitted(toHex(transactionId(proposal)));
+  const block = toolkit.changed(cluster.blockMaker.block(top.block, top.view, byzantine, [proposal]), {
+    time: timeMs(),
+  });
+  const producers = block.nextConfiguration as Configuration;
+  const { hash: configuration } = jointSets(top.setsAfter.current, producers, block.header.height);
+  const begun = { block, frontier: append(top.frontier, leafHash(hexBytes(block.id))) };
+  // A proof that stops at a change would only make the node ask for the next page.
+  const blocks = [block, forge(toolkit, begun, { configuration }).block];
+  const refOf = ({ header, id }: Block): BlockRef => ({ ...header, id });
+  let isHidden = true;
+  for (const index of voters) {
+    cluster.intercept(index, (lane, parts, to) => (isHidden && to === ahead && lane === "chain" ? [] : [parts]));
+    for (const each of blocks) peer.say(index, "chain", blockFrame(each));
+    peer.unicast(index, "urgent", toolkit.votes(blocks.map((each) => toolkit.vote(false, refOf(each)))));
+  }
+  cluster.advance(50);
+  isHidden = false;
+  const steps = blocks.map((each) => {
+    const commits = [byzantine, ...voters].map((signer) => ({
+      signer,
+      signature: toolkitOf(cluster, signer).vote(true, refOf(each)).signature,
+    }));
+    const certificate = encodeQuorumCertificate(true, each.headerBytes, commits);
+    return each === block ? { certificate, producers: encodeConfiguration(producers) } : { certificate };
+  });
+  for (const after of shownTo) peer.unicast((byzantine + after) % 4, "bulk", encodeProofResponse(steps));
+  cluster.advance(10);
+  expect(cluster.node(ahead).replica.shownChain?.ends).toHaveLength(1);
+  cluster.commit(voters[0]);
+});
