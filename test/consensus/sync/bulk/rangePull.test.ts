@@ -97,6 +97,16 @@ describe("pulling ranges", () => {
     expect(bench.pull.isDone).toBe(true);
   });
 
+  it("A peer that sends one block just before its timeout does not get the rest of that range", () => {
+    const bench = new Bench("slow", "fast");
+    const [first] = bench.asked.splice(0, 1) as [(typeof bench.asked)[number]];
+    bench.run();
+    bench.now += RANGE_TIMEOUT_MS - 1;
+    bench.answer("slow", first.request, 1);
+    bench.takeAll();
+    expect(bench.asked[0]).toMatchObject({ peer: "fast", request: { from: 2 } });
+  });
+
   it("The number of ranges under way is bounded, and the first range is always requested", () => {
     const bench = new Bench("a", "b", "c", "d");
     expect(bench.pull.ranges).toBe(LIMITS.pullRanges);

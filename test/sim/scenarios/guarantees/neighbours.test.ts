@@ -2,11 +2,12 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
-import { decodeSyncMessage, encodeHello, encodeReadIndex } from "../../../../consensus/messages.ts";
+import { encodeProofResponse, encodeReadIndex } from "../../../../consensus/messages.ts";
 import { REQUESTS_A_SECOND, REQUESTS_AT_ONCE } from "../../../../consensus/replica/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
 import { toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
 
 describe("Byzantine followers", () => {
   it("They cannot get a producer throttled by making it relay their requests", () => {
@@ -52,24 +53,43 @@ describe("Byzantine followers", () => {
     cluster.advance(5_000);
     const peer = cluster.scriptPeer(5);
     peer.connect(victim);
-    let seq = 0;
-    const hello = ({ view, height, id }: { view: number; height: number; id: string }): void => {
-      const heard = peer.heard.flatMap(({ lane, frame }) => (lane === "chain" ? [decodeSyncMessage(frame)] : []));
-      const echo = Math.max(
-        0,
-        ...heard.map((each) => (each.ok && each.value.kind === "hello" ? each.value.hello.seq : 0)),
-      );
-      const head = { view, height, id };
-      peer.say(victim, "chain", encodeHello({ seq: ++seq, echo, head, certified: head, locator: [{ height, id }] }));
-    };
     const level = cluster.head(victim);
     for (let second = 0; second < 3; second++) {
-      hello(level);
-      hello({ view: 1_000, height: 100_000, id: "a".repeat(64) });
+      sayHello(peer, victim, 2 * second + 1, level);
+      sayHello(peer, victim, 2 * second + 2, FAR_AHEAD);
       if (second === 2) cluster.write(victim, "meanwhile");
       cluster.advance(1_000);
     }
     expect(cluster.height(victim)).toBeGreaterThan(level.height);
+  });
+
+  it("They cannot stop a synced follower by proving the next block before it arrives, and then keeping that block", () => {
+    const [victim, upstream] = [4, 5];
+    const wired = (a: number, b: number): boolean => (a !== victim && b !== victim) || a + b === victim + upstream;
+    const cluster = openBftCluster(4, { followers: 5, wired });
+    const peers = [6, 7, 8].map((index) => cluster.scriptPeer(index));
+    for (const peer of peers) peer.connect(victim);
+    // Among equal sources of a range, the oldest link is asked first.
+    cluster.simulation.network.breakLink(victim, upstream);
+    cluster.advance(5_000);
+    cluster.commit(victim);
+    for (const peer of peers) sayHello(peer, victim, 1, FAR_AHEAD);
+    cluster.advance(2_500);
+    let held: (() => void)[] | undefined = [];
+    cluster.intercept(upstream, (lane, parts, to) => {
+      if (held === undefined || to !== victim) return [parts];
+      held.push(() => cluster.node(upstream).say(to, lane, parts));
+      return [];
+    });
+    cluster.commit(0);
+    const certificate = cluster.node(0).replica.newestCertificate?.bytes as Uint8Array;
+    peers[0]?.unicast(victim, "bulk", encodeProofResponse([{ certificate }]));
+    cluster.advance(5);
+    expect(cluster.node(victim).replica.shownChain?.newest.height).toBe(cluster.height(victim) + 1);
+    const late = held;
+    held = undefined;
+    for (const send of late) send();
+    cluster.commit(victim);
   });
 });
 
