@@ -38,8 +38,10 @@ export class Screening {
    * @returns whether any transaction was set aside
    */
   review(): boolean {
-    const { mempool, start } = this.#core;
+    const { mempool, start, ledger } = this.#core;
     if (mempool.pendingCount === 0 || start.application.screen === undefined) return false;
+    // A check reads the executed blocks above the head, too. If they never become the head, nothing takes its refusal back.
+    if (!ledger.isIdle) return false;
     const isLong = this.#workload.beginBatch();
     for (let count = 0; count < REFUSALS_A_STEP && !isLong(); count++) {
       const first = mempool.firstPending;
