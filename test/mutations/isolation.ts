@@ -75,7 +75,7 @@ export const ISOLATION: readonly MutationSpec[] = [
     tag: "isolation",
     name: "a neighbour has a node check transactions without end",
     file: "consensus/replica/requests/submissions.ts",
-    find: "this.#workload.isWasteful(neighbour)",
+    find: "this.#workload.isWasteful(payer)",
     replace: "false",
     tests: SUBMISSIONS,
   },

@@ -3,7 +3,6 @@
  * in bytes and entries, and it could hold more than the chain executes before they expire. Other applications take no steps,
  * so nothing here limits them.
  */
-import type { PeerKey } from "../../../base/key.ts";
 import { BLOCK_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
@@ -32,8 +31,8 @@ export class Workload {
   readonly #waiting = new Set<PoolEntry>();
   readonly #checkSteps = new WeakMap<PoolEntry, number>();
   #averageSteps = FIRST_AVERAGE;
-  /** Time at which each neighbour has paid for the steps that it wasted, ms. */
-  readonly #paidAt = new Map<PeerKey, number>();
+  /** Time at which each neighbour has paid for the steps that it wasted, ms. Under BFT each of its queues pays by itself. */
+  readonly #paidAt = new Map<string, number>();
 
   constructor(core: Pick<Core, "start" | "mempool" | "now">) {
     this.#core = core;
@@ -81,14 +80,14 @@ export class Workload {
   }
 
   /** Notes the steps of a check that has refused a neighbour's transaction. No block bounds that work. */
-  wasted(neighbour: PeerKey, steps: number): void {
+  wasted(neighbour: string, steps: number): void {
     if (steps === 0) return;
     const from = Math.max(this.#paidAt.get(neighbour) ?? 0, this.#core.now());
     this.#paidAt.set(neighbour, from + steps / WASTED_STEPS_A_MS);
   }
 
   /** Whether a neighbour's transactions are dropped unchecked. An honest one sends them again. */
-  isWasteful(neighbour: PeerKey): boolean {
+  isWasteful(neighbour: string): boolean {
     return (this.#paidAt.get(neighbour) ?? 0) > this.#core.now() + WASTE_RESERVE_MS;
   }
 }

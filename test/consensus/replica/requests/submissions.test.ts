@@ -770,4 +770,13 @@ describe("Transactions of an isolated application", () => {
     forward(OTHER, 1);
     expect(mempool.count).toBe(2);
   });
+
+  it("Refused transactions that a neighbour only relays do not get its own ones ignored", () => {
+    const { submissions, mempool } = meteredNode();
+    submissions.receiveForward(LEADER, encodeList(costing(100_000_000, 1, 0, "refuse")), OTHER);
+    submissions.receiveForward(LEADER, encodeList(costing(1, 1, 1)), OTHER);
+    expect(mempool.count).toBe(0);
+    submissions.receiveForward(OTHER, encodeList(costing(1, 1, 2)));
+    expect(mempool.count).toBe(1);
+  });
 });

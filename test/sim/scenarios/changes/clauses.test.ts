@@ -1,11 +1,15 @@
 /** Changed limits and barred nodes take effect between two blocks, on every kind of node. */
 import { describe, expect, it } from "vitest";
-import { hexBytes, utf8 } from "../../../../base/bytes.ts";
-import { encodeTransaction } from "../../../../chain/block/transaction.ts";
+import { hexBytes, toHex, utf8 } from "../../../../base/bytes.ts";
+import { encodeList } from "../../../../chain/block/byteList.ts";
+import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
+import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
 import { CLAUSE_RULES } from "../../../../chain/versions.ts";
+import { encodeTransactionForward } from "../../../../consensus/messages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { payloadOfSize } from "../../../../tools/sim/workload.ts";
 
 const SYNC = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
 
@@ -37,6 +41,28 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     expect(blocksFor(20)).toBeLessThan(10);
     cluster.settle();
   });
+});
+
+it.each([
+  ["expiryAheadMs", { "limit/expiryAheadMs": "60000" }, 0, 3_000_000],
+  ["blockBytes", { "limit/blockBytes": "200000", "limit/transactionBytes": "150000" }, 300_000, 50_000],
+])("A BFT producer drops a forwarded transaction that a lowered %s excludes", (_, clauses, bytes, lifeMs) => {
+  const { cluster } = open({ engine: "bft", followers: 1, limits: { ...HARD_LIMITS, expiryAheadMs: 3_600_000 } });
+  cluster.commit(0);
+  cluster.settle();
+  const peer = cluster.scriptPeer(4);
+  const { leader } = cluster;
+  const voter = (leader + 1) % 4;
+  peer.connect(voter);
+  cluster.simulation.proposeClauses(leader, clauses);
+  cluster.until("the leader ends the change", () => cluster.head(leader).block.header.closing, 5_000);
+  const expiresAt = Math.floor(cluster.node(voter).timeMs) + lifeMs;
+  const transaction = encodeTransaction({ payload: payloadOfSize(bytes), nonce: new Uint8Array(16), expiresAt });
+  peer.unicast(voter, "bulk", encodeTransactionForward(encodeList([transaction])));
+  const isHeld = () => cluster.node(voter).replica.mempool.get(toHex(transactionId(transaction))) !== undefined;
+  expect(isHeld()).toBe(true);
+  cluster.advance(500);
+  expect(isHeld()).toBe(false);
 });
 
 it("A barred follower loses its links although a producer admits it, and returns when it is unbarred", () => {
