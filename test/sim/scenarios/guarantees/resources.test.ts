@@ -1,10 +1,11 @@
 /** Under BFT a leader cannot make the others hold blocks or evidence without a bound. */
 import { describe, expect, it } from "vitest";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
-import { UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
+import { EMPTY_BLOCKS_MAX, UNCERTIFIED_BLOCKS_MAX } from "../../../../consensus/bft/guarantees.ts";
 import { DISK_STUCK_MS } from "../../../../consensus/replica/constants.ts";
 import { baitFor, type Base, forge, inventProducers } from "../../../../tools/sim/byzantine/forgery.ts";
 import { assertLinksKept, judgeDamage } from "../../../../tools/sim/oracles/guarantees/damage.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { payloadOfSize } from "../../../../tools/sim/workload.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
@@ -40,6 +41,25 @@ describe("resources under BFT", () => {
     cluster.crash(witness);
     cluster.start(witness);
     expect(Math.max(most, held())).toBeLessThanOrEqual(UNCERTIFIED_BLOCKS_MAX + CERTIFIED_BLOCKS);
+  });
+
+  it("A leader commits no more empty blocks by leaving out another voter each time", () => {
+    const { cluster, honest, peer, toolkit, timeMs, show, tell } = withFaultyLeader();
+    for (const index of honest) cluster.intercept(index, (lane, parts) => (lane === "chain" ? [] : [parts]));
+    let top: Base = cluster.head(honest[0]);
+    const { height } = top.block.header;
+    for (let i = 0; i < 1.5 * EMPTY_BLOCKS_MAX; i++) {
+      top = forge(toolkit, top, { time: timeMs() });
+      const { block } = top;
+      const ref = { ...block.header, id: block.id };
+      for (const to of honest) if (to !== honest[i % 3]) peer.say(to, "chain", blockFrame(block));
+      tell(toolkit.votes([toolkit.vote(false, ref), toolkit.vote(true, ref)]));
+      cluster.advance(15);
+      // The third voter gets the block when it is committed.
+      show(block);
+    }
+    // The block that opened the view was empty, too.
+    expect(cluster.height(honest[0]) - height).toBe(EMPTY_BLOCKS_MAX - 1);
   });
 
   it.each([
