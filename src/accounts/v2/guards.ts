@@ -230,7 +230,7 @@ export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Ap
       const names = signers.map(({ name }) => name);
       if (approving === undefined && missing > 0) {
         requireCanWait(call, request, state, context);
-        state.requestInputs.set(id, call.sent);
+        state.requestInputs.set(id, { input: call.sent });
       }
       if (approving !== undefined || missing > 0) {
         state.approvalGiven({ request: id, operation: call.name, account: names.at(-1) as string, missing });
@@ -341,7 +341,7 @@ export function approve(
   if (!isWanted(signer, parties, approvals))
     refuse("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
   const approving = new Approving(id, { ...request, approvals: [...approvals, signer] });
-  const result = context.call(request.operation, state.requestInputs.get(id), approving) as Approval | Voided;
+  const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
   // New code of the same version may have another guard. The operation has then run for the approver, so this must fail.
   if (!approving.isReceived)
     refuse("PARTIES_CHANGED", `${request.operation} takes no approvals in the present code; decline the request`);

@@ -113,7 +113,7 @@ export function end(id: string, request: OpenRequest, status: Ending, state: Sta
   const { operation, requester, height, approvals } = request;
   state.operationRequests.set(id, { status, operation, requester, height, endHeight: block.height });
   const ran = status === "executed" && {
-    input: state.requestInputs.get(id),
+    input: state.requestInputs.get(id)?.input,
     approvedBy: approvals.map(({ name }) => name),
   };
   state.requestInputs.delete(id);
@@ -211,7 +211,7 @@ export function viewOf(id: string, request: OpenRequest | EndedRequest, state: V
     operation,
     requester,
     height,
-    input: state.requestInputs.get(id),
+    input: state.requestInputs.get(id)?.input,
     expiresAt,
     parties,
     approvedBy: approvals.map(({ name }) => name),

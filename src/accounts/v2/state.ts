@@ -151,8 +151,11 @@ export type AccountParts<Role extends string = string> = Pick<
       readonly quota: readonly [quota: string, version: number, expiresAt: number];
     }
   >;
-  /** The inputs of open requests. They are apart, or a requester could choose some whose parsing fails the removal of its account. */
-  readonly requestInputs: CollectionPart<unknown, string>;
+  /**
+   * The inputs of open requests. They are apart, or a requester could choose some whose parsing fails the removal of its account.
+   * Each is wrapped, because the fields of an entry become columns in SQL.
+   */
+  readonly requestInputs: CollectionPart<{ readonly input: unknown }, string>;
   readonly organisationChanged: EventPart<{
     readonly organisation: string;
     readonly what: OrganisationChange["what"] | "encryptionKey";
@@ -224,7 +227,7 @@ export const PARTS: AccountParts = {
         (request) => new Set(quotasOf(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
       ),
     ),
-  requestInputs: collection<unknown>({ key: "id" }),
+  requestInputs: collection<{ readonly input: unknown }>({ key: "id" }),
   organisationChanged: event(),
   requestEnded: event(),
 };

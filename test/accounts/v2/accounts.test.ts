@@ -73,7 +73,7 @@ describe("identity", () => {
       { initialState: { organisations } },
     );
     fixed.state.operationRequests.set(request, chain.state.operationRequests.get(request)!);
-    fixed.state.requestInputs.set(request, {});
+    fixed.state.requestInputs.set(request, { input: {} });
     expect(() => fixed.as("sam").approve({ request })).toThrow(failure("PARTIES_CHANGED"));
   });
 
@@ -221,6 +221,7 @@ describe("requests", () => {
     const { chain, as, approve } = begin();
     as("ann").transfer({ to: "south", note: "costly" });
     expect(JSON.stringify([...chain.state.operationRequests.values()])).not.toContain("costly");
+    expect([...chain.state.requestInputs.values()]).toEqual([{ input: { to: "south", note: "costly" } }]);
     approve(as("bob").removeAccount({ account: "north/ann" }), "cat");
     expect(chain.state.requestInputs.count()).toBe(0);
   });
@@ -401,5 +402,5 @@ it("Version 2 of accounts gives the same results, events and entries in every re
   all.push(as("sam").approve(ask(as("ann").removeOrganisation({ name: "west" }))));
   all.push(as("sam").approve(ask(as("ann").addOrganisation({ name: "east", ...founding("East", "x", "y") }))));
   all.push(as("ann").removeAccount({ account: "north/eve" }));
-  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("145e9d1b19c6fe26");
+  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("eb2c9686ad36b4e3");
 });
