@@ -20,6 +20,7 @@ import { fields, printError } from "../terminal.ts";
 const ENDED_SHOWN = 5;
 
 const TRUSTED = "trusted code: it runs with all rights of the node";
+const NO_CALLS = "With several producers it has no scheduled calls, and those that wait will fail";
 
 /**
  * The difference that a proposal makes to the set that a node has in force.
@@ -145,7 +146,7 @@ export function consentSteps(
   const ask = (consent: NewConsent | undefined): Promise<void> => {
     if (consent !== undefined && flags.json !== true)
       printError(
-        `cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}, which is ${TRUSTED}`,
+        `cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}, which is ${TRUSTED}\n${NO_CALLS}`,
       );
     const whose = flags.key ?? `of ${dirs.join(", ")}`;
     return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags, flags.key !== undefined);
