@@ -16,6 +16,7 @@ import type { Engine } from "../../engine.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import { encodeTransactionForward } from "../../messages.ts";
 import type { Sync } from "../../sync/sync.ts";
+import type { CatchUp } from "../catchUp/catchUp.ts";
 import type { Core } from "../core.ts";
 
 /** Size above which a reminder is not repeated before the next one for overdue transactions. */
@@ -25,6 +26,7 @@ export class Reminders {
   readonly #core: Core;
   readonly #transport: Transport;
   readonly #sync: Sync;
+  readonly #catchUp: CatchUp;
   readonly #engine: () => Engine;
   /** Time since which transactions wait and no block has come, ms; undefined while none waits. */
   #silentSince: number | undefined;
@@ -34,10 +36,11 @@ export class Reminders {
   #overdueAt = Number.POSITIVE_INFINITY;
   #wasLarge = false;
 
-  constructor(core: Core, transport: Transport, sync: Sync, engine: () => Engine) {
+  constructor(core: Core, transport: Transport, sync: Sync, catchUp: CatchUp, engine: () => Engine) {
     this.#core = core;
     this.#transport = transport;
     this.#sync = sync;
+    this.#catchUp = catchUp;
     this.#engine = engine;
   }
 
@@ -50,7 +53,8 @@ export class Reminders {
     const { ledger, mempool } = this.#core;
     const { head } = ledger;
     const networkMs = this.#engine().bft?.networkMs;
-    if (networkMs === undefined || !mempool.hasWork(head.block.header.time)) {
+    // A node that is far behind cannot tell whether its transactions wait, and its requests for blocks would wait behind them.
+    if (networkMs === undefined || this.#catchUp.pullsOldBlocks || !mempool.hasWork(head.block.header.time)) {
       this.#silentSince = undefined;
       this.#wasLarge = false;
       this.#silenceAt = this.#overdueAt = Number.POSITIVE_INFINITY;

@@ -3,6 +3,10 @@
  * crash or are Byzantine.
  */
 import { describe, expect, it } from "vitest";
+import { concatBytes } from "../../../../base/bytes.ts";
+import { FORWARD_AGAIN_MS } from "../../../../consensus/constants.ts";
+import { decodePayload } from "../../../../consensus/messages.ts";
+import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { CHAINS_HEARD_MS, GAP_BLOCKS } from "../../../../consensus/replica/constants.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { comeToRest } from "../../../../tools/sim/run.ts";
@@ -202,4 +206,25 @@ describe("a follower that is far behind", () => {
     cluster.heal();
     caughtUp(cluster);
   });
+});
+
+it("A BFT follower that pulls old blocks reminds nobody of its transactions, which would fill a slow link", () => {
+  const { cluster } = farBehind(100, { engine: "bft" });
+  const kindOf = (parts) => {
+    const decoded = decodePayload("", decodeEnvelope(concatBytes(...parts)).payload);
+    return decoded.ok ? decoded.value.kind : undefined;
+  };
+  let [forwards, isSlow] = [0, true];
+  cluster.intercept(FOLLOWER, (lane, parts) => {
+    const kind = lane === "bulk" ? kindOf(parts) : undefined;
+    if (kind === "transactionForward") forwards++;
+    return isSlow && kind === "rangeRequest" ? [] : [parts];
+  });
+  cluster.start(FOLLOWER);
+  cluster.until("it pulls", () => cluster.status(FOLLOWER).sizes["pullRanges"] > 0, 5_000);
+  cluster.write(FOLLOWER, "early");
+  cluster.advance(4 * FORWARD_AGAIN_MS);
+  expect(forwards).toBeLessThanOrEqual(5);
+  isSlow = false;
+  cluster.settle(30_000);
 });
