@@ -17,6 +17,11 @@ const LEADER_PAUSE = VOTER_PAUSE + REMIND_AFTER;
 
 /** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
 const VOTERS_ALLOW = 1.5;
+/**
+ * Further factor once the closing block is certified, which adds the third of a timeout that a commit may take. An honest
+ * successor opens its view by that certificate, so a Byzantine leader gains this time only if its successor fails, too.
+ */
+export const CLOSING_ALLOWS = 1.25;
 
 export type TurnSettings = Pick<ConsensusSettings, "tenureBlocks" | "tenureMs" | "viewTimeoutMs">;
 

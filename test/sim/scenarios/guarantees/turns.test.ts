@@ -6,8 +6,10 @@ import { encodeQuorumCertificate, handoffEntry } from "../../../../consensus/bft
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { type Base, forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
 /** Time between two commits that is just short of the voters' timeout, ms. */
@@ -39,7 +41,32 @@ function withVoterAhead(producers: number, after: number, blocks: number) {
   return { ...faulty, ahead, view, refs, vote };
 }
 
+/** A turn in which the voters have work, on a network whose messages take this time, ms. */
+function withSlowTurn(delayMs: number) {
+  const latency = { ...NO_FAULTS.latency, lowMs: delayMs, highMs: delayMs, jitter: 0 };
+  const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader({ faults: { ...NO_FAULTS, latency } });
+  for (const index of honest) cluster.write(index, "waits");
+  const make = (closing: boolean): void =>
+    show(forge(toolkit, cluster.head(honest[0]), { time: timeMs(), closing }).block);
+  // A commit restarts the timeouts, so that the turn ends first.
+  cluster.advance(500);
+  make(false);
+  return { cluster, close: () => make(true), viewChanges: countViewChanges(cluster) };
+}
+
 describe("turns under BFT", () => {
+  it("A closing block that arrives just before the end of the turn commits without a view change", () => {
+    const delayMs = 150;
+    const unclosed = withSlowTurn(delayMs);
+    // A voter asks for the next view one message after the end of the turn, when it has heard an ally.
+    const leftMs = unclosed.cluster.until("the turn ends", () => unclosed.viewChanges() > 0, INCLUSION_MS) - delayMs;
+    const { cluster, close, viewChanges } = withSlowTurn(delayMs);
+    cluster.advance(leftMs - delayMs / 2);
+    close();
+    cluster.advance(4 * delayMs);
+    expect(viewChanges()).toBe(0);
+  });
+
   it("The next leader opens its view after a closing block, although it has asked for that view already", () => {
     const { cluster, ahead, view, refs, vote } = withVoterAhead(4, 1, 1);
     for (const ref of refs) vote(true, ref);
