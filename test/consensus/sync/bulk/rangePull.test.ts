@@ -107,6 +107,21 @@ describe("pulling ranges", () => {
     expect(bench.asked[0]).toMatchObject({ peer: "fast", request: { from: 2 } });
   });
 
+  it("A peer that sends one block sooner than another sends a whole range does not get the rest again and again", () => {
+    const bench = new Bench("stingy", "generous");
+    const askedAt = new Map<RangeRequest, number>();
+    const tookMs = (peer: string): number => (peer === "stingy" ? 90 : 100);
+    for (; !bench.pull.isDone; bench.now += 10) {
+      const due = bench.asked.filter(({ peer, request }) => bench.now >= (askedAt.get(request) ?? 0) + tookMs(peer));
+      bench.asked = bench.asked.filter((each) => !due.includes(each));
+      for (const { peer, request } of due) bench.answer(peer, request, peer === "stingy" ? 1 : undefined);
+      bench.takeAll();
+      for (const { request } of bench.asked) if (!askedAt.has(request)) askedAt.set(request, bench.now);
+    }
+    // The generous peer alone needs one round trip for each range at most.
+    expect(bench.now).toBeLessThan((ALL.length / LIMITS.rangeBlocks) * tookMs("generous"));
+  });
+
   it("The number of ranges under way is bounded, and the first range is always requested", () => {
     const bench = new Bench("a", "b", "c", "d");
     expect(bench.pull.ranges).toBe(LIMITS.pullRanges);
