@@ -1,0 +1,13 @@
+import { expect, it } from "vitest";
+import { Disputes } from "../../../consensus/mempool/disputes.ts";
+import { makeTransaction, naiveChild, naiveGenesis, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
+
+it("Two leaders that alternate their invalid blocks get no more transactions disputed than those of one block each", () => {
+  const genesis = testGenesis();
+  const disputes = new Disputes();
+  for (const [n, view] of [1, 2, 1, 2, 1].entries()) {
+    const transactions = [makeTransaction("put k v", n, START_TIME + 5)];
+    disputes.differs(naiveChild(genesis, naiveGenesis(genesis), { view, transactions }).block);
+  }
+  expect(disputes.size).toBe(2);
+});
