@@ -46,24 +46,34 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
 it.each([
   ["expiryAheadMs", { "limit/expiryAheadMs": "60000" }, 0, 3_000_000],
   ["blockBytes", { "limit/blockBytes": "200000", "limit/transactionBytes": "150000" }, 300_000, 50_000],
-])("A BFT producer drops a forwarded transaction that a lowered %s excludes", (_, clauses, bytes, lifeMs) => {
-  const { cluster } = open({ engine: "bft", followers: 1, limits: { ...HARD_LIMITS, expiryAheadMs: 3_600_000 } });
-  cluster.commit(0);
-  cluster.settle();
-  const peer = cluster.scriptPeer(4);
-  const { leader } = cluster;
-  const voter = (leader + 1) % 4;
-  peer.connect(voter);
-  cluster.simulation.proposeClauses(leader, clauses);
-  cluster.until("the leader ends the change", () => cluster.head(leader).block.header.closing, 5_000);
-  const expiresAt = Math.floor(cluster.node(voter).timeMs) + lifeMs;
-  const transaction = encodeTransaction({ payload: payloadOfSize(bytes), nonce: new Uint8Array(16), expiresAt });
-  peer.unicast(voter, "bulk", encodeTransactionForward(encodeList([transaction])));
-  const isHeld = () => cluster.node(voter).replica.mempool.get(toHex(transactionId(transaction))) !== undefined;
-  expect(isHeld()).toBe(true);
-  cluster.advance(500);
-  expect(isHeld()).toBe(false);
-});
+])(
+  "A BFT producer drops a forwarded transaction that a lowered %s excludes, and no other",
+  (_, clauses, bytes, lifeMs) => {
+    const { cluster } = open({ engine: "bft", followers: 1, limits: { ...HARD_LIMITS, expiryAheadMs: 3_600_000 } });
+    cluster.commit(0);
+    cluster.settle();
+    const peer = cluster.scriptPeer(4);
+    const { leader } = cluster;
+    const voter = (leader + 1) % 4;
+    peer.connect(voter);
+    cluster.simulation.proposeClauses(leader, clauses);
+    cluster.until("the leader ends the change", () => cluster.head(leader).block.header.closing, 5_000);
+    const expiresAt = Math.floor(cluster.node(voter).timeMs) + lifeMs;
+    const transaction = encodeTransaction({ payload: payloadOfSize(bytes), nonce: new Uint8Array(16), expiresAt });
+    const allowed = encodeTransaction({
+      payload: payloadOfSize(0),
+      nonce: new Uint8Array(16),
+      expiresAt: expiresAt - lifeMs + 10_000,
+    });
+    cluster.simulation.oracles.transactions.submitted(toHex(transactionId(allowed)));
+    peer.unicast(voter, "bulk", encodeTransactionForward(encodeList([transaction, allowed])));
+    const isHeld = () => cluster.node(voter).replica.mempool.get(toHex(transactionId(transaction))) !== undefined;
+    expect(isHeld()).toBe(true);
+    cluster.advance(500);
+    expect(isHeld()).toBe(false);
+    expect(cluster.placeOf(toHex(transactionId(allowed)))).toBeDefined();
+  },
+);
 
 it("A barred follower loses its links although a producer admits it, and returns when it is unbarred", () => {
   const { cluster, decide } = open({ private: true, followers: 1 });
