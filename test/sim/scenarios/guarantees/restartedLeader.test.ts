@@ -1,0 +1,56 @@
+/** Under BFT a producer opens a view once, even if it has lost the block that made it the leader [S7]. */
+import { expect, it } from "vitest";
+import { concatBytes } from "../../../../base/bytes.ts";
+import { RULES_VERSION } from "../../../../chain/versions.ts";
+import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
+import { decodePayload } from "../../../../consensus/messages.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
+import { openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+
+it("A leader of new producers that restarts without the end of the change does not open its view again", () => {
+  const latency = { ...NO_FAULTS.latency, lowMs: 20, highMs: 20, jitter: 0 };
+  const faults = { ...NO_FAULTS, latency, disk: { typicalMs: 5, capMs: 10 } };
+  const cluster = openBftCluster(4, { rules: RULES_VERSION, changes: "proposed", faults });
+  cluster.settle();
+  const { leader, simulation } = cluster;
+  const next = cluster.node((leader + 2) % 4);
+  const from = cluster.node(leader).key;
+  simulation.oracles.distrust(from);
+  const relay = (source: number, payload: Uint8Array): void => {
+    const envelope = { source: cluster.node(source).key, destinations: [next.key], ttl: 1, broadcast: false };
+    next.step({ kind: "received", from, lane: "urgent", frame: concatBytes(...encodeEnvelope(envelope, payload)) });
+  };
+  const isViewChange = (parts: readonly Uint8Array[]): boolean => {
+    const payload = decodeEnvelope(concatBytes(...parts))?.payload;
+    const decoded = payload && decodePayload(simulation.genesis.chainId, payload);
+    return decoded?.ok === true && decoded.value.kind === "signed" && decoded.value.message.kind === "viewChange";
+  };
+
+  // The last leader of the old order makes the first one of the new order ask for its own view.
+  cluster.propose(leader, [1, 2, 3, 0]);
+  cluster.until("the change ends", () => cluster.head(leader).block.header.closing, 1_000);
+  const closing = cluster.head(leader);
+  const view = closing.view + 1;
+  const { highQc, highQcBytes } = bftRecordMessage.decode(next.disk.record).value;
+  relay(leader, toolkitOf(cluster, leader).signed({ kind: "viewChange", content: { view, highQc } }, highQcBytes));
+  const hasOpened = (): boolean => cluster.head(next.index).view === view;
+  cluster.intercept(next.index, (lane, parts) => (lane === "chain" && hasOpened() ? [] : [parts]));
+  cluster.until("the view is opened", hasOpened, 1_000);
+
+  let isWaiting = true;
+  for (const index of cluster.others())
+    cluster.intercept(index, (lane, parts) => (isWaiting && lane === "urgent" && isViewChange(parts) ? [] : [parts]));
+  cluster.crash(next.index);
+  cluster.damageDisk(next.index, "block");
+  cluster.start(next.index);
+  cluster.until("the lost block is back", () => cluster.head(next.index).id === closing.id, 1_000);
+  for (const index of cluster.others(next.index)) {
+    const toolkit = toolkitOf(cluster, index);
+    relay(index, toolkit.votes([toolkit.vote(false, closing)]));
+  }
+  cluster.advance(400);
+  expect(cluster.head(next.index).id).toBe(closing.id);
+  isWaiting = false;
+  cluster.commit(next.index);
+});
