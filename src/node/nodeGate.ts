@@ -64,6 +64,7 @@ export class NodeGate implements Gate {
       kept: kept.ok ? kept.value : [],
       keep: (frames) => this.#keep(frames),
     });
+    this.#readDecisions();
     this.#decide();
   }
 
@@ -77,6 +78,7 @@ export class NodeGate implements Gate {
 
   /** Follows the ledger. To be called after each step of the replica, before its messages are sent. */
   look(): void {
+    this.#decide();
     this.#gate.look();
   }
 
@@ -96,6 +98,7 @@ export class NodeGate implements Gate {
   /** Applies what `cairn followers` has written, and answers peers. To be called every second. */
   tick(): void {
     if (this.#unwritten !== undefined) this.#keep(this.#unwritten);
+    this.#readDecisions();
     this.#decide();
     this.#gate.tick();
   }
@@ -117,7 +120,6 @@ export class NodeGate implements Gate {
   }
 
   #decide(): void {
-    this.#readDecisions();
     const [inFile, history] = [this.#inFile, this.#history()];
     if (this.#decidedFor?.[0] === inFile && this.#decidedFor[1] === history) return;
     this.#decidedFor = [inFile, history];

@@ -194,8 +194,10 @@ test("A node with only the genesis links with a producer that the genesis does n
 }, 120_000);
 
 test("An admission ends when its follower becomes a producer, unless it was a producer already", async () => {
-  const admitted = async (): Promise<string[]> =>
-    JSON.parse(await cairn("followers second --json")).followers.map(({ name }: { name: string }) => name);
+  const signed = (): string[] =>
+    apiOf("second")
+      .admissions()
+      .map(({ name }) => name);
   const add = () => cairn(`producers propose second --add ${keyOf("friend")},friend,${addressOf("friend")}`);
   const remove = () => cairn("producers propose second friend --remove friend");
   const isEndSigned = (): boolean => {
@@ -216,8 +218,9 @@ test("An admission ends when its follower becomes a producer, unless it was a pr
   await remove();
   await put("second", "demoted");
   await vi.waitUntil(() => has("friend", "demoted"), WAIT);
+  expect(signed()).toContain("promoted");
   await add();
-  await vi.waitUntil(async () => !(await admitted()).includes("promoted"), WAIT);
+  expect(signed()).not.toContain("promoted");
   await remove();
   await put("second", "removed");
   expect((await awaitProblem("friend", "LOCKED_OUT")).message).toContain("was removed from its producers");
