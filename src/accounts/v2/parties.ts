@@ -61,6 +61,8 @@ export function termsOf(
 const FIELDS = ["organisation", "role", "count", "account"];
 
 function namedParty(party: Party, requester: Caller, state: View): NamedParty {
+  if (typeof party !== "object" || Array.isArray(party))
+    throw new TypeError('approvedBy: a party is an object, such as { role: "admin" }');
   // Neither a misspelt field nor a lookup that finds nothing may leave the default, which is any account of the requester.
   for (const [field, value] of Object.entries<unknown>(party)) {
     if (!FIELDS.includes(field))

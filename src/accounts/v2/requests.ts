@@ -24,6 +24,8 @@ import {
 
 /** Most requests of one account that wait. */
 const REQUESTS_MAX = 20;
+/** Most organisations and roles in the parties of a request. The removal of its requester has to read them all. */
+const NAMES_MAX = 500;
 /** Most entries in the answer of a query. */
 export const PAGE = 100;
 /** Characters of requests and inputs after which a page ends. Other organisations choose them, and so the steps of the query. */
@@ -58,13 +60,13 @@ function isBeforeExpiry({ expiresAt, version }: OpenRequest, moment: Moment | un
 /** The parties without the organisations that have declined, or that were removed before the request expired. */
 export function partiesLeft(request: OpenRequest, state: View): NamedParty[] {
   const isRemoved = (name: string) => !state.organisations.has(name) && isBeforeExpiry(request, removalOf(state, name));
-  return request.parties.map((party) => {
-    const declined = request.declines.filter((each) => belongsTo(party, each)).map((each) => each.organisation);
-    return {
-      ...party,
-      organisations: party.organisations.filter((name) => !declined.includes(name) && !isRemoved(name)),
-    };
-  });
+  const declines = Map.groupBy(request.declines, ({ organisation }) => organisation);
+  return request.parties.map((party) => ({
+    ...party,
+    organisations: party.organisations.filter(
+      (name) => declines.get(name)?.some((each) => belongsTo(party, each)) !== true && !isRemoved(name),
+    ),
+  }));
 }
 
 /** Whether the requester's organisation is still a party, and enough others are. */
@@ -135,7 +137,12 @@ function settle(requester: string, state: State, block: Block): number {
 type Entry = [id: string, request: OpenRequest];
 
 export function requireRoom(request: OpenRequest, state: State, block: Block): void {
-  const { requester, version } = request;
+  const { requester, version, parties } = request;
+  if (parties.reduce((sum, { organisations, roles = [] }) => sum + organisations.length + roles.length, 0) > NAMES_MAX)
+    refuse(
+      "TOO_MANY_ORGANISATIONS",
+      `the parties of a request list at most ${NAMES_MAX} organisations and roles in all`,
+    );
   if (settle(requester, state, block) >= REQUESTS_MAX)
     refuse("TOO_MANY_REQUESTS", `${REQUESTS_MAX} requests of ${requester} wait; end some with withdrawApproval`);
   for (const { name, most } of quotasOf(request)) {

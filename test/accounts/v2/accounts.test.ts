@@ -153,6 +153,34 @@ describe("requests", () => {
     expect(() => chain.as("ann").x()).toThrow("a party has no field organization");
   });
 
+  it.each([[false], [[]]])("The value %j in a policy does not stand for any account of the requester", (party) => {
+    const code = lots().operation(
+      "x",
+      none,
+      approvedBy(() => [party as {}, { organisation: "south" }]),
+      () => 1,
+    );
+    expect(() => testChain(code, { initialState: { organisations } }).as("ann").x()).toThrow("a party is an object");
+  });
+
+  it("No request has such long lists of parties that the removal of its requester runs out of steps", () => {
+    const code = lots().operation(
+      "x",
+      z.object({ first: z.array(z.enum(["admin", "clerk"])) }),
+      approvedBy(({ first }) => [
+        { organisation: Object.keys(organisations), role: first },
+        ...Array.from({ length: 99 }, () => ({
+          organisation: Object.keys(organisations),
+          role: ["admin", "clerk"] as const,
+        })),
+      ]),
+      () => 1,
+    );
+    const ann = testChain(code, { initialState: { organisations } }).as("ann");
+    expect(ann.x({ first: ["admin", "clerk"] }).result.status).toBe("waiting");
+    expect(() => ann.x({ first: ["admin", "clerk", "clerk"] })).toThrow(failure("TOO_MANY_ORGANISATIONS"));
+  });
+
   it.each([
     ["another owner", "west", "PARTIES_CHANGED"],
     ["no owner", undefined, "PARTIES_CHANGED"],
