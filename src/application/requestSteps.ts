@@ -21,6 +21,8 @@ export interface Ended {
   readonly input?: unknown;
   /** The account for which the operation ran, or would have run; absent under version 1. */
   readonly requester?: string;
+  /** The accounts that have approved an executed operation, beginning with the requester; absent under version 1. */
+  readonly approvedBy?: readonly string[];
 }
 
 export type RequestStep = Waiting | Ended;
@@ -48,7 +50,7 @@ export function requestsIn(receipt: unknown): string[] {
 }
 
 function stepOf({ approvalGiven, requestEnded }: Readonly<Record<string, unknown>>): RequestStep | undefined {
-  const { request, operation, missing, status, input, requester } = fieldsOf(approvalGiven ?? requestEnded);
+  const { request, operation, missing, status, input, requester, approvedBy } = fieldsOf(approvalGiven ?? requestEnded);
   if (typeof request !== "string" || !/^[0-9a-f]{64}$/.test(request) || typeof operation !== "string") return undefined;
   if (approvalGiven !== undefined) {
     if (typeof missing !== "number") return undefined;
@@ -57,7 +59,9 @@ function stepOf({ approvalGiven, requestEnded }: Readonly<Record<string, unknown
       : { status: "executed", request, operation };
   }
   if (!ENDINGS.includes(status) || typeof requester !== "string") return undefined;
-  return { status: status as Ended["status"], request, operation, requester, ...(input !== undefined && { input }) };
+  const hasNames = Array.isArray(approvedBy) && approvedBy.every((name) => typeof name === "string");
+  const ran = { ...(input !== undefined && { input }), ...(hasNames && { approvedBy }) };
+  return { status: status as Ended["status"], request, operation, requester, ...ran };
 }
 
 /** The field `waiting` for the outcome of a transaction; no field if every requested operation has run. */
@@ -76,7 +80,9 @@ export function stepText(step: RequestStep): string {
 
 /** Tells a step in a line of its own: "waiting: transfer has not run: it needs 1 more approval (request 4f0c...)". */
 export function stepLine(step: RequestStep): string {
-  return `${step.status === "waiting" ? "waiting: " : ""}${step.operation} ${stepText(step)} (request ${step.request})`;
+  const line = `${step.operation} ${stepText(step)} (request ${step.request})`;
+  if (step.status === "waiting") return `waiting: ${line}`;
+  return step.approvedBy === undefined ? line : `${line}, approved by ${step.approvedBy.join(", ")}`;
 }
 
 const ENDING_TEXTS = { declined: "was declined", withdrawn: "was withdrawn", expired: "has expired", void: "is void" };

@@ -31,6 +31,14 @@ function escaped(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
 
+/** An armored age file inside a JSON string, where a line ends with the two characters `\n`. */
+const AGE_FILE = /-----BEGIN AGE ENCRYPTED FILE-----[A-Za-z0-9+/=\\]+-----END AGE ENCRYPTED FILE-----\\n/g;
+
+/** Shortens the sealed values in a text with JSON, because nobody can read their ciphertext. */
+export function withoutCiphertext(text: string): string {
+  return text.replace(AGE_FILE, "(ciphertext)");
+}
+
 /** A time in milliseconds since the epoch, as people read it, in UTC. */
 export function timeText(timeMs: number): string {
   const time = new Date(timeMs);

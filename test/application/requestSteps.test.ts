@@ -19,7 +19,7 @@ const second = application("lots", {})
 
 it.each([
   [1, first as unknown as typeof second, {}],
-  [2, second, { input: { lot: "a" }, requester: "north/ann" }],
+  [2, second, { input: { lot: "a" }, requester: "north/ann", approvedBy: ["north/ann", "north/bob", "north/cat"] }],
 ])("Under version %i of accounts, only the last approval has executed the operation", (_, lots, ran) => {
   const chain = testChain(lots, { initialState });
   const opened = chain.as("ann").sell({ lot: "a" });

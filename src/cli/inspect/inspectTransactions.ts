@@ -14,7 +14,7 @@ import {
   type Wanted,
 } from "../../inspect/source/search.ts";
 import type { Source } from "../../inspect/source/source.ts";
-import { asHex, printable, shortId, timeText } from "../../system/shownText.ts";
+import { asHex, printable, shortId, timeText, withoutCiphertext } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { colour, fields, table } from "../terminal.ts";
 import { incomplete } from "./gaps.ts";
@@ -53,7 +53,10 @@ export async function inspectTx(source: Source, digits: string, flags: InspectFl
     if (height !== undefined) lines.push(["place", `height ${height}, index ${index}`]);
     if (blockId !== undefined) lines.push(["block", blockId]);
     if (height !== undefined)
-      lines.push(["receipt", receipt === undefined ? "not held" : printable(JSON.stringify(receipt))]);
+      lines.push([
+        "receipt",
+        receipt === undefined ? "not held" : printable(withoutCiphertext(JSON.stringify(receipt))),
+      ]);
     for (const step of requestStepsOf(receipt)) lines.push(["outcome", printable(stepLine(step))]);
     if (transaction === undefined) return fields(lines);
     const { author = "nobody has signed it", operations, producerChange, payload, scheduledFor } = transaction;
@@ -61,7 +64,7 @@ export async function inspectTx(source: Source, digits: string, flags: InspectFl
       ...lines,
       scheduledFor === undefined ? ["author", author] : ["scheduled for", new Date(scheduledFor).toISOString()],
       ...(found.authorName === undefined ? [] : [["name", printable(found.authorName)] as [string, string]]),
-      ["does", printable(JSON.stringify(producerChange ?? operations) ?? payload)],
+      ["does", printable(withoutCiphertext(JSON.stringify(producerChange ?? operations) ?? payload))],
     ]);
   });
   if (status !== "irreversible" || receipt !== undefined || height === undefined) return EXIT.ok;

@@ -21,7 +21,7 @@ import { genesisApplication } from "../../directory/chosenApplication.ts";
 import { NODE_FILES } from "../../directory/directory.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { DEFAULT_BASE_PORT } from "../../directory/network.ts";
-import { printable } from "../../system/shownText.ts";
+import { printable, withoutCiphertext } from "../../system/shownText.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { messageOf } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
@@ -261,7 +261,9 @@ function activityText(activity: Activity): string {
   const { operations, receipt, author, authorName } = activity;
   const success = waitingIn(receipt).waiting === undefined ? colour("green", "done  ") : "waiting";
   const verdict = typeof receipt !== "object" || receipt.ok ? success : colour("red", "failed");
-  const texts = [operations, receipt, author].map((value) => withNames(printable(JSON.stringify(value) ?? "")));
+  const texts = [operations, receipt, author].map((value) =>
+    withNames(printable(withoutCiphertext(JSON.stringify(value) ?? ""))),
+  );
   const [what, outcome = "", by = ""] = texts;
   const signer = [...(authorName ? [printable(authorName)] : []), ...(by.startsWith("@") ? [by] : [])];
   return [verdict, ...signer, what, colour("dim", outcome)].join(" ");
