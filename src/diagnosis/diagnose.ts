@@ -5,13 +5,15 @@
 import { statSync } from "node:fs";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { termsOf } from "../../chain/producers/terms.ts";
-import type { ConfigSources } from "../directory/config.ts";
-import { awaitsFirstCode, type NodeDirectory, readNodeDirectory } from "../directory/directory.ts";
+import type { Config, ConfigSources } from "../directory/config.ts";
+import { awaitsFirstCode, type NodeDirectory, readWithoutKey } from "../directory/directory.ts";
+import { passphraseOfUser, type PassphraseSource } from "../directory/signing/passphrase.ts";
 import { knownVersions } from "../../chain/versions.ts";
 import { installedCodeOf } from "../directory/findApplication.ts";
 import { otherNodes, ownAddresses } from "./addresses.ts";
 import { type Finding, findingOf } from "./finding.ts";
-import { ownStatus, tryLinks } from "./handshakes.ts";
+import { ownStatus, tryLinks, WITHOUT_TLS } from "./handshakes.ts";
+import { ownKey } from "./ownKey.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { accessOf } from "../node/health/access.ts";
 import { accessProblems } from "../node/health/health.ts";
@@ -24,24 +26,28 @@ import { toGenesis } from "../directory/genesisFile.ts";
 import { certificate, contradictionsOf } from "./settings.ts";
 
 /** Yields the findings, check by check. @param sources settings that override config.toml */
-export async function* findingsOf(dir: string, sources: ConfigSources = {}): AsyncGenerator<Finding> {
+export async function* findingsOf(
+  dir: string,
+  sources: ConfigSources = {},
+  passphraseOf: PassphraseSource = passphraseOfUser,
+): AsyncGenerator<Finding> {
   yield nodeVersion(process.versions.node);
-  const read = readNodeDirectory(dir, sources);
-  if (!read.ok) {
-    for (const message of read.error.messages) yield { check: "directory", severity: "critical", message };
-    if (statSync(dir, { throwIfNoEntry: false })?.isDirectory()) yield* disk(dir);
-    return;
-  }
-  const { config, loaded, key } = read.value;
+  const read = readWithoutKey(dir, sources);
+  if (!read.ok) return yield* ofUnreadable(dir, read.error.messages);
+  const readKey = ownKey(dir, passphraseOf);
+  if (!readKey.ok) return yield* ofUnreadable(dir, readKey.error.messages);
+  const { config, loaded } = read.value;
+  const { key, publicKey, finding } = readKey.value;
+  if (finding !== undefined) yield finding;
   for (const message of loaded.warnings) yield { check: "settings", severity: "warning", message };
   const holder = holderOf(dir);
   if (holder !== undefined) yield holder;
   const isRunning = holder?.severity === "notice";
-  if (isRunning) yield* ofRunningNode(read.value);
+  if (isRunning) yield* ofRunningNode(config, publicKey);
   const chain = chainOf(read.value);
   if (chain.finding !== undefined) yield chain.finding;
   const { producers, time, hasRecord } = chain;
-  const own = producers.find((each) => each.key === key.publicKey);
+  const own = producers.find((each) => each.key === publicKey);
   if (own !== undefined && !hasRecord) yield LOST_RECORD;
   const contradictions = [...contradictionsOf(config, producers.length)];
   if (contradictions.length > 0) yield* contradictions;
@@ -59,11 +65,13 @@ export async function* findingsOf(dir: string, sources: ConfigSources = {}): Asy
   const application = applicationUnder(installed.application, chain.sets ?? singleSet(first.configuration), first);
   if (!application.ok && !awaitsFirstCode(dir))
     yield { check: "application", severity: "critical", message: application.error };
+  // Without its key, a producer cannot tell itself from the others.
+  if (publicKey === undefined) return;
   const others = producers.filter((each) => each !== own).map(({ address }) => address);
   yield* otherNodes(config, others, async (addresses) =>
-    holder === undefined && (application.ok || awaitsFirstCode(dir))
+    key !== undefined && holder === undefined && (application.ok || awaitsFirstCode(dir))
       ? tryLinks(
-          read.value,
+          { ...read.value, key },
           knownVersions(application.ok ? application.value : read.value.genesis.application),
           producers,
           addresses,
@@ -72,11 +80,26 @@ export async function* findingsOf(dir: string, sources: ConfigSources = {}): Asy
   );
 }
 
+async function* ofUnreadable(dir: string, messages: readonly string[]): AsyncGenerator<Finding> {
+  for (const message of messages) yield { check: "directory", severity: "critical", message };
+  if (statSync(dir, { throwIfNoEntry: false })?.isDirectory()) yield* disk(dir);
+}
+
 /** Passes on every problem that the running node tells, so that the diagnosis is never more optimistic than its status. */
-async function* ofRunningNode(directory: NodeDirectory): AsyncGenerator<Finding> {
-  const status = await ownStatus(directory);
+async function* ofRunningNode(config: Config, publicKey: string | undefined): AsyncGenerator<Finding> {
+  const status = await ownStatus(config, publicKey);
+  const { host, port } = config.http;
+  if (status === WITHOUT_TLS) {
+    const message = `the settings turn TLS on, but the running node serves plain HTTP at ${host}:${port}`;
+    yield {
+      check: "status",
+      severity: "critical",
+      message,
+      action: "Restart the node. SIGHUP only renews a certificate.",
+    };
+    return;
+  }
   if (typeof status === "string") {
-    const { host, port } = directory.config.http;
     const message = `the node is running, but does not report its status at ${host}:${port}: ${status}`;
     const action = "Read its log. If it was started with flags such as --http, give this command the same flags.";
     yield { check: "status", severity: "critical", message, action };
@@ -117,7 +140,10 @@ interface ChainFacts {
   readonly sets?: ProducerSets;
 }
 
-function chainOf({ dir, genesis }: NodeDirectory): ChainFacts & { readonly finding?: Finding } {
+function chainOf({
+  dir,
+  genesis,
+}: Pick<NodeDirectory, "dir" | "genesis">): ChainFacts & { readonly finding?: Finding } {
   if (awaitsFirstCode(dir)) {
     const message = "the node makes them at its first start, once a peer has sent the application's code";
     return {

@@ -24,16 +24,22 @@ import { readBytes } from "../system/textFile.ts";
 const ANSWER_MS = 5_000;
 const LOOK_EVERY_MS = 20;
 
+/** `ownStatus` gives this reason if the settings have a certificate, and the answer is no TLS. */
+export const WITHOUT_TLS = "it serves plain HTTP";
+
 /** Asks the directory's node, at the address and with a token of its settings. @returns why it failed, as a string */
-export async function ownStatus({ config: { http }, key }: NodeDirectory): Promise<NodeStatus | string> {
+export async function ownStatus({ http }: Config, publicKey: string | undefined): Promise<NodeStatus | string> {
   try {
     const response = await requestStatus(http);
     const answer = await json(response);
-    if (isStatus(answer)) return answer.node.key === key.publicKey ? answer : "another node answers there";
+    if (isStatus(answer))
+      return publicKey === undefined || answer.node.key === publicKey ? answer : "another node answers there";
     const { error } = answer as { readonly error?: { readonly message?: unknown } };
     return typeof error?.message === "string" ? error.message : `the answer has the status ${response.statusCode}`;
   } catch (error) {
-    return messageOf(error);
+    const message = messageOf(error);
+    // OpenSSL reads "HTTP/" as the header of a record, and its versions complain of different fields.
+    return /wrong version number|packet length too long/.test(message) ? WITHOUT_TLS : message;
   }
 }
 

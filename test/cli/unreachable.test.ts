@@ -17,6 +17,8 @@ test.each([
   ["UND_ERR_SOCKET", "needs https://"],
   ["DEPTH_ZERO_SELF_SIGNED_CERT", "NODE_EXTRA_CA_CERTS"],
   ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", "NODE_EXTRA_CA_CERTS"],
+  ["ERR_TLS_CERT_ALTNAME_INVALID", "use a host in the URL that the node's certificate names"],
+  ["CERT_HAS_EXPIRED", "renew the node's certificate"],
 ])("A command that cannot reach its node advises by the system's code %s", async (code, advice) => {
   const time = new VirtualTime();
   const error = await time.run(clientFailingWith(code, time).status().catch(cliErrorOf));

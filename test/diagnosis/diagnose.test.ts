@@ -1,9 +1,13 @@
 /** What `cairn doctor` finds before a node starts. */
-import { readdirSync, writeFileSync } from "node:fs";
+import { createPrivateKey } from "node:crypto";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer as createHttpServer } from "node:http";
 import { createServer, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { err, ok } from "../../base/result.ts";
 import { settingSources } from "../../src/cli/setup/config.ts";
 import { findingsOf } from "../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../src/diagnosis/finding.ts";
@@ -14,14 +18,19 @@ import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import type { SettingName, SettingValue } from "../../src/directory/settings.ts";
+import type { PassphraseSource } from "../../src/directory/signing/passphrase.ts";
+import { acquireLock } from "../../src/storage/lock.ts";
 import { reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
 
 const root = scratchDirectory();
 
 /** A producer that others expect at `address`, and that listens at `listen`. */
-async function makeProducer(name: string, listen: string, { address = listen, isRecordLost = false } = {}) {
+async function makeProducer(
+  name: string,
+  listen: string,
+  { address = listen, isRecordLost = false, key = generateNodeKey() } = {},
+) {
   const dir = join(root, name);
-  const key = generateNodeKey();
   const genesis = parseGenesis({
     name: "test",
     time: 1_767_225_600_000,
@@ -38,9 +47,9 @@ async function makeProducer(name: string, listen: string, { address = listen, is
   return dir;
 }
 
-async function examined(dir: string, set: readonly string[] = []): Promise<Finding[]> {
+async function examined(dir: string, set: readonly string[] = [], passphraseOf?: PassphraseSource): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for await (const finding of findingsOf(dir, settingSources({ set }))) findings.push(finding);
+  for await (const finding of findingsOf(dir, settingSources({ set }), passphraseOf)) findings.push(finding);
   return findings;
 }
 const of = (findings: readonly Finding[], check: string) => findings.filter((each) => each.check === check);
@@ -94,6 +103,54 @@ test("The diagnosis reports wrong settings, a missing directory and an unusable 
     severity: "critical",
     message: expect.stringContaining("are not a certificate and its key"),
   });
+});
+
+const noPassphrase = () => err("there is no terminal");
+
+test("The diagnosis goes on without the passphrase of an encrypted key, and reports a wrong one as critical", async () => {
+  const key = { ...generateNodeKey(), passphrase: utf8("right") };
+  const dir = await makeProducer("encrypted", await reserveAddress(), { key, isRecordLost: true });
+  const findings = await examined(dir, [], noPassphrase);
+  expect(of(findings, "directory")).toEqual([]);
+  expect(of(findings, "key")).toMatchObject([{ severity: "notice", message: expect.stringContaining("handshakes") }]);
+  expect(of(findings, "address")[0]?.message).toContain("leads to this node");
+  expect(of(findings, "vote record")).toHaveLength(1);
+  expect(of(await examined(dir, [], () => ok(utf8("wrong"))), "directory")).toMatchObject([
+    { severity: "critical", message: expect.stringContaining("the passphrase is wrong") },
+  ]);
+});
+
+test("The diagnosis names the checks that it leaves out if an encrypted file does not state its public key", async () => {
+  const dir = await makeProducer("foreign", await reserveAddress());
+  const file = join(dir, "node.key");
+  const format = { format: "pem", type: "pkcs8", cipher: "aes-256-cbc", passphrase: "right" } as const;
+  writeFileSync(file, createPrivateKey(readFileSync(file)).export(format));
+  const findings = await examined(dir, [], noPassphrase);
+  expect(of(findings, "key")[0]?.message).toContain("other nodes are not tested");
+  expect(of(findings, "settings")).toMatchObject([{ severity: "ok" }]);
+  expect(of(findings, "other nodes")).toEqual([]);
+});
+
+test("The diagnosis asks for a restart if the settings turn TLS on, and the running node serves HTTP", async () => {
+  const dir = await makeProducer("plain", await reserveAddress());
+  const server = createHttpServer().listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const lock = acquireLock(dir);
+  onTestFinished(() => {
+    lock.release();
+    server.close();
+  });
+  writeFileSync(join(dir, "tls.pem"), "The handshake ends before any certificate matters.");
+  const listen = `http.listen=127.0.0.1:${(server.address() as AddressInfo).port}`;
+  expect(
+    of(await examined(dir, [listen, "http.certificate=tls.pem", "http.certificateKey=tls.pem"]), "status"),
+  ).toMatchObject([
+    {
+      severity: "critical",
+      message: expect.stringContaining("serves plain HTTP"),
+      action: expect.stringContaining("Restart"),
+    },
+  ]);
 });
 
 test.each([

@@ -1,0 +1,40 @@
+/** Reads the node's key for the diagnosis, which goes on without the passphrase of an encrypted key. */
+import { join } from "node:path";
+import { err, ok, type Result } from "../../base/result.ts";
+import { NODE_FILES } from "../directory/directory.ts";
+import { type NodeKey, readNodeKey, readPublicKey } from "../directory/keys.ts";
+import { PASSPHRASE_VARIABLE, type PassphraseSource } from "../directory/signing/passphrase.ts";
+import type { Finding } from "./finding.ts";
+
+export interface OwnKey {
+  /** The whole key; absent if no passphrase was given. */
+  readonly key?: NodeKey;
+  /** The public key; undefined if no passphrase was given, and another program has encrypted the file. */
+  readonly publicKey: string | undefined;
+  /** This finding names the checks that are left out. */
+  readonly finding?: Finding;
+}
+
+/** A wrong passphrase and an unreadable file of CAIRN_PASSPHRASE_FILE are errors, because they would stop the node, too. */
+export function ownKey(dir: string, passphraseOf: PassphraseSource): Result<OwnKey, { readonly messages: string[] }> {
+  const file = join(dir, NODE_FILES.key);
+  let isWithheld = false;
+  const key = readNodeKey(file, () => {
+    const passphrase = passphraseOf(file);
+    isWithheld = !passphrase.ok && !process.env[PASSPHRASE_VARIABLE];
+    return passphrase;
+  });
+  if (key.ok) return ok({ key: key.value, publicKey: key.value.publicKey });
+  if (!isWithheld) return err({ messages: [key.error.message] });
+  const stated = readPublicKey(file, () => err("no passphrase was given"));
+  const untested = stated.ok
+    ? "the key and the handshakes with other nodes"
+    : "the key, the vote record, a producer's address and other nodes";
+  const finding: Finding = {
+    check: "key",
+    severity: "notice",
+    message: `${file} is encrypted, and no passphrase was given, so ${untested} are not tested`,
+    action: `To test them, put the passphrase into a file, and set ${PASSPHRASE_VARIABLE}.`,
+  };
+  return ok({ publicKey: stated.ok ? stated.value : undefined, finding });
+}
