@@ -8,7 +8,8 @@ import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelo
 import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
 
-it("A leader of new producers that restarts without the end of the change does not open its view again", () => {
+/** A change of the producers has ended, and the first leader of the new order is about to open its view. */
+function withNewLeader() {
   const latency = { ...NO_FAULTS.latency, lowMs: 20, highMs: 20, jitter: 0 };
   const faults = { ...NO_FAULTS, latency, disk: { typicalMs: 5, capMs: 10 } };
   const cluster = openBftCluster(4, { rules: RULES_VERSION, changes: "proposed", faults });
@@ -35,6 +36,11 @@ it("A leader of new producers that restarts without the end of the change does n
   const { highQc, highQcBytes } = bftRecordMessage.decode(next.disk.record).value;
   relay(leader, toolkitOf(cluster, leader).signed({ kind: "viewChange", content: { view, highQc } }, highQcBytes));
   const hasOpened = (): boolean => cluster.head(next.index).view === view;
+  return { cluster, next, closing, relay, isViewChange, hasOpened };
+}
+
+it("A leader of new producers that restarts without the end of the change does not open its view again", () => {
+  const { cluster, next, closing, relay, isViewChange, hasOpened } = withNewLeader();
   cluster.intercept(next.index, (lane, parts) => (lane === "chain" && hasOpened() ? [] : [parts]));
   cluster.until("the view is opened", hasOpened, 1_000);
 
@@ -53,4 +59,24 @@ it("A leader of new producers that restarts without the end of the change does n
   expect(cluster.head(next.index).id).toBe(closing.id);
   isWaiting = false;
   cluster.commit(next.index);
+});
+
+it("A leader that restarts without the end of the change does not continue its view when the others return its first block", () => {
+  const { cluster, next, hasOpened } = withNewLeader();
+  cluster.until("the view is opened", hasOpened, 1_000);
+  const opener = cluster.head(next.index);
+  // The leader hears no more votes, so nothing is irreversible on its disk.
+  for (const index of cluster.others(next.index)) cluster.block(index, next.index);
+  cluster.advance(200);
+  let isLost = true;
+  cluster.intercept(next.index, (_, parts) => (isLost ? [] : [parts]));
+  cluster.write(next.index, "lost");
+  cluster.until("a second block is made", () => cluster.head(next.index) !== opener, 1_000);
+  cluster.crash(next.index);
+  cluster.damageDisk(next.index, "block");
+  isLost = false;
+  cluster.heal();
+  cluster.start(next.index);
+  cluster.commit(next.index);
+  expect(cluster.head(next.index).view).toBeGreaterThan(opener.view);
 });
