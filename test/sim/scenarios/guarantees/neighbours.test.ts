@@ -63,34 +63,40 @@ describe("Byzantine followers", () => {
     expect(cluster.height(victim)).toBeGreaterThan(level.height);
   });
 
-  it("They cannot stop a synced follower by proving the next block before it arrives, and then keeping that block", () => {
-    const [victim, upstream] = [4, 5];
-    const wired = (a: number, b: number): boolean => (a !== victim && b !== victim) || a + b === victim + upstream;
-    const cluster = openBftCluster(4, { followers: 5, wired });
-    const peers = [6, 7, 8].map((index) => cluster.scriptPeer(index));
-    for (const peer of peers) peer.connect(victim);
-    // Among equal sources of a range, the oldest link is asked first.
-    cluster.simulation.network.breakLink(victim, upstream);
-    cluster.advance(5_000);
-    cluster.commit(victim);
-    for (const peer of peers) sayHello(peer, victim, 1, FAR_AHEAD);
-    cluster.advance(2_500);
-    let held: (() => void)[] | undefined = [];
-    cluster.intercept(upstream, (lane, parts, to) => {
-      if (held === undefined || to !== victim) return [parts];
-      held.push(() => cluster.node(upstream).say(to, lane, parts));
-      return [];
-    });
-    cluster.commit(0);
-    const certificate = cluster.node(0).replica.newestCertificate?.bytes as Uint8Array;
-    peers[0]?.unicast(victim, "bulk", encodeProofResponse([{ certificate }]));
-    cluster.advance(5);
-    expect(cluster.node(victim).replica.shownChain?.newest.height).toBe(cluster.height(victim) + 1);
-    const late = held;
-    held = undefined;
-    for (const send of late) send();
-    cluster.commit(victim);
-  });
+  it.each(["a busy", "an idle"])(
+    "They cannot stop a follower of %s chain by proving the next block before it arrives, and keeping it",
+    (chain) => {
+      const [victim, upstream] = [4, 5];
+      const wired = (a: number, b: number): boolean => (a !== victim && b !== victim) || a + b === victim + upstream;
+      const cluster = openBftCluster(4, { followers: 5, wired });
+      cluster.advance(5_000);
+      cluster.crash(victim);
+      cluster.start(victim);
+      const peers = [6, 7, 8].map((index) => cluster.scriptPeer(index));
+      for (const peer of peers) peer.connect(victim);
+      // Among equal sources of a range, the oldest link is asked first.
+      cluster.simulation.network.breakLink(victim, upstream);
+      cluster.advance(5_000);
+      if (chain === "a busy") cluster.commit(victim);
+      for (const peer of peers) sayHello(peer, victim, 1, FAR_AHEAD);
+      cluster.advance(2_500);
+      let held: (() => void)[] | undefined = [];
+      cluster.intercept(upstream, (lane, parts, to) => {
+        if (held === undefined || to !== victim) return [parts];
+        held.push(() => cluster.node(upstream).say(to, lane, parts));
+        return [];
+      });
+      cluster.commit(0);
+      const certificate = cluster.node(0).replica.newestCertificate?.bytes as Uint8Array;
+      peers[0]?.unicast(victim, "bulk", encodeProofResponse([{ certificate }]));
+      cluster.advance(5);
+      expect(cluster.node(victim).replica.shownChain?.newest.height).toBe(cluster.height(victim) + 1);
+      const late = held;
+      held = undefined;
+      for (const send of late) send();
+      cluster.commit(victim);
+    },
+  );
 });
 
 it("A Byzantine producer cannot get an honest one blamed by having it relay its own messages in another name", () => {
