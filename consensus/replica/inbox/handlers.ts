@@ -145,6 +145,8 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       if (!opened.ok) return refusalOf("a proof", opened.error);
       const { chain, certificates } = opened.value;
       const take = (): void => {
+        // Many answers to one request may have waited for their signatures together.
+        if (!catchUp.isProofDue(source)) return;
         for (const certificate of certificates) parts.returned.certified(certificate);
         if (chain.ends.length > 0 && !kit().trustsProducers) publish(source, chain.newest.bytes);
         catchUp.shown(source, chain);

@@ -11,8 +11,11 @@ import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { encodeProofResponse } from "../../../../consensus/messages.ts";
 import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { NO_FAULTS } from "../../../../tools/sim/profile.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
+import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { proposalPayload } from "../../../../tools/sim/world/application.ts";
 import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
@@ -21,7 +24,9 @@ it.each([
   ["all producers", [1, 2, 3]],
   ["the one producer that lacks the block", [1]],
 ])("A leader stops nobody by showing the certificate that begins a change only in a proof, to %s", (_, shownTo) => {
-  const { cluster, byzantine, peer, toolkit, timeMs } = withFaultyLeader({ changes: "proposed", followers: 3 });
+  // Copies of the proof wait together for their signatures.
+  const faults = { ...NO_FAULTS, checkedOnTheSpot: 0 };
+  const { cluster, byzantine, peer, toolkit, timeMs } = withFaultyLeader({ changes: "proposed", followers: 3, faults });
   const { oracles, network } = cluster.simulation;
   const [ahead, ...voters] = [1, 2, 3].map((after) => (byzantine + after) % 4) as [number, number, number];
   // Silent followers have the oldest links, and claim to have every block.
@@ -64,8 +69,13 @@ it.each([
     const certificate = encodeQuorumCertificate(true, each.headerBytes, commits);
     return each === block ? { certificate, producers: encodeConfiguration(producers) } : { certificate };
   });
-  for (const after of shownTo) peer.unicast((byzantine + after) % 4, "bulk", encodeProofResponse(steps));
+  const { heard } = followers[0] as ScriptedPeer;
+  heard.length = 0;
+  const proof = encodeProofResponse(steps);
+  for (const after of shownTo) for (let i = 0; i < 20; i++) peer.unicast((byzantine + after) % 4, "bulk", proof);
   cluster.advance(10);
+  // Each of the two certificates is passed on once at most.
+  expect(heard.filter(({ lane, frame }) => readWire(lane, [frame]).kind === "quorum").length).toBeLessThanOrEqual(2);
   expect(cluster.node(ahead).replica.shownChain?.ends).toHaveLength(1);
   cluster.commit(voters[0]);
 });
