@@ -107,6 +107,17 @@ describe("pulling ranges", () => {
     expect(bench.asked[0]).toMatchObject({ peer: "fast", request: { from: 2 } });
   });
 
+  it("A peer that sends one block just before its timeout gets no new range, although it is the least busy", () => {
+    const bench = new Bench("slow", "fast");
+    const requests = bench.askedOf("slow");
+    bench.run();
+    bench.now += RANGE_TIMEOUT_MS - 1;
+    for (const request of requests) bench.answer("slow", request, 1);
+    bench.takeAll();
+    bench.run(["slow"]);
+    expect(bench.taken).toEqual(ALL);
+  });
+
   it("A peer that sends one block sooner than another sends a whole range does not get the rest again and again", () => {
     const bench = new Bench("stingy", "generous");
     const askedAt = new Map<RangeRequest, number>();
