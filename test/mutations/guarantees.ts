@@ -246,8 +246,8 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tag: "J3",
     name: "a claim to be ahead makes a fresh node drop blocks at any time",
     file: "consensus/replica/catchUp/shownChains.ts",
-    find: "(this.isJustLinked && !this.#mayChoose())",
-    replace: "!this.#mayChoose()",
+    find: "return this.isFresh && this.isJustLinked;",
+    replace: "return this.isFresh;",
     tests: ["test/sim/scenarios/guarantees/neighbours.test.ts"],
   },
   {
