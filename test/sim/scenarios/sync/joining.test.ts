@@ -66,6 +66,21 @@ describe("a node that is far behind", () => {
     },
   );
 
+  it("If its snapshots are off and all peers have pruned, it converges once its operator turns them on", () => {
+    const snapshotHabitsOf = (index) => (index === NEWCOMER ? { everyPeriods: Number.POSITIVE_INFINITY } : {});
+    const { cluster, joined } = longChain({ snapshotHabitsOf, prunes: () => 10 });
+    cluster.start(NEWCOMER);
+    cluster.until(
+      "it asks for snapshots",
+      () => cluster.status(NEWCOMER).sync.stall?.code === "SNAPSHOT_NEEDED",
+      30_000,
+    );
+    expect(joined()).toBe(0);
+    cluster.node(NEWCOMER).followAdvice();
+    cluster.settle();
+    expect(joined()).toBe(1);
+  });
+
   it("A transaction that it accepts while it joins gets into the chain", { timeout: 60_000 }, () => {
     const { cluster, joined } = longChain();
     // The leader does not get the transaction before the node begins with the snapshot.
