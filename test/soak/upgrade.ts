@@ -25,7 +25,7 @@ interface UpgradeOptions extends Shape, Pick<SoakOptions, "note"> {
 
 const withinMs = 360_000;
 const LACKS = `lacks version ${RULES_VERSION} of the rules of the chain, which is in force: install a newer release`;
-/** False while this build has the same rules as the previous release, which then goes on after the vote. */
+/** False while this release has the same rules as the previous release, which then goes on after the vote. */
 const HAS_NEW_RULES = RULES_VERSION > PREVIOUS.rules;
 /** The chain begins below the newest rules, so that there is something to vote on. */
 const FIRST_RULES = Math.min(PREVIOUS.rules, RULES_VERSION - 1);

@@ -1,6 +1,6 @@
 /**
  * The stored consortium of release 0.3.0 runs under that release, with its packed registry. Under load it moves to this
- * build, the newest rules, isolated code and governance keys, by the commands of docs/guides/upgrade.md.
+ * release, the newest rules, isolated code and governance keys, by the commands of docs/guides/upgrade.md.
  */
 import assert from "node:assert/strict";
 import { createPrivateKey, createPublicKey } from "node:crypto";
