@@ -1,6 +1,6 @@
 /**
- * Writes isolated.cairn.gz, a file of packed format 2, and isolated.txt with its results. Chains depend on these results, so
- * both files stay as they are once their rules are released: `npm run build && node test/vectors/makeIsolated.ts`.
+ * This script wrote isolated.cairn.gz, a file of packed format 2, and isolated.txt with its results under rules 6. Both are final since
+ * 0.4.0, because chains depend on these results. Do not write them again: a new format or new rules get files of their own.
  */
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";

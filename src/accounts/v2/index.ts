@@ -2,8 +2,8 @@
  * Accounts add organisations, roles and approvals to an application. Begin with {@link accounts};
  * docs/guides/accounts.md is the guide.
  *
- * This code executes the blocks of users' chains. Once it is released, its receipts, its state and the number of its reads
- * and writes never change. Other behaviour needs a new version.
+ * This code executes the blocks of users' chains. So its receipts, its state and the number of its reads and writes never
+ * change. Other behaviour needs a new version.
  */
 export type { RoleOf } from "../v1/guards.ts";
 export {
