@@ -12,9 +12,10 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { NetworkProcesses, poll } from "../../tools/network/processes.ts";
 import { note, runAsScript } from "../../tools/script.ts";
+import { makeAgreements } from "./makeAgreements.ts";
 import { makeApplication } from "./makeApplication.ts";
 
-const KINDS = ["raft", "vsr", "bft", "killed", "application"] as const;
+const KINDS = ["raft", "vsr", "bft", "killed", "application", "agreements"] as const;
 type Kind = (typeof KINDS)[number];
 
 /** First port of each network. The directories contain their ports, so networks take turns: see `awaitPorts`. */
@@ -191,7 +192,9 @@ async function makeNetwork(checkout: string, kind: Kind, dir: string): Promise<v
 async function make(checkout: string, release: string, kind: Kind): Promise<void> {
   const dir = mkdtempSync(join(tmpdir(), "cairn-stored-"));
   try {
-    await (kind === "application" ? makeApplication(checkout, dir) : makeNetwork(checkout, kind, dir));
+    if (kind === "application") await makeApplication(checkout, dir);
+    else if (kind === "agreements") await makeAgreements(checkout, dir);
+    else await makeNetwork(checkout, kind, dir);
     const archive = archiveOf(release, kind);
     mkdirSync(dirname(archive), { recursive: true });
     // SQLite makes its shared memory again at each start.

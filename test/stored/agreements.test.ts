@@ -1,0 +1,75 @@
+// This release reads the chain with isolated code that each release stored, and the files beside it (`makeAgreements.ts`).
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import Database from "better-sqlite3";
+import { describe, expect, test } from "vitest";
+import { unseal } from "../../src/client/sealed/index.ts";
+import { CAIRN, type NodeProcess, poll } from "../../tools/network/processes.ts";
+import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
+import { storedArchives, unpack } from "./make.ts";
+import { AGREEMENTS_PORT, AS_AUDITOR, awaitHeight, commandIn, decide, nodeIn, PRODUCERS } from "./makeAgreements.ts";
+
+await awaitPorts(AGREEMENTS_PORT);
+
+describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Release %s", (release, kind) => {
+  const dir = scratchDirectory();
+  unpack(release, kind, dir);
+  const cairn = commandIn(CAIRN, dir);
+  const read = (file: string): string => readFileSync(join(dir, file), "utf8");
+  const histories = JSON.parse(read("histories.json"));
+  const { calls, height } = JSON.parse(read("scheduled.json"));
+  const callsAt = async ({ url }: NodeProcess): Promise<unknown[]> =>
+    ((await (await fetch(`${url}/v1/scheduled`)).json()) as { calls: unknown[] }).calls;
+
+  test("The saved proofs and the signed snapshot verify", async () => {
+    await cairn("tx verify transaction-proof.json --genesis genesis.json");
+    await cairn('kv verify value-proof.json --genesis genesis.json --collection orders --key "wall"');
+    await cairn("snapshot verify signed.snapshot --genesis genesis.json");
+  });
+
+  test("A node from the backup that begins with a snapshot has the orders and the waiting call", async () => {
+    expect(JSON.parse(read("backup/backup.json"))).toMatchObject({ format: "cairn-backup/2" });
+    await cairn(`backup restore backup auditor ${AS_AUDITOR}`);
+    const auditor = nodeIn(dir, "auditor");
+    try {
+      await auditor.start();
+      expect(await callsAt(auditor)).toEqual(calls);
+      expect(JSON.parse(await cairn(`query histories --json --url ${auditor.url}`))).toEqual(histories);
+    } finally {
+      await auditor.end("SIGKILL");
+    }
+  });
+
+  test("The killed producers answer as before, continue requests, calls and governance, and verify", async () => {
+    const nodes = PRODUCERS.map((name) => nodeIn(dir, name));
+    const [north] = nodes as [NodeProcess];
+    const call = async (name: string, input: object) =>
+      JSON.parse(await cairn(`call ${name} ${JSON.stringify(input)} --key south-a --json`)).receipt;
+    try {
+      await Promise.all(nodes.map((node) => node.start()));
+      await Promise.all(nodes.map((node) => awaitHeight(node, height)));
+      for (const node of nodes) expect(await callsAt(node)).toEqual(calls);
+      expect(JSON.parse(await cairn("query histories --json"))).toEqual(histories);
+
+      const [[id, [newest]]] = histories;
+      const opened = await unseal(newest.value.fee, read("south.agekey"));
+      expect(await call("disclose", { id, ...opened })).toMatchObject({ result: 1200 });
+      expect(await call("accept", { id: "wall" })).toMatchObject({ result: true });
+      await call("approve", { request: JSON.parse(read("requests.json")).door });
+      await poll("the lapse of door", 60_000, async () => (await callsAt(north)).length === 0 || undefined);
+      await decide(cairn, "--limit blockTransactions=10000");
+      await expect
+        .poll(async () => (await fetch(`${north.url}/v1/producers`)).json())
+        .toMatchObject({ limits: { signaturesRequired: true, blockTransactions: 10_000 } });
+
+      await cairn("follow --to follow.sqlite --once");
+      const copy = new Database(join(dir, "follow.sqlite"), { readonly: true });
+      const states = copy.prepare("SELECT state FROM orders ORDER BY id").pluck().all();
+      copy.close();
+      expect(states).toEqual(["lapsed", "lapsed", "accepted"]);
+    } finally {
+      await Promise.all(nodes.map((node) => node.end("SIGKILL")));
+    }
+    expect(await cairn("inspect north verify")).toContain("ok: everything checked is right");
+  }, 300_000);
+});
