@@ -1,6 +1,6 @@
 /**
- * Version 1 of accounts executes the blocks of users' chains. If a figure here changes, nodes with the new release refuse
- * those blocks: make a version 2 instead.
+ * Both versions of accounts execute the blocks of users' chains: version 1 since 0.3.0, and version 2 since 0.4.0. If a figure
+ * here changes, nodes with the new release refuse those blocks: make a new version instead.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, it } from "vitest";
@@ -17,7 +17,9 @@ import { singleSet } from "../../chain/producers/producerSets.ts";
 import { State } from "../../chain/state/state.ts";
 import { accounts, approvedBy } from "../../src/accounts/v1/index.ts";
 import { FAILURES } from "../../src/accounts/v1/state.ts";
-import { application } from "../../src/application/index.ts";
+import * as v2 from "../../src/accounts/v2/index.ts";
+import { FAILURES as V2_FAILURES } from "../../src/accounts/v2/state.ts";
+import { application, collection } from "../../src/application/index.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import { DEFAULT_LIMITS } from "../../src/directory/genesisFile.ts";
 
@@ -34,6 +36,29 @@ const bank = application("bank", {})
     context.approvedBy,
   ]);
 
+const market = application("bank", { buyers: collection<string>() })
+  .use(v2.accounts({ roles: ["clerk", "auditor"], protectedRoles: ["auditor"], outsideWitness: true }))
+  .operation(
+    "pay",
+    z.unknown(),
+    v2.approvedBy([{ role: "clerk" }, { role: "admin", count: 2 }], { withinMs: 50 }),
+    (input, _, context) => [input, context.caller, context.approvedBy],
+  )
+  .operation("nested", z.null(), (_, __, { call }) => call("pay", 0))
+  .operation("name", z.string(), v2.allow("admin", { organisation: () => "north" }), (name, { buyers }) =>
+    buyers.set("lot", name),
+  )
+  .operation(
+    "sell",
+    z.unknown(),
+    v2.approvedBy((_, { buyers }) => [{}, { organisation: buyers.get("lot")! }]),
+    () => "sold",
+  )
+  .operation("open", z.any(), ({ sealed, to, ...opened }) => {
+    v2.requireSealed(sealed, { by: "north", about: "lot", to });
+    return v2.disclosed(sealed, opened);
+  });
+
 /** Executes each operation in a block of its own, without the checks before a block. */
 class Chain {
   readonly codes = new Set<string>();
@@ -47,9 +72,14 @@ class Chain {
   #height = 0;
   readonly #state = new State({ get: () => undefined, range: () => [] }, -1);
 
-  constructor(organisations: object) {
+  readonly #application: Application;
+  readonly #rules: number;
+
+  constructor(organisations: object, executed: Application = bank, rules = 1) {
+    this.#application = executed;
+    this.#rules = rules;
     this.#state.beginBlock(0);
-    bank.initialize({ organisations }, this.#state, 1);
+    executed.initialize({ organisations }, this.#state, 1);
     this.#state.commitTransaction();
     this.#state.endBlock();
   }
@@ -59,7 +89,7 @@ class Chain {
       name: "bank",
       version: 1,
       initialize: () => undefined,
-      check: (...given) => bank.check(...given),
+      check: (...given) => this.#application.check(...given),
       execute: (payload, state, context) => {
         const count = <T>(value: T): T => (this.accesses++, value);
         const access: typeof state = {
@@ -68,10 +98,10 @@ class Chain {
           put: (...given) => count(state.put(...given)),
           delete: (...given) => count(state.delete(...given)),
         };
-        return bank.execute(payload, access, context);
+        return this.#application.execute(payload, access, context);
       },
     };
-    const versions = { rules: 1, application: 1 };
+    const versions = { rules: this.#rules, application: 1 };
     const sets = singleSet(makeConfiguration([key("producer")], versions));
     const setting = {
       application: counted,
@@ -83,7 +113,7 @@ class Chain {
     const place = { height: ++this.#height, time: ++this.time, view: 1, sets, setsBefore: sets };
     const block = new BlockExecution({ ...setting, state: this.#state, duplicates: new DuplicateWindow(0) }, place);
     const signed = { author: key(author), signature: new Uint8Array(64), nonce: new Uint8Array(16) };
-    const bytes = encodeTransaction({ payload: encodePayload(operation), expiresAt: this.time, ...signed });
+    const bytes = encodeTransaction({ payload: encodePayload(operation), expiresAt: this.time + 1, ...signed });
     const receipt = block.apply(bytes, transactionId(bytes), 0);
     if (!receipt.ok) throw new Error(receipt.error.code);
     const failure = decodeFailure(receipt.value);
@@ -147,6 +177,81 @@ it("Version 1 of accounts gives the same receipts and states in every release", 
     "receipts a331c23de56f0234, state cff1ef06dce41b42, 1225 accesses",
     "receipts 4e3c55bd38a1a6f2, state 3232f43e6d1ecc5d, 1467 accesses",
     "receipts 784cc3069c1b1e99, state 294d2cd7bd336693, 3484 accesses",
+  ]);
+});
+
+it("Version 2 of accounts gives the same receipts and states in every release", () => {
+  const [north, south] = [founding("North", "ann", "bob", "cat"), founding("South", "sam", "sue")];
+  const chain = new Chain({ north, south, west: founding("West", "wes", "win") }, market, 6);
+  const vectors: string[] = [];
+  const eve = { name: "eve", roles: ["clerk"], key: key("eve") };
+  for (const author of ["stranger", "ann", "bob", "eve"]) chain.send(author, { addAccount: eve });
+  for (const wrong of [{ name: "Eve" }, { roles: ["boss"] }, { name: "x" }])
+    chain.send("ann", { addAccount: { ...eve, ...wrong } });
+  for (let i = 0; i < 8; i++) chain.send("eve", { addKey: { key: key(`eve${i}`) } });
+  for (const removed of ["eve", "ann", "eve1"]) chain.send("eve", { removeKey: { key: key(removed) } });
+  chain.send("ann", { setRoles: { account: "north/eve", roles: ["clerk", "auditor"] } }).approve("bob");
+  vectors.push(chain.vector);
+
+  chain.send("eve", { pay: { b: 1, a: [null] } }).approve("eve0", "eve1", "sam", "ann", "ann");
+  for (const author of ["bob", "ann"]) chain.send(author, { withdrawApproval: { request: chain.request } });
+  chain.approve("bob", "cat", "ann").send("ann", { approve: { request: key("none") } });
+  chain.send("eve", { pay: "x".repeat(16_383) }).send("eve", { nested: null });
+  for (let i = 0; i < 21; i++) chain.send("eve", { pay: i });
+  chain.time += 50;
+  chain.approve("ann").send("eve", { pay: 0 });
+  chain.send("eve", { withdrawApproval: { request: chain.request } }).send("eve", { pay: 0 });
+  const { request } = chain;
+  chain.send("ann", { setRoles: { account: "north/eve", roles: ["auditor"] } }).send("bob", { approve: { request } });
+  vectors.push(chain.vector);
+
+  for (const author of ["sam", "ann"]) chain.send(author, { name: "south" });
+  chain.send("eve", { sell: 1 }).approve("sam").send("eve", { sell: 2 });
+  chain.send("sam", { decline: { request: chain.request } }).send("eve", { sell: 3 });
+  chain
+    .send("ann", { name: "west" })
+    .send("sam", [{ approve: { request: chain.request } }, { sell: 4 }])
+    .approve("sam");
+  const [subject, opened] = [
+    { by: "north", about: "lot" },
+    { value: { b: 1, a: "ä" }, salt: "5a".repeat(16) },
+  ];
+  const age = "-----BEGIN AGE ENCRYPTED FILE-----\nAAAA\n-----END AGE ENCRYPTED FILE-----\n";
+  const sealed = {
+    ...subject,
+    to: ["south"],
+    hash: "886dc2b7eada3c94b2a3bbdafcad094cb30837da8f1398e0a591feb8bd4cfb29",
+    age,
+  };
+  for (const other of [{}, { to: ["west"] }, { sealed: 0 }, { sealed: { ...sealed, by: "west" } }, { value: 0 }])
+    chain.send("sam", { open: { sealed, ...opened, ...other } });
+  vectors.push(chain.vector);
+
+  for (const account of ["north/ann", "north/nobody", "north/eve"]) chain.send("ann", { removeAccount: { account } });
+  chain
+    .approve("bob")
+    .send("ann", { replaceKeys: { account: "north/bob", key: key("new") } })
+    .approve("sam");
+  chain.send("ann", { setEncryptionKey: { encryptionKey: `age1${"q".repeat(58)}` } }).approve("new");
+  chain.send("ann", { addOrganisation: { name: "east", ...founding("East", "x") } }).approve("sue");
+  chain.send("ann", { addOrganisation: { name: "east", ...founding("East", "y", "z") } }).approve("sue");
+  for (const name of ["nowhere", "west", "east", "south", "north"])
+    chain.send("ann", { removeOrganisation: { name } }).approve("sam", "y");
+  vectors.push(chain.vector);
+
+  const names = Array.from({ length: 100 }, (_, i) => `o${i}`);
+  const all = Object.fromEntries(names.map((name) => [name, founding(name, `${name}a`, `${name}b`)]));
+  const full = new Chain(all, market, 6);
+  full.send("o0a", { addOrganisation: { name: "more", ...founding("More", "x", "y") } });
+  vectors.push(full.approve(...names.slice(1, 51).map((name) => `${name}a`)).vector);
+
+  expect(new Set([...chain.codes, ...full.codes])).toEqual(new Set([...V2_FAILURES, "INVALID_INPUT"]));
+  expect(vectors).toEqual([
+    "receipts f4ea7bbd4f2bec7d, state 78ca9617ad154cef, 214 accesses",
+    "receipts 9bf3e266c8181d36, state bead9368d786790d, 2873 accesses",
+    "receipts a9c1e85462998a59, state 619857e84f70eed1, 3055 accesses",
+    "receipts 24044e8e8bfc2453, state 781a8890136f3e48, 3764 accesses",
+    "receipts bf1608ac1ac8f94e, state 38bd208197c93001, 27818 accesses",
   ]);
 });
 
