@@ -62,9 +62,7 @@ test("when three of five producers are lost, the others go on with a follower an
   expect(written.stdout).toContain("irreversible at height");
   const { irreversible } = await one.status();
   for (const node of [other, follower]) {
-    await poll("the block", 60_000, async () =>
-      (await node.status()).irreversible.height >= irreversible.height ? true : undefined,
-    );
+    await node.awaitHeight(irreversible.height);
     expect(get(node, "kept")).toMatchObject({ text: "old" });
     // Versions of keys continue to grow, although the blocks are counted from 1 again.
     expect(get(node, "changed")).toMatchObject({ text: "new", version: expect.toSatisfy((at) => at > last.height) });

@@ -215,8 +215,7 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
 /** Waits until a node of the previous release has what is irreversible at an upgraded node. */
 async function expectFollowing({ process: old }: Machine, { process: upgraded }: Machine): Promise<void> {
   const { height } = (await upgraded.status()).irreversible;
-  const follows = async () => (await old.status()).irreversible.height >= height || undefined;
-  await poll("the old node follows", withinMs, follows);
+  await old.awaitHeight(height, withinMs);
 }
 
 /** Waits until the new node lists the release and the rules of every node, and an old node lists the new node's build. */

@@ -7,7 +7,7 @@ import { unseal } from "../../src/client/sealed/index.ts";
 import { CAIRN, type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
-import { AGREEMENTS_PORT, AS_AUDITOR, awaitHeight, commandIn, decide, nodeIn, PRODUCERS } from "./makeAgreements.ts";
+import { AGREEMENTS_PORT, AS_AUDITOR, commandIn, decide, nodeIn, PRODUCERS } from "./makeAgreements.ts";
 
 await awaitPorts(AGREEMENTS_PORT);
 
@@ -47,7 +47,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
       JSON.parse(await cairn(`call ${name} ${JSON.stringify(input)} --key south-a --json`)).receipt;
     try {
       await Promise.all(nodes.map((node) => node.start()));
-      await Promise.all(nodes.map((node) => awaitHeight(node, height)));
+      await Promise.all(nodes.map((node) => node.awaitHeight(height)));
       for (const node of nodes) expect(await callsAt(node)).toEqual(calls);
       expect(JSON.parse(await cairn("query histories --json"))).toEqual(histories);
 

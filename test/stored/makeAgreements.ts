@@ -63,11 +63,6 @@ export function nodeIn(dir: string, name: string): NodeProcess {
 /** These flags give a restored directory the genesis, and the ports of the follower `auditor`. */
 export const AS_AUDITOR = `--genesis genesis.json --listen 127.0.0.1:${portOf("auditor")} --http 127.0.0.1:${portOf("auditor") + 1}`;
 
-/** Waits until the block at `height` is irreversible on a node. */
-export async function awaitHeight(node: NodeProcess, height: number): Promise<void> {
-  await poll(`block ${height}`, 60_000, async () => (await node.status()).irreversible.height >= height || undefined);
-}
-
 /** Returns a function that runs a line with `command` in `dir`, against the node of North. */
 export function commandIn(command: string, dir: string): (line: string) => Promise<string> {
   const env = { CAIRN_URL: urlOf("north"), CAIRN_PASSPHRASE_FILE: "passphrase" };
@@ -135,7 +130,7 @@ export async function makeAgreements(checkout: string, dir: string): Promise<voi
     await cairn(`backup create ${auditor.url} backup`);
     await approve("roof");
     await poll("the lapse", 60_000, async () => (await cairn("query histories")).includes("lapsed") || undefined);
-    await awaitHeight(auditor, (await north.status()).head.height);
+    await auditor.awaitHeight((await north.status()).head.height);
     await cairn(`backup create ${auditor.url} backup`);
 
     await cairn("inspect north proof key wall --collection orders --out value-proof.json");
