@@ -524,7 +524,7 @@ describe("The block producer and the mempool", () => {
     const made: Made = {
       permit: { view: 1, opening: false },
       producer: new BlockProducer(
-        { ...core, start, commonTime: { earlyByMs: () => 0 }, stepTime: new StepTime(core.now) },
+        { ...core, start, commonTime: { agreed: START_TIME, earlyByMs: () => 0 }, stepTime: new StepTime(core.now) },
         { links: { own: nothing, activateAll: nothing } },
         { added: nothing },
         { markAwaited: nothing },
