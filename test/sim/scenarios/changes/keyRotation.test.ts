@@ -48,6 +48,19 @@ describe.each(SETS)("Under %s with %i producers, of which %i are down", (engine,
     cluster.settle();
   });
 
+  it("a rotation ends although all nodes restart as soon as its first block is irreversible", () => {
+    const cluster = open(engine, producers);
+    const { leader } = cluster;
+    if (down > 0) cluster.crash((leader + 1) % producers);
+    const rotation = rotate(cluster, leader);
+    const { ledger } = cluster.node(leader).replica;
+    cluster.until("the change begins", () => ledger.irreversible.setsAfter.next !== undefined, 6_000);
+    const { up } = cluster;
+    for (const index of up) cluster.crash(index);
+    for (const index of up) cluster.start(index);
+    expectToEnd(cluster, rotation, 15_000);
+  });
+
   it.each(SEEDS)("a rotation ends although nodes crash in the middle of it, seed %i", (seed) => {
     const cluster = open(engine, producers, seed);
     const random = seededRandom(seed);
