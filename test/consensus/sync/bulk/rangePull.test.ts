@@ -118,6 +118,28 @@ describe("pulling ranges", () => {
     expect(bench.taken).toEqual(ALL);
   });
 
+  it.each(["stay silent", "leave just before their timeout"])(
+    "New peers that %s do not keep a range from a peer that has proven fast",
+    (how) => {
+      const bench = new Bench("first", "honest");
+      for (let round = 0; round < 10; round++) {
+        bench.now += 10;
+        for (const request of bench.askedOf("honest")) bench.answer("honest", request);
+      }
+      bench.askedOf("first");
+      bench.sources.set("second", 150);
+      bench.now = RANGE_TIMEOUT_MS - 1;
+      if (how === "stay silent") {
+        bench.now += 1;
+        bench.pull.tick();
+      } else {
+        bench.sources.delete("first");
+        bench.pull.peerDown("first");
+      }
+      expect(bench.asked[0]).toMatchObject({ peer: "honest", request: { from: 1 } });
+    },
+  );
+
   it("A peer that sends one block sooner than another sends a whole range does not get the rest again and again", () => {
     const bench = new Bench("stingy", "generous");
     const askedAt = new Map<RangeRequest, number>();
