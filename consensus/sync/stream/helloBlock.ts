@@ -189,11 +189,17 @@ export class Connection {
     return this.#phase === "initLow" && !this.isFarAhead ? this.#theirHead() : undefined;
   }
 
-  /** Sends a new hello after a pull, so that they stream the remaining blocks. */
-  pulled(now: number): void {
-    if (this.#phase !== "initLow" || this.#withholdsEcho) return;
+  /**
+   * Sends a new hello after a pull, so that they stream the remaining blocks and show their certificate.
+   * @returns the last block of their stream if it was dropped here, because they do not stream it again
+   */
+  pulled(now: number): BlockRef | undefined {
+    const last = this.#lastReceived;
+    const dropped = last !== undefined && this.#lacks(last) ? last : undefined;
+    if ((this.#phase !== "initLow" && dropped === undefined) || this.#withholdsEcho) return undefined;
     this.#progressAt = now;
     this.#sendHello();
+    return dropped;
   }
 
   /** Sends the echo that was withheld, as soon as this node takes streamed blocks. */
