@@ -102,7 +102,7 @@ export const PROBLEMS = {
   BEHIND: warning(`The node lacks too many blocks to be ready. ${BEHIND}`),
   NO_NEWS: warning("This follower cannot tell whether it is behind."),
   NOT_VOTING: warning("This producer [does not vote](#abstentions)."),
-  NO_SPARE_PRODUCER: warning("One more failure of a producer stops the chain."),
+  NO_SPARE_PRODUCER: warning("Producers have failed, and one more failure stops the chain."),
   CODE_NOT_INSTALLED: warning(
     "The producers have approved trusted code that is not installed here, or code that no peer has sent.",
   ),
