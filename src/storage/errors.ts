@@ -6,6 +6,8 @@
  * start learns what the file holds.
  */
 import { existsSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
+import { rebuildAdvice } from "../../chain/state/rebuildAdvice.ts";
 import { messageOf, systemCode } from "../system/systemError.ts";
 import { StorageError } from "./types.ts";
 import type { StorageErrorCode } from "./types.ts";
@@ -16,11 +18,12 @@ const RESTORE =
   "stop the node and keep the file for analysis. A follower starts again from an empty directory, or from a backup " +
   '(docs/guides/backup.md); a producer never from a backup, its vote record is in this file: docs/guides/producers.md, "A lost disk"';
 
-export function whatToDo(kind: FileKind): string {
+export function whatToDo(kind: FileKind, file: string): string {
   switch (kind) {
     case "chain":
       return RESTORE;
     case "derived":
+      if (basename(file) === "state.db") return rebuildAdvice();
       return "stop the node and delete this file: it is rebuilt from chain.db";
     case "lock":
       return "make sure that no node runs on this directory, then delete this file";
@@ -45,7 +48,7 @@ function describe(code: StorageErrorCode, file: string, kind: FileKind, detail: 
     case "DISK_FULL":
       return `${file}: no space left on the disk (${detail}); make room`;
     case "DAMAGED":
-      return `${file} is damaged (${detail}); ${whatToDo(kind)}`;
+      return `${file} is damaged (${detail}); ${whatToDo(kind, file)}`;
     case "LOCKED":
       return `${file} is being written by another process (${detail}); stop that process`;
     case "CANNOT_OPEN":

@@ -54,7 +54,7 @@ export function checkDatabaseFile(file: string, kind: FileKind): void {
   const header = readHeader(file);
   if (header.length < HEADER_BYTES) throw truncated(file, kind, header.length, HEADER_BYTES);
   if (header.toString("latin1", 0, MAGIC.length) !== MAGIC) {
-    throw new StorageError("DAMAGED", file, `${file} is not a SQLite database; ${whatToDo(kind)}`);
+    throw new StorageError("DAMAGED", file, `${file} is not a SQLite database; ${whatToDo(kind, file)}`);
   }
   const rawPageSize = header.readUInt16BE(16);
   const pageBytes = rawPageSize === 1 ? 65_536 : rawPageSize;
@@ -71,7 +71,7 @@ export function checkDatabaseFile(file: string, kind: FileKind): void {
 
 function truncated(file: string, kind: FileKind, presentBytes: number, expectedBytes: number): StorageError {
   const sizes = `${presentBytes} bytes where ${expectedBytes} are expected`;
-  return new StorageError("TRUNCATED", file, `${file} is truncated (${sizes}); ${whatToDo(kind)}`);
+  return new StorageError("TRUNCATED", file, `${file} is truncated (${sizes}); ${whatToDo(kind, file)}`);
 }
 
 function readHeader(file: string): Buffer {

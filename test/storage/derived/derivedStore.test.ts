@@ -185,13 +185,16 @@ test("a deleted state.db begins anew, and the index stays", async () => {
   expect(await store.lookup(transactionId(3, 0))).toHaveLength(1);
 });
 
-for (const name of ["state.db", "index.db"]) {
-  test(`a damaged or truncated ${name} is refused, and the error says to delete it`, async () => {
+for (const [name, advice] of [
+  ["state.db", /rules 4 or earlier, keep state.db.*delete state.db/],
+  ["index.db", /; stop the node and delete this file/],
+] as const) {
+  test(`a damaged or truncated ${name} is refused, and the error says when to delete it`, async () => {
     await applyUpTo(60);
     await store.close();
     const file = join(dir, name);
     truncateSync(file, statSync(file).size >> 1);
-    const cure = expect.stringContaining("delete this file") as string;
+    const cure = expect.stringMatching(advice) as string;
     await expect(openDerived(dir)).rejects.toMatchObject({ code: "TRUNCATED", file, message: cure });
     writeFileSync(file, Buffer.alloc(10_000, 3));
     await expect(openDerived(dir)).rejects.toMatchObject({ code: "DAMAGED", file, message: cure });

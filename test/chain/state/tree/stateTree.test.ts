@@ -174,7 +174,9 @@ describe("the tree over the state", () => {
     model.state.apply([{ key: "key 500", value: utf8("other") }]);
     expect(() => model.change(new Map([["key 501", utf8("new")]]))).toThrow(StateReadError);
     model.state.apply([{ key: "key 500", value: null }]);
-    expect(() => model.change(new Map([["key 501", utf8("new")]]))).toThrow(/delete it/);
+    expect(() => model.change(new Map([["key 501", utf8("new")]]))).toThrow(
+      /rules 4 or earlier, keep state.db.*delete state.db/,
+    );
   });
 });
 
