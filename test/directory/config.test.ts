@@ -37,6 +37,31 @@ describe("The value of a setting", () => {
     expect(from("", {})).toEqual([100, "default"]);
   });
 
+  test("Every duration accepts a unit in each source, and a bare number has the unit of the setting's name", () => {
+    const durations = SETTINGS.filter((setting) => /(?:Ms|Seconds)$/.test(setting.name));
+    const valuesWith = (text: string) => {
+      const given = Object.fromEntries(durations.map((setting) => [environmentName(setting.name), text]));
+      const { settings } = resolve("", { environment: { ...given, ...environment } });
+      return durations.map((setting) => settings.find((each) => each.setting === setting)?.value);
+    };
+    const expected = (ms: number) =>
+      durations.map((setting) => (setting.name === name ? 30 : setting.name.endsWith("Ms") ? ms : 45));
+    expect(valuesWith("45s")).toEqual(expected(45_000));
+    expect(valuesWith("45")).toEqual(expected(45));
+    expect(from('[consensus]\nheartbeatMs = "40ms"', {})).toEqual([40, "config.toml"]);
+    expect(from("", { flags: { [name]: { flag: "--set", value: "20ms" } } })).toEqual([20, "flag --set"]);
+    expect(resolve('[storage]\nsnapshotSeconds = "5m"').config.snapshotEveryMs).toBe(300_000);
+  });
+
+  test.each(['"1500ms"', '"2d"', '"soon"', '"1.5m"', "-1", "true"])(
+    "The duration %s is refused with the bounds",
+    (value) => {
+      expect(problems(`[production]\nidleBlockSeconds = ${value}`)).toEqual([
+        'config.toml: production.idleBlockSeconds: must be a duration such as "30s" or "5m", or a number: whole seconds from 0 to 86400',
+      ]);
+    },
+  );
+
   test("Text in the environment is read by the type of the setting", () => {
     const { config } = resolve("", {
       environment: {

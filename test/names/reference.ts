@@ -79,6 +79,7 @@ export function settingsPage(): string[] {
   ]);
   const introduction =
     "The settings of a node, in `config.toml`, in environment variables or as `--set NAME=VALUE` ([how they combine](../guides/operate.md#configuration)).\n" +
+    'A setting whose name ends in `Ms` or `Seconds` takes a number of that unit, or a duration such as `"30s"` or `"5m"`.\n' +
     "The fields and limits of a chain are in [genesis.md](genesis.md).";
   return page("Settings (configuration)", introduction, ...sections);
 }
