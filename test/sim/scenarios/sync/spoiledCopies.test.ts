@@ -123,12 +123,17 @@ describe("a node whose disk holds spoiled copies", { timeout: 60_000 }, () => {
   });
 
   it("It streams none of them, and streams the good copy when it has one", () => {
-    const cluster = chainOf(20, [PEER, OTHER]);
-    cluster.part([NODE, OTHER], PRODUCERS);
-    restartSpoiled(cluster, (height) => height === 5);
-    cluster.start(OTHER);
+    // A node that has just started would pull ranges, so this one runs and misses only a few blocks.
+    const cluster = chainOf(10, [PEER]);
+    cluster.cutOff(OTHER);
+    const spoiled = cluster.height(OTHER) + 2;
+    cluster.grow(cluster.leader, 4);
+    cluster.advance(1_000);
+    cluster.part([NODE], PRODUCERS);
+    restartSpoiled(cluster, (height) => height === spoiled);
+    cluster.join([NODE], [OTHER]);
     cluster.advance(10_000);
-    expect(cluster.height(OTHER)).toBeLessThan(5);
+    expect(cluster.head(OTHER).height).toBe(spoiled - 1);
     cluster.join([NODE], PRODUCERS);
     caughtUp(cluster, OTHER, 30_000);
   });
