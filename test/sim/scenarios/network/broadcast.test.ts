@@ -97,6 +97,25 @@ it.each(["raft", "vsr"])(
   },
 );
 
+it.each([1, 3])("A leader of %i producers that stops stores the certificate of its last block, for backups", (size) => {
+  const cluster = Cluster.open(size);
+  const { leader } = cluster;
+  const node = cluster.node(leader);
+  cluster.advance(LINKS_SETTLE_MS + 500);
+  cluster.commit(leader);
+  cluster.commit(leader);
+  const written = [];
+  cluster.simulation.listeners.push({
+    stepped: (stepped, _, effects) => {
+      if (stepped === node) written.push(...effects.filter(({ kind }) => kind === "persist"));
+    },
+  });
+  node.step({ kind: "stopping" });
+  const { height, certificate } = written.at(-1).irreversible;
+  expect(height).toBe(cluster.height(leader));
+  expect(certificate.length).toBeGreaterThan(0);
+});
+
 it("The broadcast tree stays the same while a leader makes one block after the other, and each node passes certificates on", () => {
   for (const seed of [2, 3]) {
     const cluster = Cluster.open(3, { seed, followers: 2 });
