@@ -49,13 +49,13 @@ export const dryRunRoute = route({
   },
   errors: [
     "NO_COLLECTIONS",
+    "TRANSACTION_JSON_INVALID",
+    "NOT_AN_OPERATION",
+    "OPERATION_COUNT",
     "QUERY_FAILED",
     "QUERY_TOO_LARGE",
     "NO_LEADER",
     "NO_QUORUM",
     "BEHIND",
-    "NOT_JSON",
-    "BODY_TOO_LARGE",
-    "UNSUPPORTED_MEDIA_TYPE",
   ],
 });

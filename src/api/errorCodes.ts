@@ -514,7 +514,7 @@ export const ERRORS = {
   },
   NOT_READY: {
     status: 503,
-    meaning: "The readiness check fails.",
+    meaning: "The node is starting, or its readiness check fails.",
     example: "300 blocks behind",
   },
   TOO_MANY_STREAMS: {
@@ -551,16 +551,15 @@ export const COMMON_ERRORS: readonly ErrorCode[] = [
   "BUSY",
   "CLIENT_LIMIT",
   "STOPPING",
+  "NOT_READY",
+  "UNSUPPORTED_MEDIA_TYPE",
 ];
 
-/** Further errors of endpoints that take a body. */
-export const BODY_ERRORS: readonly ErrorCode[] = [
-  "FOREIGN_ORIGIN",
-  "BODY_TOO_LARGE",
-  "UNSUPPORTED_MEDIA_TYPE",
-  "INVALID_CONTENT_LENGTH",
-  "BODY_MISSING",
-];
+/** Further errors of every POST, whose body is read even if the route takes none. */
+export const BODY_ERRORS: readonly ErrorCode[] = ["BODY_TOO_LARGE", "INVALID_CONTENT_LENGTH", "NOT_JSON"];
+
+/** Further errors of a POST that needs more than the right to read. */
+export const WRITE_ERRORS: readonly ErrorCode[] = ["FOREIGN_ORIGIN", "MEMPOOL_FULL"];
 
 /** An error before it is thrown or written. */
 export interface Failure {

@@ -39,5 +39,5 @@ export const liveRoute = route({
   answer: z.string().describe("data: index, height, and result or error"),
   answerType: EVENT_STREAM,
   example: 'data: {"index":0,"height":2,"result":[["a",{"title":"It leaks"}]]}\n\n: keep-alive\n\n',
-  errors: ["TOO_MANY_STREAMS", "NOT_JSON", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE"],
+  errors: ["TOO_MANY_STREAMS"],
 });

@@ -50,7 +50,6 @@ export const readyRoute = route({
   query: anyQuery,
   answer: healthSchema,
   example: { status: "ready" },
-  errors: ["NOT_READY"],
 });
 
 const lastHourSchema = z.object({

@@ -18,7 +18,7 @@ export const switchPeerOffRoute = route({
   params: peerParams,
   answer: peerOffSchema,
   example: { key: PEER_KEY, off: true },
-  errors: ["FOREIGN_ORIGIN", "UNSUPPORTED_MEDIA_TYPE", "PEER_IS_SELF", "TOO_MANY_OFF", "NOT_KEPT"],
+  errors: ["PEER_IS_SELF", "TOO_MANY_OFF", "NOT_KEPT"],
 });
 
 export const switchPeerOnRoute = route({
@@ -32,7 +32,7 @@ export const switchPeerOnRoute = route({
   params: peerParams,
   answer: peerOffSchema,
   example: { key: PEER_KEY, off: false },
-  errors: ["FOREIGN_ORIGIN", "UNSUPPORTED_MEDIA_TYPE", "PEER_IS_SELF", "NOT_KEPT"],
+  errors: ["PEER_IS_SELF", "NOT_KEPT"],
 });
 
 export const passLeadRoute = route({
@@ -46,7 +46,7 @@ export const passLeadRoute = route({
     "This node stays a producer. If no other producer takes over within an election timeout, it stays the " + "leader.",
   answer: z.object({ asked: z.boolean() }),
   example: { asked: true },
-  errors: ["FOREIGN_ORIGIN", "UNSUPPORTED_MEDIA_TYPE", "NOT_LEADER", "NOT_IMPLEMENTED"],
+  errors: ["NOT_LEADER", "NOT_IMPLEMENTED"],
 });
 
 export const rejectedBlocksRoute = route({
@@ -73,7 +73,7 @@ export const rejectBlockRoute = route({
   params: idParams,
   answer: rejectionSchema,
   example: { id: ID, rejected: true },
-  errors: ["FOREIGN_ORIGIN", "UNSUPPORTED_MEDIA_TYPE", "BLOCK_IRREVERSIBLE", "TOO_MANY_REJECTED", "NOT_KEPT"],
+  errors: ["BLOCK_IRREVERSIBLE", "TOO_MANY_REJECTED", "NOT_KEPT"],
 });
 
 export const acceptBlockRoute = route({
@@ -87,5 +87,5 @@ export const acceptBlockRoute = route({
   params: idParams,
   answer: rejectionSchema,
   example: { id: ID, rejected: false },
-  errors: ["FOREIGN_ORIGIN", "UNSUPPORTED_MEDIA_TYPE", "NOT_KEPT"],
+  errors: ["NOT_KEPT"],
 });

@@ -4,7 +4,6 @@ import type { Result } from "../../base/result.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
 import { PROPOSAL_BODY_BYTES } from "../directory/limits.ts";
-import { BODY_ERRORS } from "./errorCodes.ts";
 import { route } from "./route.ts";
 import { type AnswerOf, count, height, hex, ID, KEY, PEER_KEY, producerEntry, time, TIME } from "./schemas.ts";
 import { PROPOSAL_MAX_CHARACTERS } from "../../consensus/replica/gossip/messages.ts";
@@ -177,5 +176,5 @@ export const publishProposalRoute = route({
   bodies: { "application/json": { schema: signedProposalSchema, examples: { proposal: PROPOSAL.signed } } },
   answer: proposalSchema,
   example: PROPOSAL,
-  errors: [...BODY_ERRORS, "NOT_JSON", "PROPOSAL_REFUSED", "NOT_KEPT"],
+  errors: ["BODY_MISSING", "PROPOSAL_REFUSED", "NOT_KEPT"],
 });

@@ -63,5 +63,5 @@ export const queryWithBodyRoute = route({
   query: stateQuery,
   bodyBytes: QUERY_BODY_BYTES,
   bodies: { "application/json": { schema: z.unknown(), examples: { list: { after: "a" } } } },
-  errors: [...ERRORS, "NOT_JSON", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE"],
+  errors: ERRORS,
 });

@@ -5,7 +5,7 @@
 import type { z } from "zod";
 import type { Right } from "../directory/settings.ts";
 import { conforms } from "./conforms.ts";
-import type { ErrorCode } from "./errorCodes.ts";
+import { BODY_ERRORS, COMMON_ERRORS, type ErrorCode, WRITE_ERRORS } from "./errorCodes.ts";
 import type { AnswerOf } from "./schemas.ts";
 
 /** Tags group the routes in `/openapi.json`. */
@@ -46,7 +46,7 @@ interface Description {
   readonly answerType?: string;
   /** Content of the answer for clients that accept `application/octet-stream`. */
   readonly bytes?: string;
-  /** Errors besides `COMMON_ERRORS`. */
+  /** Errors of the handler. {@link errorsOf} adds those of the guards. */
   readonly errors?: readonly ErrorCode[];
 }
 
@@ -97,6 +97,12 @@ export function route<
   },
 ): Route<Method, Path, Answer, Params, Query, Headers, Bodies> {
   return { ...declaration, isAnswer: (value) => conforms(value, declaration.answer) };
+}
+
+/** All errors that a route may answer with. */
+export function errorsOf({ method, right, errors = [] }: Route): ErrorCode[] {
+  const ofPost = method === "GET" ? [] : [...BODY_ERRORS, ...(right === "read" ? [] : WRITE_ERRORS)];
+  return [...new Set([...COMMON_ERRORS, ...ofPost, ...errors])];
 }
 
 export type RouteAnswer<R extends Route> = AnswerOf<R["answer"]>;

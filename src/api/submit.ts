@@ -1,7 +1,7 @@
 /** Routes that submit transactions: one, a batch, or a stream. */
 import { z } from "zod";
 import { BATCH_BODY_BYTES, SINGLE_BODY_BYTES, WAIT_DEFAULT_MS, WAIT_MAX_MS } from "../directory/limits.ts";
-import { BODY_ERRORS, type ErrorCode } from "./errorCodes.ts";
+import type { ErrorCode } from "./errorCodes.ts";
 import { route } from "./route.ts";
 import {
   BYTES_TYPE,
@@ -28,7 +28,7 @@ const submitQuery = z.strictObject({
 });
 
 /** Errors of all routes that take transactions. */
-const SUBMIT_ERRORS: readonly ErrorCode[] = [...BODY_ERRORS, "NO_LEADER"];
+const SUBMIT_ERRORS: readonly ErrorCode[] = ["BODY_MISSING", "NO_LEADER"];
 
 const once = { nonce: z.string().optional().describe("32 hex digits"), expiresAt: time.optional() };
 
@@ -90,7 +90,6 @@ export const submitRoute = route({
   example: PLACED,
   errors: [
     ...SUBMIT_ERRORS,
-    "NOT_JSON",
     "TRANSACTION_JSON_INVALID",
     "TRANSACTION_UNDECODABLE",
     "TRANSACTION_EXPIRED",
@@ -127,7 +126,6 @@ export const submitRoute = route({
     "KV_INVALID",
     "ALREADY_IN_CHAIN",
     "TRANSACTION_TOO_LARGE",
-    "MEMPOOL_FULL",
     "WAIT_TIMEOUT",
   ],
 });

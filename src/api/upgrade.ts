@@ -85,5 +85,5 @@ export const tryUpgradeRoute = route({
     longestStepMs: 1,
     collections: [{ name: "tickets", added: 0, changed: 1, deleted: 0 }],
   },
-  errors: ["FOREIGN_ORIGIN", "UNSUPPORTED_MEDIA_TYPE", "NO_VERSION", "NOT_IMPLEMENTED"],
+  errors: ["NO_VERSION", "NOT_IMPLEMENTED"],
 });

@@ -40,6 +40,7 @@ export function describeApplication(document: OpenApiDocument, application: Appl
   if (submit !== undefined) {
     describeSubmission(document, submit, application.operations);
     describeOutcome(document, submit, application);
+    describeStoredOperations(document.paths);
   }
   describeQueries(document, application.queries);
 }
@@ -92,6 +93,15 @@ function describeSubmission(document: OpenApiDocument, submit: Operation, operat
   const dryRun = document.paths?.["/v1/dry-run"]?.["post"]?.requestBody;
   if (dryRun !== undefined) dryRun.content[JSON_TYPE] = { schema: { anyOf: [operation, list] } };
   submit["description"] = `${String(submit["description"])} ${HOW_TO_SIGN}`;
+}
+
+/** Replaces the operations of the built-in application in the schema of every transaction that an answer has. */
+function describeStoredOperations(part: unknown): void {
+  if (typeof part !== "object" || part === null) return;
+  const { payload, operations } = Object(propertiesOf(part)) as Json;
+  if (payload === undefined || operations === undefined) return Object.values(part).forEach(describeStoredOperations);
+  const other = { type: "object", description: "an operation that this version of the application does not accept" };
+  (operations as Json)["items"] = { anyOf: [{ $ref: "#/components/schemas/Operation" }, other] };
 }
 
 function describeOutcome(

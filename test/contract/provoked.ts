@@ -82,7 +82,7 @@ export function* provoked(contract: ContractDocument, self: string): Generator<C
 /** Requests without the right token, to a node that has one. */
 export function* unauthorized(contract: ContractDocument): Generator<Case, void, undefined> {
   for (const operation of contract.operations) {
-    if (operation.security === undefined) continue;
+    if ((operation.security?.[0]?.token?.[0] ?? "read") === "read") continue;
     for (const authorization of [undefined, "Bearer wrong", "Bearer ", "Basic c2VjcmV0", "secret", "Bearer secretx"]) {
       const headers = { ...JSON_HEADERS, ...(authorization === undefined ? {} : { authorization }) };
       const request = { method: operation.method, path: operation.path, headers, body: PUT };

@@ -1,7 +1,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { Route } from "../../src/api/route.ts";
+import { errorsOf, type Route } from "../../src/api/route.ts";
 import { RIGHTS } from "../../src/directory/settings.ts";
 import { makeHttpApp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -34,5 +34,39 @@ test("Every route accepts exactly the tokens that have its declared right", asyn
       if (statusCode !== 401 && statusCode !== 403) accepted.push(secret);
     }
     expect(accepted, `${method} ${path}`).toEqual(ranks.slice(ranks.indexOf(right)));
+  }
+});
+
+test("Every error with which the guards refuse a request is declared for its route", async () => {
+  const app = await appOf(Object.assign(new FakeNode(), { roomBytes: () => 0 }));
+  const json = { "content-type": "application/json" };
+  const requests = [
+    { headers: { "content-encoding": "gzip" } },
+    { headers: { origin: "https://example.org" } },
+    { headers: json, payload: "{" },
+    { headers: json, payload: " ".repeat(300_000) },
+  ];
+  for (const declared of ROUTES) {
+    const { method, path } = declared;
+    for (const request of requests) {
+      const answer = await app.inject({ method, url: `${path.replaceAll(/:\w+|\*/g, "x")}?unknown=1`, ...request });
+      if (answer.statusCode === 200) continue; // routes for monitoring ignore the query
+      expect(errorsOf(declared), `${method} ${path}`).toContain(answer.json().error.code);
+    }
+  }
+});
+
+test("A listed page may use every route that needs only the right to read", async () => {
+  const origin = "https://app.example.org";
+  const app = await makeHttpApp(new FakeNode(), { token: undefined, origins: [origin], log: SILENT });
+  for (const { method, path } of ROUTES.filter(({ right }) => right === "read")) {
+    const url = `${path.replaceAll(/:\w+|\*/g, "x")}?unknown=1`;
+    const asked = await app.inject({
+      method: "OPTIONS",
+      url,
+      headers: { origin, "access-control-request-method": method },
+    });
+    expect(asked.headers["access-control-allow-origin"], path).toBe(origin);
+    expect((await app.inject({ method, url, headers: { origin } })).statusCode, path).not.toBe(403);
   }
 });

@@ -123,14 +123,40 @@ describe("The OpenAPI document", () => {
     });
   });
 
-  test("Operations that change something ask for a token", () => {
-    const asking = contract.operations.filter(({ security }) => security !== undefined);
-    expect(asking.map(({ method, path }) => `${method} ${path}`)).toEqual([
+  test("The document of an application fits the operations and receipts in its blocks and transactions", async () => {
+    const node = new FakeNode(testGenesis({ application: { name: "parts" } }));
+    node.description = application("parts", {})
+      .operation("add", z.object({ name: z.string() }), () => undefined)
+      .describe();
+    const own = new ContractDocument((await (await appOf(node)).inject("/openapi.json")).json());
+    // The second operation is one of an earlier version.
+    const ofApplication = {
+      operations: [{ add: { name: "a" } }, { make: 1 }],
+      receipt: { ok: true, events: [{ added: null }] },
+    };
+    for (const path of ["/v1/blocks", "/v1/blocks/{ref}", "/v1/transactions", "/v1/transactions/{id}"]) {
+      const { responses } = own.operations.find((each) => each.method === "GET" && each.path === path)!;
+      const { schema = {}, example } = responses["200"]?.content?.["application/json"] ?? {};
+      const text = JSON.stringify(example, (name, value) => ofApplication[name as "receipt"] ?? value);
+      expect(text, path).toContain('"add"');
+      expect(own.fault(schema, JSON.parse(text)), path).toBeUndefined();
+    }
+  });
+
+  test("Every operation but the health checks takes a token, and names the right that it needs", () => {
+    const needing = (right: string | undefined) =>
+      contract.operations
+        .filter(({ security }) => security?.[0]?.token?.[0] === right)
+        .map(({ method, path }) => `${method} ${path}`);
+    expect(needing(undefined)).toEqual(["GET /health/live", "GET /health/ready"]);
+    expect(needing("operate")).toEqual([
       "POST /v1/blocks/{id}/reject",
       "POST /v1/blocks/{id}/accept",
       "POST /v1/peers/{peer}/off",
       "POST /v1/peers/{peer}/on",
       "POST /v1/lead/pass",
+    ]);
+    expect(needing("write")).toEqual([
       "POST /v1/upgrade/trial",
       "POST /v1/proposals",
       "POST /v1/transactions",

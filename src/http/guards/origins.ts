@@ -3,10 +3,8 @@
  * in a browser on the operator's machine could read a node on loopback. The headers never allow credentials, so a browser
  * does not lend a page the password that its user has typed for the node's own page.
  */
-import type { FastifyReply, FastifyRequest } from "fastify";
-
-/** Paths to which a page may send a POST. The other POST routes are for operators and producers. */
-const POSTED_BY_PAGES = /^\/v1\/(?:live|query\/[^/?]+|transactions(?:\/batch|\/stream)?)(?:\?|$)/;
+import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import { pathOf, patternOf } from "../errors.ts";
 
 const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, HEAD, POST",
@@ -19,12 +17,27 @@ const EXPOSED_HEADERS =
   "cairn-chain, cairn-height, cairn-stale, cairn-time, cairn-version, content-disposition, etag, retry-after";
 
 /** Whether a page of a listed origin may make this request. */
-export function isForPages(method: string, path: string): boolean {
-  return method === "GET" || method === "HEAD" || (method === "POST" && POSTED_BY_PAGES.test(path));
+export type IsForPages = (method: string, target: string) => boolean;
+
+/** Pages may read and submit transactions; other routes are for operators and producers. Call this before routes are added. */
+export function routesForPages(app: FastifyInstance): IsForPages {
+  const posted: RegExp[] = [];
+  app.addHook("onRoute", ({ config }) => {
+    const declared = config?.declared;
+    if (declared?.method === "POST" && (declared.right === "read" || declared.tag === "transactions"))
+      posted.push(patternOf(declared.path));
+  });
+  return (method, target) =>
+    method === "GET" || method === "HEAD" || (method === "POST" && posted.some((each) => each.test(pathOf(target))));
 }
 
 /** Adds the headers that let a page of a listed origin read an answer, which may be an error or a stream. */
-export function shareWithOrigins(origins: ReadonlySet<string>, request: FastifyRequest, reply: FastifyReply): void {
+export function shareWithOrigins(
+  origins: ReadonlySet<string>,
+  isForPages: IsForPages,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): void {
   if (origins.size === 0) return;
   // A cache must not give a page the answer to a request without its origin.
   const vary = reply.getHeader("vary");
