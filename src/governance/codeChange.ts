@@ -21,7 +21,7 @@ export type CodeChange = {
 };
 
 /**
- * Compares proposed code with the code in force in a directory. Throws a Failure for isolated code that cannot work there.
+ * Compares proposed code with the code in force in a directory. Throws a Failure for code that cannot work there.
  * @param proposed is evaluated, so trusted code must have the operator's consent
  */
 export function codeChangeOf(dir: string, proposed: Packed, difference: ProducerDifference | undefined): CodeChange {
@@ -30,10 +30,12 @@ export function codeChangeOf(dir: string, proposed: Packed, difference: Producer
   const unfit = loaded.ok ? loaded.value.unfit : loaded.error;
   if (isolated && unfit !== undefined)
     throw new Failure("refused", `${printable(unfit)}\nNo node could run the proposed code. Fix it, and pack it again`);
-  const after = loaded.ok ? loaded.value.describe?.(version) : undefined;
+  const described = (asked: number) => (loaded.ok ? loaded.value.describe?.(asked) : undefined);
+  const after = described(version);
   const before = after && difference && describedBefore(dir, proposed, difference);
   if (after === undefined || before === undefined) return { isolated, changesProducers };
-  if (isolated && (difference?.application?.from ?? version) === version) requireFilled(before, after);
+  const inForce = difference?.application?.from ?? version;
+  if (isolated || inForce !== version) requireFilled(before, described(inForce) ?? after, inForce);
   const changes = NAME_KINDS.map((kind) => {
     const [old, next] = [namesIn(before, kind), namesIn(after, kind)];
     return [kind, { added: [...next.difference(old)], removed: [...old.difference(next)] }] as const;
@@ -41,19 +43,23 @@ export function codeChangeOf(dir: string, proposed: Packed, difference: Producer
   return { isolated, changesProducers, ...Object.fromEntries(changes) };
 }
 
-/** Without a new version there is no migration, so a new index would lack the stored entries. */
-function requireFilled(before: ApplicationDescription, after: ApplicationDescription): void {
+/**
+ * A migration fills only the indexes and histories that a later version adds. So the version in force has to keep its own.
+ * @param after that version as the proposed code has it
+ */
+function requireFilled(before: ApplicationDescription, after: ApplicationDescription, version: number): void {
+  const remedy = `Declare the collections of version ${version} as they are on the chain`;
   const histories = new Set(before.versioned).symmetricDifference(new Set(after.versioned));
   if (histories.size > 0) {
-    const remedy = "Add versioned() with nextVersion, and never remove it";
-    throw new Failure("refused", `the history of ${printable([...histories].join(", "))} would have gaps. ${remedy}`);
+    const gaps = `the history of ${printable([...histories].join(", "))} would have gaps`;
+    throw new Failure("refused", `${gaps}. ${remedy}. Add versioned() with nextVersion, and never remove it`);
   }
   const unfilled = (after.indexes ?? []).filter(
     (name) => before.indexes?.includes(name) === false && before.collections?.includes(name.split(".")[0] ?? ""),
   );
   if (unfilled.length === 0) return;
-  const names = printable(unfilled.join(", "));
-  throw new Failure("refused", `${names} would lack the stored entries. Add indexes and counted() with nextVersion`);
+  const lacking = `${printable(unfilled.join(", "))} would lack the stored entries`;
+  throw new Failure("refused", `${lacking}. ${remedy}. Add indexes and counted() with nextVersion`);
 }
 
 /** Only code that the directory's node may run is evaluated. */

@@ -2,11 +2,13 @@
  * The difference that the proposal in a file makes. A file names only the hash of the set that it replaces, and its text is
  * the proposer's. So that set comes from the approver's own genesis, node or database.
  */
+import { fromBinaryString } from "../../../base/bytes.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
-import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import { type ProducerEntry, type ProducerProposal, versionsInForce } from "../../../chain/producers/producerChange.ts";
 import { type ProducerDifference, proposedDifference } from "../../../chain/producers/producerDifference.ts";
+import type { Versions } from "../../../chain/versions.ts";
 import { type CairnClient, ClientError } from "../../client/index.ts";
-import type { GenesisFile } from "../../directory/genesisFile.ts";
+import { firstVersions, type GenesisFile } from "../../directory/genesisFile.ts";
 import { engineOf } from "../../governance/engine.ts";
 import { checkedSet } from "../../governance/setInForce.ts";
 import { genesisIn, type Governing } from "../../governance/signer.ts";
@@ -46,16 +48,18 @@ export async function fileDifference(
   return undefined;
 }
 
+/** @param versions those in force, which differ from the configuration's after a failed migration */
 function against(
   configuration: Configuration,
   entries: readonly ProducerEntry[],
   genesis: GenesisFile,
   proposal: ProducerProposal,
+  versions?: Versions,
 ): Compared | undefined {
   if (configuration.hash !== proposal.base) return undefined;
   const entryOf = (key: string): ProducerEntry =>
     entries.find((each) => each.key === key) ?? { key, name: "", address: "" };
-  const before = governedBy(configuration, genesis, entryOf);
+  const before = { ...governedBy(configuration, genesis, entryOf), ...(versions && { versions }) };
   return { before, difference: proposedDifference(before, proposal) };
 }
 
@@ -97,7 +101,9 @@ async function inDatabase(
   try {
     const chain = ChainDirectory.open(dir);
     try {
-      return against(chain.nextSets().current, chain.producers(), genesis, proposal);
+      const [sets, state] = [chain.nextSets(), { get: (key: string) => chain.read(fromBinaryString(key)) }];
+      const versions = versionsInForce(sets, firstVersions(genesis), state);
+      return against(sets.current, chain.producers(), genesis, proposal, versions);
     } finally {
       chain.close();
     }

@@ -134,19 +134,21 @@ test("Four BFT producers refuse the orders that they cannot execute, and commit 
   }
 }, 300_000);
 
-test("a fix that adds an index, a count or a history is refused, because no migration would fill them", async () => {
+test("code that adds an index, a count or a history to the version in force is refused, because nothing would fill them", async () => {
   const source = (kept: string) => `import { application, collection } from "cairn-ledger/application";
 export default application("rows", { rows: collection<string>()${kept} });`;
   const node = project("indexes", source(""), {
     "fix.ts": source('.index("who", (row) => row).counted()'),
     "kept.ts": source(".versioned()"),
+    "edited.ts": 'import before from "./kept.ts"; export default before.nextVersion();',
   });
   const [dir, module] = [join(root, "indexes"), "./application.ts"];
   await node(CAIRN, "pack", module, "--out", "first.cairn");
   await node(CAIRN, "pack", "./fix.ts", "--out", "fix.cairn");
   await node(CAIRN, "pack", "./kept.ts", "--out", "kept.cairn");
+  await node(CAIRN, "pack", "./edited.ts", "--out", "edited.cairn");
   await node(CAIRN, "init", "node", "--application", "first.cairn");
-  const [first, fix, kept] = ["first", "fix", "kept"].map(
+  const [first, fix, kept, edited] = ["first", "fix", "kept", "edited"].map(
     (name) => decodePacked(readFileSync(join(dir, `${name}.cairn`))).value,
   );
   expect(() => codeChangeOf(join(dir, "node"), fix, { code: { from: first.code, to: fix.code } })).toThrow(
@@ -155,5 +157,7 @@ export default application("rows", { rows: collection<string>()${kept} });`;
   expect(() => codeChangeOf(join(dir, "node"), kept, { code: { from: first.code, to: kept.code } })).toThrow(
     "the history of rows would have gaps",
   );
+  const upgrade = { code: { from: first.code, to: edited.code }, application: { from: 1, to: 2 } };
+  expect(() => codeChangeOf(join(dir, "node"), edited, upgrade)).toThrow("the history of rows would have gaps");
   expect(codeChangeOf(join(dir, "node"), first, { code: { from: first.code, to: first.code } }).isolated).toBe(true);
 }, 120_000);
