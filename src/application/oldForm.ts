@@ -1,5 +1,5 @@
 /**
- * Finds inherited operations and queries that use a field or an index which a later version has removed. The compiler cannot,
+ * Finds inherited operations, with their guards, and queries that use a field or an index which a later version has removed. The compiler cannot,
  * since it has checked them against their own version. Types are gone here, so migrations and handlers run on stand-ins that
  * note what is used. A branch that the stand-ins do not reach is found only by the handler's text.
  */
@@ -95,7 +95,10 @@ function isUsed({ collection, kind, name }: Removed, handler: Handler, attempt: 
         watch,
       );
       const input = recordOf(Object.keys(properties), () => undefined);
-      attempt(() => handler.run(input as never, stateOf(collection, own, haveOthers) as never, ANY));
+      const state = stateOf(collection, own, haveOthers) as never;
+      attempt(() => handler.run(input as never, state, ANY));
+      attempt(() => handler.guard?.admit?.(input, state, ANY));
+      attempt(() => handler.guard?.run({ name: "", input, sent: input } as never, state, ANY, () => undefined));
     }
   }
   return isSeen;
@@ -154,6 +157,8 @@ function collectionOf(entry: object, hasEntry: boolean, watch: Watch = {}): obje
     entries: () => one([ANY, entry]),
     keys: () => one(ANY),
     values: () => one(entry),
+    asOf: () => one(entry).next().value,
+    history: () => one({ number: 1, height: 1, value: entry }),
     by: (index: unknown): object => (watch.by?.(index), collection),
     set: (_: unknown, value: unknown) => void watch.set?.(value),
     delete: () => undefined,

@@ -1,6 +1,7 @@
 /** Which inherited operations and queries `cairn pack` finds after a version has removed a field or an index. */
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { accounts, allow, approvedBy } from "../../src/accounts/v2/index.ts";
 import type { Lineage } from "../../src/application/define.ts";
 import { application, collection, fail } from "../../src/application/index.ts";
 import { findOldForm } from "../../src/application/oldForm.ts";
@@ -50,4 +51,24 @@ test("A migration that is a generator shows its renamed field, too", () => {
 test("A version that only adds a field, computed from one that stays, is not refused", () => {
   const lots = collection<Lot & { kilograms: number }>().index("weight", weightOf);
   expect(found(first.nextVersion({ lots }, { lots: (lot) => ({ ...lot, kilograms: lot.tonnes * 1000 }) }))).toEqual([]);
+});
+
+test("A renamed field is found in the policy of a guard, and in the versions of an entry", () => {
+  const lots = collection<Lot>().versioned();
+  const ownerOf = (lot: Lot | undefined): string => lot?.owner ?? "";
+  const policy = approvedBy<{ lots: typeof lots }, { id: string }>((input, state) => ({
+    organisation: ownerOf(state.lots.get(input.id)),
+  }));
+  const second = application("lots", { lots })
+    .use(accounts())
+    .operation("sell", id, policy, () => 0)
+    .operation("burn", id, allow(undefined, { organisation: (_, state) => ownerOf(state.lots.get("a")) }), () => 0)
+    .operation("look", id, allow(), () => 0)
+    .query("was", id, (input, state) => ownerOf(state.lots.asOf(input.id, { height: 1 })))
+    .query("all", id, (input, state) => [...state.lots.history(input.id)].map(({ value }) => ownerOf(value)))
+    .nextVersion(
+      { lots: collection<{ tonnes: number; holder: string }>().versioned() },
+      { lots: ({ owner, tonnes }) => ({ tonnes, holder: owner }) },
+    );
+  expect(found(second)).toEqual(["operation sell owner", "operation burn owner", "query was owner", "query all owner"]);
 });
