@@ -19,7 +19,10 @@ test("CSV has a column for each element of the key and each field, and keeps val
   ]);
 });
 
-test.each(["=1+1", "+1", "-1", "@A1", " =1", "\t=1", "＝1", "007", "1e5", "1-2", "12345678901234567890", "TRUE", "'a"])(
+const FORMULAS = ["=1+1", "+1", "-1", "@A1", " =1", "\t=1", "＝1"];
+const CONVERTED = ["007", "1e5", "1-2", "12345678901234567890", "TRUE", "'a", "March 1", "SEPT2", "dec-26"];
+
+test.each([...FORMULAS, ...CONVERTED])(
   "A text that a spreadsheet would run or convert gets an apostrophe, also as a key or a heading: %j",
   (text) => {
     const cells = csvOf([{ key: text, value: { [text]: text } }])
@@ -30,7 +33,8 @@ test.each(["=1+1", "+1", "-1", "@A1", " =1", "\t=1", "＝1", "007", "1e5", "1-2"
   },
 );
 
-test("CSV has no formula for a spreadsheet that splits at semicolons, and leaves plain amounts alone", () => {
+test("CSV has no formula for a spreadsheet that splits at semicolons, and leaves plain amounts and names alone", () => {
+  expect(csvOf([{ key: "May", value: "Market 1" }])).toContain('"May","Market 1"');
   expect(csvOf([{ key: "1200", value: "a;=1\n @b" }])).toContain(`"1200","a;'=1\n' @b"`);
 });
 

@@ -41,6 +41,9 @@ export function csvOf(entries: readonly Entry[], keyNames?: readonly string[]): 
 
 /** Starts of a text that a spreadsheet would run as a formula, or turn into a date, a rounded number or a boolean. */
 const INTERPRETED = /^\s*(?:[=+\-@＝＋－＠'\d(#$€£.]|(?:true|false)\s*$)/i;
+/** English dates that begin with the month, such as "March 1" or the name of the gene SEPT2. */
+const MONTH_FIRST =
+  /^\s*(?:jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:t|tember)?|oct(?:ober)?|(?:nov|dec)(?:ember)?)[\s,./-]*\d/i;
 /** Whole numbers that a spreadsheet keeps digit for digit. */
 const KEPT_NUMBER = /^(?:0|[1-9]\d{0,10})$/;
 /** Places at which a spreadsheet with another separator would begin a formula. */
@@ -51,6 +54,6 @@ function csvCell(value: unknown): string {
   if (value === undefined || value === null) return "";
   if (typeof value === "number" || typeof value === "boolean") return String(value);
   const text = typeof value === "string" ? value : JSON.stringify(value);
-  const mark = INTERPRETED.test(text) && !KEPT_NUMBER.test(text) ? "'" : "";
+  const mark = (INTERPRETED.test(text) && !KEPT_NUMBER.test(text)) || MONTH_FIRST.test(text) ? "'" : "";
   return `"${mark}${text.replace(FORMULA_WITHIN, "$1'").replaceAll('"', '""')}"`;
 }
