@@ -3,7 +3,7 @@ import type { FastifyInstance, FastifyReply } from "fastify";
 import { dryRunRoute } from "../../api/dryRun.ts";
 import { queryRoute, queryWithBodyRoute } from "../../api/query.ts";
 import type { Received } from "../../api/route.ts";
-import { decodeTransaction } from "../../../chain/block/transaction.ts";
+import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
 import { parseJson } from "../../application/parseJson.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
 import { type HttpContext, isKv } from "../context.ts";
@@ -44,8 +44,8 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
 
   const nonces = new Nonces(api.json);
   serve(app, dryRunRoute, async (request, reply) => {
-    const { author, at, linearizable } = request.query;
-    const payload = payloadOf(takeBody(request), context, nonces);
+    const { payload, author: signer } = transactionIn(takeBody(request), context, nonces);
+    const { author = signer, at, linearizable } = request.query;
     if (linearizable) await needLinearizable(api, at);
     const ran = api.dryRun({ payload, author, transactionBytes: context.transactionBytes }, at);
     if (!ran.ok) throw new HttpError({ statusCode: 400, ...ran.error });
@@ -56,8 +56,8 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
   });
 }
 
-/** The payload of the transaction in a body. Throws HttpError. */
-function payloadOf(body: unknown, context: HttpContext, nonces: Nonces): Uint8Array {
+/** The transaction in a body. Throws HttpError. */
+function transactionIn(body: unknown, context: HttpContext, nonces: Nonces): Transaction {
   if (isKv(context)) throw httpError("NO_COLLECTIONS", "the built-in application has no dry runs");
   if (body === undefined || Buffer.isBuffer(body))
     throw httpError("UNSUPPORTED_MEDIA_TYPE", 'the body must be application/json, such as {"open":{"id":"a"}}');
@@ -65,7 +65,7 @@ function payloadOf(body: unknown, context: HttpContext, nonces: Nonces): Uint8Ar
   if (!bytes.ok) throw new HttpError({ statusCode: 400, code: bytes.error.code, message: bytes.error.message });
   const decoded = decodeTransaction(bytes.value);
   if (!decoded.ok) throw httpError("INVALID_REQUEST", "the body is not a transaction");
-  return decoded.value.payload;
+  return decoded.value;
 }
 
 /** The input of a query, from the text of its parameter. */
