@@ -32,9 +32,7 @@ export const dryRunRoute = route({
     "It needs no signature, and has the limits of a query. A failure or refusal is an answer with status 200.",
   notForKv: true,
   query: z.strictObject({
-    author: hex
-      .optional()
-      .meta({ description: "public key that would sign it (default: the author in the body, or none)", example: KEY }),
+    author: hex.optional().meta({ description: "public key that would sign it (default: the author in the body, or none)", example: KEY }),
     at,
     linearizable,
   }),
@@ -59,5 +57,8 @@ export const dryRunRoute = route({
     "NO_LEADER",
     "NO_QUORUM",
     "BEHIND",
+    "TRANSACTION_JSON_INVALID",
+    "NOT_AN_OPERATION",
+    "OPERATION_COUNT",
   ],
 });

@@ -52,9 +52,12 @@ export const entryHistoryRoute = route({
     before: anyNumber.optional().meta({ description: "only versions with lower numbers", example: "3" }),
     height: anyNumber.optional().meta({ description: "only versions up to this block", example: "2" }),
     time: z
-      .union([anyNumber, z.iso.datetime({ offset: true }).transform(Date.parse)], {
-        error: "must be milliseconds since the epoch, or such as 2026-03-17T12:00:00Z",
-      })
+      .string()
+      .pipe(
+        z.union([anyNumber, z.iso.datetime({ offset: true }).transform(Date.parse)], {
+          error: "must be milliseconds since the epoch, or such as 2026-03-17T12:00:00Z",
+        }),
+      )
       .optional()
       .meta({ description: "only versions up to this time: ms, or ISO 8601", example: "2026-03-17T12:00:00Z" }),
     limit,

@@ -91,7 +91,7 @@ function describeSubmission(document: OpenApiDocument, submit: Operation, operat
   // The console of release 0.3.0 finds the operations by the titles in this list.
   content[JSON_TYPE] = { schema: { anyOf: [...single, list, whole, signed] } };
   const dryRun = document.paths?.["/v1/dry-run"]?.["post"]?.requestBody;
-  if (dryRun !== undefined) dryRun.content[JSON_TYPE] = { schema: { anyOf: [operation, list] } };
+  if (dryRun !== undefined) dryRun.content[JSON_TYPE] = content[JSON_TYPE];
   submit["description"] = `${String(submit["description"])} ${HOW_TO_SIGN}`;
 }
 

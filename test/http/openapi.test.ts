@@ -6,14 +6,18 @@ import { ContractDocument } from "../contract/document.ts";
 import { appOf, FakeNode, testGenesis } from "./fakeNode.ts";
 
 let contract: ContractDocument;
+/** The operations of the built-in application and of all others. */
+let operations: ContractDocument["operations"];
 
 beforeAll(async () => {
   contract = new ContractDocument((await (await appOf(new FakeNode())).inject("/openapi.json")).json());
+  const own = await appOf(new FakeNode(testGenesis({ application: { name: "parts" } })));
+  operations = [...contract.operations, ...new ContractDocument((await own.inject("/openapi.json")).json()).operations];
 });
 
 describe("The OpenAPI document", () => {
   test("Every operation has a unique name and a summary, and each parameter has a valid example", () => {
-    for (const { method, path, summary, operationId, parameters } of contract.operations) {
+    for (const { method, path, summary, operationId, parameters } of operations) {
       expect([summary, operationId], `${method} ${path}`).toEqual([expect.any(String), expect.any(String)]);
       for (const { name, example, schema } of parameters) {
         expect(example, `${path} ${name}`).toEqual(expect.any(String));
@@ -25,7 +29,7 @@ describe("The OpenAPI document", () => {
   });
 
   test("Every body and every answer has an example that is valid by its schema", () => {
-    for (const { method, path, requestBody, responses } of contract.operations) {
+    for (const { method, path, requestBody, responses } of operations) {
       for (const [where, { content = {} }] of [["body", requestBody ?? {}] as const, ...Object.entries(responses)]) {
         for (const [type, { schema, example, examples }] of Object.entries(content)) {
           if (type === "application/octet-stream") continue;
@@ -74,6 +78,10 @@ describe("The OpenAPI document", () => {
     expect(fault({ close: "a", nonce: "00", expiresAt: 1 })).toBeUndefined();
     expect(fault({ operations: [{ add: { name: "a" } }], expiresAt: 1 })).toBeUndefined();
     expect(fault({ add: { name: 1 } })).toBeDefined();
+    expect(document.paths["/v1/dry-run"].post.requestBody.content["application/json"].schema).toEqual(body);
+    const { receipt } =
+      document.paths["/v1/transactions/{id}"].get.responses[200].content["application/json"].schema.properties;
+    expect(contract.fault(receipt, { ok: true, events: [{ added: null }] })).toBeUndefined();
   });
 
   test("The document is valid OpenAPI 3.1, also with an application whose schemas are named or recursive", async () => {
