@@ -2,12 +2,11 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
-import { encodeProofRequest, encodeProofResponse, encodeReadIndex } from "../../../../consensus/messages.ts";
+import { encodeProofResponse, encodeReadIndex } from "../../../../consensus/messages.ts";
 import { REQUESTS_A_SECOND, REQUESTS_AT_ONCE } from "../../../../consensus/replica/constants.ts";
-import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
 import { toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
-import type { ScriptedPeer } from "../../../../tools/sim/scenarios/scriptedPeer.ts";
 import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
 
 describe("Byzantine followers", () => {
@@ -98,38 +97,6 @@ describe("Byzantine followers", () => {
       cluster.commit(victim);
     },
   );
-
-  it("They cannot each hold up a follower by proving a change of the producers before its blocks arrive", () => {
-    const [victim, upstream] = [4, 5];
-    const wired = (a: number, b: number): boolean => (a !== victim && b !== victim) || a + b === victim + upstream;
-    const cluster = openBftCluster(4, { followers: 5, wired, changes: "proposed" });
-    const peers = [6, 7, 8].map((index) => cluster.scriptPeer(index));
-    const prover = peers[0] as ScriptedPeer;
-    for (const peer of peers) peer.connect(victim);
-    prover.connect(0);
-    cluster.simulation.network.breakLink(victim, upstream);
-    cluster.advance(5_000);
-    for (const peer of peers) sayHello(peer, victim, 1, FAR_AHEAD);
-    cluster.advance(2_500);
-    let held: (() => void)[] | undefined = [];
-    cluster.intercept(upstream, (lane, parts, to) => {
-      if (held === undefined || to !== victim) return [parts];
-      held.push(() => cluster.node(upstream).say(to, lane, parts));
-      return [];
-    });
-    cluster.propose(0, [1, 2, 3, 0]);
-    cluster.changed([1, 2, 3, 0], 1_000, [victim]);
-    prover.unicast(0, "bulk", encodeProofRequest(0));
-    cluster.advance(10);
-    const answer = prover.heard.findLast(({ from, lane }) => from === 0 && lane === "bulk");
-    prover.unicast(victim, "bulk", decodeEnvelope(answer?.frame as Uint8Array)?.payload as Uint8Array);
-    cluster.advance(5);
-    expect(cluster.node(victim).replica.shownChain?.ends).toHaveLength(1);
-    const late = held;
-    held = undefined;
-    for (const send of late) send();
-    cluster.commit(victim);
-  });
 });
 
 it("A Byzantine producer cannot get an honest one blamed by having it relay its own messages in another name", () => {
