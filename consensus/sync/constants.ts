@@ -33,6 +33,10 @@ export const REQUEST_AGAIN_MS = 2_000;
  * share one allowance.
  */
 export const REQUESTS_PER_PEER = 16;
+/** Maximum number of missing blocks that a peer has announced and that are remembered. A branch of one view fits. */
+export const ANNOUNCED_MAX = 128;
+/** Number of producers that are asked at once for the same announced block. One of two is honest if f is 1. */
+export const ANNOUNCERS_ASKED = 2;
 /**
  * Maximum number of open requests of the consensus engine. It needs fewer blocks than it remembers certificates of
  * missing ones, and repeats the requests that it still needs.

@@ -260,6 +260,11 @@ export class Connection {
     return this.isFarAhead ? undefined : this.#awaited.overdue(now);
   }
 
+  /** Takes the oldest block that the peer has announced and that is still missing here. */
+  takeAnnounced(): BlockRef | undefined {
+    return this.isFarAhead ? undefined : this.#awaited.take();
+  }
+
   /** Reports that the overdue block was requested, from this peer by a graft, or from another one. */
   asked(now: number, here: boolean): void {
     this.#awaited.asked(now, here);

@@ -322,13 +322,30 @@ describe("orphans", () => {
     expect(node.requests).toEqual([A, B, C].map((peer) => [peer, third.id]));
   });
 
-  it("A block that takes long to execute is announced once to the other producers, which ask for it when it is overdue", () => {
+  it("Each uncommitted block of a slow branch is announced once to the other producers", () => {
     node.voters = [B];
-    const ref = { ...third.block.header, id: third.id };
-    for (let i = 0; i < 2; i++) node.sync.executing(ref);
-    node.sync.receive(B, { kind: "blockAnnouncement", announced: ref });
+    node.hold(line.slice(0, 4));
+    node.announcements.length = 0;
+    for (const { id } of [third, third, fourth]) node.sync.executing(node.ledger.get(id), 1);
+    expect(node.announcements).toEqual(line.slice(1, 4).map(({ id }) => [B, id]));
+  });
+
+  it("Overdue blocks are requested together from two producers that announced them, and an answer makes room", () => {
+    node.voters = [A, B, C];
+    const { time } = root.block.header;
+    const blocks = Array.from({ length: REQUESTS_PER_PEER + 2 }, (_, index) =>
+      naiveChild(genesis, root, { view: 2, time: time + 1 + index }),
+    );
+    for (const peer of node.voters)
+      for (const { id, block } of blocks)
+        node.sync.receive(peer, { kind: "blockAnnouncement", announced: { ...block.header, id } });
+    expect(node.requests).toEqual([]);
     node.pass(GRAFT_AFTER_MS);
-    expect([node.announcements, node.requests]).toEqual([[[B, third.id]], [[B, third.id]]]);
+    const askedOf = (peer: string) => node.requests.filter(([to]) => to === peer).map(([, id]) => id);
+    const ids = blocks.map(({ id }) => id);
+    expect([A, B, C].map(askedOf)).toEqual([ids.slice(0, -2), ids.slice(0, -2), ids.slice(-2)]);
+    for (const { block } of blocks.slice(0, 1)) node.sync.receive(A, { kind: "blockResponse", block });
+    expect(askedOf(A)).toContain(ids.at(-2));
   });
 
   it("Requests of the engine have an allowance of their own", () => {

@@ -1,12 +1,18 @@
 /** Moves of a leader that makes its blocks by itself. Outside its turn they do nothing. */
+import { toHex } from "../../../base/bytes.ts";
+import { leafHash, rootOfEqualLeaves } from "../../../chain/history/merkle.ts";
+import { encodeKvReceipt } from "../../../src/kv/kvPayload.ts";
 import { type Base, baitFor, inventProducers } from "../byzantine/forgery.ts";
 import type { Attacker, Move, Turn } from "./attacker.ts";
+import { slowTransactions } from "./transactionMoves.ts";
 
 /** Differences between the time of a block and the true time, ms. The least gives the earliest time that the parent allows. */
 const OFFSETS_MS = [-1_200_000, -3_900, -2_500, -1_400, 0, 900, 1_900, 3_900, 60_000];
 /** A block that is dated this far ahead is not executed or voted for during a turn, ms. */
 const FAR_AHEAD_MS = 120_000;
 const LARGE_BYTES = 1_000_000;
+/** Number of empty blocks on each side of a buried block. */
+const COVER_BLOCKS = 14;
 
 /** @param blocksOf returns the number of blocks that the move sends */
 function inTurn(
@@ -44,6 +50,15 @@ function showOnRequest(attacker: Attacker, made: Base, audience: readonly number
   attacker.show(made.block, audience, true);
 }
 
+/** Makes a valid block of slow transactions. They delete a key that does not exist, so the state stays as it is. */
+function slowChild(attacker: Attacker, turn: Turn, count: number): Base {
+  const transactions = slowTransactions(attacker, count);
+  if (transactions.length === 0) return attacker.child(turn, turn.top, 0);
+  const receipt = leafHash(encodeKvReceipt({ ok: true, version: turn.top.block.header.height + 1 }));
+  const receiptRoot = toHex(rootOfEqualLeaves(receipt, transactions.length));
+  return attacker.child(turn, turn.top, 0, { receiptRoot }, { transactions });
+}
+
 export const BLOCK_MOVES = {
   /** Adds this many empty blocks, without waiting for certificates. */
   empty: repeated([1, 1, 2, 8, 30, 60, 200], (attacker, turn, audience) =>
@@ -71,6 +86,26 @@ export const BLOCK_MOVES = {
     turn.hidden = attacker.child(turn, turn.top, 0);
     attacker.show(attacker.child(turn, turn.hidden, aheadMs, { closing: true }).block, audience);
   }),
+  /**
+   * Closes the view with a block of this many slow transactions among empty ones. The lowest block is sent last, so all of
+   * them become executable at once, and no receiver passes one on before it has executed them all.
+   */
+  bury: inTurn(
+    [200, 450, 620],
+    (attacker, turn, count, audience) => {
+      const { closing, view } = turn.top.block.header;
+      if (closing && view === turn.view) return;
+      const blocks = Array.from({ length: 2 * COVER_BLOCKS + 2 }, (_, index) => {
+        const fields = { closing: index === 2 * COVER_BLOCKS + 1 };
+        const made =
+          index === COVER_BLOCKS ? slowChild(attacker, turn, count) : attacker.child(turn, turn.top, 0, fields);
+        attacker.extend(turn, made, []);
+        return made.block;
+      });
+      for (const block of [...blocks.slice(1), ...blocks.slice(0, 1)]) attacker.show(block, audience);
+    },
+    () => 2 * COVER_BLOCKS + 2,
+  ),
   /** Goes back by this many blocks, so that the next ones are a second chain. */
   fork: inTurn([1, 1, 2, 30], (_, turn, count) => {
     turn.top = turn.below.splice(-count)[0] ?? turn.top;

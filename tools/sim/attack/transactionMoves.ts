@@ -31,6 +31,10 @@ function transactionsOf(attacker: Attacker, count: number, payload: Uint8Array, 
   });
 }
 
+export function slowTransactions(attacker: Attacker, count: number): Uint8Array[] {
+  return transactionsOf(attacker, count, SLOW);
+}
+
 function forward(attacker: Attacker, transactions: readonly Uint8Array[], audience: readonly number[]): void {
   const perMessage = Math.max(1, Math.floor(FORWARD_BYTES / (transactions[0]?.length ?? 1)));
   for (let at = 0; at < transactions.length; at += perMessage)
@@ -62,7 +66,7 @@ export const TRANSACTION_MOVES = {
   sendLarge: forwarding([1, 1, 8, 70], (attacker, count) =>
     transactionsOf(attacker, count, payloadOfSize(LARGE_BYTES)),
   ),
-  sendSlow: forwarding([20, 1_000], (attacker, count) => transactionsOf(attacker, count, SLOW)),
+  sendSlow: forwarding([20, 1_000], slowTransactions),
   sendRefused: forwarding([1, 200], (attacker, count) => transactionsOf(attacker, count, REFUSED)),
   /** Sends a transaction that expires in this many ms. The most are beyond the limit of the chain. */
   sendExpiring: forwarding([-2_000, 0, 15, 40, 500, 60_500, 61_000, 61_010, 65_000], (attacker, lifeMs) =>
