@@ -32,7 +32,9 @@ export const dryRunRoute = route({
     "It needs no signature, and has the limits of a query. A failure or refusal is an answer with status 200.",
   notForKv: true,
   query: z.strictObject({
-    author: hex.optional().meta({ description: "public key that would sign it (default: the author in the body, or none)", example: KEY }),
+    author: hex
+      .optional()
+      .meta({ description: "public key that would sign it (default: the author in the body, or none)", example: KEY }),
     at,
     linearizable,
   }),
