@@ -9,6 +9,8 @@ import { LIST_BYTES } from "../../directory/limits.ts";
 import { type HttpContext, isKv } from "../context.ts";
 import { HttpError, httpError, JSON_TYPE } from "../errors.ts";
 import { takeBody } from "../guards/bodies.ts";
+import { working } from "../guards/budget.ts";
+import { HalfTime } from "../guards/halfTime.ts";
 import { refusalOf, resultText, tooLong } from "../json/queryJson.ts";
 import { Nonces, transactionFromJson } from "../json/transactionJson.ts";
 import { serve } from "../serve.ts";
@@ -43,13 +45,20 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
   });
 
   const nonces = new Nonces(api.json);
+  // Any reader can ask for the slowest operation, and a producer has to vote in between.
+  const dryRuns = new HalfTime();
   serve(app, dryRunRoute, async (request, reply) => {
     const { payload, author: signer } = transactionIn(takeBody(request), context, nonces);
     const { author = signer, at, linearizable } = request.query;
     if (linearizable) await needLinearizable(api, at);
-    const ran = api.dryRun({ payload, author, transactionBytes: context.transactionBytes }, at);
+    const run = () => {
+      if (reply.raw.destroyed) throw httpError("BUSY");
+      const asked = { payload, author, transactionBytes: context.transactionBytes };
+      return { ran: api.dryRun(asked, at), height: api.status()[at].height };
+    };
+    const { ran, height } = await working(reply.raw, dryRuns.run(run));
     if (!ran.ok) throw new HttpError({ statusCode: 400, ...ran.error });
-    const text = JSON.stringify({ ...ran.value, height: api.status()[at].height });
+    const text = JSON.stringify({ ...ran.value, height });
     if (text.length > LIST_BYTES) throw httpError("QUERY_TOO_LARGE", "the dry run: its changes are too long to show");
     context.answers.hold(reply, text.length);
     return reply.type(JSON_TYPE).send(text);
