@@ -207,6 +207,76 @@ const LIGHT = {
     "Two different histories are certified, and `evidence` proves it. More producers are Byzantine than the engine tolerates.",
 };
 
+const INVALID_BLOCKS = {
+  ANCESTOR_INVALID: "The block extends an invalid block.",
+  OPERATOR_REJECTED: "The operator of this node has rejected the block.",
+  GIVEN_UP: "Other producers refuse the block, so this node has given it up.",
+  EXECUTION_DIFFERS: "This node computes another result than the header has.",
+  WRONG_HEIGHT: "The height is not the one after the parent's.",
+  VIEW_DECREASES: "The view is below the parent's.",
+  TIME_DECREASES: "The time is not after the parent's.",
+  IRREVERSIBLE_HEIGHT: "The irreversible height is below the parent's, or above the parent.",
+  HISTORY_ROOT: "The history root is not that of the earlier blocks.",
+  WRONG_CONFIGURATION: "The header names other producers than those in force.",
+  CHANGE_UNDER_WAY: "The block proposes a change of the producers during another one.",
+  NO_CHANGE: "The block proposes the producers that are in force.",
+  CHANGE_NOT_CLOSED: "The block ends a change of the producers, but does not close its view.",
+  ENGINE_NOT_ANCHORED: "The first block of another engine does not name its parent as irreversible.",
+  CARRIER_NOT_EMPTY: "A block that only carries a change of the engine has transactions.",
+  UNSUPPORTED: "The block has a part that its rules or its engine do not allow.",
+  TOO_MANY_TRANSACTIONS: "The block has more transactions than the chain allows.",
+  BLOCK_TOO_LARGE: "The block has more bytes than the chain allows.",
+  BLOCK_FULL: "A transaction follows after the block's steps are used up.",
+  DUPLICATE: "A transaction is in the chain already.",
+  DUPLICATE_WINDOW_FULL: "A transaction exceeds the number of unexpired transactions that the chain remembers.",
+  CALL_LEFT_OUT: "The block leaves out a scheduled call that is due.",
+  CALL_NOT_DUE: "The block has a scheduled call that does not come next.",
+  NOT_A_PRODUCER: "The signer of the block may not lead.",
+  NOT_THE_LEADER: "The signer is not the leader of the block's view.",
+  TWO_LEADERS: "The parent is of the same view, and has another producer.",
+  FOLLOWS_CLOSING: "The parent has closed this view.",
+  ENTRY_MISSING: "BFT: the first block of a view has no entry, which justifies the view.",
+  ENTRY_INVALID: "BFT: the entry is malformed, or lacks a quorum.",
+  ENTRY_WITHIN_VIEW: "BFT: a block that does not begin its view has an entry.",
+  ENTRY_OF_ANOTHER_VIEW: "BFT: the entry justifies another view.",
+  NOT_FROM_HIGHEST: "BFT: the block does not extend the highest block that its entry reports.",
+  PARENT_NOT_CLOSING: "BFT: the block takes over the lead from a parent that does not close its view.",
+  PARENT_NOT_CERTIFIED: "BFT: the entry certifies another block than the parent.",
+  PROOF_MISSING: "The block lacks the certificate for its irreversible height.",
+  PROOF_INVALID: "That certificate is malformed, or lacks a quorum.",
+  PROOF_OF_ANOTHER_BLOCK: "That certificate is not of the ancestor at that height.",
+  PROOF_WITHOUT_NEED: "BFT: the block has such a certificate, and the irreversible height of its parent.",
+};
+
+const EMBEDDING = {
+  DIRECTORY_MISSING: "The node's directory does not exist.",
+  DIRECTORY_NOT_EMPTY: "The directory for a new node has files already.",
+  DIRECTORY_UNREADABLE: "The directory cannot be read.",
+  DIRECTORY_UNWRITABLE: "The directory cannot be written.",
+  APPLICATION_UNKNOWN: "The application of the genesis cannot be found or loaded.",
+  INITIAL_STATE_INVALID: "The application refuses the initial state.",
+  CONFIG: "The directory's settings are unusable.",
+  GENESIS: "The directory's genesis is unusable.",
+  KEY: "The directory's key is unusable.",
+  CONFIG_UNREADABLE: "`config.toml` cannot be read.",
+  CONFIG_NOT_TOML: "`config.toml` is not TOML.",
+  CONFIG_INVALID: "A setting is unknown, has a wrong value, or contradicts another.",
+  HTTP_NEEDS_TOKEN: "`http.listen` is not loopback, and there is no token.",
+  GENESIS_UNREADABLE: "The genesis file cannot be read.",
+  GENESIS_NOT_JSON: "The genesis file is not JSON.",
+  GENESIS_INVALID: "A field of the genesis is missing, unknown or wrong.",
+  KEY_EXISTS: "The file for a new key exists already.",
+  KEY_UNREADABLE: "The key file cannot be read.",
+  KEY_UNWRITABLE: "The key file cannot be written.",
+  KEY_PERMISSIONS: "Other users can read the key file.",
+  KEY_INVALID: "The file does not hold an Ed25519 private key.",
+  KEY_LOCKED: "The key is encrypted, and its passphrase is missing or wrong.",
+  UNKNOWN_APPLICATION: "The node lacks the code with which its chain begins.",
+  DUPLICATE_IDENTITY: "Another running node has this node's key.",
+  OTHER_CHAIN: "The node's chain does not have the trusted block.",
+  HALTED: "The node has halted.",
+};
+
 interface Section {
   readonly title: string;
   /** Where a user meets these codes. */
@@ -242,8 +312,21 @@ export const CODES: readonly Section[] = [
   { title: "Halts", where: "`facts.reason` of the problem `HALTED`.", codes: HALTS },
   { title: "Stalls", where: "`facts.reason` of the problem `STALLED`.", codes: STALLS },
   { title: "Abstentions", where: "`facts.reason` of the problem `NOT_VOTING`.", codes: ABSTENTIONS },
+  {
+    title: "Invalid blocks",
+    where:
+      "The start of `invalid` in `/v1/forks`, and of the detail of a lost block or a halt. A block is also invalid if it " +
+      "has a transaction that a node refuses over HTTP, such as `TRANSACTION_EXPIRED`.",
+    codes: INVALID_BLOCKS,
+  },
   { title: "Proofs", where: "Why `cairn tx verify --json` does not accept a proof.", codes: PROOFS },
   { title: "The TypeScript client", where: "The `code` of a `ClientError`.", codes: CLIENT },
   { title: "The light client", where: "The `code` of a `LightError`.", codes: LIGHT },
   { title: "Sealed values", where: "The `code` of a `SealError`.", codes: SEALS },
+  {
+    title: "An embedded node",
+    where:
+      "The `code` of a `StartError`, and of the errors that reading a directory, settings, a genesis or a key returns.",
+    codes: EMBEDDING,
+  },
 ];

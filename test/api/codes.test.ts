@@ -15,14 +15,28 @@ const SOURCES = [
 ];
 const CODE =
   /(?:\b(?:code:|refused:|refuse\(|fail\(|invalidLine\(|TransactionFailed\()\s*|\| |Code = )"([A-Z][A-Z_]+)"/gm;
-/** The producer of a block handles these itself: it leaves the transaction out, or tries again later. */
-const INTERNAL = ["DUPLICATE", "DUPLICATE_WINDOW_FULL", "BLOCK_FULL", "CALL_LEFT_OUT", "CALL_NOT_DUE"];
+const KNOWN = new Set(CODES.flatMap(({ codes }) => Object.keys(codes)));
 
 test("The table has every code of refused or failed transactions and queries, and of the clients", () => {
   const sources = globSync(SOURCES, { cwd: REPOSITORY }).map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
   const withoutComments = sources.map((text) => text.replaceAll(/^ +\*.*$/gm, ""));
   const used = withoutComments.flatMap((text) => [...text.matchAll(CODE)].map(([, code]) => code));
   expect(used).toEqual(expect.arrayContaining(["NOT_SIGNED", "TOO_DEEP", "KV_TOO_LARGE", "BATCH_CUT_SHORT", "FORKED"]));
-  const known = new Set([...CODES.flatMap(({ codes }) => Object.keys(codes)), ...INTERNAL]);
-  expect([...used, ...Object.keys(CHANGE_REFUSALS)].filter((code) => !known.has(code))).toEqual([]);
+  expect([...used, ...Object.keys(CHANGE_REFUSALS)].filter((code) => !KNOWN.has(code))).toEqual([]);
+});
+
+test("The table has every code of invalid blocks, and of the exported functions that embed a node", () => {
+  const files = [
+    "chain/{forkDatabase,headerRules}.ts",
+    "consensus/{leading/headerRules,bft/headerRule,bft/rules}.ts",
+    "src/directory/{config,directory,genesisFile,keys}.ts",
+    "src/node/startTypes.ts",
+  ];
+  const sources = globSync(files, { cwd: REPOSITORY }).map((file) => readFileSync(join(REPOSITORY, file), "utf8"));
+  const used = sources.flatMap((text) =>
+    [...text.matchAll(/"(?!CAIRN_|E[A-Z]+")([A-Z][A-Z_]{2,})"/g)].map(([, code]) => code),
+  );
+  expect(used).toEqual(expect.arrayContaining(["HISTORY_ROOT", "ENTRY_MISSING", "KEY_LOCKED", "DUPLICATE_IDENTITY"]));
+  // The rule for headers reports an invalid certificate as PROOF_INVALID.
+  expect(used.filter((code) => !KNOWN.has(code))).toEqual(["CERTIFICATE_INVALID"]);
 });
