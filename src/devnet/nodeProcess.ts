@@ -87,6 +87,11 @@ export class NodeProcess {
     return this.#serving.promise;
   }
 
+  /** Whether the process has ended with status 0. */
+  get hasEndedWell(): boolean {
+    return this.#child.exitCode === 0;
+  }
+
   /** Resolves with {@link ending}; never rejects. */
   get exited(): Promise<string> {
     return this.#exited.promise;

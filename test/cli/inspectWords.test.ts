@@ -34,3 +34,9 @@ test.each([
     out: expect.stringContaining(`Usage: cairn inspect ${usage}\n`),
   });
 });
+
+test("A subcommand that stands before the node is answered with the right order, or with its help", async () => {
+  const { status, err } = await cairn("inspect block node head --json");
+  expect([status, err]).toEqual([2, expect.stringContaining("cairn inspect node block")]);
+  expect((await cairn("inspect block node --help")).out).toContain("Usage: cairn inspect <where> block ");
+});

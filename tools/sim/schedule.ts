@@ -128,7 +128,7 @@ export function describeFault({ atUs, fault }: ScheduledFault): string {
     case "clockJump":
       return `${at} the clock of node ${fault.node} jumps by ${ms(fault.jumpMs)}`;
     case "lie":
-      return `${at} node ${fault.node} lies: ${fault.how} ${fault.durationMs === Infinity ? "for good" : `for ${ms(fault.durationMs)}`}`;
+      return `${at} node ${fault.node} is Byzantine: ${fault.how} ${fault.durationMs === Infinity ? "for good" : `for ${ms(fault.durationMs)}`}`;
   }
 }
 

@@ -1,7 +1,11 @@
 /** Users write `cairn inspect WHERE blocks`, but commander finds a subcommand only directly after its command. */
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
+import { CliError, EXIT } from "../error.ts";
 
-/** Moves the subcommand to the front of the words that follow `cairn inspect`. Flags may stand anywhere among them. */
+/**
+ * Moves the subcommand to the front of the words that follow `cairn inspect`. Flags may stand anywhere among them.
+ * Throws CliError 2 if the subcommand stands before the node.
+ */
 export function subcommandFirst(words: readonly string[], { commands }: CommandUnknownOpts): string[] {
   const withValue = new Set(
     commands.flatMap(({ options }) => options.flatMap((each) => (each.required ? each.long : []))),
@@ -16,7 +20,13 @@ export function subcommandFirst(words: readonly string[], { commands }: CommandU
     else wantsHelp ||= word === "--help" || word === "-h";
   }
   const [where, what] = operands;
-  if (what !== undefined) return [words[what] as string, ...words.toSpliced(what, 1)];
+  const isCommand = (word: string | undefined): boolean => commands.some((each) => each.name() === word);
+  if (what !== undefined) {
+    const [first, second] = [words[where as number], words[what] as string];
+    if (isCommand(second) || !isCommand(first)) return [second, ...words.toSpliced(what, 1)];
+    if (wantsHelp) return [first as string, "--help"];
+    throw new CliError(EXIT.usage, `the node comes before the command: cairn inspect ${second} ${first}`);
+  }
   // A single operand is a node, even if its directory has the name of a subcommand. Only help needs no node.
   return where === undefined || wantsHelp ? [...words] : ["summary", ...words];
 }
