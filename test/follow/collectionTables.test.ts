@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { sha256Hex } from "../../base/hash.ts";
 import { fromBinaryString, utf8 } from "../../base/bytes.ts";
 import { encodeKey, type Key } from "../../src/application/key.ts";
-import { changesByCollection, tableFor } from "../../src/follow/collectionTables.ts";
+import { changesByCollection, columnsFor, tableFor } from "../../src/follow/collectionTables.ts";
 import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
@@ -386,4 +386,10 @@ test("Tables have the names of their collections, unless others have these", () 
     "x".repeat(63),
     `${"x".repeat(60)}_2`,
   ]);
+});
+
+test("A part of the key whose name is taken gets an underscore, as in the history of entries that have numbers", () => {
+  const entries = [{ collection: "invoices_history", key: [117, 1], value: 0 }];
+  const [change] = changesByCollection(entries, { invoices_history: ["number", "number"] });
+  expect(columnsFor(tableFor("invoices_history", []), change!).map(({ name }) => name)).toEqual(["number", "number_"]);
 });
