@@ -118,3 +118,11 @@ const STATUS = {
   peers: 0,
   mempool: { count: 0 },
 };
+
+it.each([new Date(0), 5, { time: undefined }])(
+  "asOf refuses %j, which names no moment, and asks no node",
+  async (moment) => {
+    const client = new ApplicationClient("assets", {} as never, {});
+    await expect(client.asOf("assets", "a", moment as never)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  },
+);
