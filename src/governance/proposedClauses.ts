@@ -13,6 +13,7 @@ import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { CLAUSE_RULES } from "../../chain/versions.ts";
 import type { Producers } from "../client/answers.ts";
 import { publicKeyIn } from "../directory/signing/signer.ts";
+import { parseDuration } from "../system/duration.ts";
 import { Failure } from "../system/failure.ts";
 import { asHex, printable } from "../system/shownText.ts";
 import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
@@ -46,7 +47,8 @@ export function proposedClauses(
   for (const { key, governanceKey } of governed)
     if (governanceKey !== undefined) clauses.set(CLAUSE.governanceKey + key, governanceKey);
   for (const text of changes.limit ?? []) {
-    const [name, value] = assignmentIn(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
+    const [name, given] = assignmentIn(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
+    const value = limitValue(name, given);
     if (String(Reflect.get(now.limits ?? {}, name)) === value)
       throw new Failure("refused", `--limit ${text}: the chain has this value already`);
     clauses.set(CLAUSE.limit + name, value);
@@ -70,6 +72,12 @@ export function proposedClauses(
   const fault = first && clausesFault(text, keys, first);
   if (fault !== undefined) throw new Failure("invalid", fault);
   return text === before ? {} : { clauses: text };
+}
+
+/** The value of `--limit NAME=VALUE` as the chain writes it: a duration such as `5m` becomes milliseconds. */
+export function limitValue(name: string, given: string): string {
+  const ms = name.endsWith("Ms") ? parseDuration(given) : Number.NaN;
+  return Number.isNaN(ms) ? given : String(ms);
 }
 
 /**

@@ -11,6 +11,7 @@ import { type GenesisFile, genesisFileText, type GenesisProducer } from "../../d
 import { type Member, producerOf, readMember } from "../../directory/memberFile.ts";
 import { type ChainPlan, newGenesis } from "../../directory/newGenesis.ts";
 import { addressFault } from "../../directory/publicAddress.ts";
+import { limitValue } from "../../governance/proposedClauses.ts";
 import { systemCode, whyNotWritten } from "../../system/systemError.ts";
 import { TooLarge } from "../../system/textFile.ts";
 import { writeNew } from "../../system/wholeFile.ts";
@@ -166,9 +167,10 @@ function foundWithFile(plan: ChainPlan, state: InitialState, code: Application, 
 /** Values of `--limit NAME=VALUE`. The schema of the genesis checks names and values. */
 function limitsOf(given: readonly string[]): Record<string, unknown> {
   const entries = given.map((text): [string, unknown] => {
-    const [, name, value] = /^(\w+)=(.*)$/.exec(text) ?? [];
-    if (name === undefined || value === undefined)
+    const [, name, written] = /^(\w+)=(.*)$/.exec(text) ?? [];
+    if (name === undefined || written === undefined)
       throw new CliError(EXIT.usage, `--limit ${text}: must be NAME=VALUE, such as signaturesRequired=true`);
+    const value = limitValue(name, written);
     return [name, /^(?:true|false|0|[1-9]\d*)$/.test(value) ? JSON.parse(value) : value];
   });
   return Object.fromEntries(entries);

@@ -35,7 +35,7 @@ const refusal = (status: number, text: string): object => ({ status, err: expect
 
 test("Three members found a private BFT chain from public files, and each sees the same fingerprint", async () => {
   const { cairn, path, found, genesis, record, fingerprint } = await founded(
-    '--limit signaturesRequired=true --limit expiryAheadMs=5000 --initial-state {"a":"b"}',
+    '--limit signaturesRequired=true --limit expiryAheadMs=5s --initial-state {"a":"b"}',
   );
   expect(genesis).toMatchObject({ engine: "bft", private: true, rules: RULES_VERSION });
   expect(genesis.limits).toMatchObject({ signaturesRequired: true, expiryAheadMs: 5000 });
