@@ -1,7 +1,7 @@
 /**
  * Finds inherited operations, with their guards, and queries that use a field or an index which a later version has removed. The compiler cannot,
  * since it has checked them against their own version. Types are gone here, so migrations and handlers run on stand-ins that
- * note what is used. A branch that the stand-ins do not reach is found only by the handler's text.
+ * note what is used. A branch that the stand-ins do not reach can only be suspected.
  */
 import type { Lineage } from "./define.ts";
 import { keptOf } from "./parts.ts";
@@ -15,7 +15,7 @@ export interface OldFormUse {
   readonly name: string;
   /** The version that has removed it. */
   readonly version: number;
-  /** False if only the handler's text names both the collection and the field or index. */
+  /** False for a suspicion: the handler's text names it, or the handler reads the collection and no trial gets to its end. */
   readonly isSeen: boolean;
 }
 
@@ -41,8 +41,8 @@ export function findOldForm(newest: Lineage, limited: (run: () => void) => void)
     const inherited = newest.calls.filter(({ run }) => earlier.some((each) => each.run === run));
     for (const removed of inherited.length === 0 ? [] : removedBy(next, before, newest, attempt)) {
       for (const handler of inherited) {
-        const isSeen = isUsed(removed, handler, attempt);
-        if (isSeen || isNamed(removed, handler)) found.push({ ...removed, call: handler.title, isSeen });
+        const { isSeen, isCutShort } = tried(removed, handler, attempt);
+        if (isSeen || isCutShort || isNamed(removed, handler)) found.push({ ...removed, call: handler.title, isSeen });
       }
     }
   }
@@ -78,30 +78,38 @@ function removedBy(next: Lineage, before: Lineage, newest: Lineage, attempt: (ru
   });
 }
 
-function isUsed({ collection, kind, name }: Removed, handler: Handler, attempt: (run: () => void) => void): boolean {
-  let isSeen = false;
+function tried({ collection, kind, name }: Removed, handler: Handler, attempt: (run: () => void) => void) {
+  let [isSeen, isRead] = [false, false];
   const note = (asked: Removed["kind"], used: unknown): void => void (isSeen ||= asked === kind && used === name);
   const { properties = {} } = (jsonSchemaOf(handler.schema) ?? {}) as { readonly properties?: object };
   const watch = {
     by: (index: unknown) => note("index", index),
     set: (value: unknown) => Object.keys(Object(value) as object).forEach((field) => note("field", field)),
   };
-  // Operations mostly begin by asking whether entries exist.
-  for (const hasEntry of [true, false]) {
-    for (const haveOthers of [true, false]) {
-      const own = collectionOf(
-        recordOf([], (field) => note("field", field)),
-        hasEntry,
-        watch,
-      );
-      const input = recordOf(Object.keys(properties), () => undefined);
-      const state = stateOf(collection, own, haveOthers) as never;
-      attempt(() => handler.run(input as never, state, ANY));
-      attempt(() => handler.guard?.admit?.(input, state, ANY));
-      attempt(() => handler.guard?.run({ name: "", input, sent: input } as never, state, ANY, () => undefined));
+  const entry = () => recordOf([], (field) => ((isRead = true), note("field", field)));
+  const runs = [
+    (input: never, state: never) => handler.run(input, state, ANY),
+    (input: never, state: never) => handler.guard?.admit?.(input, state, ANY),
+    (input: never, state: never) =>
+      handler.guard?.run({ name: "", input, sent: input } as never, state, ANY, () => undefined),
+  ];
+  const cutShort = runs.filter((run) => {
+    let [reads, ends] = [false, false];
+    // Operations mostly begin by asking whether entries exist.
+    for (const hasEntry of [true, false]) {
+      for (const haveOthers of [true, false]) {
+        const state = stateOf(collection, collectionOf(entry(), hasEntry, watch), haveOthers);
+        isRead = false;
+        attempt(() => {
+          run(recordOf(Object.keys(properties), () => undefined) as never, state as never);
+          ends ||= isRead;
+        });
+        reads ||= isRead;
+      }
     }
-  }
-  return isSeen;
+    return reads && !ends;
+  });
+  return { isSeen, isCutShort: kind === "field" && cutShort.length > 0 };
 }
 
 function isNamed({ collection, kind, name }: Removed, { run }: Handler): boolean {

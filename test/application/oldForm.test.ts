@@ -72,3 +72,13 @@ test("A renamed field is found in the policy of a guard, and in the versions of 
     );
   expect(found(second)).toEqual(["operation sell owner", "operation burn owner", "query was owner", "query all owner"]);
 });
+
+test("An operation that reads the changed collection is suspected if no trial gets past its checks", () => {
+  const annsLot = (lot: Lot | undefined): Lot => (lot?.owner === "ann" ? lot : fail("NOT_ANNS", ""));
+  const read = (state: { lots: { get(id: string): Lot | undefined } }): Lot => annsLot(state.lots.get("a"));
+  const second = application("lots", { lots: collection<Lot>() })
+    .operation("checked", id, (_, state) => weightOf(read(state)))
+    .operation("unrelated", id, () => fail("NEVER", ""))
+    .nextVersion(renamed, { lots: ({ tonnes, owner }) => ({ owner, kilograms: tonnes * 1000 }) });
+  expect(found(second)).toEqual(["operation checked tonnes?"]);
+});
