@@ -140,6 +140,22 @@ describe("pulling ranges", () => {
     },
   );
 
+  it("A whole range counts although another peer has sent its first block sooner", () => {
+    const bench = new Bench();
+    bench.pull.giveUp();
+    bench.anchor = anchorAt(10);
+    for (const peer of ["silent", "honest", "stingy"]) bench.sources.set(peer, 10);
+    bench.pull.begin(0);
+    bench.now += RANGE_TIMEOUT_MS;
+    bench.pull.tick();
+    const [whole] = bench.askedOf("honest") as [RangeRequest];
+    bench.answer("stingy", bench.askedOf("stingy")[0] as RangeRequest, 1);
+    bench.takeAll();
+    bench.answer("honest", whole);
+    bench.takeAll();
+    expect(bench.taken).toEqual(ALL.slice(0, 10));
+  });
+
   it("A peer that sends one block sooner than another sends a whole range does not get the rest again and again", () => {
     const bench = new Bench("stingy", "generous");
     const askedAt = new Map<RangeRequest, number>();
