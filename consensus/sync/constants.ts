@@ -42,7 +42,7 @@ export const ANNOUNCERS_ASKED = 2;
  * missing ones, and repeats the requests that it still needs.
  */
 export const WANTED_MAX = 256;
-/** Maximum number of requests without an answer that are remembered, so that a late answer is not a fault of its sender. */
+/** Maximum number of ended requests per peer that are remembered, so that a late answer is not a fault of its sender. */
 export const GIVEN_UP_MAX = 256;
 
 /** Maximum number of blocks sent to one peer in one step. */

@@ -260,9 +260,13 @@ export class Connection {
     return this.isFarAhead ? undefined : this.#awaited.overdue(now);
   }
 
-  /** Takes the oldest block that the peer has announced and that is still missing here. */
-  takeAnnounced(): BlockRef | undefined {
-    return this.isFarAhead ? undefined : this.#awaited.take();
+  /** Takes the oldest block that the peer has announced and that is overdue here. */
+  takeAnnounced(now: number): BlockRef | undefined {
+    return this.isFarAhead ? undefined : this.#awaited.take(now);
+  }
+  /** Time from which {@link takeAnnounced} may have a block, ms. */
+  get announcedDueAt(): number {
+    return this.isFarAhead ? Number.POSITIVE_INFINITY : this.#awaited.unaskedDueAt;
   }
 
   /** Reports that the overdue block was requested, from this peer by a graft, or from another one. */

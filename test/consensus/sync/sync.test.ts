@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { Hello, SyncMessage } from "../../../consensus/messages.ts";
 import { BestChain, type BlockLog, type RawBlock } from "../../../consensus/sync/bestChain.ts";
 import {
+  GIVEN_UP_MAX,
   GRAFT_AFTER_MS,
   PUSH_BLOCKS_MAX,
   REQUEST_AGAIN_MS,
@@ -96,6 +97,9 @@ class Node {
   }
   block(from: string, { block }: NaiveBlock): void {
     this.sync.receive(from, { kind: "block", block });
+  }
+  announce(from: string, { view, height, id }: NaiveBlock): void {
+    this.sync.receive(from, { kind: "blockAnnouncement", announced: { view, height, id } });
   }
   respond(from: string, { block }: NaiveBlock): void {
     this.sync.receive(from, { kind: "blockResponse", block });
@@ -336,9 +340,7 @@ describe("orphans", () => {
     const blocks = Array.from({ length: REQUESTS_PER_PEER + 2 }, (_, index) =>
       naiveChild(genesis, root, { view: 2, time: time + 1 + index }),
     );
-    for (const peer of node.voters)
-      for (const { id, block } of blocks)
-        node.sync.receive(peer, { kind: "blockAnnouncement", announced: { ...block.header, id } });
+    for (const peer of node.voters) for (const block of blocks) node.announce(peer, block);
     expect(node.requests).toEqual([]);
     node.pass(GRAFT_AFTER_MS);
     const askedOf = (peer: string) => node.requests.filter(([to]) => to === peer).map(([, id]) => id);
@@ -346,6 +348,42 @@ describe("orphans", () => {
     expect([A, B, C].map(askedOf)).toEqual([ids.slice(0, -2), ids.slice(0, -2), ids.slice(-2)]);
     for (const { block } of blocks.slice(0, 1)) node.sync.receive(A, { kind: "blockResponse", block });
     expect(askedOf(A)).toContain(ids.at(-2));
+  });
+
+  it("An announced block is requested when it is overdue, although the first and the last one have arrived", () => {
+    node.voters = [B];
+    for (const block of line.slice(0, 4)) node.announce(B, block);
+    node.pass(GRAFT_AFTER_MS - 1);
+    for (const block of [fourth, ...line.slice(0, 1)]) node.block(A, block);
+    node.sync.headMoved();
+    expect(node.sync.deadline).toBe(GRAFT_AFTER_MS);
+    node.pass(1);
+    expect(node.requests.filter(([to]) => to === B)).toEqual(line.slice(1, 3).map(({ id }) => [B, id]));
+  });
+
+  it("An answer causes no request for an announced block that is not overdue", () => {
+    node.voters = [B];
+    const [first, second] = line as [NaiveBlock, NaiveBlock];
+    node.announce(B, first);
+    node.pass(GRAFT_AFTER_MS);
+    node.announce(B, second);
+    node.respond(B, first);
+    expect(node.requests).toEqual([[B, first.id]]);
+  });
+
+  it("Followers that were asked for a block do not count as producers that announced it", () => {
+    node.voters = [C];
+    for (const peer of [A, B]) node.block(peer, fourth);
+    for (const block of line.slice(1, 3)) node.announce(C, block);
+    node.pass(GRAFT_AFTER_MS);
+    expect(node.requests).toContainEqual([C, third.id]);
+  });
+
+  it("A late answer is no fault, however many requests another peer has caused since", () => {
+    for (const peer of [A, B]) node.block(peer, fourth);
+    node.respond(A, third);
+    for (let i = 0; i <= GIVEN_UP_MAX + REQUESTS_PER_PEER; i++) node.block(A, lone(i));
+    expect(node.sync.asked(third.id)).toBe(true);
   });
 
   it("Requests of the engine have an allowance of their own", () => {
