@@ -21,6 +21,8 @@ const FOLLOWER = 4;
 const LIMITS = { farBehindBlocks: 4, rangeBlocks: 4, rangeBytes: 16 * 1024, pullRanges: 4 };
 /** Longer than any transaction lives where nodes delete blocks, ms. */
 const EXPIRED_MS = 9_000;
+/** Time in which routes follow a new link, ms. */
+const ROUTES_MS = 500;
 
 function open(engine: EngineName, options: ClusterOptions = {}): Cluster {
   const whole = { engine, rules: ENGINE_RULES, changes: "proposed", followers: 1, syncLimits: LIMITS } as const;
@@ -49,9 +51,11 @@ function takesPart(cluster: Cluster, engine: EngineName): void {
   cluster.settle();
   expect(cluster.up.map((index) => cluster.node(index).engine)).toEqual(cluster.up.map(() => engine));
   const leader = cluster.elect(undefined, 10_000);
-  // The producer that was away may still reach the leader only over the one that crashes.
+  // The producer that was away may still reach the leader only over the one that crashes. Its transactions would then be
+  // lost, and could expire before they are sent again.
   const { network, nodes } = cluster.simulation;
   cluster.until("all links are up", () => network.isWhole(nodes), 5_000);
+  cluster.advance(ROUTES_MS);
   const other = PRODUCERS.find((index) => index !== AWAY && index !== leader) as number;
   cluster.crash(other);
   cluster.commit(AWAY, 3);
