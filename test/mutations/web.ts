@@ -3,6 +3,7 @@ import type { MutationSpec } from "./runner.ts";
 
 const tests = ["test/http/guards/origins.test.ts"];
 const LIVE = { tag: "web", file: "src/client/query/liveQuery.ts", tests: ["test/client/query/query.test.ts"] };
+const TIME_SHARE = { tag: "web", file: "src/http/guards/timeShare.ts", tests: ["test/http/timeShare.test.ts"] };
 
 export const WEB: readonly MutationSpec[] = [
   {
@@ -32,6 +33,20 @@ export const WEB: readonly MutationSpec[] = [
     name: "a live query takes the answer of a slow clock",
     find: "(answer.now ?? 0) >= (before.now ?? 0)",
     replace: "true",
+  },
+  { ...TIME_SHARE, name: "no pause follows a slow query", find: "pauseMs > 0 ?", replace: "false ?" },
+  {
+    ...TIME_SHARE,
+    name: "the slow queries of one client all run before those of another",
+    find: "      this.#waiting.delete(client);",
+    replace: "      if (own.length === 0) this.#waiting.delete(client);",
+  },
+  {
+    ...TIME_SHARE,
+    name: "slow live queries take all of a node's time",
+    file: "src/http/live/liveQueries.ts",
+    find: "await this.#context.readers.run(this, () => this.#slice(round))",
+    replace: "await eventLoop(this.#slice(round))",
   },
   {
     tag: "web",

@@ -32,7 +32,6 @@ export class LiveQueries {
   /** Keys that have changed since the last round began; undefined if anything may have. */
   #changed: Set<string> | undefined = new Set();
   #isRunning = false;
-  #sliceBegan = 0;
   #workMs = 0;
 
   /** @param limit live queries of all streams together */
@@ -98,7 +97,8 @@ export class LiveQueries {
     while (this.#streams.size > 0) {
       this.#workMs = 0;
       try {
-        await this.#round();
+        const round = this.#round();
+        while (await this.#context.readers.run(this, () => this.#slice(round)));
       } catch (error) {
         // The clients go to another node, or come again.
         this.#context.log.write("warn", "http", "live queries end", { why: messageOf(error) });
@@ -110,8 +110,7 @@ export class LiveQueries {
   }
 
   /** A stream that opens during a round waits for the next, so that it gets no answer from before its request. */
-  async #round(): Promise<void> {
-    this.#sliceBegan = performance.now();
+  *#round(): Generator<void> {
     const { api } = this.#context;
     const changes: Changes = { height: this.#height, keys: this.#changed && [...this.#changed].sort() };
     this.#changed = new Set();
@@ -125,23 +124,22 @@ export class LiveQueries {
         if (query.bytes > before && this.#bytes > this.#maxBytes)
           for (const stream of this.#streams) if (stream.queries.includes(query)) this.#end(stream);
       }
-      if (this.#isSliceOver()) await this.#nextSlice();
+      yield;
     }
     const stale = api.staleBecause();
     for (const stream of streams) {
-      stream.send(stale, this.#sliceBegan);
-      if (this.#isSliceOver()) await this.#nextSlice();
+      stream.send(stale, performance.now());
+      yield;
     }
   }
 
-  #isSliceOver(): boolean {
-    return performance.now() - this.#sliceBegan >= SLICE_MS;
-  }
-
-  async #nextSlice(): Promise<void> {
-    this.#workMs += performance.now() - this.#sliceBegan;
-    await eventLoop();
-    this.#sliceBegan = performance.now();
+  /** @returns whether the round has more work */
+  #slice(round: Generator<void>): boolean {
+    const began = performance.now();
+    let hasMore = true;
+    while (hasMore && performance.now() - began < SLICE_MS) hasMore = round.next().done !== true;
+    this.#workMs += performance.now() - began;
+    return hasMore;
   }
 }
 

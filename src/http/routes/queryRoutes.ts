@@ -9,8 +9,7 @@ import { LIST_BYTES } from "../../directory/limits.ts";
 import { type HttpContext, isKv } from "../context.ts";
 import { HttpError, httpError, JSON_TYPE } from "../errors.ts";
 import { takeBody } from "../guards/bodies.ts";
-import { working } from "../guards/budget.ts";
-import { HalfTime } from "../guards/halfTime.ts";
+import { clientOf, working } from "../guards/budget.ts";
 import { refusalOf, resultText, tooLong } from "../json/queryJson.ts";
 import { Nonces, transactionFromJson } from "../json/transactionJson.ts";
 import { serve } from "../serve.ts";
@@ -26,11 +25,12 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
     reply: FastifyReply,
   ) => {
     if (query.linearizable) await needLinearizable(api, query.at);
-    let time = "";
-    const asked = api.ask(name, input, query.at, (now) => (time = `,"now":${now}`));
-    if (!asked.ok)
+    const text = await inTurn(context, reply, () => {
+      let time = "";
+      const asked = api.ask(name, input, query.at, (now) => (time = `,"now":${now}`));
+      if (asked.ok) return `{${resultText(asked.value)},"height":${api.status()[query.at].height}${time}}`;
       throw new HttpError({ statusCode: asked.error.code === "UNKNOWN_QUERY" ? 404 : 400, ...refusalOf(asked.error) });
-    const text = `{${resultText(asked.value)},"height":${api.status()[query.at].height}${time}}`;
+    });
     if (text.length > LIST_BYTES) throw httpError("QUERY_TOO_LARGE", tooLong(name).message);
     return reply.type(JSON_TYPE).send(text);
   };
@@ -45,24 +45,29 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
   });
 
   const nonces = new Nonces(api.json);
-  // Any reader can ask for the slowest operation, and a producer has to vote in between.
-  const dryRuns = new HalfTime();
   serve(app, dryRunRoute, async (request, reply) => {
     const { payload, author: signer } = transactionIn(takeBody(request), context, nonces);
     const { author = signer, at, linearizable } = request.query;
     if (linearizable) await needLinearizable(api, at);
-    const run = () => {
-      if (reply.raw.destroyed) throw httpError("BUSY");
-      const asked = { payload, author, transactionBytes: context.transactionBytes };
-      return { ran: api.dryRun(asked, at), height: api.status()[at].height };
-    };
-    const { ran, height } = await working(reply.raw, dryRuns.run(run));
-    if (!ran.ok) throw new HttpError({ statusCode: 400, ...ran.error });
-    const text = JSON.stringify({ ...ran.value, height });
+    const text = await inTurn(context, reply, () => {
+      const ran = api.dryRun({ payload, author, transactionBytes: context.transactionBytes }, at);
+      if (ran.ok) return JSON.stringify({ ...ran.value, height: api.status()[at].height });
+      throw new HttpError({ statusCode: 400, ...ran.error });
+    });
     if (text.length > LIST_BYTES) throw httpError("QUERY_TOO_LARGE", "the dry run: its changes are too long to show");
     context.answers.hold(reply, text.length);
     return reply.type(JSON_TYPE).send(text);
   });
+}
+
+/** Runs the application's code for a request in the readers' share of time, unless the answer has lost its use by then. */
+function inTurn<T>({ readers, closing }: HttpContext, { raw }: FastifyReply, work: () => T): Promise<T> {
+  const done = readers.run(clientOf(raw.req.socket.remoteAddress), () => {
+    if (closing.hasBegun) throw httpError("STOPPING");
+    if (raw.destroyed) throw httpError("BUSY");
+    return work();
+  });
+  return working(raw, done);
 }
 
 /** The transaction in a body. Throws HttpError. */

@@ -1,0 +1,66 @@
+/** Slow work that readers cause. Anybody who may read can ask for the slowest query or operation of an application. */
+import { syncBuiltinESMExports } from "node:module";
+import timers from "node:timers/promises";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { TimeShare } from "../../src/http/guards/timeShare.ts";
+import { appOf, FakeNode, JSON_HEADERS, testGenesis } from "./fakeNode.ts";
+
+const happened: string[] = [];
+let now = 0;
+const work = (name: string, ms: number) => () => void (happened.push(name), (now += ms));
+beforeEach(() => {
+  happened.length = 0;
+  vi.spyOn(performance, "now").mockImplementation(() => now);
+  vi.spyOn(timers, "setTimeout").mockImplementation((ms) => (happened.push(`pause ${ms}`), timers.setImmediate()));
+  syncBuiltinESMExports();
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  syncBuiltinESMExports();
+});
+
+test("Quick work causes no pause, and lets the event loop turn after 5 ms", async () => {
+  const share = new TimeShare();
+  const all = Array.from({ length: 6 }, (_, index) => share.run("a", work(`${index}`, 2)));
+  setImmediate(() => happened.push("turn"));
+  await Promise.all(all);
+  expect(happened).toEqual(["0", "1", "2", "3", "turn", "4", "5"]);
+});
+
+test("A client does not wait for the whole backlog of another one", async () => {
+  const share = new TimeShare();
+  const slow = Array.from({ length: 3 }, () => share.run("a", work("slow", 500)));
+  await Promise.all([...slow, share.run("b", work("quick", 1)), share.run("b", work("quick", 1))]);
+  expect(happened).toEqual(["slow", "pause 490", "slow", "pause 490", "quick", "quick", "slow", "pause 492"]);
+});
+
+/** A node whose queries and dry runs take 500 ms. */
+function slowNode(firstThrows: boolean) {
+  const run = () => {
+    work("run", 500)();
+    if (firstThrows && happened.length === 1) throw new Error("the disk fails");
+    return { ok: true, value: { ok: true } };
+  };
+  const node = new FakeNode(testGenesis({ application: { name: "own", initialState: {} } }));
+  return Object.assign(node, { dryRun: run, ask: run });
+}
+
+test.each([
+  { method: "POST", url: "/v1/dry-run", headers: JSON_HEADERS, payload: '{"a":{}}' },
+  { method: "POST", url: "/v1/query/a", headers: JSON_HEADERS, payload: "{}" },
+  { method: "GET", url: "/v1/query/a" },
+] as const)("A node pauses after each slow $method $url, also after one that throws", async (request) => {
+  const app = await appOf(slowNode(true));
+  const answers = await Promise.all([app.inject(request), app.inject(request), app.inject(request)]);
+  expect(answers.map(({ statusCode }) => statusCode)).toEqual([500, 200, 200]);
+  expect(happened).toEqual(["run", "pause 490", "run", "pause 490", "run", "pause 490"]);
+});
+
+test("A node pauses after each slow live query", async () => {
+  const app = await appOf(slowNode(false));
+  const queries = [{ name: "a" }, { name: "b" }];
+  const request = { method: "POST", url: "/v1/live", payload: { queries }, payloadAsStream: true } as const;
+  for await (const chunk of (await app.inject(request)).stream()) if (String(chunk).includes('"index":1')) break;
+  await app.close();
+  expect(happened.slice(0, 4)).toEqual(["run", "pause 490", "run", "pause 490"]);
+});
