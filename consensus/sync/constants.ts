@@ -33,17 +33,18 @@ export const REQUEST_AGAIN_MS = 2_000;
  * share one allowance.
  */
 export const REQUESTS_PER_PEER = 16;
-/** Maximum number of missing blocks that a peer has announced and that are remembered. A branch of one view fits. */
+/**
+ * Maximum number of blocks that are remembered of one peer's announcements, and of its requests that wait for the budget. A
+ * branch of one view fits.
+ */
 export const ANNOUNCED_MAX = 128;
-/** Number of producers that are asked at once for the same announced block. One of two is honest if f is 1. */
-export const ANNOUNCERS_ASKED = 2;
 /**
  * Maximum number of open requests of the consensus engine. It needs fewer blocks than it remembers certificates of
  * missing ones, and repeats the requests that it still needs.
  */
 export const WANTED_MAX = 256;
-/** Maximum number of ended requests per peer that are remembered, so that a late answer is not a fault of its sender. */
-export const GIVEN_UP_MAX = 256;
+/** Maximum number of requests to one peer that are remembered, so that a late answer is not a fault of its sender. */
+export const ASKED_MAX = 256;
 
 /** Maximum number of blocks sent to one peer in one step. */
 export const PUSH_BLOCKS_MAX = 64;

@@ -15,6 +15,7 @@ import type { Hello } from "../../messages.ts";
 import type { BestChain, RawBlock } from "../bestChain.ts";
 import { AnnouncedBlocks } from "./announcedBlocks.ts";
 import {
+  ANNOUNCED_MAX,
   IDLE_HELLO_MS,
   PUSH_BLOCKS_MAX,
   SEARCH_STALL_MS,
@@ -65,7 +66,7 @@ export interface ConnectionOutput {
    * @returns number of bytes sent; undefined if the block's signature is damaged on this disk, so that no peer would
    * accept it
    */
-  block(block: RawBlock): number | undefined;
+  block(block: RawBlock, requested: boolean): number | undefined;
   announce(block: BlockRef): void;
   /** The certificate for the certified block in my hellos. */
   newestCertificate(): Uint8Array | undefined;
@@ -92,6 +93,8 @@ export class Connection {
   #announced: string | undefined;
   readonly #awaited: AnnouncedBlocks;
   readonly #known: PeerKnowledge;
+  /** Ids of blocks that the peer has requested, and that wait for the budget. */
+  readonly #requested = new Set<string>();
   #budgetBytes = SEND_BUDGET_BYTES;
   #hasMore = false;
   /** They are so far behind that they pull ranges of blocks, so nothing is streamed. */
@@ -260,15 +263,6 @@ export class Connection {
     return this.isFarAhead ? undefined : this.#awaited.overdue(now);
   }
 
-  /** Takes the oldest block that the peer has announced and that is overdue here. */
-  takeAnnounced(now: number): BlockRef | undefined {
-    return this.isFarAhead ? undefined : this.#awaited.take(now);
-  }
-  /** Time from which {@link takeAnnounced} may have a block, ms. */
-  get announcedDueAt(): number {
-    return this.isFarAhead ? Number.POSITIVE_INFINITY : this.#awaited.unaskedDueAt;
-  }
-
   /** Reports that the overdue block was requested, from this peer by a graft, or from another one. */
   asked(now: number, here: boolean): void {
     this.#awaited.asked(now, here);
@@ -298,18 +292,26 @@ export class Connection {
     this.#known.beforeRelease(node);
   }
 
-  get hasBudget(): boolean {
-    return this.#budgetBytes > 0;
+  /** Answers a request for a block as soon as the budget allows, unless too many are waiting for that. */
+  requestReceived(id: string): void {
+    if (this.#requested.size < ANNOUNCED_MAX) this.#requested.add(id);
+    this.#answerRequests();
   }
 
-  /** Takes bytes that were sent outside the stream from the budget. */
-  spend(bytes: number): void {
-    this.#budgetBytes -= bytes;
+  #answerRequests(): void {
+    for (const id of this.#requested) {
+      // The budget is checked first. A peer that does not read must not cause reads from the disk.
+      if (this.#budgetBytes <= 0) return;
+      this.#requested.delete(id);
+      const block = this.#chain.byId(id);
+      if (block !== undefined) this.#budgetBytes -= this.#out.block(block, true) ?? 0;
+    }
   }
 
   /** Returns bytes to the budget, because the link has sent them. */
   drained(bytes: number): void {
     this.#budgetBytes = Math.min(SEND_BUDGET_BYTES, this.#budgetBytes + bytes);
+    this.#answerRequests();
     this.push();
   }
 
@@ -332,7 +334,7 @@ export class Connection {
         return;
       }
       this.#phase = "syncing";
-      const bytes = this.#out.block(next);
+      const bytes = this.#out.block(next, false);
       // This copy is spoiled, so the stream waits until it is replaced, or they have the block from another peer.
       if (bytes === undefined) return;
       this.#budgetBytes -= bytes;

@@ -2,7 +2,8 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { Hello, SyncMessage } from "../../../consensus/messages.ts";
 import { BestChain, type BlockLog, type RawBlock } from "../../../consensus/sync/bestChain.ts";
 import {
-  GIVEN_UP_MAX,
+  ANNOUNCED_MAX,
+  ASKED_MAX,
   GRAFT_AFTER_MS,
   PUSH_BLOCKS_MAX,
   REQUEST_AGAIN_MS,
@@ -123,16 +124,23 @@ beforeEach(() => {
 });
 
 describe("a request for a single block (docs/design/protocol.md, section 3)", () => {
-  it("A request without budget is not answered, and causes no read from the disk", () => {
+  it("A request without budget causes no read from the disk, and is answered when the link has room", () => {
     const request: SyncMessage = { kind: "blockRequest", id: STORED.id };
     node.bytesABlock = SEND_BUDGET_BYTES;
     for (let i = 0; i < 3; i++) node.sync.receive(A, request);
     expect([node.blocks, node.diskReads]).toEqual([[{ to: A, id: STORED.id, requested: true }], 1]);
     node.sync.receive(B, request);
     expect(node.blocks.map(({ to }) => to)).toEqual([A, B]);
-    node.sync.drained(A, SEND_BUDGET_BYTES);
-    node.sync.receive(A, request);
+    for (let i = 0; i < 2; i++) node.sync.drained(A, SEND_BUDGET_BYTES);
     expect(node.blocks.map(({ to }) => to)).toEqual([A, B, A]);
+  });
+
+  it("Only so many requests wait for the budget, and later ones do not displace them", () => {
+    node.bytesABlock = SEND_BUDGET_BYTES;
+    const ids = [STORED.id, STORED.id, ...Array.from({ length: 2 * ANNOUNCED_MAX }, (_, index) => `${index}`)];
+    for (const id of ids) node.sync.receive(A, { kind: "blockRequest", id });
+    for (let i = 0; i < 2; i++) node.sync.drained(A, SEND_BUDGET_BYTES);
+    expect([node.blocks.length, node.diskReads]).toEqual([2, 1 + ANNOUNCED_MAX]);
   });
 
   it("A request for an unknown block gets no answer", () => {
@@ -334,20 +342,50 @@ describe("orphans", () => {
     expect(node.announcements).toEqual(line.slice(1, 4).map(({ id }) => [B, id]));
   });
 
-  it("Overdue blocks are requested together from two producers that announced them, and an answer makes room", () => {
+  it("Overdue blocks are requested together from two announcers, from the third one later, and from nobody twice", () => {
     node.voters = [A, B, C];
-    const { time } = root.block.header;
-    const blocks = Array.from({ length: REQUESTS_PER_PEER + 2 }, (_, index) =>
-      naiveChild(genesis, root, { view: 2, time: time + 1 + index }),
-    );
-    for (const peer of node.voters) for (const block of blocks) node.announce(peer, block);
-    expect(node.requests).toEqual([]);
+    const blocks = grow(2 * REQUESTS_PER_PEER, 2);
+    for (const peer of [A, ...node.voters]) for (const block of blocks) node.announce(peer, block);
+    const of = (...peers: string[]) => peers.flatMap((peer) => blocks.map(({ id }) => [peer, id]));
+    const passing = (ms: number) => (node.pass(ms), node.requests.splice(0));
+    expect(passing(GRAFT_AFTER_MS - 1)).toEqual([]);
+    expect(passing(1)).toEqual(of(A, B));
+    expect(passing(GRAFT_AFTER_MS)).toEqual(of(C));
+    expect(passing(REQUEST_AGAIN_MS)).toEqual([]);
+  });
+
+  it("Announced blocks that never come do not keep the same announcer from being asked for others", () => {
+    node.voters = [B];
+    for (const block of grow(ANNOUNCED_MAX, 2)) node.announce(B, block);
     node.pass(GRAFT_AFTER_MS);
-    const askedOf = (peer: string) => node.requests.filter(([to]) => to === peer).map(([, id]) => id);
-    const ids = blocks.map(({ id }) => id);
-    expect([A, B, C].map(askedOf)).toEqual([ids.slice(0, -2), ids.slice(0, -2), ids.slice(-2)]);
-    for (const { block } of blocks.slice(0, 1)) node.sync.receive(A, { kind: "blockResponse", block });
-    expect(askedOf(A)).toContain(ids.at(-2));
+    node.announce(B, third);
+    node.pass(GRAFT_AFTER_MS);
+    expect(node.requests.slice(ANNOUNCED_MAX)).toEqual([[B, third.id]]);
+  });
+
+  it("Only the newest announcements of a producer are remembered, and none of a follower or of a peer that has left", () => {
+    node.voters = [A, B];
+    const blocks = grow(ANNOUNCED_MAX + 1, 2);
+    for (const peer of [A, B, C]) for (const block of blocks) node.announce(peer, block);
+    node.sync.peerDown(A);
+    node.pass(GRAFT_AFTER_MS);
+    expect(node.requests).toEqual(blocks.slice(1).map(({ id }) => [B, id]));
+  });
+
+  it("An announced block is requested although it is here as an orphan, which its sender could evict", () => {
+    node.voters = [B];
+    node.block(A, fourth);
+    node.announce(B, fourth);
+    node.pass(GRAFT_AFTER_MS);
+    expect(node.requests).toContainEqual([B, fourth.id]);
+  });
+
+  it("An announcer's answer is taken, however many other requests it has got since", () => {
+    node.voters = [B];
+    node.announce(B, third);
+    node.pass(GRAFT_AFTER_MS);
+    for (let i = 0; i <= ASKED_MAX + REQUESTS_PER_PEER; i++) node.block(B, lone(i));
+    expect(node.sync.asked(third.id)).toBe(true);
   });
 
   it("An announced block is requested when it is overdue, although the first and the last one have arrived", () => {
@@ -358,7 +396,7 @@ describe("orphans", () => {
     node.sync.headMoved();
     expect(node.sync.deadline).toBe(GRAFT_AFTER_MS);
     node.pass(1);
-    expect(node.requests.filter(([to]) => to === B)).toEqual(line.slice(1, 3).map(({ id }) => [B, id]));
+    expect(node.requests.filter(([to]) => to === B)).toEqual(line.slice(1, 4).map(({ id }) => [B, id]));
   });
 
   it("An answer causes no request for an announced block that is not overdue", () => {
@@ -382,7 +420,7 @@ describe("orphans", () => {
   it("A late answer is no fault, however many requests another peer has caused since", () => {
     for (const peer of [A, B]) node.block(peer, fourth);
     node.respond(A, third);
-    for (let i = 0; i <= GIVEN_UP_MAX + REQUESTS_PER_PEER; i++) node.block(A, lone(i));
+    for (let i = 0; i <= ASKED_MAX + REQUESTS_PER_PEER; i++) node.block(A, lone(i));
     expect(node.sync.asked(third.id)).toBe(true);
   });
 

@@ -38,13 +38,15 @@ class Peer {
   isActive = true;
   readonly announced: string[] = [];
   conflicts = 0;
+  answerBytes = 1;
   certified: string | undefined;
   connection = this.#connect();
 
   #connect(): Connection {
     const output = {
       hello: (hello: Hello) => void this.outgoing.push({ hello }),
-      block: (block: RawBlock) => {
+      block: (block: RawBlock, requested: boolean) => {
+        if (requested) return this.answerBytes;
         this.outgoing.push({ block });
         this.blocksSent.push(block.id);
         return 1;
@@ -56,6 +58,12 @@ class Peer {
       finalityConflict: () => void this.conflicts++,
     };
     return new Connection(this.chain, output, 0);
+  }
+
+  /** Takes bytes from the budget, by an answer to a request. */
+  spend(bytes: number): void {
+    this.answerBytes = bytes;
+    this.connection.requestReceived(this.ledger.head.id);
   }
 
   hold(block: NaiveBlock): void {
@@ -459,12 +467,16 @@ describe("budget and time", () => {
   it("The bytes on their way never exceed the budget, and sent bytes are returned to it", () => {
     const line = grow(root, 6, 1);
     const { left, right } = pairOf(line, []);
-    left.connection.spend(SEND_BUDGET_BYTES - 2);
+    left.spend(SEND_BUDGET_BYTES - 2);
     left.connection.open();
     right.connection.open();
     const [hello] = right.outgoing as [{ hello: Hello }];
     left.connection.receiveHello({ ...hello.hello, echo: 1 }, 0);
-    expect([left.blocksSent.length, left.connection.hasBudget, left.connection.phase]).toEqual([2, false, "syncing"]);
+    expect([left.blocksSent.length, left.connection.state.budgetBytes, left.connection.phase]).toEqual([
+      2,
+      0,
+      "syncing",
+    ]);
     left.connection.drained(3);
     expect(left.blocksSent).toHaveLength(5);
     left.connection.drained(2);
@@ -498,7 +510,7 @@ describe("budget and time", () => {
 
   it("A push waits when the budget is used up, until the link has sent something", () => {
     const { left } = pushing(2 * PUSH_BLOCKS_MAX);
-    left.connection.spend(SEND_BUDGET_BYTES);
+    left.spend(SEND_BUDGET_BYTES);
     left.connection.push();
     expect([left.blocksSent.length, left.connection.hasMore]).toEqual([PUSH_BLOCKS_MAX, false]);
     left.connection.drained(SEND_BUDGET_BYTES);
