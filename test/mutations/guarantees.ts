@@ -298,4 +298,12 @@ export const GUARANTEES: readonly MutationSpec[] = [
     replace: "false &&",
     tests: ["test/sim/scenarios/guarantees/resources.test.ts"],
   },
+  {
+    tag: "B12",
+    name: "the timeout of one leader runs on against the next",
+    file: "consensus/bft/pacemaker.ts",
+    find: " && view === this.#view",
+    replace: "",
+    tests: ["test/consensus/bft/pacemaker.test.ts"],
+  },
 ];

@@ -3,6 +3,9 @@ import { describe, expect, it } from "vitest";
 import { type Figures, runAttack } from "../../../tools/sim/attack/attack.ts";
 import { readProgram } from "../../../tools/sim/attack/program.ts";
 
+/** Start of a program whose producer helps no other leader, and opens its own view. */
+const WITHHOLDING = "producer,holdVotes:0,holdViewChanges:0,empty:1,wait:20";
+
 /** Each row has a program's effect, its seed and text, and figures that it must reach, because it would otherwise test nothing. */
 const WORST: readonly (readonly [what: string, seed: number, program: string, least: Partial<Figures>])[] = [
   ["hides behind closing blocks from the future", 1, "producer,decoy:60000,vote:1,wait:450", {}],
@@ -17,6 +20,13 @@ const WORST: readonly (readonly [what: string, seed: number, program: string, le
   ["sends bursts of empty blocks", 1, "producer,empty:200,wait:10000", { blocks: 30 }],
   ["makes the others ask for its blocks", 1, "producer,ripening:8,bait:150,wait:10000", { blocks: 100 }],
   ["leaves a tower behind in each turn", 34, "producer,viewRequest:6,ripening:150:1,wait:200", { blocks: 100 }],
+  [
+    "hides a slow block, and evicts its descendants",
+    2,
+    `${WITHHOLDING},bury:580:6,reveal:2:1,vote:1,wait:170,orphans:1030:1,wait:10000`,
+    { rateLost: 0.4 },
+  ],
+  ["hides a slow block above large ones", 2, `${WITHHOLDING},buryDeep:500:6,vote:1,wait:10000`, { rateLost: 0.4 }],
   ["accuses made-up producers", 1, "producer,invent:200,wait:3000", {}],
   ["runs its key on two nodes", 1, "producer,twins:20000", {}],
   [

@@ -4,7 +4,7 @@ import { leafHash, rootOfEqualLeaves } from "../../../chain/history/merkle.ts";
 import { encodeKvReceipt } from "../../../src/kv/kvPayload.ts";
 import { type Base, baitFor, inventProducers } from "../byzantine/forgery.ts";
 import type { Attacker, Move, Turn } from "./attacker.ts";
-import { slowTransactions } from "./transactionMoves.ts";
+import { largeDeletion, slowTransactions } from "./transactionMoves.ts";
 
 /** Differences between the time of a block and the true time, ms. The least gives the earliest time that the parent allows. */
 const OFFSETS_MS = [-1_200_000, -3_900, -2_500, -1_400, 0, 900, 1_900, 3_900, 60_000];
@@ -50,13 +50,36 @@ function showOnRequest(attacker: Attacker, made: Base, audience: readonly number
   attacker.show(made.block, audience, true);
 }
 
-/** Makes a valid block of slow transactions. They delete a key that does not exist, so the state stays as it is. */
-function slowChild(attacker: Attacker, turn: Turn, count: number): Base {
-  const transactions = slowTransactions(attacker, count);
+/** Makes a valid block of transactions that delete keys which do not exist, so that the state stays as it is. */
+function deletingChild(attacker: Attacker, turn: Turn, transactions: readonly Uint8Array[]): Base {
   if (transactions.length === 0) return attacker.child(turn, turn.top, 0);
   const receipt = leafHash(encodeKvReceipt({ ok: true, version: turn.top.block.header.height + 1 }));
   const receiptRoot = toHex(rootOfEqualLeaves(receipt, transactions.length));
   return attacker.child(turn, turn.top, 0, { receiptRoot }, { transactions });
+}
+
+/**
+ * Makes a move that closes the view with a block of so many slow transactions among other blocks. The lowest block is sent
+ * last, so all of them become executable at once, and no receiver passes one on before it has executed them all.
+ * @param large number of blocks of a megabyte at the bottom
+ */
+function burying(large: number): Move {
+  const length = 2 * COVER_BLOCKS + 2;
+  const make = (attacker: Attacker, turn: Turn, count: number, audience: readonly number[]): void => {
+    const { closing, view } = turn.top.block.header;
+    if (closing && view === turn.view) return;
+    const childAt = (index: number): Base => {
+      if (index < large) return deletingChild(attacker, turn, largeDeletion(attacker));
+      if (index === COVER_BLOCKS) return deletingChild(attacker, turn, slowTransactions(attacker, count));
+      return attacker.child(turn, turn.top, 0, { closing: index === length - 1 });
+    };
+    const blocks = Array.from({ length }, (_, index) => {
+      attacker.extend(turn, childAt(index), []);
+      return turn.top.block;
+    });
+    for (const block of [...blocks.slice(1), ...blocks.slice(0, 1)]) attacker.show(block, audience);
+  };
+  return inTurn([200, 450, 620], make, () => length);
 }
 
 export const BLOCK_MOVES = {
@@ -86,26 +109,14 @@ export const BLOCK_MOVES = {
     turn.hidden = attacker.child(turn, turn.top, 0);
     attacker.show(attacker.child(turn, turn.hidden, aheadMs, { closing: true }).block, audience);
   }),
-  /**
-   * Closes the view with a block of this many slow transactions among empty ones. The lowest block is sent last, so all of
-   * them become executable at once, and no receiver passes one on before it has executed them all.
-   */
-  bury: inTurn(
-    [200, 450, 620],
-    (attacker, turn, count, audience) => {
-      const { closing, view } = turn.top.block.header;
-      if (closing && view === turn.view) return;
-      const blocks = Array.from({ length: 2 * COVER_BLOCKS + 2 }, (_, index) => {
-        const fields = { closing: index === 2 * COVER_BLOCKS + 1 };
-        const made =
-          index === COVER_BLOCKS ? slowChild(attacker, turn, count) : attacker.child(turn, turn.top, 0, fields);
-        attacker.extend(turn, made, []);
-        return made.block;
-      });
-      for (const block of [...blocks.slice(1), ...blocks.slice(0, 1)]) attacker.show(block, audience);
-    },
-    () => 2 * COVER_BLOCKS + 2,
-  ),
+  bury: burying(0),
+  /** The blocks at the bottom are more than a link takes at once. */
+  buryDeep: burying(10),
+  /** Shows the blocks of its turn, except for this many at the bottom. The receivers hold the others as orphans. */
+  reveal: inTurn([1, 2, 3], (attacker, { below, top, view }, hidden, audience) => {
+    const own = [...below, top].filter(({ block }) => block.header.view === view).slice(hidden);
+    if (attacker.affords("blocks", own.length)) for (const { block } of own) attacker.show(block, audience);
+  }),
   /** Goes back by this many blocks, so that the next ones are a second chain. */
   fork: inTurn([1, 1, 2, 30], (_, turn, count) => {
     turn.top = turn.below.splice(-count)[0] ?? turn.top;
@@ -127,7 +138,7 @@ export const BLOCK_MOVES = {
     showOnRequest(attacker, turn.top, audience);
   }),
   /** Sends this many blocks whose parents it never sends. */
-  orphans: repeated([1, 30, 600], (attacker, turn, audience, index) => {
+  orphans: repeated([1, 30, 600, 1_030], (attacker, turn, audience, index) => {
     const parent = attacker.child(turn, turn.top, index);
     attacker.show(attacker.child(turn, parent, 0).block, audience);
   }),

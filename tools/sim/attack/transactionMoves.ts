@@ -35,6 +35,12 @@ export function slowTransactions(attacker: Attacker, count: number): Uint8Array[
   return transactionsOf(attacker, count, SLOW);
 }
 
+/** Returns one transaction of a megabyte that changes nothing, or none if the attacker's budget is used up. */
+export function largeDeletion(attacker: Attacker): Uint8Array[] {
+  const keys = Array.from({ length: 1_000 }, (_, index) => utf8(`${index}`.padEnd(1_000, "x")));
+  return transactionsOf(attacker, 1, encodeKvPayload(keys.map((key) => ({ kind: "delete", key }))));
+}
+
 function forward(attacker: Attacker, transactions: readonly Uint8Array[], audience: readonly number[]): void {
   const perMessage = Math.max(1, Math.floor(FORWARD_BYTES / (transactions[0]?.length ?? 1)));
   for (let at = 0; at < transactions.length; at += perMessage)
