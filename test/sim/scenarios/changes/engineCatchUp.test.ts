@@ -216,3 +216,19 @@ it("The first block of an engine ends the one before it also if it came before i
   isQuiet = true;
   cluster.until("the follower does, too", () => runs(FOLLOWER), 10_000);
 });
+
+it("A follower that learns of an engine's end from the next one's first block keeps that block [E2]", () => {
+  const cluster = open("bft", { syncLimits: { ...LIMITS, farBehindBlocks: 256 } });
+  // The follower gets each block at most once from each producer, and hears of no certificate.
+  const instead = (lane: Lane, parts: readonly Uint8Array[], to: number): (readonly Uint8Array[])[] => {
+    if (to !== FOLLOWER) return [parts];
+    const message = lane === "chain" ? decodeSyncMessage(concatBytes(...parts)) : undefined;
+    if (message?.ok !== true || message.value.kind === "blockResponse") return [];
+    return [message.value.kind === "hello" ? withoutCertificate(parts) : parts];
+  };
+  for (const index of PRODUCERS) cluster.intercept(index, instead);
+  cluster.propose(0, PRODUCERS, "raft");
+  cluster.until("the follower runs raft", () => cluster.node(FOLLOWER).engine === "raft", 15_000);
+  const { best, committed } = cluster.node(FOLLOWER).replica.ledger;
+  expect(best.height).toBeGreaterThan(committed.height);
+});

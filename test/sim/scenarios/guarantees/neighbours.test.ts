@@ -28,20 +28,24 @@ describe("Byzantine followers", () => {
     expect(cluster.status(next).peers.filter(({ slowed }) => slowed)).toEqual([]);
   });
 
-  it("One cannot part producers that are each behind an honest follower, by attracting their routes", () => {
-    const byzantine = 8;
-    const wired = (a: number, b: number): boolean => Math.min(a, b) >= 4 || Math.abs(a - b) === 4;
-    const cluster = openBftCluster(4, { followers: 5, wired });
-    const { key } = cluster.node(byzantine);
-    cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : attract(key, parts)));
-    // The routes of the Byzantine follower come first.
-    for (const index of [4, 5]) cluster.crash(index);
-    cluster.advance(1_000);
-    for (const index of [4, 5]) cluster.start(index);
-    cluster.advance(8_000);
-    const id = cluster.write(0, "around");
-    cluster.until("the write commits", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
-  });
+  it.each(["4,6", "4,5,6"])(
+    "One cannot part producers behind honest followers, by attracting their routes while %s restart",
+    (down) => {
+      const restarting = down.split(",").map(Number);
+      const byzantine = 8;
+      const wired = (a: number, b: number): boolean => Math.min(a, b) >= 4 || Math.abs(a - b) === 4;
+      const cluster = openBftCluster(4, { followers: 5, wired });
+      const { key } = cluster.node(byzantine);
+      cluster.intercept(byzantine, (lane, parts) => (lane === "chain" ? [parts] : attract(key, parts)));
+      // The routes of the Byzantine follower come first.
+      for (const index of restarting) cluster.crash(index);
+      cluster.advance(1_000);
+      for (const index of restarting) cluster.start(index);
+      cluster.advance(8_000);
+      const id = cluster.write(0, "around");
+      cluster.until("the write commits", () => cluster.placeOf(id) !== undefined, INCLUSION_MS);
+    },
+  );
 
   it("One cannot stop a follower that has just started by claiming to be far ahead, again and again", () => {
     const cluster = openBftCluster(4, { followers: 2 });
