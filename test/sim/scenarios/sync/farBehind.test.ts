@@ -137,7 +137,7 @@ describe("a follower that is far behind", () => {
     ["goes on", true],
     ["falls silent meanwhile", false],
   ])(
-    "It soon gets the blocks that it dropped while it chose a chain, whether the chain %s",
+    "It soon gets the blocks that were made while it chose a chain, whether the chain %s",
     { timeout: 120_000 },
     (_, goesOn) => {
       const late = 4;
@@ -152,6 +152,23 @@ describe("a follower that is far behind", () => {
       if (!goesOn) cluster.simulation.endWorkload();
       const isThere = (): boolean => cluster.height(0) - cluster.height(late) < GAP_BLOCKS;
       cluster.until("it has caught up", isThere, CHAINS_HEARD_MS);
+    },
+  );
+
+  it(
+    "It fetches a long gap in its streams in ranges, because single blocks would come too slowly",
+    { timeout: 120_000 },
+    () => {
+      const late = 4;
+      const cluster = Cluster.open(4, calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 }));
+      cluster.simulation.beginWorkload();
+      const gapEnd = cluster.height(0) + 4 * GAP_BLOCKS;
+      const instead = (lane: Lane, parts: readonly Uint8Array[], to: number) =>
+        to === late && cluster.height(0) < gapEnd && readWire(lane, parts)?.kind === "block" ? [] : [parts];
+      for (const index of cluster.others(late))
+        cluster.node(index).hostile = { index, garbles: true, instead, healed: () => undefined };
+      cluster.until("the gap is there", () => cluster.height(0) >= gapEnd, 30_000);
+      cluster.until("it has caught up", () => cluster.height(late) >= gapEnd, 4_000);
     },
   );
 
