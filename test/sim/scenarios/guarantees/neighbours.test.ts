@@ -28,7 +28,7 @@ describe("Byzantine followers", () => {
     expect(cluster.status(next).peers.filter(({ slowed }) => slowed)).toEqual([]);
   });
 
-  it.each(["4,6", "4,5,6"])(
+  it.each(["4,5", "4,6", "4,5,6"])(
     "One cannot part producers behind honest followers, by attracting their routes while %s restart",
     (down) => {
       const restarting = down.split(",").map(Number);
