@@ -13,6 +13,7 @@ import {
   OFFERS_AWAITED_MS,
   PARTS_IN_FLIGHT_MAX,
   PARTS_PER_PEER,
+  PIECE_LOST_MS,
   PIECE_TIMEOUT_MAX_MS,
   PIECE_TIMEOUT_MS,
 } from "../constants.ts";
@@ -84,7 +85,7 @@ export class SnapshotPull {
 
   constructor(host: SnapshotPullHost) {
     this.#host = host;
-    this.#sources = new Sources(() => host.now(), PIECE_TIMEOUT_MS, PIECE_TIMEOUT_MAX_MS);
+    this.#sources = new Sources(() => host.now(), PIECE_TIMEOUT_MS, PIECE_TIMEOUT_MAX_MS, PIECE_LOST_MS);
   }
 
   get isIdle(): boolean {
@@ -348,8 +349,12 @@ export class SnapshotPull {
   }
 
   #ask(peer: PeerKey, height: number, piece: number): Asked {
+    const name = nameOf(height, piece);
+    // An offer is small, and a second answer may have a newer one.
+    const deadline = piece === PIECE.offer ? undefined : this.#sources.awaitedUntil(peer, name);
+    if (deadline !== undefined) return { peer, deadline };
     this.#host.request(peer, { height, piece, above: this.#host.producersSince() });
-    return { peer, deadline: this.#sources.asked(peer, nameOf(height, piece)) };
+    return { peer, deadline: this.#sources.asked(peer, name) };
   }
 
   /**

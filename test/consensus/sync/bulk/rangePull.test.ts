@@ -8,6 +8,7 @@ import { decodePayload, encodeRangeResponsePayload } from "../../../../consensus
 import {
   ANCHOR_PATIENCE_MS,
   LACKS_SHUN_MS,
+  RANGE_TIMEOUT_MAX_MS,
   RANGE_TIMEOUT_MS,
   type SyncLimits,
 } from "../../../../consensus/sync/constants.ts";
@@ -227,6 +228,28 @@ describe("pulling ranges", () => {
     expect(bench.taken).toEqual(ALL.slice(0, 10));
   });
 
+  it("Each range crosses a link once, although it takes longer than its timeout", () => {
+    const bench = new Bench("a");
+    for (let answers = 0; answers < ALL.length / LIMITS.rangeBlocks; answers++) {
+      for (let timeouts = 0; timeouts < 6; timeouts++) {
+        bench.now += RANGE_TIMEOUT_MS;
+        bench.pull.tick();
+      }
+      bench.answer("a", bench.asked.shift()!.request);
+      bench.takeAll();
+    }
+    expect([bench.taken, bench.asked]).toEqual([ALL, []]);
+  });
+
+  it("A lost request is repeated to the only peer before the pull is stuck", () => {
+    const bench = new Bench("a");
+    bench.asked.shift();
+    for (bench.run(); bench.asked.length === 0; bench.pull.tick()) bench.now = bench.pull.deadline;
+    expect(bench.pull.isStuck).toBe(false);
+    bench.run();
+    expect(bench.taken).toEqual(ALL);
+  });
+
   it("A late answer is not a fault, but a second or unrequested one is", () => {
     const bench = new Bench("a", "b");
     const [byStream, byOther] = bench.askedOf("a") as [RangeRequest, RangeRequest];
@@ -269,12 +292,12 @@ describe("pulling ranges", () => {
 
   it("A peer that did not have the blocks is asked again after a while", () => {
     const bench = new Bench("a");
-    const [first] = bench.askedOf() as [RangeRequest];
-    bench.answer("a", first, 0);
+    const requests = bench.askedOf();
+    for (const request of requests) bench.answer("a", request, 0);
     expect([bench.askedOf(), bench.pull.isStarved, bench.pull.deadline]).toEqual([[], true, LACKS_SHUN_MS]);
     bench.now = LACKS_SHUN_MS;
     bench.pull.tick();
-    expect(bench.asked[0]?.request).toEqual(first);
+    expect(bench.asked[0]?.request).toEqual(requests[0]);
     bench.run();
     expect([bench.taken.length, bench.pull.isDone]).toEqual([100, true]);
   });
@@ -330,7 +353,7 @@ describe("pulling ranges", () => {
     const bench = new Bench("a");
     bench.pull.passed(25);
     bench.asked = [];
-    bench.now += RANGE_TIMEOUT_MS;
+    bench.now += RANGE_TIMEOUT_MAX_MS;
     bench.pull.tick();
     bench.run();
     expect(bench.taken).toEqual(ALL.slice(20));

@@ -6,6 +6,7 @@ import {
   OFFERS_AWAITED_MS,
   PARTS_IN_FLIGHT_MAX,
   PARTS_PER_PEER,
+  PIECE_LOST_MS,
   PIECE_TIMEOUT_MS,
 } from "../../../../consensus/sync/constants.ts";
 import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
@@ -98,6 +99,28 @@ describe("fetching a snapshot", () => {
     expect([...bench.kept.values()]).toHaveLength(40);
     expect(bench.pull.done).toBe(newest.offer);
     expect(bench.faults).toEqual([]);
+  });
+
+  it("Each part crosses a link once, although it takes longer than its timeout", () => {
+    const snapshot = snapshotOf(9, 20);
+    const bench = new Bench({ a: snapshot });
+    bench.open();
+    for (let answers = 0; answers < 20; answers++) {
+      for (let timeouts = 0; timeouts < 3; timeouts++) bench.wait(PIECE_TIMEOUT_MS);
+      bench.answer(bench.asked.shift());
+      bench.write();
+    }
+    expect([bench.kept.size, bench.asked]).toEqual([20, []]);
+  });
+
+  it("A lost request for a part is repeated to the only holder", () => {
+    const bench = new Bench({ a: snapshotOf(9, 1) });
+    bench.open();
+    bench.asked.shift();
+    while (bench.asked.length === 0) bench.wait(bench.pull.deadline - bench.now);
+    expect(bench.now).toBe(PIECE_LOST_MS);
+    bench.run();
+    expect(bench.kept.size).toBe(1);
   });
 
   it("No snapshot is chosen if all offers are older than this node's blocks, or nobody answers", () => {

@@ -99,6 +99,21 @@ describe("a follower that is far behind", () => {
     },
   );
 
+  it("It catches up over links on which each range takes longer than its timeout", { timeout: 60_000 }, () => {
+    const [blocks, blockBytes, bytesPerMs] = [400, 20_000, 60];
+    const cluster = Cluster.open(1, { followers: 1 });
+    const { workload, network } = cluster.simulation;
+    cluster.crash(1);
+    for (let height = cluster.height(0); height < blocks; height++) {
+      workload.submit(cluster.node(0), [workload.ofSize(cluster.node(0), blockBytes)]);
+      cluster.until("the block commits", () => cluster.height(0) > height, 5_000);
+    }
+    network.profile = { ...NO_FAULTS, bytesPerMs };
+    cluster.start(1);
+    const transferMs = (blocks * blockBytes) / bytesPerMs;
+    cluster.until("it has caught up", () => cluster.height(1) >= blocks, 1.2 * transferMs);
+  });
+
   it("It goes on with other peers when one peer stalls or crashes", { timeout: 60_000 }, () => {
     const { cluster, watched } = farBehind(600);
     const [stalled, dying] = cluster.others(cluster.leader, FOLLOWER) as [number, number];
