@@ -11,7 +11,7 @@ import {
   type ProducerProposal,
   readProducerSetRecord,
 } from "../../chain/producers/producerChange.ts";
-import { quorumSize } from "../../chain/producers/producerSets.ts";
+import { quorumSize, versionsOf } from "../../chain/producers/producerSets.ts";
 import { EXPIRY_RULES, TERMS_RULES } from "../../chain/versions.ts";
 import type { SignedProposal } from "../../consensus/replica/gossip/messages.ts";
 import { PLACES_PER_PRODUCER } from "../../consensus/replica/gossip/proposalBoard.ts";
@@ -179,7 +179,7 @@ export class Proposers {
 
     const tag = `proposal ${++this.#count}`;
     const file = utf8(`code of ${tag}`);
-    const { rules } = ledger.versionsAt("irreversible");
+    const { rules } = versionsOf({ current }, genesis.versions);
     const openedAt = Math.floor(node.timeMs);
     const expiresAt = openedAt + (fate === "brief" ? BRIEF_MS : LASTING_MS);
     const order = [...current.producers.slice(1), ...current.producers.slice(0, 1)];

@@ -4,6 +4,7 @@ import { utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeGossip, featureOf } from "../../../../consensus/replica/gossip/messages.ts";
+import { Proposers } from "../../../../tools/sim/proposers.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { proposalOf } from "../../../fixtures/proposals.ts";
@@ -116,4 +117,17 @@ test("A drawn run with gossip has proposals that are accepted, withdrawn and exp
   });
   expect(violation).toBeUndefined();
   expect([...states]).toEqual(expect.arrayContaining(["accepted", "withdrawn", "expired"]));
+});
+
+test("Right after an upgrade of the rules, the simulated operator of a single producer proposes the next version", () => {
+  const cluster = Cluster.open(1, { engine: "bft", rules: 1, gossip: true });
+  const { simulation } = cluster;
+  const { ledger } = cluster.node(0).replica;
+  const decided = () => ledger.irreversible.setsAfter.current.versions?.rules;
+  const proposers = new Proposers(simulation);
+  cluster.until("the upgrade ends", () => decided() === 2, 30_000);
+  expect(ledger.versionsAt("irreversible").rules).toBe(1);
+  simulation.faults.heal();
+  simulation.run(proposers.awaitEffect(simulation.nodes, 0));
+  cluster.until("the next upgrade ends", () => decided() === 3, 5_000);
 });
