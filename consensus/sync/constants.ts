@@ -83,7 +83,7 @@ export const RANGES_PER_PEER = 3;
 
 /**
  * Time after which a missing range is requested from another peer, ms. It is longer for a peer that was late before. The
- * same peer is asked again only after the maximum.
+ * same peer is asked again after the maximum at the latest.
  */
 export const RANGE_TIMEOUT_MS = 2_000;
 export const RANGE_TIMEOUT_MAX_MS = 16_000;
@@ -123,8 +123,11 @@ export const PARTS_PER_PEER = 4;
  */
 export const PIECE_TIMEOUT_MS = 8_000;
 export const PIECE_TIMEOUT_MAX_MS = 60_000;
-/** Time after which a missing part is requested from the same neighbour again, ms. It is well below `JOIN_STUCK_MS`. */
+/** Longest time until a missing part is requested from the same neighbour again, ms. It is well below `JOIN_STUCK_MS`. */
 export const PIECE_LOST_MS = 32_000;
+
+/** A request for a range or a part counts as lost after this many times the slowest answer of its peer. */
+export const LOST_AFTER_ANSWERS = 4;
 
 /**
  * Maximum number of unanswered requests per peer that are remembered. An answer to an older one counts as unrequested.

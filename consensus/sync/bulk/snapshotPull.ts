@@ -173,9 +173,14 @@ export class SnapshotPull {
       this.#askOthers();
     } else if (state.kind === "parts") {
       const late = [...state.asked].filter(([, { deadline }]) => now >= deadline);
+      for (const [, { peer }] of late) this.#sources.late(peer);
+      // A neighbour that is as slow would only send a copy, in place of a part that is missing.
+      const hasFaster = [...this.#holders].some((peer) => this.#sources.isFast(peer));
       for (const [index, { peer }] of late) {
-        this.#sources.late(peer);
-        this.#giveBack(state, index);
+        const name = nameOf(this.#height, PIECE.parts + index);
+        const deadline = hasFaster ? undefined : this.#sources.awaitedUntil(peer, name);
+        if (deadline === undefined) this.#giveBack(state, index);
+        else state.asked.set(index, { peer, deadline });
       }
       if (late.length > 0) this.#askOthers();
     }

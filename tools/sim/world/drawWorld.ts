@@ -27,6 +27,8 @@ const SNAPSHOTS_EVERY_MS = [500, 4_000] as const;
 
 /** Range of the number of missing blocks from which nodes prefer a snapshot. */
 const JOIN_BLOCKS = [2, 40] as const;
+/** Size of a part. It is small, so that snapshots of short runs have many parts. */
+const PART_BYTES = 500;
 
 /** @param dice the generator of the run */
 export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
@@ -69,6 +71,7 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
     scarcity,
     snapshotsEveryMs: everyMs && snapshotsEveryMs,
     joinBlocks: options.joinBlocks ?? joinBlocks,
+    partBytes: options.partBytes ?? PART_BYTES,
     backsUp: options.backsUp ?? profile.restore.everyMs !== Infinity,
     nodeAt: (index) => ({
       settings: { ...settings, ...options.settingsOf?.(index) },

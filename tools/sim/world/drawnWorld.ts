@@ -29,6 +29,8 @@ export interface DrawnWorld {
   readonly snapshotsEveryMs: number | undefined;
   /** Number of missing blocks from which a node prefers a snapshot. */
   readonly joinBlocks: number;
+  /** Size of a snapshot's part. */
+  readonly partBytes: number;
   /** True when nodes keep backups. Copies take time, so they are made only where they are needed. */
   readonly backsUp: boolean;
   /** Returns what differs between the nodes. A scenario may change it before a node starts again. */

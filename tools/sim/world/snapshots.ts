@@ -40,8 +40,6 @@ interface Joined {
   readonly blocks: StoredBlock[];
 }
 
-/** Size of a part, bytes. It is small, so that snapshots of short runs have many parts. */
-const PART_BYTES = 500;
 /** Number of proven snapshots that are kept. Peers may still read the one before the newest. */
 const PROVEN_KEPT = 2;
 
@@ -68,10 +66,16 @@ export class SnapshotDisk {
   }
 
   /** Makes a snapshot of the state directly after a flush. */
-  make({ height, id }: StateFlush, chain: ChainDisk, state: StateDisk, expiryAheadMs: number): SnapshotDisk {
+  make(
+    { height, id }: StateFlush,
+    chain: ChainDisk,
+    state: StateDisk,
+    expiryAheadMs: number,
+    partBytes: number,
+  ): SnapshotDisk {
     const anchor = anchorOf(height, chain, expiryAheadMs);
     const made = new SnapshotDisk();
-    made.keep(height, id, anchor.firstHeight, [...snapshotParts(anchor, entriesOf(state), PART_BYTES)]);
+    made.keep(height, id, anchor.firstHeight, [...snapshotParts(anchor, entriesOf(state), partBytes)]);
     return made;
   }
 

@@ -14,6 +14,7 @@ import {
 } from "../../../../consensus/sync/constants.ts";
 import type { Anchor, RangeRequest, RangeResponse } from "../../../../consensus/sync/bulk/range.ts";
 import { RangeBatch, RangePull } from "../../../../consensus/sync/bulk/rangePull.ts";
+import { Sources } from "../../../../consensus/sync/bulk/sources.ts";
 import { concatBytes, hexBytes } from "../../../../base/bytes.ts";
 import { type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
 
@@ -248,6 +249,53 @@ describe("pulling ranges", () => {
     expect(bench.pull.isStuck).toBe(false);
     bench.run();
     expect(bench.taken).toEqual(ALL);
+  });
+
+  it("A request that a fast peer has dropped is repeated after one timeout, however often that happens", () => {
+    const bench = new Bench("a");
+    const dropped = new Set<number>();
+    bench.answer("a", bench.asked.shift()!.request);
+    while (!bench.pull.isDone) {
+      for (const request of bench.askedOf()) {
+        if (dropped.has(request.from)) bench.answer("a", request);
+        dropped.add(request.from);
+      }
+      bench.takeAll();
+      if (bench.asked.length > 0 || bench.pull.isDone) continue;
+      expect(bench.pull.deadline - bench.now).toBeLessThanOrEqual(RANGE_TIMEOUT_MS);
+      bench.now += RANGE_TIMEOUT_MS;
+      bench.pull.tick();
+      expect(bench.asked).not.toEqual([]);
+    }
+    expect(bench.taken).toEqual(ALL);
+  });
+
+  it("A peer that has dropped a request long ago counts as idle when all are asked for the next range", () => {
+    const sources = new Sources(() => now, RANGE_TIMEOUT_MS, RANGE_TIMEOUT_MAX_MS);
+    let now = 0;
+    sources.asked("a", "dropped");
+    now = RANGE_TIMEOUT_MAX_MS - 1;
+    expect(sources.isFree("a")).toBe(false);
+    now++;
+    expect(sources.isFree("a")).toBe(true);
+  });
+
+  it("A link that becomes slow carries only its first late range twice", () => {
+    const bench = new Bench("a");
+    bench.answer("a", bench.asked.shift()!.request);
+    const answered: number[] = [];
+    while (bench.asked.length > 0) {
+      for (let timeouts = 0; timeouts < 4; timeouts++) {
+        bench.now += RANGE_TIMEOUT_MS;
+        bench.pull.tick();
+      }
+      const { request } = bench.asked.shift()!;
+      answered.push(request.from);
+      bench.answer("a", request);
+      bench.takeAll();
+    }
+    expect(bench.taken).toEqual(ALL);
+    expect(answered.filter((from, i) => answered.indexOf(from) < i)).toEqual([11]);
   });
 
   it("A late answer is not a fault, but a second or unrequested one is", () => {

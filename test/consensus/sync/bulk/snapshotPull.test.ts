@@ -101,14 +101,19 @@ describe("fetching a snapshot", () => {
     expect(bench.faults).toEqual([]);
   });
 
-  it("Each part crosses a link once, although it takes longer than its timeout", () => {
+  it.each([1, 2, 5])("Each part comes once, although each of %i links takes longer than the timeout", (links) => {
     const snapshot = snapshotOf(9, 20);
-    const bench = new Bench({ a: snapshot });
+    const peers = ["a", "b", "c", "d", "e"].slice(0, links);
+    const bench = new Bench(Object.fromEntries(peers.map((peer) => [peer, snapshot])));
     bench.open();
-    for (let answers = 0; answers < 20; answers++) {
+    for (let answers = 0; answers < 20;) {
       for (let timeouts = 0; timeouts < 3; timeouts++) bench.wait(PIECE_TIMEOUT_MS);
-      bench.answer(bench.asked.shift());
-      bench.write();
+      for (const ask of peers.flatMap((peer) => bench.asked.find((each) => each.peer === peer) ?? [])) {
+        bench.asked.splice(bench.asked.indexOf(ask), 1);
+        bench.answer(ask);
+        bench.write();
+        answers++;
+      }
     }
     expect([bench.kept.size, bench.asked]).toEqual([20, []]);
   });
@@ -121,6 +126,17 @@ describe("fetching a snapshot", () => {
     expect(bench.now).toBe(PIECE_LOST_MS);
     bench.run();
     expect(bench.kept.size).toBe(1);
+  });
+
+  it("A request for a part that a fast holder has dropped is repeated after one timeout", () => {
+    const bench = new Bench({ a: snapshotOf(9, 2) });
+    bench.open();
+    bench.asked.pop();
+    bench.run();
+    while (bench.asked.length === 0) bench.wait(bench.pull.deadline - bench.now);
+    expect(bench.now).toBe(PIECE_TIMEOUT_MS);
+    bench.run();
+    expect(bench.kept.size).toBe(2);
   });
 
   it("No snapshot is chosen if all offers are older than this node's blocks, or nobody answers", () => {

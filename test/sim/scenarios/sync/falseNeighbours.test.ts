@@ -4,6 +4,7 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { encodeConfiguration } from "../../../../chain/producers/configuration.ts";
 import { decodePayload, encodeProofResponse, encodeSnapshotPiece } from "../../../../consensus/messages.ts";
 import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { PIECE_LOST_MS } from "../../../../consensus/sync/constants.ts";
 import { proofAbove } from "../../../../consensus/sync/missingProof.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -25,8 +26,8 @@ function replace(cluster, index, kind, forge) {
   });
 }
 
-function catchesUp(cluster, index) {
-  cluster.until("it catches up", () => cluster.height(index) >= cluster.simulation.oracles.finality.height, 30_000);
+function catchesUp(cluster, index, boundMs = 30_000) {
+  cluster.until("it catches up", () => cluster.height(index) >= cluster.simulation.oracles.finality.height, boundMs);
 }
 
 describe("a chain whose producers change from A to B, back to A, and to C", () => {
@@ -82,7 +83,14 @@ describe("a chain whose producers change from A to B, back to A, and to C", () =
   });
 });
 
-it("A new node fetches blocks when the only neighbour that offers a snapshot never sends it", () => {
+const deleted = (piece) => [encodeSnapshotPiece({ ...piece, content: new Uint8Array() })];
+
+it.each([
+  ["sends nothing of it", PIECE.hashes, () => [], 30_000],
+  ["sends only its hashes", PIECE.parts, () => [], 10_000 + PIECE_LOST_MS],
+  ["denies having its hashes, again and again", PIECE.hashes, deleted, 30_000],
+  ["denies having its parts, again and again", PIECE.parts, deleted, 10_000 + PIECE_LOST_MS],
+])("A new node fetches blocks when the only neighbour that offers a snapshot %s", (_what, from, forge, boundMs) => {
   const cluster = Cluster.open(1, { engine: "bft", followers: 2, syncLimits: LIMITS, snapshots: true });
   cluster.crash(2);
   cluster.grow(0, 50);
@@ -91,11 +99,11 @@ it("A new node fetches blocks when the only neighbour that offers a snapshot nev
   cluster.advance(5_000);
   cluster.commit(0);
   cluster.advance(5_000);
-  replace(cluster, 0, "snapshotPiece", ({ piece }) => [encodeSnapshotPiece({ ...piece, content: new Uint8Array() })]);
+  replace(cluster, 0, "snapshotPiece", ({ piece }) => deleted(piece));
   cluster.simulation.oracles.distrust(cluster.node(1).key);
-  replace(cluster, 1, "snapshotPiece", ({ piece }) => (piece.piece === PIECE.offer ? undefined : []));
+  replace(cluster, 1, "snapshotPiece", ({ piece }) => (piece.piece < from ? undefined : forge(piece)));
   cluster.start(2);
-  catchesUp(cluster, 2);
+  catchesUp(cluster, 2, boundMs);
 });
 
 it("A new node asks its neighbour again if that was below the trusted block at first", () => {

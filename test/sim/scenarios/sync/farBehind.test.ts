@@ -8,6 +8,7 @@ import { FORWARD_AGAIN_MS } from "../../../../consensus/constants.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { CHAINS_HEARD_MS, GAP_BLOCKS } from "../../../../consensus/replica/constants.ts";
+import { RANGE_TIMEOUT_MAX_MS } from "../../../../consensus/sync/constants.ts";
 import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { comeToRest } from "../../../../tools/sim/run.ts";
 import { calmNetwork, Cluster, type ClusterOptions } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -112,6 +113,23 @@ describe("a follower that is far behind", () => {
     cluster.start(1);
     const transferMs = (blocks * blockBytes) / bytesPerMs;
     cluster.until("it has caught up", () => cluster.height(1) >= blocks, 1.2 * transferMs);
+  });
+
+  it("It catches up soon although its only peer throttles it, and so drops requests", { timeout: 60_000 }, () => {
+    const cluster = Cluster.open(1, { followers: 1, syncLimits: { ...LIMITS, rangeBlocks: 2, pullRanges: 1 } });
+    cluster.crash(1);
+    while (cluster.height(0) < 140) cluster.commit(0);
+    let isGarbled = false;
+    const garbleOnce = (lane: Lane, parts: readonly Uint8Array[]) => {
+      if (isGarbled || lane !== "chain") return [parts];
+      isGarbled = true;
+      return [[new Uint8Array(1)]];
+    };
+    cluster.simulation.oracles.distrust(cluster.node(1).key);
+    cluster.node(1).hostile = { index: 1, garbles: true, instead: garbleOnce, healed: () => undefined };
+    cluster.start(1);
+    cluster.until("it has caught up", () => cluster.height(1) >= 140, RANGE_TIMEOUT_MAX_MS);
+    expect(cluster.status(0).peers).toMatchObject([{ slowed: true }]);
   });
 
   it("It goes on with other peers when one peer stalls or crashes", { timeout: 60_000 }, () => {

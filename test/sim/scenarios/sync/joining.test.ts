@@ -7,9 +7,12 @@ import { concatBytes } from "../../../../base/bytes.ts";
 import { decodePayload, encodeSnapshotPiece } from "../../../../consensus/messages.ts";
 import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { encodeTransaction } from "../../../../chain/block/transaction.ts";
+import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
+import { START_TIME_MS } from "../../../../tools/sim/world/clocks.ts";
 import { Dice } from "../../../../tools/sim/world/dice.ts";
 import { falseBeginning, falsePiece } from "../../../../tools/sim/byzantine/hostile.ts";
-import { NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
+import { NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const LIMITS = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
@@ -65,6 +68,31 @@ describe("a node that is far behind", () => {
       cluster.settle();
     },
   );
+
+  it.each([1, 3])("It joins as fast as %i links of 0.5 Mbit/s carry the parts", { timeout: 60_000 }, (producers) => {
+    const [parts, partBytes, bytesPerMs] = [12, 1024 * 1024, 63];
+    const snapshots = { snapshots: true, snapshotsEveryMs: 600_000, joinBlocks: 100, partBytes };
+    const cluster = Cluster.open(producers, { followers: 1, ...snapshots });
+    const { workload, network, oracles } = cluster.simulation;
+    cluster.crash(producers);
+    for (let i = 0; i < 4 * parts; i++) {
+      const [leader, height] = [cluster.leader, cluster.height(cluster.leader)];
+      const put = { kind: "put", key: Uint8Array.of(i), value: new Uint8Array(250_000) };
+      const expiresAt = START_TIME_MS + Math.floor(cluster.simulation.nowMs) + 1_000;
+      const transaction = encodeTransaction({ payload: encodeKvPayload([put]), nonce: new Uint8Array(16), expiresAt });
+      workload.submit(cluster.node(leader), [transaction]);
+      cluster.until("the block commits", () => cluster.height(leader) > height, 5_000);
+    }
+    cluster.grow(cluster.leader, 300);
+    for (const ms of [snapshots.snapshotsEveryMs, 3_000, 3_000]) {
+      cluster.advance(ms);
+      cluster.grow(cluster.leader, 2);
+    }
+    network.profile = { ...NO_FAULTS, bytesPerMs };
+    cluster.start(producers);
+    const transferMs = (parts * partBytes) / bytesPerMs / producers;
+    cluster.until("it has joined", () => oracles.snapshots.joined === 1, 1.1 * transferMs);
+  });
 
   it("If its snapshots are off and all peers have pruned, it converges once its operator turns them on", () => {
     const snapshotHabitsOf = (index) => (index === NEWCOMER ? { everyPeriods: Number.POSITIVE_INFINITY } : {});
