@@ -31,7 +31,29 @@ test("A client does not wait for the whole backlog of another one", async () => 
   const share = new TimeShare();
   const slow = Array.from({ length: 3 }, () => share.run("a", work("slow", 500)));
   await Promise.all([...slow, share.run("b", work("quick", 1)), share.run("b", work("quick", 1))]);
-  expect(happened).toEqual(["slow", "pause 490", "slow", "pause 490", "quick", "quick", "slow", "pause 492"]);
+  expect(happened).toEqual(["slow", "pause 490", "slow", "pause 490", "quick", "quick", "slow", "pause 490"]);
+});
+
+test("Work in many short steps, one after the other, gets as much time as slow queries beside it", async () => {
+  const share = new TimeShare();
+  const slow = Array.from({ length: 11 }, () => share.run("a", work("slow", 500)));
+  const steps = async () => {
+    for (let step = 0; step < 3_000; step++) await share.run("live", work("step", 2));
+  };
+  await Promise.all([...slow, steps()]);
+  const stepsBeforeLast = happened.slice(0, happened.lastIndexOf("slow")).filter((name) => name === "step").length;
+  expect(2 * stepsBeforeLast).toBeGreaterThanOrEqual(8 * 500);
+  expect(2 * stepsBeforeLast).toBeLessThanOrEqual(10 * 500);
+});
+
+test("Ever new clients do not keep out one that has had time before", async () => {
+  const share = new TimeShare();
+  const old = [share.run("old", work("first", 100)), share.run("old", work("second", 100))];
+  const newcomers = async (name: string) => {
+    for (let index = 0; index < 50; index++) await share.run(name + index, work("new", 100));
+  };
+  await Promise.all([...old, newcomers("a"), newcomers("b")]);
+  expect(happened.filter((name) => !name.startsWith("pause")).indexOf("second")).toBeLessThan(10);
 });
 
 /** A node whose queries and dry runs take 500 ms. */

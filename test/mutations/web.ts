@@ -38,8 +38,20 @@ export const WEB: readonly MutationSpec[] = [
   {
     ...TIME_SHARE,
     name: "the slow queries of one client all run before those of another",
-    find: "      this.#waiting.delete(client);",
-    replace: "      if (own.length === 0) this.#waiting.delete(client);",
+    find: "client.usedMs += tookMs;",
+    replace: "",
+  },
+  {
+    ...TIME_SHARE,
+    name: "live queries get one step for each slow query",
+    find: " && client.usedMs <= belowMs",
+    replace: "",
+  },
+  {
+    ...TIME_SHARE,
+    name: "new readers keep out those that had time before",
+    find: "this.#shareMs += tookMs / sharers;",
+    replace: "",
   },
   {
     ...TIME_SHARE,

@@ -9,47 +9,79 @@ const SLICE_MS = 5;
 /** Work in one turn that causes no pause, ms. The pause is as long as the rest, so slow work gets about half of the time. */
 const FREE_MS = 10;
 
+interface Client {
+  readonly jobs: (() => void)[];
+  /** Time that it has had, on the scale of the fair share, ms. */
+  usedMs: number;
+}
+
 export class TimeShare {
-  /** Work by client, in the order of their turns. The budget of requests bounds it. */
-  readonly #waiting = new Map<unknown, (() => void)[]>();
+  /** Clients that wait, or have had more than their share. The budget of requests bounds their work. */
+  readonly #clients = new Map<unknown, Client>();
+  /** Time that a client which always waits has had so far if all get the same, ms. */
+  #shareMs = 0;
+  #waiting = 0;
   #isRunning = false;
 
-  /** Runs work when its turn has come. Clients take turns, so nobody waits for the whole backlog of another. */
-  run<T>(client: unknown, work: () => T): Promise<T> {
+  /** Runs work when its turn has come. The client that has had the least time is next (fair queuing). */
+  run<T>(key: unknown, work: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
-      const own = this.#waiting.get(client) ?? [];
-      own.push(() => {
+      const client = this.#clients.get(key) ?? { jobs: [], usedMs: 0 };
+      this.#clients.set(key, client);
+      if (client.jobs.length === 0) {
+        client.usedMs = Math.max(client.usedMs, this.#shareMs);
+        this.#waiting++;
+      }
+      client.jobs.push(() => {
         try {
           resolve(work());
         } catch (error) {
           reject(error as Error);
         }
       });
-      this.#waiting.set(client, own);
       if (!this.#isRunning) void this.#runAll();
     });
   }
 
   async #runAll(): Promise<void> {
     this.#isRunning = true;
-    while (this.#waiting.size > 0) {
+    while (this.#waiting > 0) {
       const pauseMs = this.#slice() - FREE_MS;
       await (pauseMs > 0 ? sleep(pauseMs) : eventLoop());
     }
+    this.#clients.clear();
     this.#isRunning = false;
   }
 
   /** @returns time that the work took, ms */
   #slice(): number {
     const began = performance.now();
-    const hasTime = (): boolean => performance.now() - began < SLICE_MS;
-    for (const [client, own] of this.#waiting) {
-      do own.shift()?.();
-      while (own.length > 0 && hasTime());
-      this.#waiting.delete(client);
-      if (own.length > 0) this.#waiting.set(client, own);
-      if (!hasTime()) break;
+    let now = began;
+    // A client such as the live queries brings its next work only after the slice, and must not lose its place by that.
+    const sharers = this.#waiting;
+    let belowMs = Number.POSITIVE_INFINITY;
+    for (let client = this.#next(); client !== undefined && client.usedMs <= belowMs; client = this.#next()) {
+      client.jobs[0]?.();
+      client.jobs.shift();
+      const tookMs = performance.now() - now;
+      now += tookMs;
+      client.usedMs += tookMs;
+      this.#shareMs += tookMs / sharers;
+      if (client.jobs.length === 0) {
+        this.#waiting--;
+        belowMs = Math.min(belowMs, client.usedMs);
+      }
+      if (now - began >= SLICE_MS) break;
     }
-    return performance.now() - began;
+    return now - began;
+  }
+
+  #next(): Client | undefined {
+    let next: Client | undefined;
+    for (const [key, client] of this.#clients) {
+      if (client.jobs.length > 0 && (next === undefined || client.usedMs < next.usedMs)) next = client;
+      if (client.jobs.length === 0 && client.usedMs <= this.#shareMs) this.#clients.delete(key);
+    }
+    return next;
   }
 }
