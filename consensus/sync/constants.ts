@@ -26,6 +26,11 @@ export const LINKS_SETTLE_MS = 1_000;
 
 /** Time after which a missing block is requested again, ms. */
 export const REQUEST_AGAIN_MS = 2_000;
+/**
+ * Time after which a stalled connection causes another request for the same block, ms. A slow link needs that long for the
+ * largest block, and copies that are requested sooner would fill it for good.
+ */
+export const STALL_REQUEST_AGAIN_MS = 16_000;
 
 /**
  * Maximum number of open requests for single blocks per peer that caused them. Its chain is requested from its head or
@@ -126,7 +131,7 @@ export const PIECE_TIMEOUT_MAX_MS = 60_000;
 /** Longest time until a missing part is requested from the same neighbour again, ms. It is well below `JOIN_STUCK_MS`. */
 export const PIECE_LOST_MS = 32_000;
 
-/** A request for a range or a part counts as lost after this many times the slowest answer of its peer. */
+/** A request for a range or a part counts as lost after this many times the longest that its peer needs for an answer. */
 export const LOST_AFTER_ANSWERS = 4;
 
 /**

@@ -189,7 +189,8 @@ export class Connection {
     if (now < this.#stallsAt()) return undefined;
     this.#progressAt = now;
     this.#sendHello();
-    return this.#phase === "initLow" && !this.isFarAhead ? this.#theirHead() : undefined;
+    // Without an echo they stream nothing, and a block that this node would drop only takes the link from its ranges.
+    return this.#phase === "initLow" && !this.isFarAhead && !this.#withholdsEcho ? this.#theirHead() : undefined;
   }
 
   /**

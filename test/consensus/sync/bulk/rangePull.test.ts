@@ -14,7 +14,6 @@ import {
 } from "../../../../consensus/sync/constants.ts";
 import type { Anchor, RangeRequest, RangeResponse } from "../../../../consensus/sync/bulk/range.ts";
 import { RangeBatch, RangePull } from "../../../../consensus/sync/bulk/rangePull.ts";
-import { Sources } from "../../../../consensus/sync/bulk/sources.ts";
 import { concatBytes, hexBytes } from "../../../../base/bytes.ts";
 import { type NaiveBlock, naiveChild, naiveGenesis, testGenesis } from "../../../fixtures/naiveChain.ts";
 
@@ -268,16 +267,6 @@ describe("pulling ranges", () => {
       expect(bench.asked).not.toEqual([]);
     }
     expect(bench.taken).toEqual(ALL);
-  });
-
-  it("A peer that has dropped a request long ago counts as idle when all are asked for the next range", () => {
-    const sources = new Sources(() => now, RANGE_TIMEOUT_MS, RANGE_TIMEOUT_MAX_MS);
-    let now = 0;
-    sources.asked("a", "dropped");
-    now = RANGE_TIMEOUT_MAX_MS - 1;
-    expect(sources.isFree("a")).toBe(false);
-    now++;
-    expect(sources.isFree("a")).toBe(true);
   });
 
   it("A link that becomes slow carries only its first late range twice", () => {

@@ -115,6 +115,26 @@ describe("a follower that is far behind", () => {
     cluster.until("it has caught up", () => cluster.height(1) >= blocks, 1.2 * transferMs);
   });
 
+  it.each([
+    ["as fast as the link allows", 0, 1.03],
+    ["although a request is lost", 3, 1.2],
+  ])("It gets large blocks behind small ones at 0.5 Mbit/s, %s", { timeout: 60_000 }, (_how, lost, slack) => {
+    const [small, large, blockBytes, bytesPerMs] = [256, 44, 400_000, 63];
+    const cluster = Cluster.open(1, { followers: 1 });
+    const { workload, network } = cluster.simulation;
+    cluster.crash(1);
+    for (let height = cluster.height(0); height < small + large; height++) {
+      workload.submit(cluster.node(0), [workload.ofSize(cluster.node(0), height < small ? 100 : blockBytes)]);
+      cluster.until("the block commits", () => cluster.height(0) > height, 5_000);
+    }
+    let requests = 0;
+    cluster.intercept(1, (lane, parts) => (lane === "bulk" && ++requests === lost ? [] : [parts]));
+    network.profile = { ...NO_FAULTS, bytesPerMs, lanesShareLine: true };
+    cluster.start(1);
+    const transferMs = (large * blockBytes) / bytesPerMs;
+    cluster.until("it has caught up", () => cluster.height(1) >= small + large, slack * transferMs);
+  });
+
   it("It catches up soon although its only peer throttles it, and so drops requests", { timeout: 60_000 }, () => {
     const cluster = Cluster.open(1, { followers: 1, syncLimits: { ...LIMITS, rangeBlocks: 2, pullRanges: 1 } });
     cluster.crash(1);
