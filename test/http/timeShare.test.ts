@@ -31,19 +31,31 @@ test("A client does not wait for the whole backlog of another one", async () => 
   const share = new TimeShare();
   const slow = Array.from({ length: 3 }, () => share.run("a", work("slow", 500)));
   await Promise.all([...slow, share.run("b", work("quick", 1)), share.run("b", work("quick", 1))]);
-  expect(happened).toEqual(["slow", "pause 490", "slow", "pause 490", "quick", "quick", "slow", "pause 490"]);
+  expect(happened).toEqual(["slow", "pause 490", "slow", "pause 490", "quick", "quick", "slow", "pause 492"]);
 });
 
-test("Work in many short steps, one after the other, gets as much time as slow queries beside it", async () => {
+function inSteps(share: TimeShare, steps: number) {
+  return share.run("live", work("step", 2), () => --steps > 0);
+}
+
+test("Work in many short steps gets as much time as slow queries beside it", async () => {
   const share = new TimeShare();
   const slow = Array.from({ length: 11 }, () => share.run("a", work("slow", 500)));
-  const steps = async () => {
-    for (let step = 0; step < 3_000; step++) await share.run("live", work("step", 2));
-  };
-  await Promise.all([...slow, steps()]);
+  await Promise.all([...slow, inSteps(share, 3_000)]);
   const stepsBeforeLast = happened.slice(0, happened.lastIndexOf("slow")).filter((name) => name === "step").length;
   expect(2 * stepsBeforeLast).toBeGreaterThanOrEqual(8 * 500);
   expect(2 * stepsBeforeLast).toBeLessThanOrEqual(10 * 500);
+});
+
+test("A client with a cheap query in each turn of the event loop leaves the rest of the slice to others", async () => {
+  const share = new TimeShare();
+  const round = inSteps(share, 100);
+  for (let turn = 0; turn < 50; turn++) {
+    void share.run("poller", work("cheap", 0.05));
+    await timers.setImmediate();
+  }
+  expect(happened.filter((name) => name === "step")).toHaveLength(100);
+  await round;
 });
 
 test("Ever new clients do not keep out one that has had time before", async () => {

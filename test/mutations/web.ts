@@ -43,22 +43,22 @@ export const WEB: readonly MutationSpec[] = [
   },
   {
     ...TIME_SHARE,
-    name: "live queries get one step for each slow query",
-    find: " && client.usedMs <= belowMs",
+    name: "work in steps ends after its first step",
+    find: "if (hasMore(result)) return false;",
     replace: "",
   },
   {
     ...TIME_SHARE,
     name: "new readers keep out those that had time before",
-    find: "this.#shareMs += tookMs / sharers;",
+    find: "this.#shareMs += tookMs / this.#waiting;",
     replace: "",
   },
   {
     ...TIME_SHARE,
     name: "slow live queries take all of a node's time",
     file: "src/http/live/liveQueries.ts",
-    find: "await this.#context.readers.run(this, () => this.#slice(round))",
-    replace: "await eventLoop(this.#slice(round))",
+    find: "await this.#context.readers.run(this, () => this.#slice(round), Boolean)",
+    replace: "while (await eventLoop(this.#slice(round)))",
   },
   {
     tag: "web",

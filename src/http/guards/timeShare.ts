@@ -10,7 +10,8 @@ const SLICE_MS = 5;
 const FREE_MS = 10;
 
 interface Client {
-  readonly jobs: (() => void)[];
+  /** Each returns whether it is done. */
+  readonly jobs: (() => boolean)[];
   /** Time that it has had, on the scale of the fair share, ms. */
   usedMs: number;
 }
@@ -23,8 +24,11 @@ export class TimeShare {
   #waiting = 0;
   #isRunning = false;
 
-  /** Runs work when its turn has come. The client that has had the least time is next (fair queuing). */
-  run<T>(key: unknown, work: () => T): Promise<T> {
+  /**
+   * Runs work when its turn has come. The client that has had the least time is next (fair queuing).
+   * @param hasMore says of a result that the work is to run again, without losing its place
+   */
+  run<T>(key: unknown, work: () => T, hasMore: (result: T) => boolean = () => false): Promise<T> {
     return new Promise((resolve, reject) => {
       const client = this.#clients.get(key) ?? { jobs: [], usedMs: 0 };
       this.#clients.set(key, client);
@@ -34,10 +38,13 @@ export class TimeShare {
       }
       client.jobs.push(() => {
         try {
-          resolve(work());
+          const result = work();
+          if (hasMore(result)) return false;
+          resolve(result);
         } catch (error) {
           reject(error as Error);
         }
+        return true;
       });
       if (!this.#isRunning) void this.#runAll();
     });
@@ -57,21 +64,15 @@ export class TimeShare {
   #slice(): number {
     const began = performance.now();
     let now = began;
-    // A client such as the live queries brings its next work only after the slice, and must not lose its place by that.
-    const sharers = this.#waiting;
-    let belowMs = Number.POSITIVE_INFINITY;
-    for (let client = this.#next(); client !== undefined && client.usedMs <= belowMs; client = this.#next()) {
-      client.jobs[0]?.();
-      client.jobs.shift();
+    while (this.#waiting > 0 && now - began < SLICE_MS) {
+      const client = this.#next() as Client;
+      const isDone = client.jobs[0]?.() === true;
       const tookMs = performance.now() - now;
       now += tookMs;
       client.usedMs += tookMs;
-      this.#shareMs += tookMs / sharers;
-      if (client.jobs.length === 0) {
-        this.#waiting--;
-        belowMs = Math.min(belowMs, client.usedMs);
-      }
-      if (now - began >= SLICE_MS) break;
+      this.#shareMs += tookMs / this.#waiting;
+      if (isDone) client.jobs.shift();
+      if (client.jobs.length === 0) this.#waiting--;
     }
     return now - began;
   }

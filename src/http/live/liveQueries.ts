@@ -13,7 +13,7 @@ import { StreamBudget } from "../guards/streamBudget.ts";
 import { JOINED_BYTES, LiveStream } from "./liveStream.ts";
 import { type Asked, type Changes, keyOf, SharedQuery } from "./sharedQuery.ts";
 
-/** Work in one turn of the event loop, so that it delays no heartbeat. */
+/** Work after which other readers may have their turn, ms. */
 const SLICE_MS = 2;
 /** The pause after a round is as long as its work, up to this time. */
 const PAUSE_MAX_MS = 300;
@@ -98,7 +98,7 @@ export class LiveQueries {
       this.#workMs = 0;
       try {
         const round = this.#round();
-        while (await this.#context.readers.run(this, () => this.#slice(round)));
+        await this.#context.readers.run(this, () => this.#slice(round), Boolean);
       } catch (error) {
         // The clients go to another node, or come again.
         this.#context.log.write("warn", "http", "live queries end", { why: messageOf(error) });
