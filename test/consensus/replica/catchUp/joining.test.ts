@@ -7,7 +7,7 @@ import {
   BLOCKS_AWAITED_MS,
   JOIN_STUCK_MS,
   PART_WORTH_MS,
-  PIECE_TIMEOUT_MS,
+  PIECE_LOST_MS,
   SYNC_LIMITS,
 } from "../../../../consensus/sync/constants.ts";
 import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
@@ -193,7 +193,7 @@ it("A node looks for another snapshot when nobody has the blocks that go with th
     expect(ticks).toBeLessThan(100);
     expect(node.joining.deadline).toBeGreaterThan(node.clock.now);
     node.clock.now = node.joining.deadline;
-    expect(node.joining.isStuck).toBe(node.clock.now >= PIECE_TIMEOUT_MS);
+    expect(node.joining.isStuck).toBe(node.clock.now >= PIECE_LOST_MS);
     node.joining.tick();
     node.joining.work();
   }
