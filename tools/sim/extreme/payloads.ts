@@ -1,0 +1,161 @@
+/**
+ * Draws payloads that anyone can sign and that nobody expects: JSON at the bounds of parsers, printers and databases, and
+ * bytes that are no JSON. JSON is written as text, because `JSON.stringify` cannot produce most of it.
+ */
+import { concatBytes, utf8 } from "../../../base/bytes.ts";
+import { OPERATIONS_MAX } from "../../../src/application/json.ts";
+import { encodeKvPayload, KV_LIMITS, type Operation } from "../../../src/kv/kvPayload.ts";
+import type { Dice } from "../world/dice.ts";
+
+/** Texts that mean something to JavaScript, SQL, HTML, a URL, an event stream or a terminal. */
+const WORDS = [
+  ..."__proto__ constructor toJSON toString valueOf length then ok key value events base64url sealed . ..".split(" "),
+  "",
+  " ",
+  "\0",
+  "a\0b",
+  "\\u0000",
+  "\\\0",
+  "\ud800",
+  "\udc00\ud800",
+  "\ufeffa",
+  "\uffff",
+  "\u{10ffff}",
+  "\u202eabc",
+  "\u2028",
+  "\x1b[2J\x1b]0;title\x07",
+  "\x1b[31m",
+  "\u009b2J\x7f",
+  "\r\n\ndata: {}\n\n",
+  "'\"`; --",
+  "{NULL,\\}",
+  "$&$1",
+  "%/?#%zz",
+  "<img src=x>",
+] as const;
+
+/** Characters of long texts. Most of them grow when they are escaped. */
+const FILLERS = ["a", " ", "\0", "\x7f", "\\", '"', "\n", "\ud800", "\u0301", "\u{1f600}"] as const;
+
+/** Literals at the bounds of doubles, of 64-bit integers and of `Date`, and those that grow when they are written again. */
+const LITERALS = [
+  ..."null true 0 -0 1e20 1e21 1e308 1e999 -1e999 5e-324 1e-999 0.10000000000000000001".split(" "),
+  ..."253402300800000 8640000000000001 9007199254740991 -9007199254740991 9007199254740993".split(" "),
+  "9223372036854775808",
+] as const;
+
+/** Depths around the limits of applications, of SQLite and of call stacks. */
+const DEPTHS = [20, 90, 97, 98, 99, 100, 101, 999, 1_001, 3_000, 10_000, 100_000] as const;
+
+const NOT_UTF8 = [[0xff], [0xc0, 0x80], [0xed, 0xa0, 0x80], [0xf0, 0x9f]] as const;
+
+/**
+ * Draws a payload of at most `maxBytes`.
+ * @param names operations of the application, which most payloads then call
+ */
+export function drawExtremePayload(dice: Dice, maxBytes: number, names: readonly string[] = []): Uint8Array {
+  const drawOperation = (room: number): string => {
+    const name = JSON.stringify(
+      names.length > 0 && dice.chance(0.7) ? dice.pick(names) : drawExtremeText(dice, room / 2),
+    );
+    return `{${name}:${drawExtremeJson(dice, room - utf8(name).length - 3)}}`;
+  };
+  const drawOperations = (): string => {
+    const count = Math.min(dice.pick([0, 1, 2, OPERATIONS_MAX, OPERATIONS_MAX + 1]), maxBytes >> 4);
+    return `[${Array.from({ length: count }, () => drawOperation((maxBytes - 2) / count - 1)).join()}]`;
+  };
+  if (dice.chance(0.5)) return utf8(drawOperation(maxBytes)).slice(0, maxBytes);
+  const draw = dice.pick([
+    () => utf8(drawOperations()),
+    () => utf8(drawExtremeJson(dice, maxBytes)),
+    () => utf8(`\ufeff\r\n${drawOperation(maxBytes - 7)}\n\n`),
+    () => concatBytes(utf8('{"a":"'), Uint8Array.from(dice.pick(NOT_UTF8)), utf8('"}')),
+    () => drawExtremeBytes(dice, maxBytes),
+    () => drawExtremeKvPayload(dice, maxBytes),
+  ]);
+  return draw().slice(0, maxBytes);
+}
+
+/** Draws valid JSON text of at most `maxBytes`, or one digit if there is no room. */
+export function drawExtremeJson(dice: Dice, maxBytes: number): string {
+  const draw = dice.pick([drawLiteral, drawString, drawNested, drawNested, drawArray, drawObject, drawObject]);
+  const text = maxBytes < 2 ? "0" : draw(dice, Math.floor(maxBytes));
+  return utf8(text).length <= maxBytes ? text : "0";
+}
+
+function drawLiteral(dice: Dice): string {
+  return dice.pick(LITERALS);
+}
+
+function drawString(dice: Dice, maxBytes: number): string {
+  return JSON.stringify(drawExtremeText(dice, maxBytes - 2));
+}
+
+function drawNested(dice: Dice, maxBytes: number): string {
+  const [open, close] = dice.chance(0.6) ? ["[", "]"] : [`{${JSON.stringify(dice.pick(WORDS))}:`, "}"];
+  const levelBytes = utf8(open).length + 1;
+  const depth = Math.min(dice.pick(DEPTHS), Math.floor((maxBytes - 1) / levelBytes));
+  const inner = dice.chance(0.5) ? "0" : drawExtremeJson(dice, maxBytes - depth * levelBytes);
+  return open.repeat(depth) + inner + close.repeat(depth);
+}
+
+function drawArray(dice: Dice, maxBytes: number): string {
+  const item = dice.pick(["[]", "{}", "1e20", drawExtremeJson(dice, Math.min(40, maxBytes - 2))]);
+  const count = Math.floor(drawSize(dice, maxBytes - 2) / (utf8(item).length + 1));
+  return `[${`,${item}`.repeat(count).slice(1)}]`;
+}
+
+/** An object has a few extreme members, whose names may repeat, or very many plain ones. */
+function drawObject(dice: Dice, maxBytes: number): string {
+  if (dice.chance(0.2))
+    return `{${Array.from({ length: drawSize(dice, maxBytes) / 12 }, (_, at) => `"f${at}":0`).join()}}`;
+  const count = dice.integer(1, 4);
+  const room = (maxBytes - 2) / count / 2 - 1;
+  return `{${Array.from({ length: count }, () => `${drawString(dice, room)}:${drawExtremeJson(dice, room)}`).join()}}`;
+}
+
+/** Draws a text, which may be ill-formed. It takes at most `maxBytes` between the quotes of JSON. */
+export function drawExtremeText(dice: Dice, maxBytes: number): string {
+  const measure = (text: string): number => utf8(JSON.stringify(text)).length - 2;
+  const word = dice.pick(WORDS);
+  if (dice.chance(0.65) && measure(word) <= maxBytes) return word;
+  const size = drawSize(dice, maxBytes);
+  // Databases compress what they index, so only random text reaches their limits.
+  if (dice.chance(0.4)) return Array.from({ length: size }, () => dice.below(36).toString(36)).join("");
+  const filler = dice.pick(FILLERS);
+  return filler.repeat(size / measure(filler));
+}
+
+/** Draws at most `maxBytes` bytes, which may be text. */
+export function drawExtremeBytes(dice: Dice, maxBytes: number): Uint8Array {
+  const length = drawSize(dice, maxBytes);
+  const draw = dice.pick([
+    () => utf8(drawExtremeText(dice, maxBytes)),
+    () => new Uint8Array(length).fill(dice.pick([0, 1, 0x5b, 0x80, 0xff])),
+    () => Uint8Array.from({ length }, () => dice.below(0x20)),
+    () => Uint8Array.from({ length }, () => dice.below(0x100)),
+  ]);
+  return draw();
+}
+
+/** Most bytes that an operation of the key-value application takes besides its key and value. */
+const KV_OPERATION_BYTES = 32;
+
+/** Draws a valid payload of the key-value application. It has at most `maxBytes`, if one operation fits. */
+export function drawExtremeKvPayload(dice: Dice, maxBytes: number): Uint8Array {
+  const count = Math.max(1, Math.min(dice.pick([1, 1, 1, 3, KV_LIMITS.operations]), maxBytes >> 6));
+  const room = maxBytes / count - KV_OPERATION_BYTES;
+  const drawOperation = (): Operation => {
+    const drawn = drawExtremeBytes(dice, Math.min(room, KV_LIMITS.keyBytes));
+    const key = drawn.length > 0 ? drawn : Uint8Array.of(0);
+    if (dice.chance(0.1)) return { kind: "delete", key };
+    const value = drawExtremeBytes(dice, Math.min(room - key.length, KV_LIMITS.valueBytes));
+    if (!dice.chance(0.2 / count)) return { kind: "put", key, value };
+    return { kind: "compareAndSet", key, value, expectedVersion: dice.pick([0, Number.MAX_SAFE_INTEGER]) };
+  };
+  return encodeKvPayload(Array.from({ length: count }, drawOperation));
+}
+
+function drawSize(dice: Dice, max: number): number {
+  return Math.max(0, Math.floor(Math.min(max, dice.pick([0, 1, 64, 1_000, 3_000, 10_000, max, max]))));
+}
