@@ -64,7 +64,7 @@ function cut({ network, nodes }: Simulation, victims: readonly SimulatedNode[], 
  * up meanwhile.
  */
 export function* sufferLongFault(simulation: Simulation, core: readonly SimulatedNode[]): Coroutine<void> {
-  const dice = new Dice(simulation.seed ^ 0x10f6);
+  const dice = Dice.stream(simulation.seed, "long fault");
   const durationMs = Math.round(SHORTEST_MS * (LONGEST_MS / SHORTEST_MS) ** dice.between(0, 1));
   const kind = dice.pick(KINDS);
   const victims = dice.shuffled(core).slice(0, dice.integer(1, Math.max(1, core.length - 1)));

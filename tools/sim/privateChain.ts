@@ -30,7 +30,7 @@ export class PrivateChain {
     this.#simulation = simulation;
     this.#gates = gates;
     const { nodes, network, queue, seed } = simulation;
-    const dice = new Dice(seed ^ 0x9a7e5);
+    const dice = Dice.stream(seed, "admissions");
     // In a sparse network a node without links cuts others off.
     const isMesh = nodes.every((a) => nodes.every((b) => a === b || network.isWired(a.index, b.index)));
     const outsider = isMesh ? nodes.find(({ isProducer }) => !isProducer) : undefined;

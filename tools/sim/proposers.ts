@@ -78,7 +78,7 @@ export class Proposers {
   /** Begins the acts of the operators, which end with the faults. */
   constructor(simulation: Simulation) {
     this.#simulation = simulation;
-    const dice = (this.#dice = new Dice(simulation.seed ^ 0x9209));
+    const dice = (this.#dice = Dice.stream(simulation.seed, "proposers"));
     this.#oracle = new GossipOracle(simulation.oracles.transactions);
     simulation.listeners.push(this.#oracle);
     const failing = simulation.byzantineNodes[0] ?? simulation.nodes.find((node) => node.isProducer && node.mayFail);

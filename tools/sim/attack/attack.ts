@@ -115,7 +115,7 @@ function* phases(
   watch: GuaranteeWatch,
   measured: { rateLost: number; recoveryMs: number },
 ): Coroutine<void> {
-  const dice = new Dice(seed ^ 0xa77a);
+  const dice = Dice.stream(seed, "attack");
   simulation.startAll();
   yield* simulation.advancing(START_MS);
   simulation.listeners.push(watch);

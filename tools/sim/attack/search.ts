@@ -30,7 +30,7 @@ export class Search {
    * @param given the program to run instead of a drawn or mutated one
    */
   next(seed: number, run: (attack: Attack) => AttackResult, given?: Program): Tried {
-    const dice = new Dice(seed ^ 0x5ea2c4);
+    const dice = Dice.stream(seed, "search");
     const mutates = this.#runs++ >= DRAWN_FIRST && this.worst.size > 0 && dice.chance(MUTATED_SHARE);
     const program = mutates ? mutated(dice.pick([...this.worst.values()]).attack.program, dice) : drawProgram(dice);
     const attack = { seed, program: given ?? program, durationMs: this.#durationMs };

@@ -11,6 +11,13 @@ export class Dice implements Random {
     this.#random = seededRandom(seed);
   }
 
+  /** Returns the stream of a seed that has this name. A stream with a new name disturbs no other. */
+  static stream(seed: number, name: string): Dice {
+    let dice = new Dice(seed);
+    for (let i = 0; i < name.length; i++) dice = new Dice(dice.seed() + name.charCodeAt(i));
+    return dice;
+  }
+
   /** Returns a number in [0, 1). */
   next(): number {
     return this.#random.next();
@@ -31,6 +38,10 @@ export class Dice implements Random {
   pick<T>(list: readonly T[]): T {
     if (list.length === 0) throw new RangeError("nothing to pick from");
     return list[this.below(list.length)] as T;
+  }
+  /** Picks an element with a probability in proportion to its weight, which is a whole number. */
+  pickWeighted<T>(list: readonly T[], weigh: (each: T) => number): T {
+    return this.pick(list.flatMap((each) => Array.from({ length: weigh(each) }, () => each)));
   }
   shuffled<T>(list: readonly T[]): T[] {
     const left = [...list];

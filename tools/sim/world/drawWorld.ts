@@ -40,19 +40,22 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
   const profile = disputes ? losingNothing(anyProfile) : anyProfile;
   const workloadDice = dice.split();
   // A tested application draws all its transactions itself.
-  const largeBytes = tested === undefined ? drawLargeBytes(new Dice(seed ^ 0x1a29e), profile, TRANSACTION_BYTES) : [];
+  const largeBytes =
+    tested === undefined ? drawLargeBytes(Dice.stream(seed, "large transactions"), profile, TRANSACTION_BYTES) : [];
   const anyWorkload = given === "default" ? { ...drawWorkload(workloadDice), largeBytes } : given;
   const workload = disputes ? expiringInTime(anyWorkload) : anyWorkload;
 
-  const snapshotDice = new Dice(seed ^ 0x5a9);
+  const snapshotDice = Dice.stream(seed, "snapshot periods");
   const everyMs = scarce || options.snapshots === true ? snapshotDice.integer(...SNAPSHOTS_EVERY_MS) : undefined;
   const joinBlocks = snapshotDice.integer(...JOIN_BLOCKS);
-  const pruningDice = new Dice(seed ^ 0x9e1d);
+  const pruningDice = Dice.stream(seed, "kept blocks");
   // Byzantine nodes may delay a transaction for long, so it needs a long lifetime.
   const expiresSoon = prunes !== false && byzantine === 0;
   const expiryMs = expiresSoon ? pruningDice.integer(2_000, 8_000) : GENESIS_DEFAULTS.expiryAheadMs;
   const nodeCount = producers + followers;
-  const scarcity = scarce ? drawScarceStorage(new Dice(seed ^ 0x5ca2), nodeCount, byzantine > 0, workload) : undefined;
+  const scarcity = scarce
+    ? drawScarceStorage(Dice.stream(seed, "scarce storage"), nodeCount, byzantine > 0, workload)
+    : undefined;
   const { expiryAheadMs = expiryMs, snapshotsEveryMs = options.snapshotsEveryMs ?? everyMs } = scarcity ?? {};
 
   const settings = { ...CONSENSUS_DEFAULTS, ...options.settings };
@@ -61,10 +64,13 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
     workload: expiringWithin(workload, expiryAheadMs),
     tested,
     past: tested === undefined ? options.past : undefined,
-    executionUs: heavy === true ? drawExecutionUs(new Dice(seed ^ 0x4ea7)) : heavy || undefined,
+    executionUs: heavy === true ? drawExecutionUs(Dice.stream(seed, "execution time")) : heavy || undefined,
     expiryAheadMs,
     settings,
-    syncLimits: syncLimits === "default" ? drawSyncLimits(new Dice(~seed), scarce || prunes !== false) : syncLimits,
+    syncLimits:
+      syncLimits === "default"
+        ? drawSyncLimits(Dice.stream(seed, "sync limits"), scarce || prunes !== false)
+        : syncLimits,
     hasGossip: options.gossip === true,
     floods: options.floods === true,
     maxPeers: options.maxPeers,
