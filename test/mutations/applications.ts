@@ -154,7 +154,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "sandbox",
     name: "an application sees newer built-ins",
-    file: "src/application/loading/hiding.ts",
+    file: "src/application/trusted/hiding.ts",
     find: "if (callerOf(get) !== undefined) return polyfill;",
     replace: "",
     tests: ["test/application/sandbox/allowList.test.ts"],
@@ -162,7 +162,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "sandbox",
     name: "old blocks are executed in the present sandbox",
-    file: "src/application/loading/sandbox.ts",
+    file: "src/application/trusted/sandbox.ts",
     find: "if (rules >= SANDBOX_RULES) return",
     replace: "if (rules >= 1) return",
     tests: ["test/application/sandbox/allowList.test.ts"],
@@ -170,7 +170,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "sandbox",
     name: "a call of the sandbox touches the keyword before it",
-    file: "src/application/loading/instrument.ts",
+    file: "src/application/trusted/instrument.ts",
     find: "` ${SANDBOX}.${name}(`",
     replace: "`${SANDBOX}.${name}(`",
     tests: ["test/application/sandbox/rewriter.test.ts"],

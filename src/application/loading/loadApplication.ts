@@ -13,18 +13,18 @@ import { printerFor } from "../isolation/printer.ts";
 import { APPLICATION_NAMES, applicationByName } from "./applicationByName.ts";
 import { messageOf } from "../../system/systemError.ts";
 import { withoutTypes } from "../../system/typeScript.ts";
-import { byRules, withStepLimit } from "./sandbox.ts";
-import { installEarlierGlobals } from "./earlierGlobals.ts";
-import { instrumentEarlier } from "./earlierInstrument.ts";
-import { installGlobals } from "./globals.ts";
-import { inEdition, runningEdition, sandboxedModules } from "./hiding.ts";
-import { instrument, type NewerUse } from "./instrument.ts";
-import { makeDeterministic } from "./deterministic.ts";
+import { byRules, withStepLimit } from "../trusted/sandbox.ts";
+import { installEarlierGlobals } from "../trusted/earlierGlobals.ts";
+import { instrumentEarlier } from "../trusted/earlierInstrument.ts";
+import { installGlobals } from "../trusted/globals.ts";
+import { inEdition, runningEdition, sandboxedModules } from "../trusted/hiding.ts";
+import { instrument, type NewerUse } from "../trusted/instrument.ts";
+import { makeDeterministic } from "../trusted/deterministic.ts";
 import { type Reports, withEngineResults } from "./engineResults.ts";
 import { digestOf, filesFrom, noteImport } from "./importGraph.ts";
 import { isPackedFile, type Packed, readPacked, type Source } from "./packedFile.ts";
-import { shallow } from "./steps.ts";
-import { mount, packedText, packedUrl } from "./packedModules.ts";
+import { shallow } from "../trusted/steps.ts";
+import { mount, packedText, packedUrl } from "../trusted/packedModules.ts";
 
 /** Folders of loaded applications, each with a separator at its end. */
 const folders = new Set<string>();

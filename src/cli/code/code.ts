@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Lineage } from "../../application/define.ts";
 import { findOldForm, type OldFormUse } from "../../application/oldForm.ts";
-import { counted } from "../../application/loading/steps.ts";
+import { counted } from "../../application/trusted/steps.ts";
 import { loadForTest, loadPacked, sourceOf } from "../../application/loading/loadApplication.ts";
 import { codeRoute } from "../../api/upgrade.ts";
 import { packApplication, type PackedApplication } from "../../application/loading/packApplication.ts";

@@ -26,7 +26,7 @@ import { withApplicationCode } from "../../application/failureCode.ts";
 import { historyName } from "../../application/history/versions.ts";
 import { decodeJson, type DoneReceipt } from "../../application/json.ts";
 import { decodeKey } from "../../application/key.ts";
-import { countedSteps } from "../../application/loading/steps.ts";
+import { countedSteps } from "../../application/trusted/steps.ts";
 import { tooLargeText } from "../../application/tooLarge.ts";
 import { boundedForQuery, QueryTooLarge } from "./queryState.ts";
 

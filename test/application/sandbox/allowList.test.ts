@@ -13,7 +13,7 @@ const hasEscape = "escape" in RegExp;
 
 it("The lists classify every built-in of this release of Node.js", () => {
   // A process of its own lacks the global names of the test runner.
-  const list = new URL("../../../src/application/loading/allowList.ts", import.meta.url).href;
+  const list = new URL("../../../src/application/trusted/allowList.ts", import.meta.url).href;
   const program = join(dir, "unclassified.mjs");
   writeFileSync(program, `import { unclassified } from "${list}"; console.log(JSON.stringify(unclassified()));`);
   const { stdout } = spawnSync(process.execPath, ["--experimental-strip-types", program], { encoding: "utf8" });

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
-import { ALLOWED_GLOBALS, builtIns, REFUSED_GLOBALS } from "../../../src/application/loading/allowList.ts";
+import { ALLOWED_GLOBALS, builtIns, REFUSED_GLOBALS } from "../../../src/application/trusted/allowList.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { load, outcome } from "./written.ts";
 

@@ -6,10 +6,10 @@ import fc from "fast-check";
 import { rolldown } from "rolldown";
 import { expect, it } from "vitest";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
-import { inEdition } from "../../../src/application/loading/hiding.ts";
-import { instrument } from "../../../src/application/loading/instrument.ts";
+import { inEdition } from "../../../src/application/trusted/hiding.ts";
+import { instrument } from "../../../src/application/trusted/instrument.ts";
 import { installHooks } from "../../../src/application/loading/loadApplication.ts";
-import { shallow } from "../../../src/application/loading/steps.ts";
+import { shallow } from "../../../src/application/trusted/steps.ts";
 
 installHooks();
 

@@ -8,10 +8,10 @@ import type { Application } from "../../../chain/execution/application.ts";
 import { definitionSites, type Site } from "../../../src/application/callSites.ts";
 import { ApplicationFailed } from "../../../src/application/define.ts";
 import { withEngineResults } from "../../../src/application/loading/engineResults.ts";
-import { withGuardedGlobals } from "../../../src/application/loading/globals.ts";
+import { withGuardedGlobals } from "../../../src/application/trusted/globals.ts";
 import { installHooks, isOfProgram, loadForTest, sourceAt } from "../../../src/application/loading/loadApplication.ts";
 import type { Source } from "../../../src/application/loading/packedFile.ts";
-import { withStepLimit } from "../../../src/application/loading/sandbox.ts";
+import { withStepLimit } from "../../../src/application/trusted/sandbox.ts";
 
 type Defined = Application & { readonly codes: ReadonlySet<string> | undefined };
 

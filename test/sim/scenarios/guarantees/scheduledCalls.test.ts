@@ -8,7 +8,7 @@ import type { Application } from "../../../../chain/execution/application.ts";
 import { addCall, transactionOf, type WaitingCall, waitingCalls } from "../../../../chain/execution/schedule.ts";
 import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
-import { withStepLimit } from "../../../../src/application/loading/sandbox.ts";
+import { withStepLimit } from "../../../../src/application/trusted/sandbox.ts";
 import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
 import { assertStates } from "../../../../tools/sim/oracles/convergence.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";

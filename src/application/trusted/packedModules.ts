@@ -5,7 +5,7 @@
 import { isBuiltin } from "node:module";
 import { join, resolve, sep } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { Packed, PackedModule } from "./packedFile.ts";
+import type { Packed, PackedModule } from "../loading/packedFile.ts";
 
 /** Modules by their URLs, each with the folder of its packed file. */
 const mounted = new Map<string, PackedModule & { readonly folder: string }>();
