@@ -1,6 +1,6 @@
 /**
  * The rules for isolated applications (docs/design/isolation.md). A step is a call or a loop iteration in the code of the engine
- * itself, so work in built-in functions and packages counts, too. Results depend on all of these values.
+ * itself, so work in built-in functions and packages counts, too. Results depend on the engine and on all limits.
  */
 
 /** SHA-256 of the engine: `quickjs.wasm` of the package quickjs-wasi 3.7.1, as `src/application/isolation/engine.ts` rewrites it. */
@@ -17,3 +17,9 @@ export const MIGRATION_STEPS_MAX = 1_000 * CALL_STEPS_MAX;
 
 /** Steps for loading the application, and for writing the initial state. */
 export const LOAD_STEPS_MAX = 5 * CALL_STEPS_MAX;
+
+/**
+ * Steps that an ordinary application takes in a millisecond. No result depends on it. A step took 12.3 ns in `pay` of
+ * examples/trade and 13.2 ns in the benchmarks' order: the thread's CPU time on an AMD EPYC, median of 15 warm batches of 100.
+ */
+export const STEPS_A_MS = 80_000;

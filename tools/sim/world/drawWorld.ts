@@ -65,6 +65,7 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
     tested,
     past: tested === undefined ? options.past : undefined,
     executionUs: heavy === true ? drawExecutionUs(Dice.stream(seed, "execution time")) : heavy || undefined,
+    hasCosts: options.costs === true,
     expiryAheadMs,
     settings,
     syncLimits:

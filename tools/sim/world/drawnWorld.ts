@@ -15,6 +15,8 @@ export interface DrawnWorld {
   readonly past: Past | undefined;
   /** Returns the time that the execution of a payload takes. Undefined: it takes none. */
   readonly executionUs: ExecutionUs | undefined;
+  /** True when steps and signatures take time. */
+  readonly hasCosts: boolean;
   readonly expiryAheadMs: number;
   readonly settings: ConsensusSettings;
   readonly syncLimits: SyncLimits;

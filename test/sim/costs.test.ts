@@ -1,0 +1,31 @@
+import { expect, it } from "vitest";
+import { BLOCK_STEPS_MAX, STEPS_A_MS } from "../../chain/execution/isolation.ts";
+import { Cluster } from "../../tools/sim/scenarios/cluster.ts";
+import { OPERATION_STEPS, SIGNATURE_US } from "../../tools/sim/world/costs.ts";
+
+/** Submits equal transactions of one operation each. @returns the virtual time until all are irreversible, ms */
+function commitBatch(cluster: Cluster, count: number): number {
+  const { workload } = cluster.simulation;
+  const leader = cluster.node(cluster.leader);
+  workload.submit(
+    leader,
+    Array.from({ length: count }, () => workload.ofSize(leader, 200)),
+  );
+  return cluster.until("all are irreversible", () => workload.counts.irreversible === count, 5_000);
+}
+
+it("With costs, a transaction takes the time of its signature, its check and its execution", () => {
+  const [free, costly] = [false, true].map((costs) => commitBatch(Cluster.open(1, { costs }), 500));
+  const eachMs = (OPERATION_STEPS.check + OPERATION_STEPS.execute) / STEPS_A_MS + SIGNATURE_US.verify / 1_000;
+  expect(free).toBeLessThan(20);
+  expect(Math.abs(costly - 500 * eachMs)).toBeLessThan(20);
+});
+
+it("With costs, the limit of steps ends the block of a leader that executes at once", () => {
+  const cluster = Cluster.open(3, { costs: true });
+  cluster.node(cluster.leader).executesAtOnce = true;
+  commitBatch(cluster, 900);
+  const { oracles } = cluster.simulation;
+  const counts = oracles.committedBlocks(oracles.finality.height).map(({ transactions }) => transactions.count);
+  expect(Math.max(...counts)).toBe(Math.ceil(BLOCK_STEPS_MAX / OPERATION_STEPS.execute));
+});

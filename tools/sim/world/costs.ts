@@ -1,0 +1,56 @@
+/**
+ * What the work of a node costs in a run with the option `costs`. Times are medians of a thread's CPU time over warm batches, on
+ * the machine on which `STEPS_A_MS` was measured. Frames, hashes and the state tree cost nothing.
+ */
+import type { Application } from "../../../chain/execution/application.ts";
+import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import { countOperations } from "./application.ts";
+
+/** Time of one signature with libsodium, microseconds: 11 batches of 1,000 over a digest. */
+export const SIGNATURE_US = { sign: 39, verify: 104 } as const;
+
+/** Steps of one `pay` of examples/trade, as `usedSteps` counts them. */
+export const OPERATION_STEPS = { check: 37_000, execute: 67_000 } as const;
+
+/** Makes an application count steps, and check forwarded transactions, as isolated code with accounts does. */
+export function withStepCounts(application: Application): Application {
+  let steps = 0;
+  const check: Application["check"] = (payload, ...rest) => {
+    steps += countOperations(payload) * OPERATION_STEPS.check;
+    return application.check(payload, ...rest);
+  };
+  return {
+    ...application,
+    usedSteps: () => steps,
+    check,
+    screen: (payload, state, { version, rules }) => check(payload, state, version, rules),
+    execute: (payload, ...rest) => {
+      steps += countOperations(payload) * OPERATION_STEPS.execute;
+      return application.execute(payload, ...rest);
+    },
+  };
+}
+
+/** Calls `spend` with the time that the steps of each check, execution and piece of a migration take, microseconds. */
+export function withStepTime(application: Application, spend: (us: number) => void): Application {
+  const { usedSteps, screen } = application;
+  if (usedSteps === undefined) return application;
+  const timeCall = <T>(call: () => T): T => {
+    const before = usedSteps();
+    try {
+      return call();
+    } finally {
+      spend((1_000 * (usedSteps() - before)) / STEPS_A_MS);
+    }
+  };
+  return {
+    ...application,
+    check: (...given) => timeCall(() => application.check(...given)),
+    screen: screen && ((...given) => timeCall(() => screen(...given))),
+    execute: (...given) => timeCall(() => application.execute(...given)),
+    prepare: (...given) => {
+      const pieces = timeCall(() => application.prepare?.(...given));
+      return pieces && { next: () => timeCall(() => pieces.next()) };
+    },
+  };
+}
