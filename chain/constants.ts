@@ -9,6 +9,8 @@ export const HEADER_MAX_BYTES = 1024;
 
 /** Highest view that is accepted from others. It leaves room for the views that follow to be safe integers, too. */
 export const VIEW_MAX = 2 ** 48;
+/** Latest time that any clock shows, ms: the end of the year 9999. Sums of it and a limit are safe integers. */
+export const TIME_MAX_MS = 253_402_300_799_999;
 export const SIGNATURE_BYTES = 64;
 export const KEY_BYTES = 32;
 export const NONCE_BYTES = 16;

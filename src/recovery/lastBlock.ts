@@ -14,6 +14,7 @@ import type { ProducerLookup, ProducerSets } from "../../chain/producers/produce
 import type { StateChange } from "../../chain/state/state.ts";
 import type { Versions } from "../../chain/versions.ts";
 import { decodeRecord, eraAbove } from "../../consensus/engineChange.ts";
+import { isFarAhead } from "../../consensus/replica/blocks/blockQuota.ts";
 import { engineKit, firstEra } from "../../consensus/engines.ts";
 import { memoryOf } from "../../consensus/record/memory.ts";
 import { RestoreError } from "../../consensus/replica/restore.ts";
@@ -128,7 +129,7 @@ export async function withLastState<T>(
     );
     const rejected = OperatorList.open(REJECTED_BLOCKS, dir).ids;
     const ledger: Ledger = new Ledger(restored.execution, restored.oldest, kit.headerRule, rejected);
-    for (const block of restored.blocks) ledger.add(block);
+    for (const block of restored.blocks) ledger.add(block, isFarAhead);
     const certified = kit.trustsProducers ? undefined : greatestCertified(ledger, restored);
     if (certified !== undefined) ledger.choose(certified, true);
     while (ledger.work(Number.POSITIVE_INFINITY).more);

@@ -4,16 +4,29 @@
  * signatures exempt a block [B14].
  */
 import { type Block, blockBytes } from "../../../chain/block/block.ts";
+import { TIME_MAX_MS } from "../../../chain/constants.ts";
 import { ancestorAt, type BlockNode } from "../../../chain/forkDatabase.ts";
 import { UNCERTIFIED_BLOCKS_MAX, UNCERTIFIED_BYTES_MAX } from "../../bft/guarantees.ts";
 import type { BftEngine } from "../../engine.ts";
 import type { Core } from "../core.ts";
 
+/** Time by which an uncertified block may be ahead of its parent and of the clocks, ms. Voters tolerate a minute at most. */
+const AHEAD_MAX_MS = 24 * 3_600_000;
+
+/**
+ * Whether a block is dated so far ahead that it gets no honest vote.
+ * @param time the common time, ms, if it is known
+ */
+export function isFarAhead({ header }: Block, parent: BlockNode, time = TIME_MAX_MS): boolean {
+  return header.time > Math.max(parent.block.header.time, time) + AHEAD_MAX_MS;
+}
+
 /** Whether a block stays out of the ledger. It can enter later, with a certificate of itself or of a descendant. */
 export function isSurplus(core: Core, bft: BftEngine, block: Block, parent: BlockNode): boolean {
   // A view before that of the committed block has no future.
   const mayCommit = block.header.view >= core.ledger.committed.view && bft.isWellOpened(block);
-  if (mayCommit && !isQuotaUsed(core, bft, block, parent)) return false;
+  const isTimely = !isFarAhead(block, parent, core.commonTime.agreed);
+  if (isTimely && mayCommit && !isQuotaUsed(core, bft, block, parent)) return false;
   return !certifiedIds(core, bft).some((id) => core.ledger.lowestMissing(id) === block.id);
 }
 

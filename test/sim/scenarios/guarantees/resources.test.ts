@@ -63,7 +63,7 @@ describe("resources under BFT", () => {
   });
 
   it.each([
-    ["a year ahead", "no", 365 * 86_400_000, 0],
+    ["an hour ahead", "no", 3_600_000, 0],
     ["correctly", "its", 0, 1],
   ])("An invalid block that is dated %s leaves %s transactions disputed", (_, __, aheadMs, disputed) => {
     const { cluster, honest, toolkit, timeMs, show } = withFaultyLeader();
