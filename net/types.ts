@@ -12,6 +12,9 @@ export type { PeerKey } from "../base/key.ts";
 export const LANES = ["urgent", "chain", "bulk"] as const;
 export type Lane = (typeof LANES)[number];
 
+/** Maximum size of a frame on each lane. */
+export const FRAME_BYTES = { urgent: 256 * 1024, chain: 6 * 1024 * 1024, bulk: 6 * 1024 * 1024 } as const;
+
 /** Reasons to close a link, for either side. Metrics and logs use these names. */
 export const CLOSE_REASONS = [
   "shutdown",

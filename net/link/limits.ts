@@ -1,7 +1,7 @@
 /** Default limits and times of the link layer, with their reasons. */
 
 import { LinkError } from "./error.ts";
-import { LANES } from "../types.ts";
+import { FRAME_BYTES, LANES } from "../types.ts";
 import type { LinkLimits } from "./types.ts";
 
 const KiB = 1024;
@@ -10,7 +10,7 @@ const MiB = 1024 * KiB;
 export const DEFAULT_LIMITS: LinkLimits = {
   // Votes and routes are small. The other lanes must carry a block of the largest genesis setting (4 MiB) with some
   // room.
-  frameBytes: { urgent: 256 * KiB, chain: 6 * MiB, bulk: 6 * MiB },
+  frameBytes: FRAME_BYTES,
   // The queue of a lane holds at least two of its largest frames.
   queueBytes: { urgent: 4 * MiB, chain: 16 * MiB, bulk: 16 * MiB },
   // Urgent messages wait behind the data in flight (`credit.ts`). The largest window carries 320 MB/s over a round trip

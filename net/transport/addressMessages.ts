@@ -15,7 +15,7 @@ const CONTENT_MAX_BYTES = 1_100;
 const SIGNATURE_BYTES = 64;
 
 /** First byte of the payload. Other messages use other values. */
-const KIND = 60;
+export const KIND = 60;
 
 /** Content that the node signs. */
 export const nodeAddressesMessage = message("NodeAddresses", {

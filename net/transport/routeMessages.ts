@@ -9,7 +9,7 @@ const SEQNO_BYTES = 8;
 export const UPDATES_MAX = 200;
 
 /** First byte of the payload. Other messages use other values. */
-const KIND = { updates: 48, routeRequest: 49, seqnoRequest: 50 } as const;
+export const KIND = { updates: 48, routeRequest: 49, seqnoRequest: 50 } as const;
 
 /** A route to a producer, or the information that there is none. */
 export const routeUpdateMessage = message("RouteUpdate", {

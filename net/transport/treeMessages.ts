@@ -5,7 +5,7 @@ import { type Decoded, hash, message, optional, repeated } from "../../base/code
 export const ANNOUNCED_MAX = 64;
 
 /** First byte of the payload. Other messages use other values. */
-const KIND = { announcement: 56, graft: 57, prune: 58 } as const;
+export const KIND = { announcement: 56, graft: 57, prune: 58 } as const;
 
 /** Names broadcasts that the sender has, by the SHA-256 of their payloads. Sent over backup links. */
 export const announcementMessage = message("Announcement", { ids: repeated(hash(1), ANNOUNCED_MAX) });

@@ -3,6 +3,38 @@ import type { MutationSpec } from "./runner.ts";
 
 export const GUARANTEES: readonly MutationSpec[] = [
   {
+    tag: "B14",
+    name: "a node stores a block from the far future",
+    file: "consensus/replica/blocks/blockQuota.ts",
+    find: "if (isTimely && ",
+    replace: "if (",
+    tests: ["test/sim/scenarios/guarantees/farFuture.test.ts"],
+  },
+  {
+    tag: "B14",
+    name: "a start executes stored blocks from the far future",
+    file: "consensus/replica/blocks/admission.ts",
+    find: "ledger.add(block, isFarAhead)",
+    replace: "ledger.add(block)",
+    tests: ["test/sim/scenarios/guarantees/farFuture.test.ts"],
+  },
+  {
+    tag: "B14",
+    name: "an exception in an uncommitted block ends the node",
+    file: "chain/ledger.ts",
+    find: "if (isAncestorOrEqual(node, this.committed)) throw error;",
+    replace: "if (node.height > 0) throw error;",
+    tests: ["test/consensus/replica/exceptions.test.ts"],
+  },
+  {
+    tag: "B14",
+    name: "an exception in a transaction makes its leader try it for ever",
+    file: "consensus/replica/blocks/blockProducer.ts",
+    find: "mempool.doom(entry);\n        return true;",
+    replace: "return true;",
+    tests: ["test/consensus/replica/exceptions.test.ts"],
+  },
+  {
     tag: "B12",
     name: "a leader never closes its view",
     file: "consensus/bft/lead.ts",

@@ -82,6 +82,9 @@ const byzantine = new ByzantineProducer(
       get isUp() {
         return running.replica !== undefined;
       },
+      get timeMs() {
+        return Date.now();
+      },
       get replica() {
         return running.replica as Replica;
       },

@@ -7,6 +7,11 @@ export interface Shape<T> {
   /** Shapes of the members of an object, or of the objects in a list. A test compares them with `proto/`. */
   readonly members?: Members | undefined;
   readonly isOptional?: true;
+  readonly bounds:
+    | { readonly kind: "integer"; readonly min: number }
+    | { readonly kind: "text"; readonly maxLength: number }
+    | { readonly kind: "list"; readonly element: Shape<unknown>; readonly maxCount: number }
+    | { readonly kind: "object" };
 }
 type Members = Readonly<Record<string, Shape<unknown>>>;
 
@@ -17,13 +22,19 @@ type ObjectOf<M> = { readonly [Name in Exclude<keyof M, OptionalIn<M>>]: Shaped<
 };
 
 export function integer(min = Number.MIN_SAFE_INTEGER): Shape<number> {
-  return { read: (value) => (Number.isSafeInteger(value) && (value as number) >= min ? (value as number) : undefined) };
+  return {
+    read: (value) => (Number.isSafeInteger(value) && (value as number) >= min ? (value as number) : undefined),
+    bounds: { kind: "integer", min },
+  };
 }
 
 /** @param maxLength in code points */
 export function text(maxLength: number, isValid: (text: string) => boolean = () => true): Shape<string> {
   const fits = (value: string): boolean => value.length <= maxLength || Array.from(value).length <= maxLength;
-  return { read: (value) => (typeof value === "string" && fits(value) && isValid(value) ? value : undefined) };
+  return {
+    read: (value) => (typeof value === "string" && fits(value) && isValid(value) ? value : undefined),
+    bounds: { kind: "text", maxLength },
+  };
 }
 
 export function list<T>(element: Shape<T>, maxCount: number): Shape<readonly T[]> {
@@ -32,7 +43,7 @@ export function list<T>(element: Shape<T>, maxCount: number): Shape<readonly T[]
     const elements = value.map((each) => element.read(each));
     return elements.includes(undefined) ? undefined : (elements as T[]);
   };
-  return { read, members: element.members };
+  return { read, members: element.members, bounds: { kind: "list", element, maxCount } };
 }
 
 export function optional<T>(shape: Shape<T>): Shape<T> & { readonly isOptional: true } {
@@ -53,7 +64,7 @@ export function object<M extends Members>(others: "refused" | "ignored", members
     }
     return result as ObjectOf<M>;
   };
-  return { read, members };
+  return { read, members, bounds: { kind: "object" } };
 }
 
 /** Reads JSON in UTF-8; undefined for anything else, and for another shape. */

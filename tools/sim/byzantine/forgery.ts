@@ -23,6 +23,7 @@ export interface Content {
   readonly transactions?: readonly Uint8Array[];
   readonly nextConfiguration?: Configuration;
   readonly entry?: Uint8Array;
+  readonly proof?: Uint8Array;
 }
 
 /**
@@ -35,10 +36,11 @@ export function forge(
   fields: Partial<Header> = {},
   content: Content = {},
 ): Base {
-  const { transactions = [], nextConfiguration, entry } = content;
+  const { transactions = [], ...attachments } = content;
+  const { nextConfiguration, entry, proof } = attachments;
   const list = encodeList(transactions);
   const { entryHash: _, proofHash: __, nextConfiguration: ___, ...above } = parent.block.header;
-  const entryHash = hashOf(entry);
+  const [entryHash, proofHash] = [hashOf(entry), hashOf(proof)];
   const { headerBytes, signature } = signHeader(toolkit.chainId, toolkit, {
     ...above,
     height: above.height + 1,
@@ -50,10 +52,11 @@ export function forge(
     historyRoot: toHex(merkle.frontierRoot(parent.frontier)),
     closing: false,
     ...(entryHash !== undefined && { entryHash }),
+    ...(proofHash !== undefined && { proofHash }),
     ...(nextConfiguration && { nextConfiguration: nextConfiguration.hash }),
     ...fields,
   });
-  const body = encodeBody(list.buffer, { ...(nextConfiguration && { nextConfiguration }), ...(entry && { entry }) });
+  const body = encodeBody(list.buffer, attachments);
   const made = assembleBlock(headerBytes, signature, body);
   if (!made.ok) throw new Error(`not even a block: ${made.error.code}`);
   return { block: made.value, frontier: merkle.append(parent.frontier, merkle.leafHash(hexBytes(made.value.id))) };

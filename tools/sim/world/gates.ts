@@ -138,6 +138,19 @@ export class Gates implements LinkGuard {
     for (const { connection } of pair.ends) connection?.ended();
   }
 
+  /** Sends a frame that does not come from the sender's gate, if the nodes have a link. */
+  send(from: number, to: number, frame: Uint8Array): void {
+    const pair = this.#pairs.get(nameOf(from, to));
+    const end = pair?.ends.find(({ node }) => node.index === to);
+    if (pair !== undefined && end !== undefined) this.#sendOn(pair, from, end, frame);
+  }
+
+  #sendOn(pair: Pair, from: number, end: End, frame: Uint8Array): void {
+    end.frames.push(frame);
+    if (pair.state === "up")
+      this.#deliverLater(pair, from, end, 500 * this.#world.network.roundTripMs(from, end.node.index));
+  }
+
   #connect(pair: Pair, own: End, other: End, isVeiled: boolean): void {
     const { network } = this.#world;
     const [from, to] = [own.node.index, other.node.index];
@@ -146,10 +159,7 @@ export class Gates implements LinkGuard {
       isDialed: own === pair.ends[0],
       hasGate: true,
       isVeiled,
-      send: (frame) => {
-        other.frames.push(frame);
-        if (pair.state === "up") this.#deliverLater(pair, from, other, 500 * network.roundTripMs(from, to));
-      },
+      send: (frame) => this.#sendOn(pair, from, other, frame),
       unveil: () => undefined,
       pass: () => void (own.hasPassed = true),
       close: () => {

@@ -1,0 +1,69 @@
+/** Draws correctly signed blocks with an extreme header or body. */
+import { type Header, headerMessage } from "../../../chain/block/header.ts";
+import { VIEW_MAX } from "../../../chain/constants.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import { configurationMessage, configurationOf } from "../../../chain/producers/configuration.ts";
+import { jointSets } from "../../../chain/producers/producerSets.ts";
+import { entryMessage } from "../../../consensus/bft/certificates.ts";
+import { type Base, type Content, forge } from "../byzantine/forgery.ts";
+import { drawExtreme, drawInteger } from "./fields.ts";
+import { drawCertificate, type MemberSource } from "./memberSource.ts";
+import { drawTransaction } from "./transactions.ts";
+
+/** Distance from the true time beyond which no block gets votes, whatever the chain tolerates, ms. */
+const UNTIMELY_MS = 120_000;
+
+/**
+ * Draws a branch in the place of a block: one extreme block, and ordinary ones that build on its values.
+ * @param mayCommit false: a timely block gets a wrong state hash
+ */
+export function drawBranch(source: MemberSource, replaced: BlockNode, mayCommit = true): Base["block"][] {
+  const { dice, toolkit } = source;
+  const { view, time, irreversibleHeight, configuration } = replaced.block.header;
+  const { entry, proof } = replaced.block;
+  const parent = replaced.parent ?? replaced;
+  const plausible = { view, time, irreversibleHeight, configuration };
+  const attached = { ...(entry && { entry }), ...(proof && { proof }) };
+  const isBodyExtreme = dice.chance(0.4);
+  const { header } = forge(toolkit, parent, plausible, attached).block;
+  const drawn = isBodyExtreme && dice.chance(0.7) ? plausible : drawFields(source, header);
+  const isSpoiled = !mayCommit && Math.abs(drawn.time - time) < UNTIMELY_MS;
+  const fields = { ...drawn, ...(isSpoiled && { stateHash: toolkit.chainId }) };
+  let top = forge(toolkit, parent, fields, { ...attached, ...(isBodyExtreme && drawContent(source, fields.time)) });
+  const blocks = [top.block];
+  const { nextConfiguration } = top.block;
+  const sets = nextConfiguration && jointSets(replaced.sets.current, nextConfiguration, header.height);
+  for (let left = dice.pick([0, 4, 4]); left > 0 && hasRoomAbove(top.block.header); left--) {
+    top = forge(toolkit, top, sets && { configuration: sets.hash });
+    blocks.push(top.block);
+  }
+  return blocks;
+}
+
+/** Half of the headers differ only in their time, because the parent determines most other fields. */
+function drawFields(source: MemberSource, header: Header): Omit<Header, "transactionRoot"> {
+  const drawn = source.dice.chance(0.5)
+    ? { ...header, time: drawInteger(source, header.time) }
+    : drawExtreme(source, headerMessage, header);
+  // A block decodes only with the hashes of its body.
+  const { transactionRoot: _, nextConfiguration: __, entryHash: ___, proofHash: ____, ...free } = drawn;
+  return { ...free, view: Math.min(free.view, VIEW_MAX) };
+}
+
+function drawContent(source: MemberSource, time: number): Content {
+  const { dice } = source;
+  const draw = dice.pick<() => Content>([
+    () => ({ transactions: Array.from({ length: dice.pick([1, 3]) }, () => drawTransaction(source, time)) }),
+    () => ({ entry: entryMessage.encode(drawExtreme(source, entryMessage)) }),
+    () => ({ proof: drawCertificate(source) }),
+    () => {
+      const nextConfiguration = configurationOf(drawExtreme(source, configurationMessage));
+      return { ...(nextConfiguration && { nextConfiguration }) };
+    },
+  ]);
+  return draw();
+}
+
+function hasRoomAbove({ height, time }: Header): boolean {
+  return Math.max(height, time) < Number.MAX_SAFE_INTEGER;
+}

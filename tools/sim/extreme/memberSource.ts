@@ -1,0 +1,151 @@
+/** Tells the generator of extreme data what a member knows of its chain, and signs the results with that member's key. */
+import { hexBytes } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import { headerMessage, refOf } from "../../../chain/block/header.ts";
+import { signingDigest } from "../../../chain/block/signing.ts";
+import { LIMIT_RANGES } from "../../../chain/constants.ts";
+import { CLAUSE, clausesText, keptLongerMs } from "../../../chain/producers/clauses.ts";
+import { configurationMessage } from "../../../chain/producers/configuration.ts";
+import {
+  approvalDigest,
+  PRODUCER_SET_KEY,
+  type ProducerChange,
+  readProducerSetRecord,
+} from "../../../chain/producers/producerChange.ts";
+import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
+import { type SignedVote, type ViewChange, viewChangeDigest } from "../../../consensus/bft/messages.ts";
+import { decisionDigest, type SignedDecision } from "../../../consensus/replica/membership/followerList.ts";
+import { rootDigest, type SignedRoot } from "../../../consensus/snapshotProof.ts";
+import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
+import { nodeAddressesMessage } from "../../../net/transport/addressMessages.ts";
+import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
+import { drawExtreme, drawInteger, type FieldSource } from "./fields.ts";
+import { drawExtremeText } from "./payloads.ts";
+
+export interface MemberSource extends FieldSource {
+  readonly toolkit: ByzantineToolkit;
+}
+
+/** Makes a source for the present head of the member's replica. */
+export function makeMemberSource(toolkit: ByzantineToolkit, maxBytes: number): MemberSource {
+  const { head, committed, nextLimits } = toolkit.ledger;
+  const limits = Object.values(nextLimits).filter((limit) => typeof limit === "number");
+  const source: MemberSource = {
+    toolkit,
+    dice: toolkit.dice,
+    maxBytes,
+    distances: [...limits, keptLongerMs(head.setsAfter.current)],
+    hashes: [head.id, committed.id, toolkit.genesis.id, toolkit.chainId, head.sets.hash, ...head.setsAfter.members],
+    suggest: (message, field) => (SUGGESTIONS[`${message}.${field}`] ?? SUGGESTIONS[field])?.(source),
+    sign: (message, value) => ({ ...value, ...SIGNATURES[message]?.(toolkit, value as never) }),
+  };
+  return source;
+}
+
+type Suggestion = (source: MemberSource) => unknown;
+
+const ownKey: Suggestion = ({ toolkit }) => toolkit.key;
+const ownIndex: Suggestion = ({ toolkit }) => Math.max(0, toolkit.ledger.head.sets.members.indexOf(toolkit.key));
+const ownTime: Suggestion = ({ toolkit }) => toolkit.timeMs;
+const committedHeight: Suggestion = ({ toolkit }) => toolkit.ledger.committed.height;
+
+/** Plausible values, by `Message.field` or by the field alone. Bytes that hold another message may hold an extreme one. */
+const SUGGESTIONS: Readonly<Record<string, Suggestion>> = {
+  view: ({ toolkit, dice }) => toolkit.ledger.head.view + dice.below(2),
+  height: ({ toolkit, dice }) => toolkit.ledger.head.height + dice.below(2),
+  id: ({ toolkit }) => toolkit.ledger.head.id,
+  highQc: ({ toolkit }) => refOf(toolkit.ledger.committed),
+  irreversibleHeight: committedHeight,
+  to: committedHeight,
+  anchorHeight: committedHeight,
+  anchorId: ({ toolkit }) => toolkit.ledger.committed.id,
+  signer: ownKey,
+  producer: ownKey,
+  node: ownKey,
+  asker: ownKey,
+  "VoteSignature.signer": ownIndex,
+  "TimeoutReport.signer": ownIndex,
+  at: ownTime,
+  time: ownTime,
+  sequence: ownTime,
+  "ClockReading.clock": ownTime,
+  addresses: () => ["/ip4/127.0.0.1/tcp/1"],
+  base: ({ toolkit }) => toolkit.ledger.head.setsAfter.current.hash,
+  changesBefore: ({ toolkit }) => readProducerSetRecord(toolkit.ledger.read(PRODUCER_SET_KEY, "head")).changes,
+  rulesVersion: ({ toolkit }) => toolkit.ledger.nextVersions.rules,
+  applicationVersion: ({ toolkit }) => toolkit.ledger.nextVersions.application,
+  clauses: drawClauses,
+  "ProducerProposal.producers": ({ toolkit }) => toolkit.producers.map((key) => ({ key, name: "", address: "" })),
+  header: drawHeader,
+  certificate: drawCertificate,
+  highest: drawCertificate,
+  "ProofStep.producers": (source) => configurationMessage.encode(drawExtreme(source, configurationMessage)),
+  "AddressRecord.content": (source) => nodeAddressesMessage.encode(drawExtreme(source, nodeAddressesMessage)),
+  "SnapshotPiece.content": (source) => snapshotOfferMessage.encode(drawExtreme(source, snapshotOfferMessage)),
+};
+
+function drawHeader(source: MemberSource): Uint8Array {
+  const { ledger, key } = source.toolkit;
+  return headerMessage.encode(drawExtreme(source, headerMessage, { ...ledger.head.block.header, producer: key }));
+}
+
+/** Returns a true certificate, or an extreme one. A single member cannot give the latter a quorum's signatures. */
+export function drawCertificate(source: MemberSource): Uint8Array {
+  const bytes = source.toolkit.node.replica.newestCertificate?.bytes;
+  if (bytes !== undefined && source.dice.chance(0.5)) return bytes;
+  const decoded = bytes && quorumCertificateMessage.decode(bytes);
+  // The shortest field that holds a certificate has 32 KiB.
+  const short = { ...source, maxBytes: Math.min(source.maxBytes, 256) };
+  const drawn = drawExtreme(short, quorumCertificateMessage, decoded?.ok === true ? decoded.value : undefined);
+  return quorumCertificateMessage.encode(drawn);
+}
+
+function drawClauses(source: MemberSource): string {
+  const { dice, hashes } = source;
+  const [limit, range] = dice.pick(Object.entries(LIMIT_RANGES));
+  const word = drawExtremeText(dice, 64).toWellFormed();
+  const kind = dice.pick([...Object.values(CLAUSE), CLAUSE.limit, CLAUSE.limit]);
+  const subject = dice.chance(0.2) ? word : kind === CLAUSE.limit ? limit : dice.pick(hashes);
+  const value = dice.pick([dice.pick(range), drawInteger(source, dice.pick(range)), dice.pick(hashes), word, ""]);
+  return clausesText([[kind.endsWith("/") ? kind + subject : kind, String(value)]]);
+}
+
+type Signing = (toolkit: ByzantineToolkit, value: never) => object;
+
+const signViewChange: Signing = (toolkit, { viewChange }: { viewChange: ViewChange }) => ({
+  signature: toolkit.sign(viewChangeDigest(toolkit.chainId, viewChange)),
+});
+const signSeqno: Signing = (toolkit, { seqno }: { seqno: Uint8Array }) => ({
+  signature: toolkit.sign(signingDigest("seqno", toolkit.chainId, seqno)),
+});
+
+/** The signed fields of each message that carries a signature of its other fields. */
+const SIGNATURES: Readonly<Record<string, Signing>> = {
+  SignedVote: (toolkit, { commit, vote }: SignedVote) => toolkit.vote(commit, vote),
+  SignedViewChange: signViewChange,
+  LessReported: signViewChange,
+  RouteUpdate: signSeqno,
+  SeqnoRequest: signSeqno,
+  SignedHeader: (toolkit, { header }: { header: Uint8Array }) => ({
+    signature: toolkit.sign(signingDigest("block", toolkit.chainId, hexBytes(sha256Hex(header)))),
+  }),
+  AddressRecord: (toolkit, { content }: { content: Uint8Array }) => ({
+    signature: toolkit.sign(signingDigest("addresses", toolkit.chainId, content)),
+  }),
+  SignedSnapshotRoot: (toolkit, { root, signatures }: SignedRoot) => {
+    const own = { signer: toolkit.key, signature: toolkit.sign(rootDigest(toolkit.chainId, root)) };
+    return { signatures: signatures.map(() => own) };
+  },
+  FollowerDecision: (toolkit, decision: SignedDecision) => ({
+    signature: toolkit.sign(decisionDigest(toolkit.chainId, decision)),
+  }),
+  ProducerChange: (toolkit, { proposal, approvals }: ProducerChange) => {
+    const own = { producer: toolkit.key, signature: toolkit.sign(approvalDigest(toolkit.chainId, proposal)) };
+    return { approvals: decidesAlone(toolkit) ? [] : approvals.map(() => own) };
+  },
+};
+
+/** Whether the chain lets one approval change its terms. Such a member may end the chain by right, so it approves nothing. */
+function decidesAlone({ ledger }: ByzantineToolkit): boolean {
+  return ledger.nextLimits.producerApproval === "anyProducer" || ledger.head.setsAfter.current.producers.length === 1;
+}

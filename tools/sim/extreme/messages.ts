@@ -1,0 +1,216 @@
+/**
+ * Draws well-formed, correctly signed, extreme messages. The table has a row for each row of the table of access, so a new kind
+ * of message does not compile without one.
+ */
+import { concatBytes, utf8 } from "../../../base/bytes.ts";
+import type { Message } from "../../../base/codec.ts";
+import { encodeList } from "../../../chain/block/byteList.ts";
+import { signingDigest } from "../../../chain/block/signing.ts";
+import { producerChangeMessage } from "../../../chain/producers/producerChange.ts";
+import { evidenceMessage } from "../../../consensus/bft/evidence.ts";
+import { votesMessage } from "../../../consensus/bft/messages.ts";
+import * as wire from "../../../consensus/messages.ts";
+import { type NoticeKind, NOTICES } from "../../../consensus/notice.ts";
+import { encodeGossip, type GossipMessage, reportShape } from "../../../consensus/replica/gossip/messages.ts";
+import * as proposals from "../../../consensus/replica/gossip/signedProposal.ts";
+import type { MessageKind } from "../../../consensus/replica/inbox/access.ts";
+import { signedRootMessage } from "../../../consensus/snapshotProof.ts";
+import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/bulk/range.ts";
+import { snapshotPieceMessage, snapshotRequestMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
+import { proofRequestMessage, proofResponseMessage } from "../../../consensus/sync/missingProof.ts";
+import { KIND as ADDRESSES_KIND, addressRecordsMessage } from "../../../net/transport/addressMessages.ts";
+import { encodeEnvelope, envelopeMessage } from "../../../net/transport/envelope.ts";
+import * as routes from "../../../net/transport/routeMessages.ts";
+import * as tree from "../../../net/transport/treeMessages.ts";
+import { FRAME_BYTES, type Lane } from "../../../net/types.ts";
+import { payloadIn } from "../byzantine/messages.ts";
+import type { ByzantineToolkit, Parts } from "../byzantine/toolkit.ts";
+import { drawBranch } from "./blocks.ts";
+import { drawExtreme, drawInteger, drawShaped } from "./fields.ts";
+import { drawCertificate, type MemberSource } from "./memberSource.ts";
+import { drawExtremeBytes, drawExtremeText } from "./payloads.ts";
+import { drawTransaction } from "./transactions.ts";
+
+export type ExtremeKind = MessageKind | routes.RoutingMessage["kind"] | tree.TreeMessage["kind"];
+
+interface Frame {
+  readonly lane: Lane;
+  readonly parts: Parts;
+}
+/** @param content of a true message of that kind, which is the plausible value */
+type DrawFrame = (source: MemberSource, to: number, content?: unknown) => Frame;
+type DrawBytes = (source: MemberSource, content?: unknown) => Uint8Array;
+
+function encoding<T>(codec: Message<T>, encode: (value: T, source: MemberSource) => Uint8Array): DrawBytes {
+  return (source, content) => encode(drawExtreme(source, codec, content as T | undefined), source);
+}
+
+function prefixed<T>(firstByte: number, codec: Message<T>): DrawBytes {
+  return encoding(codec, (value) => codec.encodeAs(firstByte, value));
+}
+
+function streamed(draw: DrawBytes): DrawFrame {
+  return (source, _, content) => ({ lane: "chain", parts: [draw(source, content)] });
+}
+
+/** Some envelopes are extreme, too, some go to a third node, and some take the other lane. */
+function enveloped(lane: Lane, draw: DrawBytes, broadcast = false): DrawFrame {
+  return (source, to, content) => {
+    const { dice, toolkit } = source;
+    const destinations = broadcast ? [] : [toolkit.keyOf(dice.chance(0.1) ? dice.pick(toolkit.others) : to)];
+    const plausible = { source: toolkit.key, destinations, ttl: 8, broadcast };
+    const envelope = dice.chance(0.1) ? drawExtreme(source, envelopeMessage, plausible) : plausible;
+    const parts = encodeEnvelope(envelope, draw(source, content));
+    return { lane: dice.chance(0.1) ? dice.pick(["urgent", "bulk"]) : lane, parts };
+  };
+}
+
+function gossiped(draw: (source: MemberSource) => GossipMessage): DrawFrame {
+  return (source) => {
+    const { lane, frame } = encodeGossip(draw(source));
+    return { lane, parts: [frame] };
+  };
+}
+
+function blockRow(isRequested: boolean): DrawFrame {
+  return (source) => {
+    const { toolkit, dice } = source;
+    return {
+      lane: "chain",
+      parts: toolkit.blockFrame(dice.pick(drawBranch(source, toolkit.ledger.head)), isRequested),
+    };
+  };
+}
+
+function signedRow(kind: wire.SignedContentKind): DrawFrame {
+  const sign = (content: unknown, source: MemberSource): Uint8Array => {
+    const attachment = kind === "viewChange" || source.dice.chance(0.2) ? drawCertificate(source) : undefined;
+    return source.toolkit.signed({ kind, content } as wire.SignedContent, attachment);
+  };
+  return enveloped("urgent", encoding<unknown>(wire.SIGNED[kind].codec, sign));
+}
+
+function noticeRow(kind: NoticeKind): DrawFrame {
+  const draw = encoding(NOTICES[kind].codec, (content, { toolkit }) =>
+    wire.encodeNotice(toolkit.chainId, { ...content, kind, signer: toolkit.key }, (digest) => toolkit.sign(digest)),
+  );
+  return enveloped("urgent", draw, true);
+}
+
+function makeRows<Kind extends string>(table: Record<Kind, unknown>, row: (kind: Kind) => DrawFrame) {
+  return Object.fromEntries(Object.keys(table).map((kind) => [kind, row(kind as Kind)])) as Record<Kind, DrawFrame>;
+}
+
+function drawReport(source: MemberSource): GossipMessage {
+  const { toolkit } = source;
+  const plausible = { at: toolkit.timeMs, name: "", version: "", height: toolkit.ledger.head.height, problems: [] };
+  const content = utf8(JSON.stringify(drawShaped(source, reportShape, plausible)));
+  const signature = toolkit.sign(signingDigest("nodeReport", toolkit.chainId, content));
+  return { kind: "report", signer: toolkit.key, content, signature };
+}
+
+function drawProposal(source: MemberSource): GossipMessage {
+  const { toolkit, dice } = source;
+  const { chainId, timeMs } = toolkit;
+  const { proposal, approvals } = drawExtreme(source, producerChangeMessage);
+  const openedAt = dice.chance(0.5) ? timeMs : drawInteger(source, timeMs);
+  const latest = Math.min(openedAt + proposals.LIFETIME_MAX_MS, Number.MAX_SAFE_INTEGER);
+  const expiresAt = dice.chance(0.7) ? latest : drawInteger(source, openedAt);
+  const signer = { publicKey: toolkit.key, sign: (digest: Uint8Array) => toolkit.sign(digest) };
+  const expiring = dice.chance(0.7) ? { ...proposal, expiresAt } : proposal;
+  const change = source.sign(producerChangeMessage.name, { proposal: expiring, approvals });
+  const opened = proposals.opened(chainId, expiring, { openedAt, expiresAt }, signer);
+  const signed = proposals.withApprovals(opened, change.approvals);
+  return { kind: "proposal", signed: dice.chance(0.2) ? proposals.withWithdrawal(chainId, signed, signer) : signed };
+}
+
+const drawEvidence = encoding(evidenceMessage, (value) => wire.encodeEvidencePayload(evidenceMessage.encode(value)));
+const drawReadIndex = encoding(wire.readIndexMessage, ({ number }) => wire.encodeReadIndex(number));
+const drawReadIndexReply = encoding(wire.readIndexReplyMessage, (answer, { toolkit }) =>
+  wire.encodeReadIndexReply(toolkit.chainId, toolkit.key, answer, (digest) => toolkit.sign(digest)),
+);
+const drawProofRequest = encoding(proofRequestMessage, ({ above }) => wire.encodeProofRequest(above));
+const drawProofResponse = encoding(proofResponseMessage, ({ steps }) => wire.encodeProofResponse(steps));
+const drawRange = encoding(rangeProofMessage, (proof, source) =>
+  wire.encodeRangeResponsePayload(drawBranch(source, source.toolkit.ledger.committed), proof),
+);
+const drawForward: DrawBytes = (source) =>
+  wire.encodeTransactionForward(
+    encodeList(Array.from({ length: source.dice.below(4) }, () => drawTransaction(source))),
+  );
+
+export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
+  ...makeRows(wire.SIGNED, signedRow),
+  ...makeRows(NOTICES, noticeRow),
+  hello: streamed(encoding(wire.helloMessage, wire.encodeHello)),
+  block: blockRow(false),
+  blockResponse: blockRow(true),
+  blockRequest: streamed(encoding(wire.blockRequestMessage, ({ id }) => wire.encodeBlockRequest(id))),
+  blockAnnouncement: streamed(
+    encoding(wire.blockAnnouncementMessage, ({ block }) => wire.encodeBlockAnnouncement(block)),
+  ),
+  votes: enveloped("urgent", encoding(votesMessage, wire.encodeVotes)),
+  certificate: enveloped("urgent", (source) => wire.encodeCertificatePayload(drawCertificate(source))),
+  evidence: enveloped("urgent", drawEvidence),
+  transactionForward: enveloped("bulk", drawForward),
+  readIndex: enveloped("urgent", drawReadIndex),
+  readIndexReply: enveloped("urgent", drawReadIndexReply),
+  rangeRequest: enveloped("urgent", encoding(rangeRequestMessage, wire.encodeRangeRequestPayload)),
+  rangeResponse: enveloped("bulk", drawRange),
+  proofRequest: enveloped("urgent", drawProofRequest),
+  proofResponse: enveloped("bulk", drawProofResponse),
+  snapshotRoot: enveloped("urgent", encoding(signedRootMessage, wire.encodeSnapshotRoot)),
+  snapshotRequest: enveloped("urgent", encoding(snapshotRequestMessage, wire.encodeSnapshotRequest)),
+  snapshotPiece: enveloped("bulk", encoding(snapshotPieceMessage, wire.encodeSnapshotPiece)),
+  addresses: enveloped("urgent", prefixed(ADDRESSES_KIND, addressRecordsMessage)),
+  updates: enveloped("urgent", prefixed(routes.KIND.updates, routes.routeUpdatesMessage)),
+  routeRequest: enveloped("urgent", prefixed(routes.KIND.routeRequest, routes.routeRequestMessage)),
+  seqnoRequest: enveloped("urgent", prefixed(routes.KIND.seqnoRequest, routes.seqnoRequestMessage)),
+  announcement: enveloped("urgent", prefixed(tree.KIND.announcement, tree.announcementMessage)),
+  graft: enveloped("urgent", prefixed(tree.KIND.graft, tree.graftMessage)),
+  prune: enveloped("urgent", prefixed(tree.KIND.prune, tree.pruneMessage)),
+  report: gossiped(drawReport),
+  proposal: gossiped(drawProposal),
+  position: gossiped(({ dice }) => ({ kind: "position", position: drawExtremeText(dice, 100) })),
+  codeRequest: gossiped(({ dice, hashes }) => ({ kind: "codeRequest", code: dice.pick(hashes) })),
+  codeResponse: gossiped(({ dice, hashes, maxBytes }) => ({
+    kind: "codeResponse",
+    code: dice.pick(hashes),
+    file: drawExtremeBytes(dice, maxBytes),
+  })),
+};
+
+/** Draws a message, and sends it if a real link would take it. */
+export function sendExtreme(source: MemberSource, kind: ExtremeKind, to: number, content?: unknown): void {
+  const { lane, parts } = EXTREME_MESSAGES[kind](source, to, content);
+  if (parts.reduce((sum, { length }) => sum + length, 0) <= FRAME_BYTES[lane]) source.toolkit.node.say(to, lane, parts);
+}
+
+/** Reads a true message whose receiver checks it against an earlier one, so that an extreme one can take its place. */
+export function readAnswer(
+  toolkit: ByzantineToolkit,
+  { lane, parts }: Frame,
+): { readonly kind: ExtremeKind; readonly content: unknown } | undefined {
+  if (lane === "chain") {
+    const isHello = wire.isHello(parts[0] as Uint8Array);
+    const hello = isHello ? wire.helloMessage.decode(concatBytes(...parts).subarray(1)) : undefined;
+    return hello?.ok === true ? { kind: "hello", content: hello.value } : undefined;
+  }
+  const payload = payloadIn(toolkit, parts);
+  switch (payload?.kind) {
+    case "signed":
+      return payload.message.signer === toolkit.key ? payload.message : undefined;
+    case "readIndexReply":
+      return { kind: payload.kind, content: payload.answer };
+    case "rangeResponse":
+      return { kind: payload.kind, content: payload.response.proof };
+    case "proofResponse":
+      return { kind: payload.kind, content: payload };
+    case "snapshotRoot":
+      return { kind: payload.kind, content: payload.signed };
+    case "snapshotPiece":
+      return { kind: payload.kind, content: toolkit.dice.chance(0.5) ? payload.piece : undefined };
+    default:
+      return undefined;
+  }
+}

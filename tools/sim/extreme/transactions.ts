@@ -1,0 +1,44 @@
+/** Draws correctly signed transactions with an extreme payload, nonce or expiry. */
+import { encodeTransaction, type Transaction, transactionClaim } from "../../../chain/block/transaction.ts";
+import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
+import { encodeProducerChange, producerChangeMessage } from "../../../chain/producers/producerChange.ts";
+import { drawExtreme, drawInteger } from "./fields.ts";
+import type { MemberSource } from "./memberSource.ts";
+import { drawExtremeKvPayload, drawExtremePayload } from "./payloads.ts";
+
+/** Most bytes of a transaction besides its payload. */
+const OVERHEAD_BYTES = 131;
+
+/** @param time time of the block for which the transaction is meant, ms */
+export function drawTransaction(source: MemberSource, time = source.toolkit.timeMs): Uint8Array {
+  const { dice, toolkit } = source;
+  const { expiryAheadMs, transactionBytes } = toolkit.ledger.nextLimits;
+  const payload = drawPayload(source, Math.min(source.maxBytes, transactionBytes - OVERHEAD_BYTES));
+  const expiresAt = dice.chance(0.7) ? time + dice.pick([0, 2_000, expiryAheadMs]) : drawInteger(source, time);
+  const filler = dice.pick([0, 0xff, undefined]);
+  const unsigned = {
+    payload: payload.length > 0 ? payload : Uint8Array.of(0),
+    nonce: Uint8Array.from({ length: NONCE_BYTES }, () => filler ?? dice.below(256)),
+    expiresAt: Math.max(1, Math.min(expiresAt, Number.MAX_SAFE_INTEGER)),
+  };
+  const bytes = dice.chance(0.2) ? encodeTransaction(unsigned) : signTransaction(source, unsigned);
+  toolkit.noteTransaction(bytes);
+  return bytes;
+}
+
+function drawPayload(source: MemberSource, maxBytes: number): Uint8Array {
+  const { dice } = source;
+  if (dice.chance(0.3)) return encodeProducerChange(drawExtreme(source, producerChangeMessage));
+  return dice.pick([drawExtremePayload, drawExtremeKvPayload])(dice, maxBytes);
+}
+
+function signTransaction({ dice, toolkit }: MemberSource, unsigned: Transaction): Uint8Array {
+  const blank: Transaction = {
+    ...unsigned,
+    author: toolkit.key,
+    signature: new Uint8Array(SIGNATURE_BYTES),
+    ...(dice.chance(0.3) && { isTextSigned: true }),
+  };
+  const claim = transactionClaim(toolkit.chainId, encodeTransaction(blank), blank);
+  return encodeTransaction({ ...blank, ...(claim && { signature: toolkit.sign(claim.digest) }) });
+}
