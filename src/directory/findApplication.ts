@@ -2,22 +2,52 @@
  * Finds the application of a chain. The genesis has its name. Unless it is built in, the node's settings say where it
  * is.
  */
-import { existsSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Application } from "../../chain/execution/application.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { APPLICATION_NAMES, applicationByName } from "../application/loading/applicationByName.ts";
-import { codesIn } from "./codeFiles.ts";
+import { writeWhole } from "../system/wholeFile.ts";
+import { codesIn, fetchableCode, findCode } from "./codeFiles.ts";
+import type { GenesisFile } from "./genesisFile.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
-import { loadApplication } from "../application/loading/loadApplication.ts";
+import { loadApplication, type SourceKind } from "../application/loading/loadApplication.ts";
 import { InstalledCode, facadeOf } from "./installedCode.ts";
 import { shelfOfNode } from "./shelves.ts";
+
+/** File by which `cairn dev` tells all other commands that the source files of its node are isolated code. */
+const ISOLATED_SOURCE_FILE = "isolated-source.txt";
+
+export function writeSourceKind(dir: string, kind: SourceKind): void {
+  const file = join(dir, ISOLATED_SOURCE_FILE);
+  if (kind === "trusted") rmSync(file, { force: true });
+  else writeWhole(file, "While this file exists, the source files of application.module run as isolated code.\n");
+}
+
+function readSourceKind(dir: string): SourceKind {
+  return existsSync(join(dir, ISOLATED_SOURCE_FILE)) ? "isolated" : "trusted";
+}
+
+/**
+ * Source files that stand in for the code of a chain are trusted only if that chain is known to have begun with trusted code.
+ * @param dir the directory of one of its nodes, if the command has one
+ */
+export function chooseSourceKind(genesis: GenesisFile, dir?: string): SourceKind {
+  const code = fetchableCode(genesis);
+  if (code === undefined) return dir === undefined ? "trusted" : readSourceKind(dir);
+  return dir !== undefined && findCode(dir, code)?.isIsolated === false ? "trusted" : "isolated";
+}
 
 /**
  * @param module the setting `application.module`
  * @param dir the node's directory, from which a path or a package is resolved
  */
-export function findApplication(name: string, module: string | undefined, dir: string): Result<Application, string> {
+export function findApplication(
+  name: string,
+  module: string | undefined,
+  dir: string,
+  kind = readSourceKind(dir),
+): Result<Application, string> {
   const builtIn = applicationByName(name);
   if (builtIn !== undefined) return ok(builtIn);
   if (module === undefined) {
@@ -28,7 +58,7 @@ export function findApplication(name: string, module: string | undefined, dir: s
         "A chain that began with unpacked code needs that code for its first blocks, also after it has moved to isolated code",
     );
   }
-  const application = loadApplication(module, dir);
+  const application = loadApplication(module, dir, kind);
   if (!application.ok || application.value.name === name) return application;
   const found = JSON.stringify(application.value.name);
   const asked = JSON.stringify(name);
@@ -53,11 +83,17 @@ export function isNodeDirectory(path: string): boolean {
 /**
  * Finds the application that a user has named for a command. A file or a package executes all blocks, so that it can be tried
  * on them. A node's directory executes each block with the file that the chain names for it.
+ * @param dir the directory from which the command reads the chain
  */
-export function findGivenApplication(name: string, given: string | undefined): Result<Application, string> {
+export function findGivenApplication(
+  genesis: GenesisFile,
+  given: string | undefined,
+  dir?: string,
+): Result<Application, string> {
+  const { name } = genesis.application;
   return given !== undefined && isNodeDirectory(given)
     ? findApplicationOf(name, given)
-    : findApplication(name, given, process.cwd());
+    : findApplication(name, given, process.cwd(), chooseSourceKind(genesis, dir));
 }
 
 /** The code that the node of a directory may run. Nothing of it is evaluated yet. */

@@ -1,6 +1,6 @@
 /**
  * Takes the place of the library's functions that handle bytes, or that need Node.js. In the engine, UTF-8 bytes are their
- * text. `../loading/guestLibrary.ts` lists the modules that this one replaces.
+ * text. `../packing/guestLibrary.ts` lists the modules that this one replaces.
  */
 import { err, ok, type Result } from "../../../base/result.ts";
 import { binaryOfBytes, binaryOfText, textOfBinary } from "./binaryText.ts";

@@ -65,6 +65,8 @@ export interface IsolationOptions {
   readonly print?: (line: string) => void;
   /** Whether the error of a stopped call gets the application's stack. That takes time which no step counts. */
   readonly tracesStops?: boolean;
+  /** Sees the error of a call before it is thrown. */
+  readonly onError?: (error: Error) => void;
   /** Whether it runs in {@link FOUNDER_ROOM}. No block may be executed so. */
   readonly isFounding?: boolean;
 }
@@ -173,17 +175,18 @@ class Isolated {
   }
 
   #callIn(machine: Machine, texts: Parameters<Machine["call"]>[0], host: Host, steps: number): string {
-    let answer: string;
+    let answer: string | undefined;
     try {
       answer = machine.call(texts, steps, host);
-    } catch (error) {
       this.#usedSteps += machine.usedSteps;
+      return resultOf(answer);
+    } catch (error) {
+      if (answer === undefined) this.#usedSteps += machine.usedSteps;
       if (error instanceof Stopped && this.#options.tracesStops === true)
         error.stack = `${error.code}: ${error.message}\n${machine.stoppedAt()}`.trimEnd();
+      if (error instanceof Error) this.#options.onError?.(error);
       throw error;
     }
-    this.#usedSteps += machine.usedSteps;
-    return resultOf(answer);
   }
 
   #execute(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {

@@ -262,6 +262,11 @@ export class Machine {
     return limit.value === LIMIT.stack || stackPointer.value < 0 ? tooDeep() : engineFault("the engine has crashed");
   }
 
+  /** Gives the running call all its steps again. No block may be executed so. */
+  renewSteps(): void {
+    this.#engine.steps.value = this.#stepsMax;
+  }
+
   /** Takes steps for work of the host. */
   charge(steps: number): void {
     if (!this.#room.countsSteps) return;

@@ -49,17 +49,6 @@ export interface PackedContent {
   readonly modules: readonly PackedModule[];
 }
 
-/** The source files of an application. */
-export interface Source {
-  readonly name: string;
-  readonly version: number;
-  /** The module that exports the application, and the name of that export. */
-  readonly file: string;
-  readonly exported: string;
-  /** Folder of its project, with a separator at the end. */
-  readonly folder: string;
-}
-
 /** A packed file that was read, and not evaluated. */
 export interface Packed extends PackedContent {
   /** SHA-256 of the bytes, hex. The chain names an application's code by it. */

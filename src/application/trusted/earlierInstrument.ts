@@ -3,6 +3,7 @@
  * also the wrong results, so its output must not change. instrument.ts has the present rules.
  */
 import { type AnyNode, getLineInfo, parse } from "acorn";
+import { whyUnsupported } from "../packing/sourceErrors.ts";
 import { SANDBOXED_NAMES, SANDBOX_NAME } from "./earlierGlobals.ts";
 
 /** Functions of the sandbox, by names that no application uses. */
@@ -117,10 +118,8 @@ export function mayEnd(node: AnyNode): boolean {
  * that depend on the Node.js release.
  */
 export function whyRefused(node: AnyNode): string | undefined {
-  if (("async" in node && node.async) || ("await" in node && node.await) || node.type === "AwaitExpression")
-    return "async and await: an operation is done when it returns";
-  if (node.type === "ImportExpression") return "import() answers later; import at the top of the file";
-  if (node.type === "MetaProperty" && node.meta.name === "import") return "import.meta differs among nodes";
+  const unsupported = whyUnsupported(node);
+  if (unsupported !== undefined) return unsupported;
   if (!HAS_EXACT_POWERS && mayBeInexactPower(node))
     return `powers have other last digits under Node.js ${process.versions.node} than on other nodes; use Node.js 24 or newer`;
   return undefined;

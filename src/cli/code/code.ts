@@ -1,12 +1,13 @@
 /** `cairn pack` and `cairn code`: make a packed application, fetch it from a node, and install it in a node's directory. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import type { Lineage } from "../../application/define.ts";
-import { findOldForm, type OldFormUse } from "../../application/oldForm.ts";
-import { counted } from "../../application/trusted/steps.ts";
-import { loadForTest, loadPacked, sourceOf } from "../../application/loading/loadApplication.ts";
 import { codeRoute } from "../../api/upgrade.ts";
-import { packApplication, type PackedApplication } from "../../application/loading/packApplication.ts";
+import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
+import { loadPacked, resolveSource } from "../../application/loading/loadApplication.ts";
+import type { OldFormUse } from "../../application/oldForm.ts";
+import type { PackedApplication } from "../../application/packing/bundle.ts";
+import { explainFailure, type PackFailure, packIsolated } from "../../application/packing/packIsolated.ts";
+import { packTrusted } from "../../application/trusted/packTrusted.ts";
 import { decodePacked, isPackedFile, type Packed, readPacked } from "../../application/loading/packedFile.ts";
 import { call } from "../../client/call.ts";
 import { producersRoute } from "../../api/node.ts";
@@ -15,12 +16,12 @@ import { codeFile, findCode } from "../../directory/codeFiles.ts";
 import { onceArrived } from "../../governance/arrival.ts";
 import { installCode } from "../../governance/consent.ts";
 import { proposalsAt } from "../../governance/published.ts";
-import { asHex } from "../../system/shownText.ts";
+import { asHex, printable } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { chosenApplication } from "../setup/project.ts";
+import { locateApplication } from "../setup/project.ts";
 import { fields, printError, printResult } from "../terminal.ts";
 
 const HASH = /^[0-9a-f]{64}$/;
@@ -34,7 +35,7 @@ export async function packCommand(
   module: string | undefined,
   flags: OutFlags & { readonly trusted?: boolean },
 ): Promise<ExitStatus> {
-  const { packed, packages, outside } = await withoutEnvironment(() => pack(module, flags.trusted !== true));
+  const { packed, packages, outside } = await pack(findEntry(module), flags.trusted !== true);
   for (const path of packed.isIsolated ? [] : outside) {
     const harm = "A call such as Date.now() there goes unnoticed, and halts nodes. Move the file into the project";
     printError(`warning: ${path} lies outside the project, so it runs like a package, without the sandbox. ${harm}`);
@@ -45,45 +46,42 @@ export async function packCommand(
   );
 }
 
-/** Runs the work without environment variables, because a package may choose its exports by one, such as NODE_ENV. */
-async function withoutEnvironment<T>(work: () => Promise<T>): Promise<T> {
-  const { TZ: _, ...saved } = process.env;
-  if (/(?:^|\s)(?:-C|--conditions|--preserve-symlinks)\b/.test(saved["NODE_OPTIONS"] ?? ""))
+/** Finds the file that exports the application. Throws CliError 2. */
+function findEntry(module: string | undefined): string {
+  if (/(?:^|\s)(?:-C|--conditions|--preserve-symlinks)\b/.test(process.env["NODE_OPTIONS"] ?? ""))
     throw new CliError(
       EXIT.usage,
       "NODE_OPTIONS changes how imports are resolved, and thus the hash; unset it for cairn pack",
     );
-  for (const name of Object.keys(saved)) delete process.env[name];
-  try {
-    return await work();
-  } finally {
-    Object.assign(process.env, saved);
-  }
-}
-
-async function pack(module: string | undefined, isIsolated: boolean): Promise<PackedApplication> {
   // A path such as src/application.ts would be taken for the name of a package.
   const isFile = module !== undefined && /\.m?[jt]s$/.test(module) && existsSync(module);
-  const chosen = chosenApplication(isFile ? resolve(module) : module);
-  if (chosen === undefined)
+  const named = locateApplication(isFile ? resolve(module) : module);
+  if (named === undefined)
     throw new CliError(
       EXIT.usage,
       "no package.json names an application here; name it: cairn pack ./src/application.ts",
     );
-  const { unfit } = chosen.application;
-  if (unfit !== undefined) throw new CliError(EXIT.usage, unfit);
-  const source = sourceOf(chosen.application);
-  if (source === undefined)
-    throw new CliError(EXIT.usage, `${chosen.application.name} is built in or packed already; name its source file`);
-  const made = orThrow(await packApplication(source, isIsolated), EXIT.usage);
-  if (source.version > 1) refuseOldForm(source.file);
+  const { name, folder } = named;
+  if (APPLICATION_NAMES.includes(name) || isPackedFile(resolve(folder, name)))
+    throw new CliError(EXIT.usage, `${name} is built in or packed already; name its source file`);
+  return orThrow(resolveSource(name, folder), EXIT.usage);
+}
+
+async function pack(file: string, isIsolated: boolean): Promise<PackedApplication> {
+  const refusal = (why: string | PackFailure): CliError =>
+    new CliError(
+      EXIT.usage,
+      `application ${file}: ${typeof why === "string" ? why : explainFailure(why, "--trusted")}`,
+    );
+  const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
+  if (!result.ok) throw refusal(result.error);
+  const made = result.value;
   // A package may need a file that it does not import, or a module of Node.js.
   const loaded = orThrow(loadPacked(made.packed), EXIT.usage);
-  if (isIsolated && loaded.unfit !== undefined) {
-    const remedy =
-      "Do without it, or pack the application with --trusted: each operator then has to consent to its code";
-    throw new CliError(EXIT.usage, `${loaded.unfit}\n${remedy}`);
-  }
+  if (isIsolated && loaded.unfit !== undefined)
+    throw refusal({ code: "NOT_ISOLATED", message: printable(loaded.unfit) });
+  if (made.oldForm !== undefined) refuseOldForm(made.oldForm);
+  else printError("warning: the inherited operations and queries exceed the engine's limits in a trial; test them");
   if (isIsolated && loaded.describe?.().collections === undefined)
     printError(
       "warning: nodes cannot describe this application, so they list none of its collections, and run it slowly. " +
@@ -93,11 +91,11 @@ async function pack(module: string | undefined, isIsolated: boolean): Promise<Pa
 }
 
 /** Throws CliError 2 if an inherited operation or query uses what a later version has removed. */
-function refuseOldForm(file: string): void {
-  const { lineage } = orThrow(loadForTest(file), EXIT.usage)["default"] as { readonly lineage?: Lineage };
-  const uses = lineage === undefined ? [] : findOldForm(lineage, counted);
+function refuseOldForm(uses: readonly OldFormUse[]): void {
   const lineOf = ({ call, kind, name, collection, version, isSeen }: OldFormUse): string =>
-    `the inherited ${call} ${isSeen ? "uses" : "may use"} the ${kind} ${name} of ${collection}, which version ${version} removes`;
+    printable(
+      `the inherited ${call} ${isSeen ? "uses" : "may use"} the ${kind} ${name} of ${collection}, which version ${version} removes`,
+    );
   for (const use of uses) if (!use.isSeen) printError(`warning: ${lineOf(use)}`);
   const seen = uses.filter(({ isSeen }) => isSeen).map(lineOf);
   if (seen.length > 0)

@@ -18,7 +18,7 @@ import { writeNew } from "../../system/wholeFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { rulesOf } from "../setup/init.ts";
 import { forGenesis } from "../setup/keyNames.ts";
-import { chosenApplication } from "../setup/project.ts";
+import { chooseFirstApplication } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import { genesisFacts, genesisText } from "./genesisSummary.ts";
 import { type ChosenApplication, genesisApplication } from "../../directory/chosenApplication.ts";
@@ -49,7 +49,7 @@ export function foundCommand(files: readonly string[], flags: FoundFlags): ExitS
   const isPrivate = flags.open !== true;
   if (isPrivate && (rules ?? 1) < TERMS_RULES)
     throw new CliError(EXIT.usage, `--rules: a private chain needs version ${TERMS_RULES} or later; or add --open`);
-  const chosen = chosenApplication(flags.application);
+  const chosen = chooseFirstApplication(flags.application);
   const isKv = (chosen?.packed?.name ?? chosen?.application.name ?? "kv") === "kv";
   const takesFile = (rules ?? 1) >= STATE_FILE_RULES;
   const given = flags.initialState === undefined ? undefined : readInitialState(flags.initialState, isKv && takesFile);

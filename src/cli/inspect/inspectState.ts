@@ -125,11 +125,11 @@ async function changesOf(
   const { name } = genesis.value.application;
   const { directory } = source;
   const named =
-    directory || flags.application === undefined ? undefined : findGivenApplication(name, flags.application);
+    directory || flags.application === undefined ? undefined : findGivenApplication(genesis.value, flags.application);
   if (named?.ok === false) throw new CliError(EXIT.unreachable, named.error);
   const served = directory ? undefined : await codeOfSource(source, genesis.value, named?.value);
   const own = (directory ?? served)?.application ?? named?.value;
-  const application = own ? ok(own) : findGivenApplication(name, undefined);
+  const application = own ? ok(own) : findGivenApplication(genesis.value, undefined);
   if (!application.ok)
     return err("the application's code is needed: name it with --application, or inspect a node's directory");
   const beside = flags.genesis === undefined ? undefined : firstStateBeside(flags.genesis);

@@ -11,7 +11,8 @@ import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { RULES_VERSION } from "../../../chain/versions.ts";
-import { filesOfApplications, useEngineResults } from "../../application/loading/loadApplication.ts";
+import { isolateAllSources } from "../../application/loading/loadApplication.ts";
+import { filesOfApplications } from "../../application/packing/sourceFiles.ts";
 import { type Activity, activityOf } from "../../devnet/activity.ts";
 import { Changes } from "../../devnet/changes.ts";
 import { Companion } from "../../devnet/companion.ts";
@@ -19,6 +20,7 @@ import { cairnArguments, NodeProcess, refuseRunning } from "../../devnet/nodePro
 import { freeBasePort } from "../../devnet/ports.ts";
 import { genesisApplication } from "../../directory/chosenApplication.ts";
 import { NODE_FILES } from "../../directory/directory.ts";
+import { writeSourceKind } from "../../directory/findApplication.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { DEFAULT_BASE_PORT } from "../../directory/network.ts";
 import { printable, withoutCiphertext } from "../../system/shownText.ts";
@@ -109,13 +111,19 @@ interface Prepared {
 
 async function prepareHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
   let isEmpty = true;
+  const kind = flags.trusted === true ? "trusted" : "isolated";
   // The node tells of faults when it executes the blocks again.
-  if (flags.trusted !== true) useEngineResults({ warn: () => undefined });
+  if (kind === "isolated") isolateAllSources({ warn: () => undefined });
   try {
-    chosenApplication(flags.application);
+    // Reading the application loads it, so faulty code leaves the node running.
+    void chosenApplication(flags.application)?.application;
     await nodeStopped();
-    if (existsSync(dir)) isEmpty = (await replayHere(dir, flags)) === 0;
-    else await makeNode(flags);
+    if (existsSync(dir)) {
+      writeSourceKind(dir, kind);
+      isEmpty = (await replayHere(dir, flags)) === 0;
+    } else await makeNode(flags);
+    // The directory is a new one, also after a replay.
+    writeSourceKind(dir, kind);
     return EXIT.ok;
   } finally {
     process.send?.({ files: filesOfApplications(), isEmpty } satisfies Prepared);

@@ -3,7 +3,7 @@ import { err } from "../../../base/result.ts";
 import type { Application, ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
 import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { isolate } from "../../../src/application/loading/guestLibrary.ts";
+import { isolate } from "../../../src/application/packing/guestLibrary.ts";
 import { encodePacked, type Packed, type PackedContent } from "../../../src/application/loading/packedFile.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
 import { contextOf } from "../../fixtures/naiveChain.ts";

@@ -28,9 +28,9 @@ it.each([
   expect(() => chain.query.it()).toThrow(why);
 });
 
-it("An application that a node refuses is refused, with the place", async () => {
+it("testChain rejects unsupported code, with file and line", async () => {
   const tooNew = await imported({ "main.js": sourceWith('return (RegExp).escape("a")') });
-  expect(() => testChain(tooNew)).toThrow(/main\.js:4: Node\.js 22\.15 lacks RegExp\.escape/);
+  expect(() => testChain(tooNew, { trusted: true })).toThrow(/main\.js:4: Node\.js 22\.15 lacks RegExp\.escape/);
   const reading = await imported({ "main.js": sourceWith("", 'import "node:fs";') });
   expect(() => testChain(reading)).toThrow("an application has no I/O");
 });
@@ -48,6 +48,22 @@ it("An application that several modules define is found, and the test can go on 
       .it(),
   ).toThrow("Date.now()");
   expect((await import(pathToFileURL(join(folder, "later.js")).href)).default).toBeGreaterThan(0);
+});
+
+it("Of two exports with one name and version, the engine runs the one that the test has given", async () => {
+  const other = 'export const other = application("odd", {})\n  .query("it", any, it)\n  .operation("it", any, () => globalThis.process ?? 2);';
+  const folder = write(dir, { "main.js": `${sourceWith("return 1")}\n${other}` });
+  const exports = await import(pathToFileURL(join(folder, "main.js")).href);
+  expect(testChain(exports.other as typeof inTest).as().it().result).toBe(2);
+});
+
+it("An error from the engine has its class, file and line, and a code that failures() lacks is a mistake", async () => {
+  const source = sourceWith('input.code ? fail(input.code, "no") : input.a.b').replace("sha256", "fail");
+  const { it: call } = testChain(await imported({ "main.js": source.replace(/;$/, '.failures("NAMED");') })).as();
+  expect(() => call({})).toThrow(TypeError);
+  expect(() => call({})).toThrow(expect.objectContaining({ stack: expect.stringMatching(/app-\w+.main\.js:4:/) }));
+  expect(() => call({ code: "NAMED" })).toThrow(expect.objectContaining({ code: "NAMED" }));
+  expect(() => call({ code: "OTHER" })).toThrow("failures() does not name this code");
 });
 
 it("An application that the test defines itself has no clock and no random numbers", () => {

@@ -8,7 +8,7 @@ import { expect, it } from "vitest";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { inEdition } from "../../../src/application/trusted/hiding.ts";
 import { instrument } from "../../../src/application/trusted/instrument.ts";
-import { installHooks } from "../../../src/application/loading/loadApplication.ts";
+import { installHooks } from "../../../src/application/trusted/loadTrusted.ts";
 import { shallow } from "../../../src/application/trusted/steps.ts";
 
 installHooks();

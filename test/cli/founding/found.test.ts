@@ -153,7 +153,7 @@ test("An application takes each line as an initial state, unless that would repe
   write("both.jsonl", '{"rows": ["a", "b"]}');
   write("each.jsonl", '{"rows": ["a"]}\n{"rows": ["b"]}');
   for (const name of ["both", "each"])
-    expect((await found(name, `--application ./rows.ts --initial-state ${name}.jsonl`)).err).toBe("");
+    expect((await found(name, `--application ./rows.ts --initial-state ${name}.jsonl`)).status).toBe(0);
   expect(read("each/genesis.json").application).toEqual(read("both/genesis.json").application);
   const second = await found("second", "--application ./second.ts --initial-state each.jsonl");
   expect(second.err).toContain("line 2: an initial state of several lines needs a genesis() in version 2");
@@ -165,7 +165,7 @@ test("found makes the organisations of member files, and a founder refuses other
   await must(`member west --address 127.0.0.1:${PORT + 60} --admin bob --admin dan`);
   const members = "east/east.member.json west/west.member.json";
   const application = `--application ${pathOf("examples/registry/src/version1.ts")}`;
-  expect((await found("accounts", application, members)).err).toBe("");
+  expect((await found("accounts", application, members)).status).toBe(0);
   const ann = (await must("keys show ann.key")).trim();
   const genesis = read("accounts/genesis.json");
   const { organisations } = genesis.application.initialState;

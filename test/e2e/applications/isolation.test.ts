@@ -91,22 +91,23 @@ const chain = testChain(odd, { trusted: process.argv[2] === "trusted" }).as("ann
 for (const call of [chain.count, chain.count, ...(process.argv[2] ? [] : [() => chain.match("a".repeat(99) + "!")])])
   try { console.log(call().result); } catch (error) { console.log(error.stack); }`;
 
-test("testChain gives the results of the engine, warns where trusted code differs, and gives those results on request", async () => {
+test("testChain gives the results of the engine, warns in a debugger where trusted code differs, and gives those results on request", async () => {
   const node = project("odd", ODD, { "check.js": CHECK });
   const printed = await node("check.js");
-  expect(printed).toMatch(/^1\n1\nTOO_MANY_STEPS[^]*\(application\.ts:6:/);
-  expect(printed).toContain('as trusted code, odd gives {"ok":true,"result":2}, and not {"ok":true,"result":1}');
+  expect(printed).toMatch(/^1\n1\nTOO_MANY_STEPS[^]*odd.application\.ts:6:/);
+  expect(await node("--inspect=127.0.0.1:0", "check.js", "isolated")).toContain('as trusted code, odd gives {"ok":true,"result":2}, and not {"ok":true,"result":1}');
   expect(await node("check.js", "trusted")).toContain("differs from one execution to the next");
 });
 
-test("An application with a package that needs Node.js is packed only with --trusted, and is tested as trusted code", async () => {
+test("An application with a package that needs Node.js is packed and tested only as trusted code, on request", async () => {
   const node = project("reading", `import "reader";\n${ODD.replace("++calls", "7")}`, {
     "node_modules/reader/index.js": 'exports.fs = require("node:fs");',
     "check.js": CHECK,
   });
   await expect(node(CAIRN, "pack", "application.ts")).rejects.toThrow(/requires node:fs[^]*--trusted/);
   expect(await node(CAIRN, "pack", "application.ts", "--trusted")).toContain("as trusted code");
-  expect(await node("check.js", "isolated")).toMatch(/^7\n7\nodd runs as trusted code, because .*node:fs/);
+  await expect(node("check.js", "isolated")).rejects.toThrow(/requires node:fs[^]*trusted: true/);
+  expect(await node("check.js", "trusted")).toBe("7\n7\n");
 });
 
 test("Four BFT producers refuse the orders that they cannot execute, and commit the others and an endless loop", async () => {

@@ -60,7 +60,7 @@ test("The application has at most 130 lines, and its tests pass", async () => {
   const printed = await run(process.execPath, "--test");
   expect(printed).toContain("fail 0");
   // The tests warn where the engine and Node.js differ.
-  expect(printed).not.toContain("as trusted code");
+  expect(printed).not.toContain("is not isolated");
 });
 
 test("A node refuses strangers, and tools name an account, also by a key that it has lost", async () => {

@@ -71,7 +71,7 @@ test("the tests of the example pass", async () => {
   const printed = await run(process.execPath, "--test");
   expect(printed).toContain("fail 0");
   // The tests warn where the engine and Node.js differ.
-  expect(printed).not.toContain("as trusted code");
+  expect(printed).not.toContain("is not isolated");
 }, 400_000);
 
 test("its client sends a shipment, which a report in SQL shows", async () => {

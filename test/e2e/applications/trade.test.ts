@@ -31,7 +31,7 @@ test("The example has at most 200 lines, compiles, and passes its tests", async 
   const printed = await run(process.execPath, "--test");
   expect(printed).toContain("fail 0");
   // The tests warn where the engine and Node.js differ.
-  expect(printed).not.toContain("as trusted code");
+  expect(printed).not.toContain("is not isolated");
 }, 300_000);
 
 test("Four organisations sell at a sealed price and hold an auction that closes by itself", async () => {

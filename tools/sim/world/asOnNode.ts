@@ -1,16 +1,17 @@
 /**
- * Puts an application that a test has imported into the sandbox. Node.js has evaluated the imported module as it is, so
- * the module is evaluated once more by the loader of nodes.
+ * Runs an application that a test has imported as a node would. Node.js has evaluated the imported module as it is, so the
+ * module is evaluated once more: in the engine, or in the sandbox of trusted code.
  */
 import { readFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import type { Application } from "../../../chain/execution/application.ts";
+import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
 import { definitionSites, type Site } from "../../../src/application/callSites.ts";
 import { ApplicationFailed } from "../../../src/application/define.ts";
-import { withEngineResults } from "../../../src/application/loading/engineResults.ts";
+import { loadIsolatedSource } from "../../../src/application/loading/isolatedSource.ts";
+import { explainFailure } from "../../../src/application/packing/packIsolated.ts";
+import { isOfProgram } from "../../../src/application/packing/sourceFiles.ts";
 import { withGuardedGlobals } from "../../../src/application/trusted/globals.ts";
-import { installHooks, isOfProgram, loadForTest, sourceAt } from "../../../src/application/loading/loadApplication.ts";
-import type { Source } from "../../../src/application/loading/packedFile.ts";
+import { installHooks, loadForTest } from "../../../src/application/trusted/loadTrusted.ts";
 import { withStepLimit } from "../../../src/application/trusted/sandbox.ts";
 
 type Defined = Application & { readonly codes: ReadonlySet<string> | undefined };
@@ -29,22 +30,43 @@ export function asOnNode(application: Defined, { trusted = false }: RunOptions):
   const cache = trusted ? known.trusted : known.isolated;
   let sandboxed = cache.get(key);
   if (sandboxed === undefined) {
-    installHooks();
-    const { copy, source } = sandboxedCopy(application) ?? {};
-    sandboxed = withStepLimit(copy ?? withoutClocks(application));
-    if (source !== undefined && !trusted)
-      sandboxed = withEngineResults(sandboxed, source, { warn: (text) => process.emitWarning(text) });
+    const site = moduleOf(application);
+    const copy = site && !isTest(site) ? (trusted ? loadTrustedCopy : loadIsolatedCopy)(application, site) : undefined;
+    if (copy === undefined && !trusted) warnOfNode(application);
+    sandboxed = copy ?? withStepLimit(withoutClocks(application));
     cache.set(key, (sandboxed = withNamedCodes(sandboxed, application.codes)));
   }
   return sandboxed;
 }
 
-/** Undefined for an application that a test defines or changes itself, since a test cannot be evaluated once more. */
-function sandboxedCopy(application: Defined): { readonly copy: Application; readonly source: Source } | undefined {
-  const site = moduleOf(application);
-  if (site === undefined || /\.(?:test|spec)\.\w+$/.test(site.file)) return undefined;
-  if (/["'](?:cairn-ledger\/testing|[^"'\n]*\/sim\/test(?:ing|Chain)\.[jt]s)["']/.test(readFileSync(site.file, "utf8")))
-    return undefined;
+/** A test cannot be evaluated once more, so an application that it defines or changes itself has no copy. */
+function isTest({ file }: Site): boolean {
+  return (
+    /\.(?:test|spec)\.\w+$/.test(file) ||
+    /["'](?:cairn-ledger\/testing|[^"'\n]*\/sim\/test(?:ing|Chain)\.[jt]s)["']/.test(readFileSync(file, "utf8"))
+  );
+}
+
+const warnedOf = new Set<string>();
+
+function warnOfNode({ name }: Application): void {
+  if (warnedOf.has(name)) return;
+  warnedOf.add(name);
+  const remedy = "Export it from the module that defines it, or pass trusted: true";
+  process.emitWarning(
+    `${name} is not isolated, because a test defines or changes it, or no module exports it. ${remedy}`,
+  );
+}
+
+/** Gives undefined if the module does not export the application. */
+function loadIsolatedCopy({ name, version }: Defined, { file, line }: Site): Application | undefined {
+  const loaded = loadIsolatedSource({ file, wanted: { name, version, line } });
+  if (loaded.ok) return loaded.value;
+  if (loaded.error.code === "NOT_EXPORTED") return undefined;
+  throw new Error(`a node cannot load the application: ${explainFailure(loaded.error, "the option trusted: true")}`);
+}
+
+function loadTrustedCopy(application: Defined, site: Site): Application | undefined {
   const exports = loadForTest(site.file);
   if (!exports.ok) throw new Error(`a node cannot load the application: ${exports.error}`);
   const copies = [...new Set(Object.values(exports.value))].filter((each): each is Application => {
@@ -53,8 +75,7 @@ function sandboxedCopy(application: Defined): { readonly copy: Application; read
   });
   const copy =
     copies.find((each) => moduleOf(each)?.line === site.line) ?? (copies.length === 1 ? copies[0] : undefined);
-  const [exported = ""] = Object.entries(exports.value).find(([, each]) => each === copy) ?? [];
-  return copy && { copy, source: sourceAt(site.file, exported, copy) };
+  return copy && withStepLimit(copy);
 }
 
 /** The top-level statement that has last changed the definition of an application. */
@@ -71,6 +92,7 @@ function moduleOf(application: object): Site | undefined {
 
 /** Refuses the clock and random numbers to an application whose source was not rewritten. */
 function withoutClocks(application: Application): Application {
+  installHooks();
   const guarded = <F>(method: F): F =>
     typeof method === "function"
       ? (((...given: unknown[]) => withGuardedGlobals(() => Reflect.apply(method, application, given) as unknown)) as F)
@@ -92,6 +114,12 @@ function withoutClocks(application: Application): Application {
   };
 }
 
+/** An error loses its class when it leaves the engine, so its stack has to show that `fail` has thrown it. */
+function isFromFail(error: unknown): error is TransactionFailed {
+  if (!(error instanceof TransactionFailed)) return false;
+  return error.stack?.includes(" at fail (node_modules/cairn-ledger/") === true || error instanceof ApplicationFailed;
+}
+
 /** In a test, `fail` with a code that `failures` does not name is a mistake. */
 function withNamedCodes(application: Application, codes: ReadonlySet<string> | undefined): Application {
   return {
@@ -100,7 +128,7 @@ function withNamedCodes(application: Application, codes: ReadonlySet<string> | u
       try {
         return application.execute(payload, state, context);
       } catch (error) {
-        if (!(error instanceof ApplicationFailed) || codes?.has(error.code) !== false) throw error;
+        if (!isFromFail(error) || codes?.has(error.code) !== false) throw error;
         throw new TypeError(`fail("${error.code}"): failures() does not name this code`, { cause: error });
       }
     },

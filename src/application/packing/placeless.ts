@@ -1,9 +1,10 @@
 /** A plug-in of the bundler that makes its output the same in every folder. */
 import { readFileSync } from "node:fs";
 import { isAbsolute, relative, sep } from "node:path";
+import { pathToFileURL } from "node:url";
 import type { Plugin } from "rolldown";
-import { releaseOf } from "./importGraph.ts";
-import { plainText } from "./packedFile.ts";
+import { noteFile, releaseOf } from "./sourceFiles.ts";
+import { plainText } from "../loading/packedFile.ts";
 
 /**
  * Names each module by its package and version, such as `zod@4.1.0/index.js`, so that nothing in the bundle shows where
@@ -28,6 +29,7 @@ export function placeless(
       if (file.endsWith(".node")) throw new Error(`${importer} imports ${specifier}, which is native code`);
       const { release = "files", folder: root = folder } = releaseOf(file) ?? {};
       packages.add(release);
+      noteFile(pathToFileURL(file).href);
       const id = `${release}/${relative(root, file).split(sep).join("/")}`;
       const text = plainText(readFileSync(file, "utf8"));
       const known = modules.get(id) ?? { file, text };

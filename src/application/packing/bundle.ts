@@ -1,39 +1,61 @@
-/** Packs an application: its own files as they are, and its packages through a bundler (see packedFile.ts). */
+/**
+ * Makes the modules of a packed file: the application's own files as they are, and its packages through a bundler. The bundler
+ * only reads them. It gets all its options and plug-ins from here, and none from the project.
+ */
 import { readFileSync } from "node:fs";
-import { createRequire, isBuiltin } from "node:module";
+import { isBuiltin } from "node:module";
 import { posix, relative, sep } from "node:path";
-import { stripVTControlCharacters, types } from "node:util";
+import { stripVTControlCharacters } from "node:util";
 import type { Plugin } from "rolldown";
-import { err, type Result } from "../../../base/result.ts";
-import { isolate } from "./guestLibrary.ts";
-import { filesFrom } from "./importGraph.ts";
-import { isOfNode, isOwnFile } from "./loadApplication.ts";
-import { encodePacked, type Packed, type PackedModule, plainText, type Source } from "./packedFile.ts";
-import { placeless } from "./placeless.ts";
 import { messageOf } from "../../system/systemError.ts";
+import { type Packed, type PackedModule, plainText } from "../loading/packedFile.ts";
+import type { OldFormUse } from "../oldForm.ts";
+import { LIBRARY } from "./guestLibrary.ts";
+import { placeless } from "./placeless.ts";
+import { findProjectFolder, type ImportingFile, isInProject, isOfNode } from "./sourceFiles.ts";
 
 const PACKAGES = "node_modules";
 
-export interface PackedApplication {
-  readonly packed: Packed;
-  /** Names and versions of the packages in the file. */
+export interface Bundle {
+  readonly entry: string;
+  readonly modules: readonly PackedModule[];
+  /** Paths of modules, by the files of packages that the application imports. */
+  readonly paths: ReadonlyMap<string, string>;
+  /** Names and versions of the packages. */
   readonly packages: readonly string[];
   /** Files outside the project that its own files import by path. They are bundled like packages, so no sandbox holds them. */
   readonly outside: readonly string[];
 }
 
-/** @param place source files that this process has loaded */
-export async function packApplication(place: Source, isIsolated: boolean): Promise<Result<PackedApplication, string>> {
-  const pathOf = (file: string): string => relative(place.folder, file).split(sep).join("/");
-  const isOwn = (file: string): boolean => file.startsWith(place.folder) && isOwnFile(file);
+export interface PackedApplication extends Pick<Bundle, "packages" | "outside"> {
+  readonly packed: Packed;
+  /** Undefined if the inherited operations were not tried to the end. */
+  readonly oldForm: readonly OldFormUse[] | undefined;
+}
+
+interface BundleOptions {
+  readonly isIsolated: boolean;
+  /** Gives the members that a CommonJS or JSON file exports, and undefined for an ES module. */
+  readonly listMembers: (file: string) => readonly string[] | undefined;
+}
+
+/** Throws an Error for the user. @param files the application's own files */
+export async function bundleApplication(
+  entry: string,
+  files: readonly ImportingFile[],
+  options: BundleOptions,
+): Promise<Bundle> {
+  const folder = findProjectFolder(entry);
+  const pathOf = (file: string): string => relative(folder, file).split(sep).join("/");
+  const isOwn = (file: string): boolean => isInProject(file, folder);
   /** Names of the bundler's entries, by the files of packages that the application imports. */
   const entries = new Map<string, string>();
   const entryOf = (specifier: string, file: string): string => {
+    if (options.isIsolated && file === LIBRARY.file) return LIBRARY.path;
     const name = posix.basename(specifier).replaceAll(/[^\w-]/g, "_");
     if (!entries.has(file)) entries.set(file, `${entries.size + 1}-${name}`);
     return `${PACKAGES}/${entries.get(file)}.js`;
   };
-  const files = filesFrom(place.file, isOwn);
   const outside = files.flatMap(({ imports }) =>
     imports.flatMap(([specifier, to]) => (/^\.{0,2}\//.test(specifier) && !isOwn(to) ? pathOf(to) : [])),
   );
@@ -45,32 +67,30 @@ export async function packApplication(place: Source, isIsolated: boolean): Promi
     return { path, imports: Object.fromEntries(targets), text: plainText(readFileSync(file, "utf8")) };
   });
   const commonJs = own.find(({ path }) => !/\.(?:m?[jt]s|json)$/.test(path));
-  if (commonJs !== undefined) return err(`${commonJs.path}: an application's own files are ES modules or JSON`);
+  if (commonJs !== undefined) throw new Error(`${commonJs.path}: an application's own files are ES modules or JSON`);
   try {
-    const { modules, packages } = await bundle(entries, place.folder, isOwn, isIsolated);
-    const { name, version, exported } = place;
-    const trusted = { name, version, isIsolated: false, entry: pathOf(place.file), modules: [...own, ...modules] };
-    const packed = encodePacked(isIsolated ? await isolate(trusted, exported) : trusted);
-    return packed.ok ? { ok: true, value: { packed: packed.value, packages, outside: [...new Set(outside)] } } : packed;
+    const { modules, packages } = await bundlePackages(entries, folder, isOwn, options);
+    const paths = new Map([...entries.keys()].map((file) => [file, entryOf("", file)]));
+    return { entry: pathOf(entry), modules: [...own, ...modules], paths, packages, outside: [...new Set(outside)] };
   } catch (error) {
-    return err(`its packages cannot be bundled: ${stripVTControlCharacters(messageOf(error))}`);
+    throw new Error(`its packages cannot be bundled: ${stripVTControlCharacters(messageOf(error))}`, { cause: error });
   }
 }
 
-async function bundle(
+async function bundlePackages(
   entries: ReadonlyMap<string, string>,
   folder: string,
   isOwn: (file: string) => boolean,
-  isIsolated: boolean,
+  { isIsolated, listMembers }: BundleOptions,
 ): Promise<{ readonly modules: PackedModule[]; readonly packages: string[] }> {
   if (entries.size === 0) return { modules: [], packages: [] };
   const { rolldown } = await import("rolldown");
   const packages = new Set<string>();
   const stubs = new Map<string, string>();
   const inputOf = (file: string, name: string): string => {
-    const stub = stubOf(file);
-    if (stub === undefined) return file;
-    stubs.set(`${name}.mjs`, stub);
+    const members = listMembers(file);
+    if (members === undefined) return file;
+    stubs.set(`${name}.mjs`, writeStub(file, members));
     return `${name}.mjs`;
   };
   const ofStubs: Plugin = {
@@ -120,13 +140,8 @@ async function bundle(
   }
 }
 
-/** An ES module that exports the members of a CommonJS file by name, as Node does; undefined for an ES module. */
-function stubOf(file: string): string | undefined {
-  const exported: unknown = createRequire(file)(file);
-  if (types.isModuleNamespaceObject(exported)) return undefined;
-  const names = new Set([
-    "default",
-    ...Object.keys(Object(exported) as object).filter((name) => /^[A-Za-z_$][\w$]*$/.test(name)),
-  ]);
+/** Writes an ES module that exports the members of a CommonJS file by name, as Node does. */
+function writeStub(file: string, members: readonly string[]): string {
+  const names = new Set(["default", ...members.filter((name) => /^[A-Za-z_$][\w$]*$/.test(name))]);
   return `export { ${[...names].join(", ")} } from ${JSON.stringify(file)};`;
 }

@@ -1,13 +1,13 @@
 /**
- * Makes the modules of an isolated application from those of a trusted one. Steps depend on every byte of the code, so the file
+ * Completes the modules of an isolated application. Steps depend on every byte of the code, so the file
  * brings this package's library and all stand-ins for Node.js with it, and a node adds nothing that a release could change.
  */
 import { extname, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { withoutTypes } from "../../system/typeScript.ts";
 import { pathOfPackage } from "../isolation/guestModules.ts";
-import { releaseOf } from "./importGraph.ts";
-import type { PackedContent, PackedModule } from "./packedFile.ts";
+import { releaseOf } from "./sourceFiles.ts";
+import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
 import { placeless } from "./placeless.ts";
 
 /** A file of this package, by its path from `src/application` without the extension. */
@@ -35,7 +35,7 @@ const builtIn = (name: string, file: string, usedBy?: RegExp): Part => ({
   isGlobal: true,
 });
 
-const SERVE = "cairn-ledger/serve";
+const SERVE: Part = { name: "cairn-ledger/serve", path: "guest/serve" };
 const PARTS: readonly Part[] = [
   builtIn("cairn-ledger/console", "console"),
   builtIn("cairn-ledger/corrections", "corrections"),
@@ -48,26 +48,41 @@ const PARTS: readonly Part[] = [
   { name: "cairn-ledger/application", path: "index" },
   { name: "cairn-ledger/accounts/v1", path: "../accounts/v1/index", usedBy: /["']cairn-ledger\/accounts\/v1["']/ },
   { name: "cairn-ledger/accounts/v2", path: "../accounts/v2/index", usedBy: /["']cairn-ledger\/accounts\/v2["']/ },
-  { name: SERVE, path: "guest/serve" },
 ];
 
+/** A project may import the library by the path of its file. A second copy of it would not work. */
+export const LIBRARY = { file: fileOf("index"), path: pathOfPackage("cairn-ledger/application") };
+const MAIN = pathOfPackage("cairn-ledger/main");
+const EXAMINE: Part = { name: "cairn-ledger/examine", path: "guest/examine" };
+
+type Program = Pick<PackedContent, "entry" | "modules">;
+
 /** @param exported name under which the entry exports the application */
-export async function isolate(content: PackedContent, exported: string): Promise<PackedContent> {
-  const parts = PARTS.filter(({ usedBy }) => content.modules.some(({ text }) => usedBy?.test(text) ?? true));
-  const lines = [
-    ...parts.flatMap(({ name, isGlobal }) => (isGlobal ? `import "${name}";` : [])),
-    `import { serve } from "${SERVE}";`,
+export async function isolate(content: Omit<PackedContent, "isIsolated">, exported: string): Promise<PackedContent> {
+  const program = await addLibrary(content, SERVE, [
+    `import { serve } from "${SERVE.name}";`,
     `import { ${JSON.stringify(exported)} as application } from "application";`,
     "serve(application);",
-  ];
-  const main = {
-    path: pathOfPackage("cairn-ledger/main"),
-    imports: { application: content.entry },
-    text: lines.join("\n"),
-  };
-  const modules = [...content.modules.map(asJavaScript), main, ...(await bundled(parts))];
+  ]);
   const changesProducers = content.modules.some(({ text }) => text.includes("proposeProducers")) || undefined;
-  return { ...content, isIsolated: true, changesProducers, entry: main.path, modules };
+  return { ...content, ...program, isIsolated: true, changesProducers };
+}
+
+/** Makes a program that answers questions about an application, and about the packages at these paths. No chain runs it. */
+export function isolateForExamination(program: Program, packages: readonly string[]): Promise<Program> {
+  const loaders = packages.map((path) => `() => import(${JSON.stringify(`../../${path}`)})`);
+  return addLibrary(program, EXAMINE, [
+    `import { examine } from "${EXAMINE.name}";`,
+    `await examine(() => import("application"), [${loaders.join(", ")}]);`,
+  ]);
+}
+
+/** @param server the part that answers the host @param start lines of the main module that start that part */
+async function addLibrary({ entry, modules }: Program, server: Part, start: readonly string[]): Promise<Program> {
+  const parts = [...PARTS.filter(({ usedBy }) => modules.some(({ text }) => usedBy?.test(text) ?? true)), server];
+  const lines = [...parts.flatMap(({ name, isGlobal }) => (isGlobal ? `import "${name}";` : [])), ...start];
+  const main = { path: MAIN, imports: { application: entry }, text: lines.join("\n") };
+  return { entry: MAIN, modules: [...modules.map(asJavaScript), main, ...(await bundled(parts))] };
 }
 
 /** Types become spaces, so errors name the lines of the source. */
@@ -86,6 +101,7 @@ async function bundled(parts: readonly Part[]): Promise<PackedModule[]> {
   const { rolldown } = await import("rolldown");
   const replaced = new Set(REPLACED.map(fileOf));
   const replacement = (file: string): string => {
+    if (parts.includes(EXAMINE) && file === fileOf("callSites")) return fileOf("guest/definitionStacks");
     if (replaced.has(file)) return fileOf("guest/standIns");
     return releaseOf(file)?.release.startsWith("tr46@") === true ? fileOf("guest/builtIns/hostNames") : file;
   };

@@ -1,52 +1,19 @@
 /**
- * Gives source files the results that they have as isolated code, for `testChain`, `simulate` and `cairn dev`. The engine has no
- * debugger. So each call runs in the engine, which decides, and then in Node.js, where breakpoints and coverage work.
+ * The engine has no debugger. So for a user who asks for one, each call runs in the engine, which decides, and then in Node.js,
+ * where breakpoints and coverage work.
  */
-import { spawnSync } from "node:child_process";
 import inspector from "node:inspector";
-import { extname } from "node:path";
-import { fileURLToPath } from "node:url";
 import { fromUtf8 } from "../../../base/bytes.ts";
-import { err, type Result } from "../../../base/result.ts";
-import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
 import type { Application, ExecutionContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
-import { placedText } from "../faultMessages.ts";
-import { isolatedApplication } from "../isolation/isolatedApplication.ts";
 import { STOP_CODES, Stopped } from "../isolation/stops.ts";
-import { decodePacked, type Packed, type Source } from "./packedFile.ts";
 import { Tape } from "./tape.ts";
 
 /** Longest result that a warning shows. */
 const SHOWN = 200;
 
-export interface Reports {
-  /** Is told once that the application cannot be isolated, or that it has another result as trusted code. */
-  readonly warn: (text: string) => void;
-  /** Is told where the engine has stopped a call. */
-  readonly stopped?: (text: string) => void;
-}
-
-/** @param trusted the application that Node.js has loaded from the source */
-export function withEngineResults(trusted: Application, source: Source, reports: Reports): Application {
-  const packed = packInOtherProcess(source);
-  const isolated = packed.ok ? isolatedApplication(packed.value, { tracesStops: true }) : undefined;
-  const unfit = packed.ok ? isolated?.unfit : packed.error;
-  if (isolated !== undefined && unfit === undefined) return new Pair(isolated, trusted, reports).application();
-  reports.warn(`${trusted.name} runs as trusted code, because ${unfit}`);
-  return trusted;
-}
-
-/** The bundler is asynchronous, and tests are not. As in `cairn pack`, no environment variable has an influence. */
-function packInOtherProcess(source: Source): Result<Packed, string> {
-  const program = fileURLToPath(new URL(`packProcess${extname(import.meta.url)}`, import.meta.url));
-  const { status, output, error } = spawnSync(process.execPath, [program, JSON.stringify(source)], {
-    env: {},
-    stdio: ["ignore", "ignore", "pipe", "pipe"],
-    maxBuffer: 2 * PACKED_MAX_BYTES,
-  });
-  const [, , errors, written] = output ?? [];
-  if (status === 0 && written) return decodePacked(written);
-  return err(`it cannot be packed: ${error?.message ?? (String(written) || String(errors))}`);
+/** @param warn is told of the first call that has another result in Node.js */
+export function repeatInNode(isolated: Application, trusted: Application, warn: (text: string) => void): Application {
+  return new Pair(isolated, trusted, warn).application();
 }
 
 type Outcome<T> = { readonly value: T } | { readonly error: unknown };
@@ -77,20 +44,19 @@ function wasStopped(outcome: Outcome<unknown>): boolean {
 class Pair {
   readonly #isolated: Application;
   readonly #trusted: Application;
-  readonly #reports: Reports;
+  readonly #report: (text: string) => void;
   #hasWarned = false;
 
-  constructor(isolated: Application, trusted: Application, reports: Reports) {
+  constructor(isolated: Application, trusted: Application, report: (text: string) => void) {
     this.#isolated = isolated;
     this.#trusted = trusted;
-    this.#reports = reports;
+    this.#report = report;
   }
 
   application(): Application {
-    const [isolated, trusted] = [this.#isolated, this.#trusted];
+    const isolated = this.#isolated;
     return {
       ...isolated,
-      code: trusted.code,
       initialize: (initialState, state, version, rules) =>
         this.#both(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
       prepare: (...given) => this.#prepare(...given),
@@ -143,15 +109,13 @@ class Pair {
 
   #compared<T>(tape: Tape, inEngine: () => T, inNode: () => T): T {
     const first = outcomeOf(inEngine);
-    if ("error" in first && first.error instanceof Stopped) this.#reports.stopped?.(placedText(first.error));
     // Node.js may never end what the engine or a budget has stopped.
     const isStopped = tape.hasThrown || wasStopped(first);
     const second = isStopped && inspector.url() === undefined ? first : outcomeOf(inNode);
     const isSame = tape.finish() && textOf(first) === textOf(second);
     if (!isSame && !isStopped) this.#warn(textOf(first), textOf(second));
     if ("value" in first) return first.value;
-    // The error of Node.js has its class, and the whole paths of the files.
-    throw isSame && "error" in second ? second.error : first.error;
+    throw first.error;
   }
 
   #warn(isolated: string, trusted: string): void {
@@ -161,6 +125,6 @@ class Pair {
       isolated === trusted
         ? "writes other values"
         : `gives ${trusted.slice(0, SHOWN)}, and not ${isolated.slice(0, SHOWN)}`;
-    this.#reports.warn(`as trusted code, ${this.#trusted.name} ${what}. The results of isolated code count here`);
+    this.#report(`as trusted code, ${this.#trusted.name} ${what}. The results of isolated code count here`);
   }
 }

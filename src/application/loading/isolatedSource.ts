@@ -1,0 +1,63 @@
+/** Runs source files as isolated code, which is packed in memory: for tests, for `cairn dev`, and for replays of a chain. */
+import inspector from "node:inspector";
+import { join } from "node:path";
+import { err, ok, type Result } from "../../../base/result.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import { placedText } from "../faultMessages.ts";
+import { isolatedApplication } from "../isolation/isolatedApplication.ts";
+import { Stopped } from "../isolation/stops.ts";
+import { type PackFailure, packIsolated, type PackRequest } from "../packing/packIsolated.ts";
+import { findProjectFolder } from "../packing/sourceFiles.ts";
+import { loadForTest } from "../trusted/loadTrusted.ts";
+import { withStepLimit } from "../trusted/sandbox.ts";
+import { repeatInNode } from "./repeatInNode.ts";
+
+export interface Reports {
+  /** Is told once that a debugger does not see what the engine has executed. */
+  readonly warn: (text: string) => void;
+  /** Is told where the engine has stopped a call. */
+  readonly stopped?: (text: string) => void;
+}
+
+const ERROR_CLASSES = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
+
+export function loadIsolatedSource(
+  request: PackRequest,
+  { warn, stopped }: Reports = { warn: (text) => process.emitWarning(text) },
+): Result<Application, PackFailure> {
+  const made = packIsolated(request);
+  if (!made.ok) return made;
+  const { packed, exported } = made.value;
+  const folder = findProjectFolder(request.file);
+  let isRepeated = false;
+  const isolated = isolatedApplication(packed, {
+    print: (line) => (isRepeated ? undefined : console.log(line)),
+    tracesStops: true,
+    onError: (error) => {
+      completeError(error, folder);
+      if (error instanceof Stopped) stopped?.(placedText(error));
+    },
+  });
+  if (isolated.unfit !== undefined) return err({ code: "NOT_ISOLATED", message: isolated.unfit });
+  if (!isDebuggedOrCovered()) return ok(isolated);
+  const exports = loadForTest(request.file);
+  isRepeated = exports.ok;
+  if (exports.ok) return ok(repeatInNode(isolated, withStepLimit(exports.value[exported] as Application), warn));
+  warn(`breakpoints and coverage do not work in ${packed.name}, because Node.js cannot load it: ${exports.error}`);
+  return ok(isolated);
+}
+
+/** Whether the user has started this process for a debugger or for coverage. Nothing else lets isolated code run in Node.js. */
+function isDebuggedOrCovered(): boolean {
+  return inspector.url() !== undefined || Boolean(process.env["NODE_V8_COVERAGE"]);
+}
+
+/** Gives an error from the engine its built-in class, and the whole paths of the application's files. */
+function completeError(error: Error, folder: string): void {
+  const { prototype } = ERROR_CLASSES.find(({ name }) => name === error.name) ?? {};
+  if (prototype !== undefined) Object.setPrototypeOf(error, prototype);
+  error.stack = (error.stack ?? "").replaceAll(
+    /\((?!node_modules\/|[/<])([^():\n]+:\d+:\d+)\)$/gm,
+    (_, place: string) => `(${join(folder, place)})`,
+  );
+}

@@ -1,0 +1,102 @@
+/**
+ * Finds the imports of an application without running it. Node.js resolves them, so they lead to the files that a test
+ * imports. For that, the process needs the flag `--experimental-import-meta-resolve`.
+ */
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { type AnyNode, getLineInfo, parse } from "acorn";
+import { withoutTypes } from "../../system/typeScript.ts";
+import { plainText } from "../loading/packedFile.ts";
+import { placeSyntaxError, refuseBuiltIn, whyUnsupported } from "./sourceErrors.ts";
+import { findProjectFolder, type ImportingFile, isInProject, isOfNode, noteFile, walkImports } from "./sourceFiles.ts";
+
+export interface Imports {
+  /** The application's own files. */
+  readonly files: readonly ImportingFile[];
+  /** The names that they import, by the files of packages that are no ES modules. */
+  readonly commonJs: ReadonlyMap<string, readonly string[]>;
+}
+
+/** Throws an Error that names the faulty file. */
+export function findImports(entry: string): Imports {
+  const folder = findProjectFolder(entry);
+  const isOwn = (file: string): boolean => isInProject(file, folder);
+  const names = new Map<string, string[]>();
+  noteFile(pathToFileURL(entry).href);
+  const files = walkImports(entry, isOwn, (file) => {
+    const imports = new Map<string, string>();
+    for (const statement of parseOwnFile(file)) {
+      const specifier = "source" in statement && statement.source?.type === "Literal" && statement.source.value;
+      if (typeof specifier !== "string" || isOfNode(specifier)) continue;
+      const imported = resolveImport(specifier, file);
+      imports.set(specifier, imported);
+      if (!isOwn(imported)) names.set(imported, [...(names.get(imported) ?? []), ...listImportedNames(statement)]);
+    }
+    return imports;
+  });
+  return { files, commonJs: new Map([...names].filter(([file]) => !isEsModule(file))) };
+}
+
+function readScript(file: string): string {
+  const text = plainText(readFileSync(file, "utf8"));
+  return file.endsWith("ts") ? withoutTypes(text) : text;
+}
+
+function parseOwnFile(file: string): readonly AnyNode[] {
+  try {
+    if (file.endsWith(".json")) JSON.parse(readScript(file));
+    if (!/\.m?[jt]s$/.test(file)) return [];
+    const text = readScript(file);
+    const program = parse(text, { ecmaVersion: "latest", sourceType: "module" });
+    refuseUnsupported(program, text);
+    return program.body;
+  } catch (error) {
+    throw placeSyntaxError(file, error);
+  }
+}
+
+function refuseUnsupported(node: AnyNode, text: string): void {
+  const why = whyUnsupported(node);
+  if (why !== undefined) {
+    const { line, column } = getLineInfo(text, node.start);
+    throw new SyntaxError(`${why} (${line}:${column})`);
+  }
+  for (const child of (Object.values(node) as unknown[]).flat())
+    if ("type" in Object(child)) refuseUnsupported(child as AnyNode, text);
+}
+
+function resolveImport(specifier: string, importer: string): string {
+  refuseBuiltIn(importer, specifier);
+  const url = import.meta.resolve(specifier, pathToFileURL(importer));
+  const file = url.startsWith("file:") ? fileURLToPath(url) : undefined;
+  const found = file && statSync(file, { throwIfNoEntry: false });
+  if (file === undefined || (found && !found.isFile()))
+    throw new Error(`${importer} imports ${specifier}, which is not a file; name a file, with its extension`);
+  noteFile(url);
+  if (!found) throw new Error(`Cannot find module '${file}' imported from ${importer}`);
+  return file;
+}
+
+function listImportedNames(statement: AnyNode): string[] {
+  return ("specifiers" in statement ? statement.specifiers : []).flatMap((each) => {
+    const name = each.type === "ImportSpecifier" ? each.imported : each.type === "ExportSpecifier" && each.local;
+    return name && name.type === "Identifier" ? name.name : [];
+  });
+}
+
+/** Decides as Node.js does: by the extension, then by the type in package.json, and then by the syntax. */
+function isEsModule(file: string): boolean {
+  if (!/\.[jt]s$/.test(file)) return /\.m[jt]s$/.test(file);
+  const folder = findProjectFolder(file);
+  const manifest = join(folder, "package.json");
+  const hasManifest = isInProject(file, folder) && existsSync(manifest);
+  const { type } = (hasManifest ? JSON.parse(readScript(manifest)) : {}) as { readonly type?: unknown };
+  if (type === "module" || type === "commonjs") return type === "module";
+  try {
+    parse(readScript(file), { ecmaVersion: "latest", sourceType: "commonjs" });
+    return false;
+  } catch {
+    return true;
+  }
+}

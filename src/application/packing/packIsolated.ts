@@ -1,0 +1,54 @@
+/** Packs source files as isolated code. Nothing of the application or of its packages runs outside the engine. */
+import { spawnSync } from "node:child_process";
+import { extname } from "node:path";
+import { fileURLToPath } from "node:url";
+import { deserialize } from "node:v8";
+import { err, type Result } from "../../../base/result.ts";
+import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
+import type { PackedApplication } from "./bundle.ts";
+import { noteHashes } from "./sourceFiles.ts";
+
+export interface PackRequest {
+  /** The module that exports the application. */
+  readonly file: string;
+  /** Chooses among the module's exports, by the line that has last changed the definition. Default: the default export. */
+  readonly wanted?: { readonly name: string; readonly version: number; readonly line: number };
+  readonly findsOldForm?: boolean;
+}
+
+export interface PackFailure {
+  /** `NOT_ISOLATED` means that the code fails in the engine, and may work as trusted code. */
+  readonly code: "INVALID" | "NOT_EXPORTED" | "NOT_ISOLATED";
+  readonly message: string;
+}
+
+export type PackResult = Result<PackedApplication & { readonly exported: string }, PackFailure>;
+
+export interface PackAnswer {
+  readonly result: PackResult;
+  /** Hashes of the files that were read or missed. */
+  readonly hashes: ReadonlyMap<string, string>;
+}
+
+/** The work is done in another process, because the bundler is asynchronous, and no environment variable may change the hash. */
+export function packIsolated(request: PackRequest): PackResult {
+  const program = fileURLToPath(new URL(`packProcess${extname(import.meta.url)}`, import.meta.url));
+  const args = ["--experimental-import-meta-resolve", program, JSON.stringify(request)];
+  const { status, signal, output, error } = spawnSync(process.execPath, args, {
+    env: {},
+    stdio: ["ignore", "ignore", "pipe", "pipe"],
+    maxBuffer: 8 * PACKED_MAX_BYTES,
+  });
+  const [, , errors, written] = output ?? [];
+  if (status !== 0 || !written)
+    return err({ code: "INVALID", message: `it cannot be packed: ${error?.message ?? signal ?? String(errors)}` });
+  const { result, hashes } = deserialize(written) as PackAnswer;
+  noteHashes(hashes);
+  return result;
+}
+
+/** @param option the flag or option by which the user asks for trusted code */
+export function explainFailure({ code, message }: PackFailure, option: string): string {
+  const remedy = `Fix that, or do without it. Code that needs Node.js runs only with ${option}, and then has all your rights`;
+  return code === "NOT_ISOLATED" ? `${message}\n${remedy}` : message;
+}

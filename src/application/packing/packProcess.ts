@@ -1,0 +1,73 @@
+/** The process in which `packIsolated.ts` packs source files. It writes its answer to descriptor 3. */
+import { writeFileSync } from "node:fs";
+import { isDeepStrictEqual } from "node:util";
+import { serialize } from "node:v8";
+import { err, ok } from "../../../base/result.ts";
+import { printable } from "../../system/shownText.ts";
+import { placedText } from "../faultMessages.ts";
+import { Stopped } from "../isolation/stops.ts";
+import { encodePacked } from "../loading/packedFile.ts";
+import { type Bundle, bundleApplication } from "./bundle.ts";
+import { type Examination, examineBundle } from "./examination.ts";
+import { findImports } from "./findImports.ts";
+import { isolate } from "./guestLibrary.ts";
+import type { PackAnswer, PackRequest, PackResult } from "./packIsolated.ts";
+import { explainImportError, NOT_AN_APPLICATION } from "./sourceErrors.ts";
+import { codeOfApplications, findProjectFolder } from "./sourceFiles.ts";
+
+/** Most times that an application is loaded to find the members of its packages. */
+const ROUNDS_MAX = 3;
+
+async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackResult> {
+  const { bundle, examination } = await bundleAndExamine(file);
+  const { failure, applications, findOldForm } = examination;
+  if (failure !== undefined) return refuseUnloadable(placedText(Object.assign(new Error(), { stack: failure })));
+  const chosen = chooseExport(applications, bundle.entry, wanted);
+  if (chosen === undefined) return err({ code: "NOT_EXPORTED", message: NOT_AN_APPLICATION });
+  const { name, version } = chosen;
+  const exported = chosen.exported.includes("default") ? "default" : chosen.exported[0];
+  const { entry, modules, packages, outside } = bundle;
+  const packed = encodePacked(await isolate({ name, version, entry, modules }, exported));
+  if (!packed.ok) return err({ code: "INVALID", message: packed.error });
+  const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
+  return ok({ packed: packed.value, exported, packages, outside, oldForm });
+}
+
+/** Only running a CommonJS file shows its members. So the first bundle has those that the application imports by name. */
+async function bundleAndExamine(
+  entry: string,
+): Promise<{ readonly bundle: Bundle; readonly examination: Examination }> {
+  const { files, commonJs } = findImports(entry);
+  let members = commonJs;
+  const makeBundle = () =>
+    bundleApplication(entry, files, { isIsolated: true, listMembers: (file) => members.get(file) });
+  let bundle = await makeBundle();
+  const paths = [...members.keys()].map((file) => bundle.paths.get(file) as string);
+  for (let round = 1; ; round++) {
+    const examination = await examineBundle(bundle, paths);
+    const found = new Map([...members].map(([file, names], index) => [file, examination.members[index] ?? names]));
+    if (isDeepStrictEqual(found, members)) return { bundle, examination };
+    members = found;
+    bundle = await makeBundle();
+    if (examination.failure === undefined || round === ROUNDS_MAX) return { bundle, examination };
+  }
+}
+
+function chooseExport(applications: Examination["applications"], entry: string, wanted: PackRequest["wanted"]) {
+  if (wanted === undefined) return applications.find(({ exported }) => exported.includes("default"));
+  const alike = applications.filter(({ name, version }) => name === wanted.name && version === wanted.version);
+  return alike.length === 1 ? alike[0] : alike.find(({ stack }) => stack.includes(`(${entry}:${wanted.line}:`));
+}
+
+function refuseUnloadable(why: string): PackResult {
+  return err({ code: "NOT_ISOLATED", message: `the isolated application cannot be loaded: ${printable(why)}` });
+}
+
+const request = JSON.parse(process.argv[2] as string) as PackRequest;
+const result = await pack(request).catch((error: unknown): PackResult =>
+  error instanceof Stopped
+    ? refuseUnloadable(error.message)
+    : err({ code: "INVALID", message: explainImportError(error, findProjectFolder(request.file)) }),
+);
+writeFileSync(3, serialize({ result, hashes: codeOfApplications() } satisfies PackAnswer));
+process.exit(0);

@@ -1,0 +1,96 @@
+/** The files of an unpacked application: which are its own, which belong to packages, and which have been read. */
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join, sep } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { sha256Hex } from "../../../base/hash.ts";
+import { plainText } from "../loading/packedFile.ts";
+
+const PACKAGE = "cairn-ledger";
+/** Folders of this package. Their files are not applications, but its examples and tests can be. */
+const PROGRAM = ["base", "chain", "src", "dist"].map(
+  (folder) => pathToFileURL(join(findProjectFolder(fileURLToPath(import.meta.url)), folder, sep)).href,
+);
+
+/** Hashes of files by their paths; empty for files that do not exist. */
+const files = new Map<string, string>();
+
+/**
+ * Files that applications have loaded, or tried to load, without those of installed packages. What an application does
+ * can only change with one of them.
+ */
+export function filesOfApplications(): readonly string[] {
+  return [...files.keys()];
+}
+
+/** Hashes of {@link filesOfApplications}, as they were when they were loaded. */
+export function codeOfApplications(): ReadonlyMap<string, string> {
+  return files;
+}
+
+/** Adds files with their hashes to {@link codeOfApplications}. */
+export function noteHashes(hashes: Iterable<readonly [file: string, hash: string]>): void {
+  for (const [file, hash] of hashes) files.set(file, hash);
+}
+
+/** Adds the file of a URL to {@link filesOfApplications}. */
+export function noteFile(url: string): void {
+  if (!url.startsWith("file:") || url.includes("/node_modules/") || isOfProgram(url)) return;
+  const file = fileURLToPath(url);
+  files.set(file, existsSync(file) ? sha256Hex(readFileSync(file)) : "");
+}
+
+/** Whether a URL is that of a file of this package. */
+export function isOfProgram(url: string): boolean {
+  return PROGRAM.some((folder) => url.startsWith(folder));
+}
+
+/** Whether an import leads to this package. A packed file leaves it out, and gets it from the node that runs the file. */
+export function isOfNode(specifier: string): boolean {
+  return specifier.startsWith(`${PACKAGE}/`);
+}
+
+/** Finds the folder of the nearest package.json above a file. It ends with a separator. */
+export function findProjectFolder(file: string): string {
+  for (let folder = dirname(file); folder !== dirname(folder); folder = dirname(folder))
+    if (existsSync(join(folder, "package.json"))) return join(folder, sep);
+  return join(dirname(file), sep);
+}
+
+/** Whether a file lies in a project's folder, and belongs neither to one of its packages nor to this program. */
+export function isInProject(file: string, folder: string): boolean {
+  const isInFolder = file.startsWith(folder) && !file.slice(folder.length).includes("node_modules");
+  return isInFolder && !isOfProgram(pathToFileURL(file).href);
+}
+
+/** The package to which a file belongs, such as `zod@4.1.0`, and its folder; undefined if no package.json names one. */
+export function releaseOf(file: string): { readonly release: string; readonly folder: string } | undefined {
+  for (let folder = dirname(file); folder !== dirname(folder); folder = dirname(folder)) {
+    const manifest = join(folder, "package.json");
+    if (!existsSync(manifest)) continue;
+    const { name, version = "0" } = JSON.parse(plainText(readFileSync(manifest, "utf8"))) as Record<string, string>;
+    if (name !== undefined) return { release: `${name}@${version}`, folder };
+  }
+  return undefined;
+}
+
+/** A file with its imports, which are sorted by specifier. */
+export interface ImportingFile {
+  readonly file: string;
+  readonly imports: readonly (readonly [specifier: string, file: string])[];
+}
+
+/** Lists an entry and the files that it leads to, in an order that does not depend on their folder. */
+export function walkImports(
+  entry: string,
+  follows: (file: string) => boolean,
+  listImports: (file: string) => ReadonlyMap<string, string>,
+): ImportingFile[] {
+  const reached = new Set([entry]);
+  const found: ImportingFile[] = [];
+  for (const file of reached) {
+    const imports = [...listImports(file)].sort(([a], [b]) => (a < b ? -1 : 1));
+    found.push({ file, imports });
+    for (const [, imported] of imports) if (follows(imported)) reached.add(imported);
+  }
+  return found;
+}

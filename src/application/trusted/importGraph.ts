@@ -1,0 +1,30 @@
+/** The imports of trusted code, as Node has resolved them. `cairn pack` and the digest of unpacked code follow them. */
+import { readFileSync } from "node:fs";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { utf8 } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import { plainText } from "../loading/packedFile.ts";
+import { type ImportingFile, releaseOf, walkImports } from "../packing/sourceFiles.ts";
+
+/** Files by the specifiers that import them, by the URL of the importing file. */
+const importsOf = new Map<string, Map<string, string>>();
+
+/** Notes an import of a file that belongs to an application. */
+export function noteImport(parentUrl: string, specifier: string, url: string): void {
+  if (!url.startsWith("file:")) return;
+  importsOf.set(parentUrl, (importsOf.get(parentUrl) ?? new Map<string, string>()).set(specifier, fileURLToPath(url)));
+}
+
+/** The entry of a loaded application and the files that it leads to. */
+export function filesFrom(entry: string, follows: (file: string) => boolean): ImportingFile[] {
+  return walkImports(entry, follows, (file) => importsOf.get(pathToFileURL(file).href) ?? new Map());
+}
+
+/** SHA-256 over the texts of an application's own files, and the names and versions of the packages that they import. */
+export function digestOf(entry: string, isOwn: (file: string) => boolean): string {
+  const parts = filesFrom(entry, isOwn).map(({ file, imports }) => [
+    plainText(readFileSync(file, "utf8")),
+    ...imports.flatMap(([, imported]) => (isOwn(imported) ? [] : (releaseOf(imported)?.release ?? ""))),
+  ]);
+  return sha256Hex(utf8(JSON.stringify(parts)));
+}

@@ -1,0 +1,253 @@
+/** Evaluates trusted code in Node.js. Hooks of Node's loader put the application's own files into the sandbox. */
+import { readFileSync } from "node:fs";
+import inspector from "node:inspector";
+import module from "node:module";
+import { join, resolve, sep } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import type { Application } from "../../../chain/execution/application.ts";
+import { err, ok, type Result } from "../../../base/result.ts";
+import { withoutTypes } from "../../system/typeScript.ts";
+import type { Packed } from "../loading/packedFile.ts";
+import { explainImportError, NOT_AN_APPLICATION, placeSyntaxError, refuseBuiltIn } from "../packing/sourceErrors.ts";
+import { findProjectFolder, isInProject, isOfNode, isOfProgram, noteFile } from "../packing/sourceFiles.ts";
+import { byRules, withStepLimit } from "./sandbox.ts";
+import { installEarlierGlobals } from "./earlierGlobals.ts";
+import { instrumentEarlier } from "./earlierInstrument.ts";
+import { installGlobals } from "./globals.ts";
+import { inEdition, runningEdition, sandboxedModules } from "./hiding.ts";
+import { instrument, type NewerUse } from "./instrument.ts";
+import { makeDeterministic } from "./deterministic.ts";
+import { digestOf, filesFrom, noteImport } from "./importGraph.ts";
+import { shallow } from "./steps.ts";
+import { mount, packedText, packedUrl } from "./packedModules.ts";
+
+/** Folders of loaded applications, each with a separator at its end. */
+const folders = new Set<string>();
+const loaded = new Map<string, Application>();
+/** Sources of own files as they were first read, by URL. Every edition gets the same source, whenever it is loaded. */
+const sources = new Map<string, string>();
+const newerUses = new Map<string, readonly NewerUse[]>();
+
+export function loadTrustedSource(file: string): Result<Application, string> {
+  return evaluate(file, findProjectFolder(file), () => digestOf(file, isOwnFile));
+}
+
+export function loadTrustedPacked(packed: Packed): Result<Application, string> {
+  const { code, name, version } = packed;
+  const refuse = (why: string): Result<never, string> => err(`application code ${code}: ${why}`);
+  const { file, folder } = mount(packed);
+  const application = evaluate(file, folder, () => code);
+  if (!application.ok) return refuse(application.error);
+  const { value } = application;
+  if (value.name === name && value.version === version) return application;
+  return refuse(`it has version ${value.version} of ${value.name}, and its first line says ${version} of ${name}`);
+}
+
+/** Whether a file belongs to a loaded application, and neither to a package nor to this program. */
+function isOwnFile(file: string): boolean {
+  return [...folders].some((folder) => isInProject(file, folder));
+}
+
+/** @param folder the folder of the application's own files, with a separator at its end */
+function evaluate(file: string, folder: string, codeOf: () => string): Result<Application, string> {
+  const known = loaded.get(file);
+  if (known !== undefined) return ok(known);
+  const edition = (copy: Copy): Result<Application, string> => {
+    const exports = exportsOf(file, folder, copy);
+    if (!exports.ok) return exports;
+    const exported = exports.value["default"];
+    if (!isApplication(exported)) return err(NOT_AN_APPLICATION);
+    return ok(withStepLimit(exported, copy === "earlier" ? "earlier" : "present"));
+  };
+  const present = edition("present");
+  // A chain under earlier rules may have an application that the present rules refuse.
+  const fallback = present.ok ? present : edition("earlier");
+  if (!fallback.ok) return present;
+  const joined = byRules({
+    present: present.ok ? present.value : undefined,
+    // No earlier release has run an application that its rewriter breaks at load, so the present edition serves then.
+    loadEarlier: () => {
+      const earlier = present.ok ? edition("earlier") : fallback;
+      return earlier.ok ? earlier.value : fallback.value;
+    },
+    unfit: present.ok ? whyTooNew(file) : present.error,
+  });
+  const application = { ...joined, code: codeOf() };
+  loaded.set(file, application);
+  return ok(application);
+}
+
+/** Evaluates a module that a test has imported once more, as a node would. @returns its exports */
+export function loadForTest(file: string): Result<Readonly<Record<string, unknown>>, string> {
+  const exports = exportsOf(file, findProjectFolder(file), "tested");
+  const why = exports.ok ? whyTooNew(file) : undefined;
+  return why === undefined ? exports : err(why);
+}
+
+/** Names the first use of something newer than Node.js 22.15, unless the application tests for it or replaces it. */
+function whyTooNew(entry: string): string | undefined {
+  const uses = filesFrom(entry, isOwnFile).flatMap(({ file }) =>
+    (newerUses.get(pathToFileURL(file).href) ?? []).map((use) => ({ ...use, file })),
+  );
+  const use = uses.find(({ what }) => uses.every((each) => each.what !== what || each.isNeeded));
+  return (
+    use &&
+    `${use.file}:${use.line}: Node.js 22.15 lacks ${use.what}, so applications lack it on every node; write it another way`
+  );
+}
+
+/**
+ * Purpose for which modules are evaluated. Node.js evaluates a URL only once, so the URLs of all copies but the first end
+ * with a query.
+ */
+type Copy = "present" | "earlier" | "tested";
+let query = "";
+/** Beginning of the paths of modules that only export a copy: `require` takes no URL with a query. */
+const COPIES = join(resolve("/cairn-copies"), sep);
+/** URLs of the copies, by the URLs of those modules. */
+const copies = new Map<string, string>();
+
+/** URL of the file of which a module is a copy. */
+function originalOf(url = ""): string {
+  return url.replace(/\?cairn-(?:earlier|tested)$/, "");
+}
+
+function exportsOf(file: string, folder: string, copy: Copy): Result<Readonly<Record<string, unknown>>, string> {
+  if ((module.registerHooks as unknown) === undefined)
+    return err(`Node.js 22.15 or newer has to load it, this is ${process.versions.node}; run: npm install node@24`);
+  installHooks();
+  folders.add(folder);
+  const require = module.createRequire(import.meta.url);
+  query = copy === "present" ? "" : `?cairn-${copy}`;
+  let entry = file;
+  if (query !== "") {
+    // CommonJS modules are known by their paths alone.
+    for (const each of Object.keys(require.cache))
+      if (COMMON_JS.test(each) && isOwnFile(each)) delete require.cache[each];
+    if (!COMMON_JS.test(file)) {
+      entry = `${COPIES}${copies.size}.mjs`;
+      copies.set(pathToFileURL(entry).href, pathToFileURL(file).href + query);
+    }
+  }
+  try {
+    const exports = inEdition(copy === "earlier" ? "earlier" : "present", () =>
+      shallow(() => require(entry) as { copy: never }),
+    );
+    return ok(entry === file ? exports : exports.copy);
+  } catch (error) {
+    return err(explainImportError(error, folder));
+  } finally {
+    query = "";
+  }
+}
+
+const COMMON_JS = /\.c[jt]s$/;
+
+function isApplication(value: unknown): value is Application {
+  if (typeof value !== "object" || value === null) return false;
+  const { name, version, initialize, check, execute } = value as Partial<Application>;
+  return (
+    typeof name === "string" &&
+    typeof version === "number" &&
+    [initialize, check, execute].every((method) => typeof method === "function")
+  );
+}
+
+/** True for files of an application itself, false for those of packages that it uses. */
+function isOwn(url: string | undefined): boolean {
+  return url?.startsWith("file:") === true && isOwnFile(fileURLToPath(url));
+}
+
+let isInstalled = false;
+
+/** Installs the sandbox and the hooks of Node's loader, once. */
+export function installHooks(): void {
+  if (isInstalled) return;
+  isInstalled = true;
+  makeDeterministic();
+  installEarlierGlobals();
+  installGlobals();
+  module.registerHooks({
+    resolve: (specifier, context, next) => {
+      if (specifier.startsWith(COPIES)) return { url: pathToFileURL(specifier).href, shortCircuit: true };
+      const copy = copies.get(context.parentURL ?? "");
+      if (copy !== undefined) return { url: copy, shortCircuit: true };
+      const found = resolveImport(
+        specifier,
+        { ...context, parentURL: context.parentURL && originalOf(context.parentURL) },
+        next,
+      );
+      const isImported = [...(context.conditions ?? [])].includes("import");
+      const isCopied =
+        isImported &&
+        /^file:[^?#]*$/.test(found.url) &&
+        !isOfProgram(found.url) &&
+        !isOfProgram(context.parentURL ?? "");
+      return isCopied && !isOfNode(specifier) ? { ...found, url: found.url + query } : found;
+    },
+    load: loadModule,
+  });
+}
+
+const resolveImport: module.ResolveHookSync = (specifier, context, next) => {
+  const isOfApplication = runningEdition() !== undefined && isOwn(context.parentURL);
+  if (isOfApplication) refuseBuiltIn(fileURLToPath(context.parentURL as string), specifier);
+  if (isOfNode(specifier) && packedText(context.parentURL ?? "") !== undefined)
+    return next(specifier, { ...context, parentURL: import.meta.url });
+  const packed = packedUrl(specifier, context.parentURL);
+  if (packed !== undefined) {
+    if (isOfApplication) noteImport(context.parentURL as string, specifier, packed);
+    return { url: packed, shortCircuit: true };
+  }
+  try {
+    const found = next(specifier, context);
+    if (isOfApplication && !isOfNode(specifier)) noteImport(context.parentURL as string, specifier, found.url);
+    return found;
+  } catch (error) {
+    if (/^\.{1,2}\//.test(specifier)) noteFile(new URL(specifier, context.parentURL).href);
+    // The application imports this package, which may be installed globally only.
+    if (!isOfNode(specifier)) throw error;
+    return next(specifier, { ...context, parentURL: import.meta.url });
+  }
+};
+
+const loadModule: module.LoadHookSync = (urlOfCopy, context, next) => {
+  const copy = copies.get(urlOfCopy);
+  if (copy !== undefined)
+    return { format: "module", source: `export * as copy from ${JSON.stringify(copy)};`, shortCircuit: true };
+  const url = originalOf(urlOfCopy);
+  const packed = packedText(url);
+  if (packed === undefined && !sources.has(url)) noteFile(url);
+  const edition = runningEdition();
+  if (edition === undefined || !url.startsWith("file:") || isOfProgram(url)) return next(urlOfCopy, context);
+  const file = fileURLToPath(url);
+  if (edition === "present")
+    for (const name of [urlOfCopy, file]) sandboxedModules.set(name, isOwn(url) ? "own" : "package");
+  if (!isOwn(url) || !(edition === "present" ? /\.[cm]?[jt]s$/ : /\.m?[jt]s$/).test(url)) {
+    if (packed === undefined) return next(urlOfCopy, context);
+    return { format: url.endsWith(".json") ? "json" : "module", source: packed, shortCircuit: true };
+  }
+  const format = COMMON_JS.test(url) ? "commonjs" : "module";
+  const text = packed ?? sources.get(url) ?? readFileSync(file, "utf8");
+  sources.set(url, text);
+  try {
+    const plain = url.endsWith("ts") ? withoutTypes(text) : text;
+    const rewritten = edition === "present" ? instrument(plain, format) : undefined;
+    if (rewritten !== undefined) newerUses.set(url, rewritten.newer);
+    const source = rewritten?.source ?? instrumentEarlier(plain);
+    const map = inspector.url() === undefined ? "" : mapOfLines(url, source);
+    return { format, source: source + map, shortCircuit: true };
+  } catch (error) {
+    throw placeSyntaxError(file, error);
+  }
+};
+
+/**
+ * A source map for debuggers, which otherwise show the changed code. Each line is that of the file with the same number.
+ */
+export function mapOfLines(url: string, source: string): string {
+  const lines = source.split("\n").length;
+  const map = { version: 3, sources: [url], names: [], mappings: `AAAA${";AACA".repeat(lines - 1)}` };
+  const text = Buffer.from(JSON.stringify(map)).toString("base64");
+  return `\n//# sourceMappingURL=data:application/json;base64,${text}\n`;
+}

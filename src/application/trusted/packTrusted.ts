@@ -1,0 +1,55 @@
+/** Packs source files as trusted code. The application and its packages run in this process for that. */
+import { createRequire } from "node:module";
+import { types } from "node:util";
+import { err, ok, type Result } from "../../../base/result.ts";
+import { messageOf } from "../../system/systemError.ts";
+import type { Lineage } from "../define.ts";
+import { encodePacked } from "../loading/packedFile.ts";
+import { findOldForm, type OldFormUse } from "../oldForm.ts";
+import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";
+import { findProjectFolder, isInProject } from "../packing/sourceFiles.ts";
+import { filesFrom } from "./importGraph.ts";
+import { loadForTest, loadTrustedSource } from "./loadTrusted.ts";
+import { counted } from "./steps.ts";
+
+/** The environment is empty meanwhile, because a package may choose its exports by a variable, such as NODE_ENV. */
+export async function packTrusted(file: string): Promise<Result<PackedApplication, string>> {
+  const { TZ: _, ...saved } = process.env;
+  for (const name of Object.keys(saved)) delete process.env[name];
+  try {
+    return await loadAndPack(file);
+  } catch (error) {
+    return err(messageOf(error));
+  } finally {
+    Object.assign(process.env, saved);
+  }
+}
+
+async function loadAndPack(file: string): Promise<Result<PackedApplication, string>> {
+  const loaded = loadTrustedSource(file);
+  if (!loaded.ok) return loaded;
+  const { name, version, unfit } = loaded.value;
+  if (unfit !== undefined) return err(unfit);
+  const folder = findProjectFolder(file);
+  const files = filesFrom(file, (each) => isInProject(each, folder));
+  const { entry, modules, packages, outside } = await bundleApplication(file, files, {
+    isIsolated: false,
+    listMembers,
+  });
+  const packed = encodePacked({ name, version, isIsolated: false, entry, modules });
+  return packed.ok
+    ? ok({ packed: packed.value, packages, outside, oldForm: version > 1 ? tryInherited(file) : [] })
+    : packed;
+}
+
+function listMembers(file: string): string[] | undefined {
+  const exported: unknown = createRequire(file)(file);
+  return types.isModuleNamespaceObject(exported) ? undefined : Object.keys(Object(exported) as object);
+}
+
+function tryInherited(file: string): OldFormUse[] {
+  const exports = loadForTest(file);
+  if (!exports.ok) throw new Error(exports.error);
+  const { lineage } = exports.value["default"] as { readonly lineage?: Lineage };
+  return lineage === undefined ? [] : findOldForm(lineage, counted);
+}
