@@ -77,12 +77,15 @@ export function engineOption() {
   ]);
 }
 
+/** The help of `--token` where several nodes can be asked. */
+export const TOKENS = "bearer token for all nodes; repeat it to give each URL its own";
+
 /** Declares the flags of commands that ask a running node. */
 export function forNode(command: Command) {
   const url = `URL of a node; repeat it for failover (default: CAIRN_URL or ${DEFAULT_URL})`;
   return command
     .option("--url <url>", url, collect)
-    .option("--token <token>", "bearer token for the node (default: CAIRN_TOKEN)")
+    .option("--token <token>", `${TOKENS} (default: CAIRN_TOKEN)`, collect)
     .option("--json", "print JSON");
 }
 

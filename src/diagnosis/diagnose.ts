@@ -17,7 +17,7 @@ import { ownKey } from "./ownKey.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { accessOf } from "../node/health/access.ts";
 import { accessProblems } from "../node/health/health.ts";
-import { acquireLock } from "../storage/lock.ts";
+import { acquireLock, findHolder } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
 import { clock, disk, nodeVersion, openFiles } from "./machine.ts";
 import { applicationUnder } from "../../chain/execution/code.ts";
@@ -43,7 +43,7 @@ export async function* findingsOf(
   const holder = holderOf(dir);
   if (holder !== undefined) yield holder;
   const isRunning = holder?.severity === "notice";
-  if (isRunning) yield* ofRunningNode(config, publicKey);
+  if (isRunning) yield* ofRunningNode(dir, config, publicKey);
   const chain = chainOf(read.value);
   if (chain.finding !== undefined) yield chain.finding;
   const { producers, time, hasRecord } = chain;
@@ -86,9 +86,10 @@ async function* ofUnreadable(dir: string, messages: readonly string[]): AsyncGen
 }
 
 /** Passes on every problem that the running node tells, so that the diagnosis is never more optimistic than its status. */
-async function* ofRunningNode(config: Config, publicKey: string | undefined): AsyncGenerator<Finding> {
-  const status = await ownStatus(config, publicKey);
-  const { host, port } = config.http;
+async function* ofRunningNode(dir: string, config: Config, publicKey: string | undefined): AsyncGenerator<Finding> {
+  const http = { ...config.http, ...findHolder(dir)?.http };
+  const status = await ownStatus({ ...config, http }, publicKey);
+  const { host, port } = http;
   if (status === WITHOUT_TLS) {
     const message = `the settings turn TLS on, but the running node serves plain HTTP at ${host}:${port}`;
     yield {

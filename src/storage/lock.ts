@@ -29,13 +29,22 @@ interface Holder {
   readonly processes: string;
 }
 
+/** The address at which a node serves HTTP. Flags and environment can make it differ from that in config.toml. */
+export interface HttpAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Releases up to 0.4.0 write no address. */
+type HolderRow = Holder & { readonly httpHost?: string | null; readonly httpPort?: number | null };
+
 /** Throws LOCKED when another holds it, CANNOT_OPEN when the directory or file is not writable. */
-export function acquireLock(dir: string): Lock {
+export function acquireLock(dir: string, http?: HttpAddress): Lock {
   const file = join(dir, "lock");
   const connection = openLockFile(file);
   try {
     begin(connection);
-    tellHolder(connection);
+    tellHolder(connection, http);
     connection.exec("COMMIT");
     // Another process can get in between the two transactions. Then this one is refused here, which is right, too.
     begin(connection);
@@ -49,6 +58,22 @@ export function acquireLock(dir: string): Lock {
   held.add(connection);
   handOverNewFiles(dir);
   return { file, release: () => release(connection, dir) };
+}
+
+/** Tells what the holder of a directory has noted, and writes nothing. Returns undefined if no holder can be seen. */
+export function findHolder(dir: string): { readonly http?: HttpAddress } | undefined {
+  let connection: Database.Database | undefined;
+  try {
+    connection = new Database(join(dir, "lock"), { fileMustExist: true, timeout: 0 });
+    begin(connection);
+    return undefined;
+  } catch (error) {
+    if (connection === undefined || !isBusy(error)) return undefined;
+    const { httpHost: host, httpPort: port } = readHolder(connection) ?? {};
+    return host && port ? { http: { host, port } } : {};
+  } finally {
+    connection?.close();
+  }
 }
 
 function openLockFile(file: string): Database.Database {
@@ -88,15 +113,18 @@ function processNamespace(): string {
 }
 
 /** Notes this process as the holder. Earlier releases read its id in `user_version`. */
-function tellHolder(connection: Database.Database): void {
+function tellHolder(connection: Database.Database, http: HttpAddress | undefined): void {
   connection.pragma(`user_version = ${process.pid}`);
-  connection.exec("DROP TABLE IF EXISTS holder; CREATE TABLE holder (pid INTEGER, host TEXT, processes TEXT)");
-  connection.prepare("INSERT INTO holder VALUES (:pid, :host, :processes)").run(self());
+  connection.exec("DROP TABLE IF EXISTS holder");
+  connection.exec("CREATE TABLE holder (pid INTEGER, host TEXT, processes TEXT, httpHost TEXT, httpPort INTEGER)");
+  connection
+    .prepare("INSERT INTO holder VALUES (:pid, :host, :processes, :httpHost, :httpPort)")
+    .run({ ...self(), httpHost: http?.host ?? null, httpPort: http?.port ?? null });
 }
 
-function readHolder(connection: Database.Database): Holder | undefined {
+function readHolder(connection: Database.Database): HolderRow | undefined {
   try {
-    return connection.prepare<[], Holder>("SELECT * FROM holder").get();
+    return connection.prepare<[], HolderRow>("SELECT * FROM holder").get();
   } catch {
     return undefined; // the holder is writing this row, or is an earlier release
   }

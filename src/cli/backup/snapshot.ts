@@ -11,7 +11,7 @@ import { fetchableCode, findCode, writeCode } from "../../directory/codeFiles.ts
 import { findBeside } from "../../directory/shelves.ts";
 import { nodeSource, type Source } from "../../inspect/source/source.ts";
 import { bringCode } from "./logCode.ts";
-import { baseUrl } from "../../client/request/nodes.ts";
+import { baseUrl, findToken } from "../../client/request/nodes.ts";
 import { type GenesisFile, parseGenesis, readGenesisFile, saysPrivate } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { inChunks } from "../../inspect/exportChain.ts";
@@ -28,7 +28,7 @@ import { messageOf, systemCode, whyNotRead, whyNotWritten } from "../../system/s
 import { writeNewFile } from "../../system/streamedFile.ts";
 import { isUrlOf } from "../inspect/openSource.ts";
 import { withProgress } from "./progressLine.ts";
-import { answerOf, type ClientFlags, clientOf } from "../client.ts";
+import { answerOf, type ClientFlags, clientOf, resolveTokens } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
 import { applicationOfChain, chosenApplication } from "../setup/project.ts";
@@ -80,11 +80,9 @@ function fileNameOf(first: SnapshotRecord): string {
 
 /** The bytes of a node's snapshot, and the height of its newest irreversible block. */
 async function fetchSnapshot(url: string, flags: SnapshotFlags) {
-  const token = flags.token ?? process.env["CAIRN_TOKEN"];
+  const token = findToken(resolveTokens({ ...flags, url }), url);
   const { irreversible } = await answerOf(clientOf({ ...flags, url }).status()); // says why a node cannot be asked
-  const accept = "application/octet-stream; format=3";
-  const headers = { accept, ...(token !== undefined && { authorization: `Bearer ${token.trim()}` }) };
-  const response = await fetch(`${baseUrl(url)}/v1/snapshot`, { headers }).catch((error: unknown) => {
+  const response = await download(`${baseUrl(url)}/v1/snapshot`, token).catch((error: unknown) => {
     throw new CliError(EXIT.unreachable, `cannot reach ${url}: ${messageOf(error)}`);
   });
   if (response.status !== 200 || response.body === null) {
@@ -94,6 +92,17 @@ async function fetchSnapshot(url: string, flags: SnapshotFlags) {
   }
   const whyBroken = (error: unknown): string => `the connection to ${url} broke: ${messageOf(error)}; try again`;
   return { bytes: orThrowing(Readable.fromWeb(response.body as never), whyBroken), newest: irreversible.height };
+}
+
+/** Follows a redirect without the token, since even another path of the same proxy may lead to another node. */
+async function download(url: string, token: string | undefined): Promise<Response> {
+  const accept = "application/octet-stream; format=3";
+  const headers = { accept, ...(token && { authorization: `Bearer ${token.trim()}` }) };
+  const response = await fetch(url, { headers, redirect: "manual" });
+  const location = response.headers.get("location");
+  if (response.ok || location === null) return response;
+  await response.body?.cancel();
+  return fetch(new URL(location, url), { headers: { accept } });
 }
 
 /** The bytes of a source. Its errors become those of a command. */

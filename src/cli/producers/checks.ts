@@ -10,11 +10,11 @@ import { type EngineFacts, factsOf } from "../../governance/engine.ts";
 import { checkedSet } from "../../governance/setInForce.ts";
 import { genesisFor, nodeKeyIn } from "../../governance/signer.ts";
 import { type NamedClient, trialConcerns } from "../../governance/trials.ts";
-import { answerOf, type ClientFlags, clientOf, cliErrorOf, urlsOf } from "../client.ts";
+import { answerOf, type ClientFlags, clientOf, cliErrorOf, selectNode, urlsOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
 import { colour, print, printError, printJson } from "../terminal.ts";
 import { type ConcernWords, type Subject, wordsFor } from "./concernWords.ts";
-import { interfaceOf } from "./ownNode.ts";
+import { connectToOwnNode } from "./ownNode.ts";
 
 /** Facts about a proposal, as fields of the printed JSON. */
 export interface Told extends EngineFacts {
@@ -44,7 +44,7 @@ export function checkProposal(
   flags: CheckFlags,
 ): Promise<Told> {
   const nodes = nodesOf(flags);
-  const triers = [...nodes, ...dirs.flatMap(nodeIn)];
+  const triers = [...nodes, ...dirs.flatMap((dir) => nodeIn(dir, flags))];
   const signers = dirs.map((dir) => ({ dir, key: nodeKeyIn(dir) }));
   const { engine, force } = flags;
   return heed(concernsOf(proposal, asked, { nodes, triers, signers, engine, force }), proposal, flags);
@@ -52,7 +52,7 @@ export function checkProposal(
 
 /** Throws CliError 1 if an upgrade fails its trial at the node of a directory. */
 export function tryUpgrade(proposal: ProducerProposal, dir: string, flags: CheckFlags): Promise<Told> {
-  return heed(trialConcerns(proposal, nodeIn(dir)), proposal, flags);
+  return heed(trialConcerns(proposal, nodeIn(dir, flags)), proposal, flags);
 }
 
 /** Throws CliError 1 if the rules of the chain do not know private chains. */
@@ -63,13 +63,13 @@ export async function requireClosable(now: Producers, flags: CheckFlags): Promis
 
 /** The nodes that `--url` names. */
 function nodesOf(flags: ClientFlags): NamedClient[] {
-  return urlsOf(flags).map((url) => ({ name: url, client: clientOf({ ...flags, url }) }));
+  return urlsOf(flags).map((url) => ({ name: url, client: clientOf(selectNode(flags, url)) }));
 }
 
 /** The node that runs on a directory, by its settings; none if these cannot be read. */
-function nodeIn(dir: string): NamedClient[] {
-  const own = interfaceOf(dir);
-  return own === undefined ? [] : [{ name: dir, client: clientOf(own) }];
+function nodeIn(dir: string, flags: ClientFlags): NamedClient[] {
+  const client = connectToOwnNode(dir, flags);
+  return client === undefined ? [] : [{ name: dir, client }];
 }
 
 async function heed(

@@ -17,7 +17,7 @@ import { StorageError } from "../../storage/types.ts";
 import { shortId, timeText } from "../../system/shownText.ts";
 import { type ClientFlags, clientOf } from "../client.ts";
 import { colour, printError, table } from "../terminal.ts";
-import { interfaceOf } from "./ownNode.ts";
+import { askingOwnNode, connectToOwnNode } from "./ownNode.ts";
 import { differenceAt, entryCells } from "./shownProposals.ts";
 
 const ANSWER_MS = 2_500;
@@ -65,9 +65,8 @@ function against(
 
 /** A client of the node that `--url` or the directory names; undefined if no node of this chain answers there. */
 export async function answeringNode(dir: string, flags: ClientFlags): Promise<CairnClient | undefined> {
-  const node = flags.url === undefined ? interfaceOf(dir) : flags;
+  const client = flags.url === undefined ? connectToOwnNode(dir, flags) : clientOf(await askingOwnNode([dir], flags));
   try {
-    const client = node && clientOf(node);
     return (await client?.status({ timeoutMs: ANSWER_MS }))?.chainId === genesisIn(dir).chainId ? client : undefined;
   } catch (error) {
     if (error instanceof ClientError) return undefined;

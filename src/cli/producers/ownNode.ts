@@ -1,36 +1,91 @@
-/** Finds the node that runs on a directory. */
-import { ClientError } from "../../client/index.ts";
-import { loadConfig } from "../../directory/config.ts";
-import { RIGHTS } from "../../directory/settings.ts";
+/** Finds the node that runs on a directory. The directory's token goes to that node only. */
+import { type CairnClient, ClientError } from "../../client/index.ts";
+import { findToken, isSameNode } from "../../client/request/nodes.ts";
+import { type Config, loadConfig } from "../../directory/config.ts";
+import { LOOPBACK, RIGHTS } from "../../directory/settings.ts";
 import { genesisIn } from "../../governance/signer.ts";
-import { type ClientFlags, clientOf, urlsOf } from "../client.ts";
+import { findHolder } from "../../storage/lock.ts";
+import { type ClientFlags, clientOf, resolveTokens, urlsOf } from "../client.ts";
+import { CliError, EXIT } from "../error.ts";
 
 /** A node on this machine answers sooner, if it runs. */
 const ANSWER_MS = 2_500;
 
-/** URL of the node of a directory, and its token with the most rights; undefined if its settings cannot be read. */
-export function interfaceOf(dir: string): { readonly url: string; readonly token: string | undefined } | undefined {
+interface OwnNode {
+  readonly dir: string;
+  readonly url: string;
+  /** The token of the directory that has the most rights. */
+  readonly token: string | undefined;
+}
+
+/** Returns undefined if the directory's settings cannot be read. */
+function findOwnNode(dir: string): OwnNode | undefined {
+  const http = readHttpSettings(dir);
+  if (http === undefined) return undefined;
+  const holder = findHolder(dir);
+  const { host, port } = holder?.http ?? http;
+  const isWildcard = /^(?:0\.0\.0\.0|::)$/.test(host);
+  const name = isWildcard ? "localhost" : host.includes(":") ? `[${host}]` : host;
+  const [strongest] = http.tokens.toSorted((one, other) => RIGHTS.indexOf(other.right) - RIGHTS.indexOf(one.right));
+  // While the node is stopped, another one on this machine may have its port.
+  const isStopped = holder === undefined && (isWildcard || LOOPBACK.test(host));
+  const token = isStopped ? undefined : (http.token ?? strongest?.secret);
+  return { dir, url: `${http.tls ? "https" : "http"}://${name}:${port}`, token };
+}
+
+function readHttpSettings(dir: string): Config["http"] | undefined {
   const loaded = loadConfig(dir);
-  if (!loaded.ok) return undefined;
-  const { host, port, tls, token, tokens } = loaded.value.config.http;
-  const name = /^(?:0\.0\.0\.0|::)$/.test(host) ? "localhost" : host.includes(":") ? `[${host}]` : host;
-  const [strongest] = tokens.toSorted((one, other) => RIGHTS.indexOf(other.right) - RIGHTS.indexOf(one.right));
-  return { url: `${tls ? "https" : "http"}://${name}:${port}`, token: token ?? strongest?.secret };
+  if (loaded.ok) return loaded.value.config.http;
+  // The settings may be valid only with a token that the node gets from its environment.
+  const completed = loadConfig(dir, { environment: { CAIRN_HTTP_TOKEN: "unknown" } });
+  return completed.ok ? { ...completed.value.config.http, token: undefined } : undefined;
+}
+
+function namesNodes(flags: ClientFlags): boolean {
+  return (flags.url ?? process.env["CAIRN_URL"]) !== undefined;
+}
+
+/** Gives each node its token. The user's single token is for the nodes that the user names, or else for `own`. */
+function assignTokens(own: readonly OwnNode[], flags: ClientFlags): Record<string, string | undefined> {
+  const ownUrls = own.map(({ url }) => url);
+  const urls = namesNodes(flags) ? urlsOf(flags) : ownUrls;
+  const resolved = resolveTokens({ ...flags, url: urls });
+  const given = typeof resolved === "string" ? Object.fromEntries(urls.map((url) => [url, resolved])) : resolved;
+  const entries = [...urls, ...ownUrls].map((url) => {
+    const ofUser = findToken(given, url);
+    const ofDirectory = own.find((node) => node.token !== undefined && isSameNode(node.url, url))?.token;
+    return [url, flags.token === undefined ? (ofDirectory ?? ofUser) : (ofUser ?? ofDirectory)] as const;
+  });
+  return Object.fromEntries(entries);
+}
+
+/** Makes a client of a directory's node, whichever nodes the flags name; undefined if its settings cannot be read. */
+export function connectToOwnNode(dir: string, flags: ClientFlags): CairnClient | undefined {
+  const own = findOwnNode(dir);
+  return own && clientOf({ url: own.url, token: own.token ?? assignTokens([own], flags) });
 }
 
 /**
  * Flags that name the node to ask. Without `--url` this is the first node of these directories that answers for its chain,
- * and else the usual node. A directory's token goes to the node of that directory only.
+ * and else that of CAIRN_URL. Throws CliError if there is none.
  */
 export async function askingOwnNode<Flags extends ClientFlags>(dirs: readonly string[], flags: Flags): Promise<Flags> {
-  for (const dir of dirs) {
-    const own = interfaceOf(dir);
-    if (own === undefined) continue;
-    const withToken = { ...flags, url: own.url, token: flags.token ?? own.token };
-    if (urlsOf(flags).join() === own.url) return withToken;
-    if (flags.url === undefined && (await chainAt(withToken)) === genesisIn(dir).chainId) return withToken;
+  if (dirs.length === 0) return flags;
+  const own = dirs.flatMap((dir) => findOwnNode(dir) ?? []);
+  if (own.length === 0 && !namesNodes(flags)) {
+    const why = `there is no valid config.toml in ${dirs.join(", ")} that says where the node listens`;
+    throw new CliError(EXIT.usage, `${why}; name the node with --url`);
   }
-  return flags;
+  const token = assignTokens(own, flags);
+  if (flags.url !== undefined) return { ...flags, token };
+  const hasNamedToken = namesNodes(flags) && urlsOf(flags).some((url) => token[url] !== undefined);
+  for (const { dir, url } of own) {
+    // Without a token, the directory's node might refuse what the named one accepts.
+    if (hasNamedToken && token[url] === undefined) continue;
+    const isOnlyChoice = own.length === 1 && !namesNodes(flags);
+    if (isOnlyChoice || (await chainAt({ url, token })) === genesisIn(dir).chainId) return { ...flags, url, token };
+  }
+  return { ...flags, token, ...(!namesNodes(flags) && { url: own[0]!.url }) };
 }
 
 async function chainAt(flags: ClientFlags): Promise<string | undefined> {

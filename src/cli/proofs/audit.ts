@@ -12,7 +12,7 @@ import { GENESIS_MAX_BYTES } from "../../directory/genesisFile.ts";
 import { shortId, timeText } from "../../system/shownText.ts";
 import { messageOf } from "../../system/systemError.ts";
 import { readJson } from "../../system/textFile.ts";
-import { answerOf } from "../client.ts";
+import { answerOf, resolveTokens } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { durationMs } from "../input.ts";
 import { isCutOff } from "../staleNodes.ts";
@@ -22,7 +22,7 @@ export interface AuditFlags {
   readonly genesis?: string;
   /** `head.json` from the directory of an earlier audit. */
   readonly from?: string;
-  readonly token?: string;
+  readonly token?: readonly string[];
   readonly dir: string;
   readonly interval: string;
   readonly once?: boolean;
@@ -31,14 +31,16 @@ export interface AuditFlags {
 
 export async function auditCommand(urls: readonly string[], flags: AuditFlags): Promise<ExitStatus> {
   const intervalMs = durationMs("--interval", flags.interval, { bare: "ms", minMs: 1, maxMs: 3_600_000 });
-  const client = clientOf(urls[0] as string, flags);
-  for (const url of urls) clientOf(url, flags);
+  for (const url of urls) requireUrl(url);
+  // The nodes of an audit are not trusted, so they never get CAIRN_TOKEN.
+  const token = resolveTokens({ url: urls, token: flags.token ?? [] });
+  const client = new CairnClient(urls[0] as string, { token });
   const genesis = await genesisOf(client, urls[0] as string, flags);
   const log = openLog(flags.dir);
   /** Nodes that have called themselves stale in this round, by URL. */
   const stale = new Map<string | undefined, ClientError>();
   const onStale: OnStale = (error) => void stale.set(error.details.url, error);
-  const [light, older] = await start(genesis, urls, { ...flags, onStale }, log);
+  const [light, older] = await start(genesis, urls, { ...flags, token, onStale }, log);
   const what = `chain ${light.genesis.chainId} on ${urls.length} nodes, trusting that ${light.trust}`;
   if (!flags.json) print(`auditing ${what}; the log is in ${flags.dir}`);
   const stop = new AbortController();
@@ -148,9 +150,9 @@ function alarm({ message, details }: LightError, log: AuditLog, flags: AuditFlag
 }
 
 /** Throws CliError 2 for a wrong URL. */
-function clientOf(url: string, { token }: AuditFlags): CairnClient {
+function requireUrl(url: string): void {
   try {
-    return new CairnClient(url, { token });
+    baseUrl(url);
   } catch (error) {
     throw error instanceof ClientError ? new CliError(EXIT.usage, error.message) : error;
   }
@@ -181,7 +183,7 @@ export function trusted(value: unknown, source: string): ReturnType<typeof trust
 async function start(
   genesis: unknown,
   urls: readonly string[],
-  { from, json, ...how }: AuditFlags & { readonly onStale: OnStale },
+  { from, json, ...how }: Pick<AuditFlags, "from" | "json"> & ClientOptions,
   log: AuditLog,
 ): Promise<readonly [LightClient, LightClient | undefined]> {
   const before = existsSync(log.headFile) ? leaveEarlierChain(genesis, log) : undefined;

@@ -1,6 +1,6 @@
 /** Declares `cairn audit`. */
 import type { Command } from "@commander-js/extra-typings";
-import { CHANGES_FILE, examples, type Runs } from "../flags.ts";
+import { CHANGES_FILE, collect, examples, type Runs, TOKENS } from "../flags.ts";
 
 export function addCommands(program: Command, runs: Runs): void {
   const commands = () => import("./audit.ts");
@@ -11,7 +11,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--genesis <file>", "genesis.json of the chain (default: the genesis that the first node serves)")
     .option("--from <file>", "continue from the proof of a block, such as head.json of an earlier audit")
     .option("--dir <dir>", "directory for the newest proof, the log of heads and any evidence", "cairn-audit")
-    .option("--token <token>", "a bearer token for nodes that ask for one; it is sent to all of them")
+    .option("--token <token>", TOKENS, collect)
     .option("--interval <duration>", "time between two rounds; a bare number is milliseconds", "1s")
     .option("--once", "exit after one round; exit status 1 if anything is wrong, 3 if no node can be reached")
     .option("--json", "print JSON, one object per round")
