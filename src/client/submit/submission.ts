@@ -195,7 +195,7 @@ class Submission {
       }
       if (failure.kind === "lost") item.mayBeAccepted = true;
     }
-    return failure.kind === "refused";
+    return open.some((item) => item.settled !== undefined);
   }
 
   #takeReplies(node: NodeEntry, lines: readonly string[], open: readonly Item[]): boolean | Promise<boolean> {
