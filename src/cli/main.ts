@@ -1,5 +1,6 @@
 /** The command `cairn`: its command line, and how it ends. */
 import { type Command, CommanderError } from "@commander-js/extra-typings";
+import { hideSecrets } from "../system/shownText.ts";
 import { messageOf } from "../system/systemError.ts";
 import { asCliError, CliError, EXIT, type ExitStatus } from "./error.ts";
 import { subcommandFirst } from "./inspect/wordOrder.ts";
@@ -62,7 +63,7 @@ function refuseSynonym(group: string, word = ""): void {
 function statusOfError(thrown: unknown): number {
   const error = asCliError(thrown);
   if (error instanceof CliError) {
-    for (const line of error.message.split("\n")) printError(`cairn: ${line}`);
+    for (const line of hideSecrets(error.message).split("\n")) printError(`cairn: ${line}`);
     return error.status;
   }
   // commander has printed what is wrong. --help and --version end with an error, too, but nothing is wrong then.

@@ -1,6 +1,7 @@
 /** The tree of all commands. Each folder declares its own commands in `commands.ts`. */
 import { Command, type CommandUnknownOpts } from "@commander-js/extra-typings";
 import { VERSION } from "../node/release.ts";
+import { hideSecrets } from "../system/shownText.ts";
 import * as backup from "./backup/commands.ts";
 import * as code from "./code/commands.ts";
 import * as followers from "./followers/commands.ts";
@@ -41,7 +42,10 @@ export function makeProgram(finish: (status: ExitStatus) => void): Command {
     .exitOverride()
     .showHelpAfterError("(add --help to see the usage)")
     .showSuggestionAfterError()
-    .configureOutput({ outputError: (text, write) => write(colour("red", text)) })
+    .configureOutput({
+      outputError: (text, write) =>
+        write(colour("red", hideSecrets(text).replace(/^(error: unknown option '[^=\n]*)=.*/, "$1'"))),
+    })
     .addHelpText("after", HELP);
   const runs = runsWith(finish);
   for (const folder of FOLDERS) folder.addCommands(program, runs);

@@ -19,7 +19,7 @@ import { refusedLinkOf } from "../node/health/refusedLinks.ts";
 import { featuresOf, outdatedPeer, PROTOCOL_VERSION } from "../node/version.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { messageOf } from "../system/systemError.ts";
-import { readBytes } from "../system/textFile.ts";
+import { readPem } from "../system/textFile.ts";
 
 const ANSWER_MS = 5_000;
 const LOOK_EVERY_MS = 20;
@@ -56,7 +56,7 @@ function requestStatus({ host, port, token, tokens, tls }: Config["http"]): Prom
   return new Promise((resolve, reject) => {
     // The certificate names the node's public host. So the node is recognized by the certificate itself.
     const pinned = tls && {
-      ca: readBytes(tls.certificate),
+      ca: readPem(tls.certificate),
       allowPartialTrustChain: true,
       checkServerIdentity: () => undefined,
     };

@@ -3,7 +3,7 @@
  * defaults. The source of each value is kept. An unknown name is an error that suggests the most similar setting.
  */
 import { dirname, join, resolve } from "node:path";
-import { parse as parseToml } from "smol-toml";
+import { parse as parseToml, TomlError } from "smol-toml";
 import { err, ok, type Result } from "../../base/result.ts";
 import { CONSENSUS_DEFAULTS, type ConsensusSettings } from "../../consensus/constants.ts";
 import type { TrustedRef } from "../../consensus/replica/start.ts";
@@ -148,7 +148,7 @@ export function resolveConfig(text: string, file: string, sources: ConfigSources
   try {
     fileValues = leaves(parseToml(text));
   } catch (error) {
-    return err({ code: "CONFIG_NOT_TOML", problems: [`${file}: is not TOML: ${messageOf(error).trimEnd()}`] });
+    return err({ code: "CONFIG_NOT_TOML", problems: [`${file}: is not TOML: ${describeTomlError(error)}`] });
   }
   const problems = [...fileValues.keys()].flatMap((name) => (settingOf(name) ? [] : [unknownSetting(name, file)]));
   const environment = readEnvironment(sources.environment ?? {});
@@ -167,6 +167,12 @@ export function resolveConfig(text: string, file: string, sources: ConfigSources
   const refused = needsToken(config, settings);
   if (refused !== undefined) return err({ code: "HTTP_NEEDS_TOKEN", problems: [refused] });
   return ok({ config, file, settings, warnings: environment.warnings });
+}
+
+/** Leaves out the lines that the parser quotes, because they may have tokens. */
+function describeTomlError(error: unknown): string {
+  const [reason = ""] = messageOf(error).split("\n");
+  return error instanceof TomlError ? `line ${error.line}, column ${error.column}: ${reason}` : reason;
 }
 
 /**

@@ -11,7 +11,7 @@ import { ed25519Library, pkcs8Of } from "../system/ed25519Libraries.ts";
 import { whyNotRead, whyNotWritten } from "../system/systemError.ts";
 import { readText } from "../system/textFile.ts";
 import { encryptedPem, isEncryptedPem, statedPublicKey } from "./signing/encryptedPem.ts";
-import { passphraseOfUser, type PassphraseSource } from "./signing/passphrase.ts";
+import { listPassphraseForms, passphraseOfUser, type PassphraseSource } from "./signing/passphrase.ts";
 import { openNew } from "../system/wholeFile.ts";
 
 export interface NodeKey {
@@ -117,12 +117,13 @@ function decrypted(file: string, text: string, passphraseOf: PassphraseSource): 
   const locked = (why: string) => err({ code: "KEY_LOCKED", file, message: `${file} is encrypted: ${why}` } as const);
   const passphrase = passphraseOf(file);
   if (!passphrase.ok) return locked(passphrase.error);
-  if (known?.passphrase && Buffer.compare(known.passphrase, passphrase.value) === 0) return ok(known);
-  const opened = keyOfPem(text, passphrase.value);
-  if (opened === undefined) return locked("the passphrase is wrong, or the file has no Ed25519 key");
-  if ((statedPublicKey(text) ?? opened.publicKey) !== opened.publicKey)
+  const forms = listPassphraseForms(passphrase.value);
+  if (known && forms.some((form) => known.passphrase && Buffer.compare(known.passphrase, form) === 0)) return ok(known);
+  let key: NodeKey | undefined;
+  for (const form of forms) key ??= keyOfPem(text, form);
+  if (key === undefined) return locked("the passphrase is wrong, or the file has no Ed25519 key");
+  if ((statedPublicKey(text) ?? key.publicKey) !== key.publicKey)
     return err({ code: "KEY_INVALID", file, message: `the first line of ${file} names another key than the file has` });
-  const key = { ...opened, passphrase: passphrase.value };
   if (decryptedKeys.size >= DECRYPTED_KEYS_MAX) decryptedKeys.clear();
   decryptedKeys.set(text, key);
   return ok(key);
@@ -150,7 +151,9 @@ function keyOfPem(text: string, passphrase?: Uint8Array): NodeKey | undefined {
   try {
     const key = withLineBreaks(text.slice(Math.max(0, text.indexOf("-----BEGIN"))));
     const privateKey = createPrivateKey({ key, ...(passphrase && { passphrase: Buffer.from(passphrase) }) });
-    return privateKey.asymmetricKeyType === "ed25519" ? nodeKeyOf(privateKey) : undefined;
+    return privateKey.asymmetricKeyType === "ed25519"
+      ? { ...nodeKeyOf(privateKey), ...(passphrase && { passphrase }) }
+      : undefined;
   } catch {
     return undefined; // OpenSSL's message does not help, and may quote the key
   }

@@ -7,6 +7,7 @@ import { isPrintable } from "../../base/printable.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { readJsonValue, whyNoJson } from "../system/textFile.ts";
 import { type GenesisProducer, producerSchema } from "./genesisFile.ts";
+import { isPublicKey, NOT_PUBLIC } from "./signing/publicKey.ts";
 import { issueOf } from "./zodIssue.ts";
 
 const MEMBER_MAX_BYTES = 16 * 1024;
@@ -17,7 +18,7 @@ export const organisationSchema = z.strictObject({
   admins: z.record(z.string(), producerSchema.shape.key),
   encryptionKey: z
     .string()
-    .regex(/^age1[02-9ac-hj-np-z]{58}$/, "must be an age recipient, age1...")
+    .regex(/^age1[02-9ac-hj-np-z]{58}$/, "must be an age recipient of the kind X25519, age1...")
     .optional(),
 });
 export type Organisation = z.output<typeof organisationSchema>;
@@ -44,7 +45,11 @@ export function readMember(file: string): Result<Member, string> {
     return err(whyNoJson(file, error));
   }
   const parsed = memberSchema.safeParse(value);
-  if (parsed.success) return ok(parsed.data);
+  if (parsed.success) {
+    const { key, governanceKey = key } = parsed.data;
+    const [wrong] = Object.entries({ key, governanceKey }).find(([, each]) => !isPublicKey(each)) ?? [];
+    return wrong === undefined ? ok(parsed.data) : err(`${file}: ${wrong} ${NOT_PUBLIC}`);
+  }
   const { path, message } = issueOf(parsed.error, value, memberSchema);
   return err(`${file} is not a member file: ${path === "" ? message : `${path}: ${message}`}`);
 }

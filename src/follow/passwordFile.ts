@@ -1,7 +1,7 @@
 /** PostgreSQL's password file, `~/.pgpass` (libpq, "The Password File"). The library's own reader cannot be told a path. */
 import { statSync } from "node:fs";
-import { fileText } from "../../base/fileText.ts";
-import { readBytes } from "../system/textFile.ts";
+import { whyNotRead } from "../system/systemError.ts";
+import { readText } from "../system/textFile.ts";
 
 const FIELD = /((?:[^:\\]|\\.)*)(?::|$)/guy;
 
@@ -16,7 +16,7 @@ export function passwordIn(file: string, hosts: readonly string[], wanted: reado
   const stats = statSync(file, { throwIfNoEntry: false });
   if (stats !== undefined && process.platform !== "win32" && (stats.mode & 0o077) !== 0)
     throw new NoPassword(`the server asks for a password, but other users can read ${file}; run chmod 600 on it`);
-  const lines = (stats?.isFile() ? (fileText(readBytes(file)) ?? "") : "").split(/\r?\n/);
+  const lines = stats?.isFile() ? readLines(file) : [];
   const accepted = [hosts, ...wanted.map((each) => [each])];
   for (const line of lines) {
     const fields = Array.from(line.matchAll(FIELD), ([, field = ""]) => field);
@@ -25,6 +25,14 @@ export function passwordIn(file: string, hosts: readonly string[], wanted: reado
     if (!line.startsWith("#") && fields[4] && accepted.every(matches)) return unescaped(fields[4]);
   }
   throw new NoPassword(`the server asks for a password; set PGPASSWORD, or add a line for this database to ${file}`);
+}
+
+function readLines(file: string): string[] {
+  try {
+    return readText(file).split(/\r?\n/);
+  } catch (error) {
+    throw new NoPassword(`the server asks for a password, but ${whyNotRead(file, error)}`);
+  }
 }
 
 function unescaped(field: string): string {

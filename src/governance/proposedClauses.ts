@@ -12,7 +12,7 @@ import {
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { CLAUSE_RULES } from "../../chain/versions.ts";
 import type { Producers } from "../client/answers.ts";
-import { publicKeyIn } from "../directory/signing/signer.ts";
+import { publicKeyIn } from "../directory/signing/publicKey.ts";
 import { parseDuration } from "../system/duration.ts";
 import { Failure } from "../system/failure.ts";
 import { asHex, printable } from "../system/shownText.ts";

@@ -1,7 +1,6 @@
 /** The set of producers that results from additions, removals and replacements. */
 import { existsSync } from "node:fs";
 import { isPrintable } from "../../base/printable.ts";
-import { isUsableKey } from "../../chain/block/ed25519.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { isAddress } from "../../net/link/address.ts";
@@ -9,6 +8,7 @@ import { readMemberFile } from "../directory/memberFile.ts";
 import { addressFault } from "../directory/publicAddress.ts";
 import { Failure, orFail } from "../system/failure.ts";
 import { asHex } from "../system/shownText.ts";
+import { isKeyText, isPublicKey, NOT_PUBLIC } from "../directory/signing/publicKey.ts";
 
 export interface SetChanges {
   /** A member file, `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. */
@@ -98,8 +98,8 @@ function checkedEntry(entry: ProposedEntry, text: string, flag: string): Propose
   const refuse = (what: string, why: string): never => {
     throw new Failure("invalid", `${flag} ${what}: ${why}`);
   };
-  if (!/^[0-9a-f]{64}$/.test(key) || !isUsableKey(key))
-    refuse(key, "a producer's key is 64 hex digits; cairn keys show DIR prints it");
+  if (isKeyText(key) && !isPublicKey(key)) refuse(`${key.slice(0, 4)}...`, `this ${NOT_PUBLIC}`);
+  if (!isPublicKey(key)) refuse(key, "a producer's key is 64 hex digits; cairn keys show DIR prints it");
   if (Buffer.byteLength(name) > 64 || !isPrintable(name)) refuse(text, "a name is printable text of at most 64 bytes");
   if (address !== "" && (Buffer.byteLength(address) > 256 || !isAddress(address)))
     refuse(text, "an address is HOST:PORT, [IPV6]:PORT or a multiaddr such as /ip4/10.0.0.1/tcp/26600");

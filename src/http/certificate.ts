@@ -8,7 +8,7 @@ import { createSecureContext, type Server } from "node:tls";
 import type { CertificateState } from "../node/api.ts";
 import type { Logger } from "../system/logging.ts";
 import { messageOf, whyNotRead } from "../system/systemError.ts";
-import { readInBackground } from "../system/textFile.ts";
+import { readPemInBackground } from "../system/textFile.ts";
 
 /** PEM files. */
 export interface CertificateFiles {
@@ -44,7 +44,7 @@ export async function readCertificate(files: CertificateFiles): Promise<Certific
 
 async function read(setting: string, file: string): Promise<Buffer> {
   try {
-    return await readInBackground(file);
+    return await readPemInBackground(file);
   } catch (error) {
     throw new CertificateError(`${setting}: ${whyNotRead(file, error)}`);
   }

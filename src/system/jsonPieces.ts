@@ -1,9 +1,6 @@
-/** Cuts JSON files of any size into pieces that are parsed one at a time. The encodings are those of `textFile.ts`. */
-import { closeSync, openSync, readSync } from "node:fs";
-import { encodingOf } from "../../base/fileText.ts";
-import { notUtf8 } from "./textFile.ts";
+/** Cuts JSON files of any size into pieces that are parsed one at a time. */
+import { readTextChunks } from "./textFile.ts";
 
-const CHUNK_BYTES = 256 * 1024;
 const [NEWLINE, QUOTE, COMMA, BACKSLASH] = [0x0a, 0x22, 0x2c, 0x5c];
 const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 
@@ -17,7 +14,7 @@ export interface JsonPiece {
 /** The lines of a file that are not blank. Throws the system's error, or one whose message follows the file's name. */
 export function* jsonLines(file: string, maxLength: number): Generator<JsonPiece, void, undefined> {
   let [line, rest] = [1, ""];
-  for (const chunk of textChunks(file)) {
+  for (const chunk of readTextChunks(file)) {
     const lines = (rest + chunk).split("\n");
     rest = lines.pop() as string;
     for (const text of lines) {
@@ -36,7 +33,7 @@ export function* jsonMembers(file: string, maxLength: number): Generator<JsonPie
   let [isInString, isEscaped, hasEnded] = [false, false, false];
   /** The part of the open member that earlier chunks had, and the line of its first character; 0: it has none yet. */
   let [begun, firstLine] = ["", 0];
-  for (const chunk of textChunks(file)) {
+  for (const chunk of readTextChunks(file)) {
     let from = 0;
     for (let at = 0; at < chunk.length; at++) {
       const code = chunk.charCodeAt(at);
@@ -72,38 +69,4 @@ function isSpace(code: number): boolean {
 
 function tooLong(line: number, maxLength: number): Error {
   return new Error(`an entry has more than ${maxLength} characters (line ${line})`);
-}
-
-function* textChunks(file: string): Generator<string, void, undefined> {
-  const descriptor = openSync(file, "r");
-  try {
-    const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
-    const next = (): Buffer => buffer.subarray(0, readSync(descriptor, buffer));
-    let bytes = next();
-    const decoder = new TextDecoder(encodingOf(bytes), { fatal: true });
-    for (let line = 1; ; bytes = next()) {
-      let text: string;
-      try {
-        text = decoder.decode(bytes, { stream: bytes.length > 0 });
-      } catch {
-        // The chunk may begin in the middle of a character that is right.
-        const [good = ""] = new TextDecoder(decoder.encoding)
-          .decode(bytes)
-          .replace(/^\ufffd+/, "")
-          .split("\ufffd", 1);
-        throw notUtf8(line + newlinesIn(good));
-      }
-      yield text;
-      if (bytes.length === 0) return;
-      line += newlinesIn(text);
-    }
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-function newlinesIn(text: string): number {
-  let count = 0;
-  for (let at = text.indexOf("\n"); at !== -1; at = text.indexOf("\n", at + 1)) count++;
-  return count;
 }

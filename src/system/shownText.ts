@@ -39,6 +39,14 @@ export function withoutCiphertext(text: string): string {
   return text.replace(AGE_FILE, "(ciphertext)");
 }
 
+/** Hides the secrets that show by their form, for messages that quote what a user gave in the wrong place. */
+export function hideSecrets(text: string): string {
+  return text
+    .replace(/(-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----)[\w+/=\\\s]{16,}/g, "$1(hidden)")
+    .replace(/(AGE-SECRET-KEY-)[0-9A-Z-]{8,}/gi, "$1(hidden)")
+    .replace(/(https?:\/\/)[^\s/@]+@/gi, "$1(hidden)@");
+}
+
 /** A time in milliseconds since the epoch, as people read it, in UTC. */
 export function timeText(timeMs: number): string {
   const time = new Date(timeMs);

@@ -4,7 +4,7 @@
  */
 import { closeSync, createReadStream, fstatSync, openSync, type ReadStream, readSync } from "node:fs";
 import { fromUtf8 } from "../../base/bytes.ts";
-import { fileText } from "../../base/fileText.ts";
+import { encodingOf, fileText } from "../../base/fileText.ts";
 import { parseJsonText, RepeatedName, repeatedName } from "../../base/jsonText.ts";
 import { Failure } from "./failure.ts";
 import { messageOf, whyNotRead } from "./systemError.ts";
@@ -57,9 +57,93 @@ export async function readStream(stream: AsyncIterable<Uint8Array>, maxBytes: nu
   return Buffer.concat(chunks);
 }
 
-/** {@link readBytes} for a running node, whose thread must not wait for the disk. */
-export function readInBackground(file: string): Promise<Buffer> {
-  return readStream(readChunks(file), FILE_MAX_BYTES);
+/** Reads a PEM file for OpenSSL, as UTF-8. Throws as {@link readBytes}. */
+export function readPem(file: string): Buffer {
+  return decodePem(readBytes(file));
+}
+
+/** {@link readPem} for a running node, whose thread must not wait for the disk. */
+export async function readPemInBackground(file: string): Promise<Buffer> {
+  return decodePem(await readStream(readChunks(file), FILE_MAX_BYTES));
+}
+
+/** OpenSSL skips the text around the blocks, so that text may be in any encoding. */
+function decodePem(bytes: Buffer): Buffer {
+  return Buffer.from(fileText(bytes) ?? bytes);
+}
+
+export interface FirstLine {
+  /** The line without its end; undefined if it is not text. */
+  readonly text: string | undefined;
+  /** The bytes before the first byte 0x0a, whatever the encoding is. */
+  readonly raw: Uint8Array;
+}
+
+/** Reads up to the first line end or `maxBytes`, and no further, since a pipe may stay open. Throws the system's error. */
+export function readFirstLine(file: string, maxBytes: number): FirstLine {
+  const buffer = Buffer.alloc(maxBytes);
+  let bytes = buffer.subarray(0, 0);
+  const descriptor = openSync(file, "r");
+  try {
+    while (bytes.length < maxBytes && !endsLine(bytes) && readSync(descriptor, buffer, bytes.length, 1, null) === 1)
+      bytes = buffer.subarray(0, bytes.length + 1);
+  } finally {
+    closeSync(descriptor);
+  }
+  const end = bytes.indexOf(0x0a);
+  return { text: fileText(bytes)?.replace(/\r?\n?$/, ""), raw: end < 0 ? bytes : bytes.subarray(0, end) };
+}
+
+const LINE_FEEDS = { "utf-8": Buffer.of(0x0a), "utf-16le": Buffer.of(0x0a, 0), "utf-16be": Buffer.of(0, 0x0a) };
+
+function endsLine(bytes: Buffer): boolean {
+  const feed = LINE_FEEDS[encodingOf(bytes)];
+  return bytes.length % feed.length === 0 && bytes.subarray(-feed.length).equals(feed);
+}
+
+/** Reads text of any size piece by piece. Throws as {@link readText}. */
+export function* readTextChunks(file: string): Generator<string, void, undefined> {
+  const descriptor = openSync(file, "r");
+  try {
+    const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+    const next = (): Buffer => buffer.subarray(0, readSync(descriptor, buffer));
+    let bytes = next();
+    const decoder = new TextDecoder(encodingOf(bytes), { fatal: true });
+    for (let line = 1; ; bytes = next()) {
+      let text: string;
+      try {
+        text = decoder.decode(bytes, { stream: bytes.length > 0 });
+      } catch {
+        // The chunk may begin in the middle of a character that is right.
+        const [good = ""] = new TextDecoder(decoder.encoding)
+          .decode(bytes)
+          .replace(/^\ufffd+/, "")
+          .split("\ufffd", 1);
+        throw notUtf8(line + newlinesIn(good));
+      }
+      yield text;
+      if (bytes.length === 0) return;
+      line += newlinesIn(text);
+    }
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function newlinesIn(text: string): number {
+  let count = 0;
+  for (let at = text.indexOf("\n"); at !== -1; at = text.indexOf("\n", at + 1)) count++;
+  return count;
+}
+
+/**
+ * Converts a stream of text to UTF-8.
+ * @param start the first bytes of the stream, which tell its encoding
+ */
+export async function* convertToUtf8(chunks: AsyncIterable<Uint8Array>, start: Uint8Array): AsyncGenerator<Uint8Array> {
+  const decoder = new TextDecoder(encodingOf(start));
+  for await (const chunk of chunks) yield Buffer.from(decoder.decode(chunk, { stream: true }));
+  yield Buffer.from(decoder.decode());
 }
 
 /** Throws as {@link readBytes} and {@link decodeText}. */
@@ -74,7 +158,7 @@ export function decodeText(bytes: Uint8Array): string {
   throw notUtf8(lineOfBadByte(bytes));
 }
 
-export function notUtf8(line: number): Error {
+function notUtf8(line: number): Error {
   return new Error(`it is not UTF-8 (line ${line}); if an editor wrote it, save it as UTF-8 there`);
 }
 
@@ -86,8 +170,10 @@ function lineOfBadByte(bytes: Uint8Array): number {
 
 /** Why `parseJsonText` has refused a text, in one line that follows the name of the file. */
 export function jsonFault(error: unknown): string {
-  // The platform's message may quote several lines of the text.
-  return error instanceof RepeatedName ? error.message : `is not JSON: ${messageOf(error).replace(/\s+/g, " ")}`;
+  if (error instanceof RepeatedName) return error.message;
+  // The platform's message may quote several lines. Text that does not resemble JSON may be a key or a passphrase.
+  const message = messageOf(error).replace(/\s+/g, " ");
+  return `is not JSON: ${message.replace(/, "[^"{[]*"(?:\.{3})? is not valid JSON$/, "")}`;
 }
 
 /** Throws an error that {@link whyNoJson} explains. */

@@ -7,6 +7,7 @@ import { forGenesis, keyFileOf, signerOfName, publicKeyOf, withKeys, withNames }
 import { chosenApplication } from "../../src/cli/setup/project.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
+import { generateNodeKey } from "../../src/directory/keys.ts";
 
 const before = process.cwd();
 let folder: string;
@@ -72,7 +73,7 @@ it("The error of a missing initial state names package.json and shows an example
 });
 
 it("@NAME in JSON input becomes a public key, and output shows that key as @NAME; quoted strings are unchanged", () => {
-  const bob = "ab".repeat(32);
+  const bob = generateNodeKey().publicKey;
   describe({ application: "./src/application.ts", keys: { bob } });
   const ann = publicKeyOf("ann");
   expect([publicKeyOf("ann"), signerOfName("ann").publicKey, publicKeyOf("bob")]).toEqual([ann, ann, bob]);
@@ -127,6 +128,13 @@ it("Key names declared in package.json become keys in the initial state, and mis
   expect(made).toEqual({ [publicKeyOf("ann")]: [bob, ...initialState["@ann"].slice(1)] });
   describe({ application: "./src/application.ts", devKeys: ["bob"], keys: { bob } });
   expect(() => chosenApplication(undefined)).toThrow("bob is in cairn.keys and in cairn.devKeys");
+});
+
+it("Digits in package.json that are no public key reach no transaction, member file or real genesis", () => {
+  describe({ application: "./src/application.ts", initialState: "@bob", keys: { bob: "02".repeat(32) } });
+  const found = () => forGenesis(chosenApplication(undefined), "production");
+  for (const use of [() => withKeys("@bob"), () => publicKeyOf("bob"), found])
+    expect(use).toThrow("cairn.keys.bob in package.json is not a public key");
 });
 
 it("No command puts a key for development into the genesis of a real chain", async () => {

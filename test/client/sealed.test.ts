@@ -1,9 +1,10 @@
-import { armor, Encrypter } from "age-encryption";
+import { armor, Encrypter, generateHybridIdentity, identityToRecipient } from "age-encryption";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { disclosed, isSealed, requireSealed } from "../../src/accounts/v2/index.ts";
 import { jsonSchemaOf } from "../../src/application/schema.ts";
 import { isDisclosureOf, newEncryptionKey, seal, unseal } from "../../src/client/sealed/index.ts";
+import { SAVED_FORMS } from "../fixtures/savedText.ts";
 
 const [north, south, west] = await Promise.all([newEncryptionKey(), newEncryptionKey(), newEncryptionKey()]);
 const keys = [{ name: "north", ...north }, { name: "south", ...south }, { name: "west", ...west }, { name: "east" }];
@@ -18,6 +19,16 @@ it("The sealer and the recipients open a value, also with a file of several keys
     expect((await unseal(sealed, identity)).value).toEqual(value);
   await expect(unseal(sealed, west.identity)).rejects.toThrow(failure("NOT_A_RECIPIENT"));
   await expect(unseal(sealed, south.encryptionKey)).rejects.toThrow(failure("INVALID_ARGUMENT"));
+});
+
+it("A post-quantum identity opens what was sealed for its recipient", async () => {
+  const identity = await generateHybridIdentity();
+  const hybrid = [{ name: "north", encryptionKey: await identityToRecipient(identity) }];
+  expect((await unseal(await seal(hybrid, 7, { ...terms, to: [] }), identity)).value).toBe(7);
+});
+
+it.each(SAVED_FORMS)("A file of identities opens a value when it is saved as %s", async (_, save) => {
+  expect((await unseal(sealed, save(`# mine\n${north.identity}\n`).toString())).value).toEqual(value);
 });
 
 it("Neither the hash nor the length of a sealed price tells the price", async () => {

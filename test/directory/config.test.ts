@@ -161,7 +161,7 @@ test("A heartbeat must be shorter than the election timeout", () => {
 });
 
 test("A file that is not TOML is refused with the line", () => {
-  expect(problems("[http]\nlisten = \n")[0]).toMatch(/config\.toml: is not TOML[\s\S]*2:/);
+  expect(problems("[http]\nlisten = \n")[0]).toMatch(/config\.toml: is not TOML: line 2, column/);
 });
 
 test("The error for a missing config.toml says how to make one", () => {

@@ -13,6 +13,7 @@ import { type HttpServer, startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { FakeNode } from "./fakeNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
+import { SAVED_FORMS } from "../fixtures/savedText.ts";
 
 const dir = scratchDirectory();
 const tls = { certificate: join(dir, "node.crt"), key: join(dir, "node.key") };
@@ -55,6 +56,12 @@ test("A node with a certificate serves HTTPS, and clients check the certificate"
   expect(answer.statusCode).toBe(200);
   answer.destroy();
   await expect(once(get(`${url}/v1/status`), "response")).rejects.toThrow("self-signed");
+});
+
+test.each(SAVED_FORMS)("A certificate and its key are read when they are saved as %s", async (form, save) => {
+  makeCertificate(form);
+  for (const file of Object.values(tls)) writeFileSync(file, save(readFileSync(file, "utf8")));
+  expect(await nameAt((await serve()).port)).toBe(form);
 });
 
 test("A running node uses a renewed certificate; it logs an invalid one once, and keeps the old one", async () => {

@@ -1,5 +1,5 @@
 /** `cairn followers`: lists, admits and revokes the followers of a private chain. */
-import { isUsableKey } from "../../../chain/block/ed25519.ts";
+import { isKeyText, isPublicKey } from "../../directory/signing/publicKey.ts";
 import { readMemberFile } from "../../directory/memberFile.ts";
 import { type AccessChange, admitFollower, listFollowers, revokeFollower } from "../../governance/followers.ts";
 import { planHandover } from "../../governance/formerFollowers.ts";
@@ -92,7 +92,10 @@ function printChange(dir: string, { isProducer, ...change }: AccessChange, flags
 function readNode(text: string): { readonly key: string; readonly name?: string } {
   if (text.endsWith(".json")) return orThrow(readMemberFile(text));
   const key = text.toLowerCase();
-  if (/^[0-9a-f]{64}$/.test(key) && isUsableKey(key)) return { key };
+  if (isPublicKey(key)) return { key };
   const wanted = "give the 64 hex digits that cairn keys show prints on that node, or its NAME.member.json";
-  throw new CliError(EXIT.usage, `${printable(text)} is not a public key: ${wanted}`);
+  throw new CliError(
+    EXIT.usage,
+    `${isKeyText(text) ? "the argument" : printable(text)} is not a public key: ${wanted}`,
+  );
 }

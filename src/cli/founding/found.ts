@@ -27,7 +27,7 @@ import { isolatedApplication } from "../../application/isolation/isolatedApplica
 import { printerFor } from "../../application/isolation/printer.ts";
 import { MODES } from "../../system/ownership.ts";
 import { fitsGenesis, type InitialState, readInitialState, withFirstValue, writeStateFile } from "./initialState.ts";
-import { organisationsOf, withOrganisations } from "./organisations.ts";
+import { organisationsOf, requireValidKeys, withOrganisations } from "./organisations.ts";
 
 interface FoundFlags {
   readonly name: string;
@@ -92,6 +92,7 @@ function readMembers(files: readonly string[]): Member[] {
   const members = files.map((file) => orThrow(readMember(file), EXIT.usage));
   for (const [index, member] of members.entries()) {
     requireProposable(member);
+    if (member.organisation) requireValidKeys(member.organisation, files[index]!);
     for (const field of ["key", "name"] as const) {
       const first = members.findIndex((each) => each[field] === member[field]);
       if (first < index)

@@ -9,7 +9,7 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { nameOf, settingsOfFlags } from "../setup/init.ts";
 import { fields, printError, printResult } from "../terminal.ts";
 import { requireProposable } from "./found.ts";
-import { publicKeyIn } from "../../directory/signing/signer.ts";
+import { isKeyText, publicKeyIn } from "../../directory/signing/publicKey.ts";
 import { type OrganisationFlags, organisationOf } from "./organisations.ts";
 import { checkFree } from "../../directory/directory.ts";
 import { publicKeyOf } from "../setup/keyNames.ts";
@@ -67,7 +67,7 @@ export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
 /** A word that is neither a file nor a key names the file `WORD.key`, which is made if it is missing. */
 function governanceKeyOf(given: string): string {
   const isName = /^[\w-]+$/.test(given) && !/^[0-9a-f]{16,}$/i.test(given) && !existsSync(given);
-  if (!isName) return publicKeyIn(given);
+  if (!isName || isKeyText(given)) return publicKeyIn(given);
   const key = publicKeyOf(given);
   printError(`keep ${given}.key away from the node's machine: whoever has it decides for this producer`);
   return key;

@@ -1,8 +1,9 @@
 /** The organisations of an application with accounts. Member files carry them into the initial state. */
 import { isDeepStrictEqual } from "node:util";
+import { Encrypter } from "age-encryption";
 import { type Member, type Organisation, organisationSchema } from "../../directory/memberFile.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
-import { publicKeyIn } from "../../directory/signing/signer.ts";
+import { isKeyText, isPublicKey, NOT_PUBLIC, publicKeyIn } from "../../directory/signing/publicKey.ts";
 import { CliError, EXIT } from "../error.ts";
 import { publicKeyOf } from "../setup/keyNames.ts";
 import { printError } from "../terminal.ts";
@@ -29,6 +30,8 @@ export function organisationOf(
   if (admin.length === 0)
     return (title ?? encryptionKey) === undefined ? undefined : refuse("--title and --encryption-key need --admin");
   if (!NAME.test(name)) refuse(`--name ${name}: the name of an organisation ${NAME_RULE}; --title takes any text`);
+  if (admin.some(isKeyText)) refuse("--admin: put the name of the account before its public key: NAME=KEY");
+  if (encryptionKey !== undefined) requireRecipient(encryptionKey, "--encryption-key");
   const given = admin.map((text) => text.split(/=(.*)/s) as [name: string, key?: string]);
   for (const [index, [each]] of given.entries()) {
     if (!NAME.test(each)) refuse(`--admin ${each}: the name of an account ${NAME_RULE}`);
@@ -41,6 +44,23 @@ export function organisationOf(
   if (new Set(admins.map(([, key]) => key)).size < admins.length)
     refuse("--admin: two administrators have the same key");
   return { ...described, admins: Object.fromEntries(admins) };
+}
+
+/** Checks the keys of the organisation in a member file. Throws CliError 2. */
+export function requireValidKeys({ admins, encryptionKey }: Organisation, file: string): void {
+  for (const [name, key] of Object.entries(admins))
+    if (!isPublicKey(key)) throw new CliError(EXIT.usage, `${file}: organisation.admins.${name} ${NOT_PUBLIC}`);
+  if (encryptionKey !== undefined) requireRecipient(encryptionKey, `${file}: organisation.encryptionKey`);
+}
+
+/** Lets age check the form and the checksum of a recipient. Throws CliError 2. */
+function requireRecipient(key: string, where: string): void {
+  try {
+    new Encrypter().addRecipient(key);
+  } catch {
+    const why = /AGE-SECRET-KEY-/i.test(key) ? "this is the secret key" : "its form or checksum is wrong";
+    throw new CliError(EXIT.usage, `${where}: must be an age recipient, but ${why}; age-keygen -y FILE prints it`);
+  }
 }
 
 export function organisationsOf(members: readonly Member[]): Readonly<Record<string, Organisation>> {

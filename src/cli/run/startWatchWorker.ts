@@ -5,7 +5,7 @@ import { parentPort, workerData } from "node:worker_threads";
 import { addressOfHost } from "../../http/hostAddress.ts";
 import type { Config } from "../../directory/config.ts";
 import type { LoggerOptions } from "../../system/logging.ts";
-import { readBytes } from "../../system/textFile.ts";
+import { readPem } from "../../system/textFile.ts";
 
 export interface StartWatchData extends Pick<Config["http"], "host" | "port" | "tls"> {
   readonly log: LoggerOptions;
@@ -34,7 +34,7 @@ const answer: RequestListener = ({ url = "" }, response) => {
 
 async function serve({ host, port, tls }: StartWatchData): Promise<void> {
   if (port === 0) return; // nobody knows the port yet
-  const files = tls && { cert: readBytes(tls.certificate), key: readBytes(tls.key), handshakeTimeout: IDLE_MS };
+  const files = tls && { cert: readPem(tls.certificate), key: readPem(tls.key), handshakeTimeout: IDLE_MS };
   const server = files ? (await import("node:https")).createServer(files, answer) : createServer(answer);
   server.maxConnections = CONNECTIONS_MAX;
   server.setTimeout(IDLE_MS);

@@ -5,7 +5,7 @@ import { NODE_FILES } from "../../directory/directory.ts";
 import { generateNodeKey, type NodeKey, nodeKeyPem, readNodeKey, writeNodeKey } from "../../directory/keys.ts";
 import { keepingUnusedKey } from "../../directory/memberDirectory.ts";
 import { newPassphrase } from "../../directory/signing/passphrase.ts";
-import { publicKeyIn } from "../../directory/signing/signer.ts";
+import { publicKeyIn } from "../../directory/signing/publicKey.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";

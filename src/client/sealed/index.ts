@@ -134,12 +134,17 @@ export async function unseal<T>(
 }
 
 function decrypterOf(identities: readonly string[]): Decrypter {
-  const keysIn = (text: string): string[] => text.match(/AGE-SECRET-KEY-1[0-9A-Z]+/g) ?? [""];
+  // A key file in UTF-16 that was read as UTF-8 has a zero beside each character.
+  const keysIn = (text: string): string[] =>
+    text.replaceAll("\0", "").match(/AGE-SECRET-KEY-(?:PQ-)?1[0-9A-Z]+/g) ?? [""];
   const decrypter = new Decrypter();
   try {
     for (const key of identities.flatMap(keysIn)) decrypter.addIdentity(key);
   } catch {
-    throw new SealError("INVALID_ARGUMENT", "an identity is a secret key of age, which begins with AGE-SECRET-KEY-1");
+    throw new SealError(
+      "INVALID_ARGUMENT",
+      "an identity is a secret key of age, which begins with AGE-SECRET-KEY- and ends with a checksum; copy it whole",
+    );
   }
   return decrypter;
 }

@@ -1,9 +1,11 @@
 /** The passphrase of a key file. It comes from the file that CAIRN_PASSPHRASE_FILE names, or else from the terminal. */
+// oxlint-disable-next-line no-restricted-imports -- This file reads the terminal.
 import { closeSync, openSync, readSync, writeSync } from "node:fs";
 import { ReadStream } from "node:tty";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { harmless } from "../../system/shownText.ts";
 import { whyNotRead } from "../../system/systemError.ts";
+import { type FirstLine, readFirstLine } from "../../system/textFile.ts";
 
 export const PASSPHRASE_VARIABLE = "CAIRN_PASSPHRASE_FILE";
 
@@ -16,12 +18,12 @@ export type PassphraseSource = (keyFile: string) => Result<Uint8Array, string>;
 
 export const passphraseOfUser: PassphraseSource = (keyFile) => {
   const file = process.env[PASSPHRASE_VARIABLE];
-  return file ? passphraseIn(file) : typed(`Passphrase of ${keyFile}: `);
+  return file ? readPassphrase(file, "open") : typed(`Passphrase of ${keyFile}: `);
 };
 
 /** The passphrase for a file that is about to be written. A person types it twice. */
 export function newPassphrase(keyFile: string, file = process.env[PASSPHRASE_VARIABLE]): Result<Uint8Array, string> {
-  if (file) return passphraseIn(file);
+  if (file) return readPassphrase(file, "encrypt");
   const first = typed(`New passphrase of ${keyFile}: `);
   if (!first.ok) return first;
   const second = typed("The same again: ");
@@ -29,25 +31,34 @@ export function newPassphrase(keyFile: string, file = process.env[PASSPHRASE_VAR
 }
 
 /** A pipe can be read only once, and a command may open several keys. */
-const passphrasesRead = new Map<string, Uint8Array>();
+const linesRead = new Map<string, FirstLine>();
+const rawLines = new WeakMap<Uint8Array, Uint8Array>();
 
-/** Reads the first line of a file, as `openssl -passin file:` does. */
-function passphraseIn(file: string): Result<Uint8Array, string> {
-  const known = passphrasesRead.get(file);
-  if (known !== undefined) return ok(known);
-  const line: number[] = [];
+/** Reads the first line of a file as if it were typed. A line that is not text counts by its bytes. */
+function readPassphrase(file: string, purpose: "open" | "encrypt"): Result<Uint8Array, string> {
+  let line: FirstLine;
   try {
-    withOpen(file, "r", (descriptor) => {
-      for (const byte of bytesOf(descriptor)) {
-        if (byte === KEY.newline || line.push(byte) > PASSPHRASE_MAX_BYTES) break;
-      }
-    });
+    line = linesRead.get(file) ?? readFirstLine(file, 4 * PASSPHRASE_MAX_BYTES);
   } catch (error) {
     return err(whyNotRead(file, error));
   }
-  const passphrase = checked(line, `the first line of ${file}`);
-  if (passphrase.ok) passphrasesRead.set(file, passphrase.value);
+  const { text, raw } = line;
+  const what = `the first line of ${file}`;
+  const asTyped = checked(text === undefined ? raw : Buffer.from(text), what);
+  const passphrase = asTyped.ok || purpose === "encrypt" ? asTyped : checked(raw, what);
+  if (!passphrase.ok) return passphrase;
+  linesRead.set(file, line);
+  if (Buffer.compare(raw, passphrase.value) !== 0) rawLines.set(passphrase.value, raw);
   return passphrase;
+}
+
+/**
+ * Lists the forms in which a passphrase may have encrypted a key. OpenSSL and release 0.4.0 take the raw bytes of a file's
+ * line, with its byte order mark and carriage return.
+ */
+export function listPassphraseForms(passphrase: Uint8Array): Uint8Array[] {
+  const raw = rawLines.get(passphrase);
+  return raw === undefined ? [passphrase] : [passphrase, raw];
 }
 
 /** Asks on the controlling terminal, without echo, so that standard input stays free for data. */
@@ -86,7 +97,7 @@ function editedLine(keys: Iterable<number>): number[] | undefined {
   return undefined;
 }
 
-function checked(line: readonly number[], what: string): Result<Uint8Array, string> {
+function checked(line: ArrayLike<number>, what: string): Result<Uint8Array, string> {
   if (line.length === 0) return err(`${what} is empty`);
   return line.length > PASSPHRASE_MAX_BYTES
     ? err(`${what} is longer than ${PASSPHRASE_MAX_BYTES} bytes`)

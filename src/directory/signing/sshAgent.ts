@@ -15,7 +15,12 @@ export function sshKeyBlob(publicKey: string): Buffer {
 }
 
 /** There is no time limit, because the agent may ask its owner. Throws a Failure. */
-export async function signWithAgent(socketPath: string, publicKey: string, bytes: Uint8Array): Promise<Uint8Array> {
+export async function signWithAgent(
+  socketPath: string,
+  publicKey: string,
+  shownKey: string,
+  bytes: Uint8Array,
+): Promise<Uint8Array> {
   const socket = connect(socketPath);
   let answer = Buffer.alloc(0);
   try {
@@ -32,7 +37,7 @@ export async function signWithAgent(socketPath: string, publicKey: string, bytes
   }
   if (answer[4] === SIGN_RESPONSE) return answer.subarray(-SIGNATURE_BYTES);
   const remedy = "ssh-add -L lists its keys, and ssh-add FILE adds one";
-  throw new Failure("refused", `ssh-agent lacks the key ${publicKey}, or refuses to sign with it; ${remedy}`);
+  throw new Failure("refused", `ssh-agent lacks the key ${shownKey}, or refuses to sign with it; ${remedy}`);
 }
 
 function sshString(...parts: Uint8Array[]): Buffer {

@@ -1,0 +1,108 @@
+/** Reads and checks the public keys that people name. No message shows a refused key, because it may be a secret one. */
+import { createPublicKey } from "node:crypto";
+import { existsSync, statSync } from "node:fs";
+import { basename } from "node:path";
+import { ed25519 } from "@noble/curves/ed25519.js";
+import { fileText } from "../../../base/fileText.ts";
+import { Failure, orFail } from "../../system/failure.ts";
+// oxlint-disable-next-line no-restricted-imports -- A key in DER is not text.
+import { readBytes } from "../../system/textFile.ts";
+import { KEY_FILE_MAX_BYTES, readPublicKey } from "../keys.ts";
+import { sshKeyBlob } from "./sshAgent.ts";
+
+const HEX_KEY = /^[0-9a-f]{64}$/i;
+/** Matches names such as `ann.pub`, `ann-public.txt` and `pubkey.hex`. */
+const PUBLIC_NAME = /(?<![a-z])pub(?:lic)?(?:key)?(?![a-z])/i;
+
+/** This text follows the place of a key that {@link isPublicKey} refuses. */
+export const NOT_PUBLIC =
+  "is not a public key: it is mistyped, or it is a secret; give the 64 hex digits that cairn keys show prints";
+
+/**
+ * Whether some secret key has this public key: a point of prime order. Only one in 16 seeds or mistyped keys is such a
+ * point. The chain's own rule, `isUsableKey`, accepts nearly all of them.
+ */
+export function isPublicKey(hex: string): boolean {
+  try {
+    const point = ed25519.Point.fromHex(hex);
+    return !point.isSmallOrder() && point.isTorsionFree();
+  } catch {
+    return false;
+  }
+}
+
+/** Whether an argument is a key of some kind itself, and not the name of a key or of a file. */
+export function isKeyText(text: string): boolean {
+  return (
+    /^(?:0x)?[0-9a-f]{48,}$|^[\w+/-]{43,}={1,2}$|^AGE-SECRET-KEY-|-----BEGIN /i.test(text.trim()) && !existsSync(text)
+  );
+}
+
+/** Reads a public key in order to publish it. Takes a key in hex, or a file with a public or private key. Throws a Failure. */
+export function publicKeyIn(key: string): string {
+  const found = findPublicKey(key);
+  if (found === undefined) return orFail(readPublicKey(key));
+  if (!found.mayBeSecret) return found.publicKey;
+  const remedy = "if they are a public key, let the file's name end with .pub";
+  throw new Failure("invalid", `${key} has only 64 hex digits, which may be a secret seed; ${remedy}`);
+}
+
+export interface FoundKey {
+  readonly publicKey: string;
+  /** True for a file with bare hex whose name does not say that it is public. No check tells that from a seed. */
+  readonly mayBeSecret: boolean;
+}
+
+/**
+ * Reads a public key in hex, or a file with one: in hex, as OpenSSH writes it, or as SPKI in PEM or DER. Returns undefined
+ * for a file that may have a private key. Throws a Failure.
+ */
+export function findPublicKey(key: string): FoundKey | undefined {
+  if (isKeyText(key)) {
+    if (isPublicKey(key)) return { publicKey: key.toLowerCase(), mayBeSecret: false };
+    throw new Failure("invalid", `the key ${key.slice(0, 4)}... ${NOT_PUBLIC}, or the name of a key file`);
+  }
+  const content = smallFile(key);
+  const text = (fileText(content) ?? content.toString("latin1")).trim();
+  if (text.includes("BEGIN OPENSSH PRIVATE KEY"))
+    throw new Failure("invalid", `${key} is a private key of OpenSSH; run ssh-add ${key}, and name ${key}.pub`);
+  if (text.includes("PRIVATE KEY")) return undefined;
+  if (/^(?:AGE-SECRET-KEY-|age1)/m.test(text))
+    throw new Failure("invalid", `${key} is a key of age, which cannot sign; cairn keys generate makes one that can`);
+  const isHex = HEX_KEY.test(text);
+  const publicKey = isHex ? text.toLowerCase() : (ofSsh(text) ?? ofSpki(text.includes("-----") ? text : content));
+  if (publicKey === undefined) return undefined;
+  if (publicKey === OTHER_KIND)
+    throw new Failure("invalid", `${key} is not a plain Ed25519 key; ssh-keygen -t ed25519 makes one`);
+  if (!isPublicKey(publicKey)) throw new Failure("invalid", `the content of ${key} ${NOT_PUBLIC}`);
+  return { publicKey, mayBeSecret: isHex && !PUBLIC_NAME.test(basename(key)) };
+}
+
+const OTHER_KIND = "";
+
+function ofSsh(text: string): string | undefined {
+  const [kind = "", base64 = ""] = text.split(/\s/, 2);
+  if (!/^(?:ssh|ecdsa|sk)-/.test(kind)) return undefined;
+  const blob = Buffer.from(base64, "base64");
+  const publicKey = blob.subarray(-32).toString("hex");
+  return blob.equals(sshKeyBlob(publicKey)) ? publicKey : OTHER_KIND;
+}
+
+function ofSpki(content: string | Buffer): string | undefined {
+  try {
+    const key = createPublicKey({ key: content, format: typeof content === "string" ? "pem" : "der", type: "spki" });
+    if (key.asymmetricKeyType !== "ed25519") return OTHER_KIND;
+    return key.export({ format: "der", type: "spki" }).subarray(-32).toString("hex");
+  } catch {
+    return undefined;
+  }
+}
+
+/** A file that cannot be read counts as empty here. The reader of private keys then says what is wrong with it. */
+function smallFile(file: string): Buffer {
+  try {
+    return statSync(file).isFile() ? readBytes(file, KEY_FILE_MAX_BYTES) : Buffer.alloc(0);
+  } catch {
+    return Buffer.alloc(0);
+  }
+}
