@@ -43,6 +43,12 @@ const CLAUSE_KINDS: Readonly<
   [CLAUSE.revision]: (_, value) => !isCount(value) && "must be a number",
 };
 
+/** Lowest and highest value that a proposal can give a limit, which has the value `first` in the genesis. */
+export function proposableRange(name: keyof typeof LIMIT_RANGES, first: number): [min: number, max: number] {
+  const [lowest, max] = LIMIT_RANGES[name];
+  return [Math.min(FLOORS[name] ?? lowest, first), max];
+}
+
 function limitFault(name: string, text: string, first: ChainLimits): string | undefined {
   const value = limitValue(text);
   if (name === "signaturesRequired") return typeof value === "boolean" ? undefined : "must be true or false";
@@ -50,8 +56,7 @@ function limitFault(name: string, text: string, first: ChainLimits): string | un
     return PRODUCER_APPROVALS.some((each) => each === value) ? undefined : `must be ${PRODUCER_APPROVALS.join(" or ")}`;
   if (!Object.hasOwn(LIMIT_RANGES, name)) return `is no limit; the limits are ${Object.keys(first).join(", ")}`;
   const limit = name as keyof typeof LIMIT_RANGES;
-  const [lowest, max] = LIMIT_RANGES[limit];
-  const min = Math.min(FLOORS[name] ?? lowest, first[limit]);
+  const [min, max] = proposableRange(limit, first[limit]);
   return typeof value === "number" && value >= min && value <= max ? undefined : `must be from ${min} to ${max}`;
 }
 

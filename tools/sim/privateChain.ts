@@ -44,8 +44,9 @@ export class PrivateChain {
       gates.decide(sound.index, [outsider.index], true);
       sometime(() => gates.decide(sound.index, [outsider.index], false));
     }
-    if (failing.length > 0 && dice.chance(AWAY_SHARE)) {
-      const { index } = dice.pick(failing);
+    const absent = failing.filter((node) => node !== simulation.relentless);
+    if (absent.length > 0 && dice.chance(AWAY_SHARE)) {
+      const { index } = dice.pick(absent);
       queue.schedule(1_000 * dice.between(0, durationMs / 8), () => simulation.crash(index));
     }
     if (simulation.genesis.terms?.private !== true) sometime(() => this.#close(dice));

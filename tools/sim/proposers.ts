@@ -7,11 +7,12 @@ import { utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import {
   approvalDigest,
+  approvalsNeeded,
   PRODUCER_SET_KEY,
   type ProducerProposal,
   readProducerSetRecord,
 } from "../../chain/producers/producerChange.ts";
-import { quorumSize, versionsOf } from "../../chain/producers/producerSets.ts";
+import { versionsOf } from "../../chain/producers/producerSets.ts";
 import { EXPIRY_RULES, TERMS_RULES } from "../../chain/versions.ts";
 import type { SignedProposal } from "../../consensus/replica/gossip/messages.ts";
 import { PLACES_PER_PRODUCER } from "../../consensus/replica/gossip/proposalBoard.ts";
@@ -191,13 +192,18 @@ export class Proposers {
       // Without this field only the nodes know of the expiry.
       ...(rules >= EXPIRY_RULES && dice.chance(0.5) && { expiresAt }),
     };
-    const signerOf = (key: string): Signer => ({ publicKey: key, sign: (digest) => keys.sign(key, digest) });
+    const signerOf = (producer: string): Signer => {
+      const publicKey = this.#simulation.findDecider(current, producer);
+      return { publicKey, sign: (digest) => keys.sign(publicKey, digest) };
+    };
     const signed = opened(chainId, proposal, { openedAt, expiresAt }, signerOf(proposer));
-    const approvers = dice.shuffled(current.producers).slice(0, quorumSize(genesis.engine, current));
+    const approvers = dice
+      .shuffled(current.producers)
+      .slice(0, approvalsNeeded({ ...genesis, configuration: current }));
     const digest = approvalDigest(chainId, proposal);
-    const left = approvers.map((producer) =>
-      withApprovals(signed, [{ producer, signature: keys.sign(producer, digest) }]),
-    );
+    const left = approvers
+      .map(signerOf)
+      .map(({ publicKey: producer }) => withApprovals(signed, [{ producer, signature: keys.sign(producer, digest) }]));
     if (fate === "withdrawn")
       left.splice(-1, 0, withWithdrawal(chainId, signed, signerOf(dice.chance(0.5) ? proposer : dice.pick(approvers))));
     this.#oracle.opened({ id: idOf(chainId, signed), tag, expiresAt, isWithdrawn: fate === "withdrawn" });

@@ -47,13 +47,13 @@ describe("the oracles of the guarantees", () => {
     ];
     expect(assertTimeAtCommit(near, [NOW], 0)).toBe(BLOCK_TIME_OFF_MS);
     expect(() => assertTimeAtCommit(far, [NOW], 0)).toThrow(word);
-    const oracle = new BlockTimeOracle(GENESIS_DEFAULTS);
+    const oracle = new BlockTimeOracle(() => GENESIS_DEFAULTS);
     oracle.taken("a", [NOW]);
     expect(() => oracle.committed(far, blockOf("parent", { time: 0 }), [NOW], 0)).toThrow(word);
   });
 
   it("Time: amid faults, a block that came in time may commit at any time", () => {
-    const oracle = new BlockTimeOracle(GENESIS_DEFAULTS);
+    const oracle = new BlockTimeOracle(() => GENESIS_DEFAULTS);
     oracle.taken("a", [NOW]);
     expect(() => oracle.committed(blockOf("a"), blockOf("parent", { time: 0 }), [2 * NOW], 0)).not.toThrow();
   });

@@ -66,8 +66,8 @@ export class ProposalFlood {
 
   #next(): SignedProposal {
     const { genesis, keys } = this.#simulation;
-    const { key, replica } = this.node;
-    const { ledger } = replica;
+    const { ledger } = this.node.replica;
+    const key = this.#simulation.findDecider(ledger.irreversible.setsAfter.current, this.node.key);
     const openedAt = this.#openedAt++;
     const producers = Array.from({ length: this.isLarge ? PRODUCERS_MAX : 1 }, (_, index) => ({
       key: (index + 1).toString(16).padStart(64, "0"),

@@ -28,11 +28,11 @@ export function assertTimeAtCommit(block: Block, clocks: readonly number[], node
 export class BlockTimeOracle {
   /** Time of the slowest right clock when the first honest node took a block that is not committed yet, by id, ms. */
   readonly #takenAt = new Map<string, number>();
-  /** Time that the chain tolerates beyond the default, to which the figure applies, ms. */
-  readonly #extraMs: () => number;
+  readonly #findLimits: (block: Block) => Pick<ChainLimits, "clockToleranceMs">;
 
-  constructor(limits: Pick<ChainLimits, "clockToleranceMs">) {
-    this.#extraMs = () => Math.max(0, limits.clockToleranceMs - GENESIS_DEFAULTS.clockToleranceMs);
+  /** @param findLimits returns the limits under which a block was made */
+  constructor(findLimits: (block: Block) => Pick<ChainLimits, "clockToleranceMs">) {
+    this.#findLimits = findLimits;
   }
 
   taken(id: string, clocks: Clocks): void {
@@ -46,7 +46,9 @@ export class BlockTimeOracle {
     const fastest = Math.max(...clocks);
     // Wrong clocks may have taken the chain ahead earlier, and its time never goes back.
     const aheadMs = parent.header.time > fastest ? 0 : block.header.time - fastest;
-    assertNear(block, takenAt - block.header.time - this.#extraMs(), aheadMs - this.#extraMs(), node);
+    // The figure applies to the default tolerance.
+    const extraMs = Math.max(0, this.#findLimits(block).clockToleranceMs - GENESIS_DEFAULTS.clockToleranceMs);
+    assertNear(block, takenAt - block.header.time - extraMs, aheadMs - extraMs, node);
   }
 }
 

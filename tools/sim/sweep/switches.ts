@@ -1,0 +1,103 @@
+/**
+ * The options of a sweep's runs that are on or off. A row gives its option a flag of `cairn sim`, a name in the
+ * playground's address, a field in saved runs, a share of the seeds, and a place in the report of coverage.
+ */
+import { CLAUSE_RULES, ENGINE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
+
+/** What is known of a run when a switch is drawn. */
+export interface Draft {
+  /** True for the runs that resemble the chain of `cairn found` with a hostile member. */
+  readonly isConsortium: boolean;
+  readonly isMesh: boolean;
+  /** Only the switches with `needsNodes` know these numbers. */
+  readonly producers?: number;
+  readonly byzantine?: number;
+  /** The switches that the user has given, and those that were drawn before this one. */
+  readonly on: Readonly<Record<string, boolean | undefined>>;
+}
+
+interface Switch {
+  /** Name of the flag and in the playground's address, if it differs from that of the row. */
+  readonly flag?: string;
+  readonly description: string;
+  /** Returns the share of such runs in which the switch is on, unless the user gives it. */
+  readonly share: (draft: Draft) => number;
+  /** Says whether the switch can be on, even if the user gives it. */
+  readonly isPossible?: (draft: Draft) => boolean;
+  /** First version of the rules that allows it. */
+  readonly rules?: number;
+  /** True if it is drawn after the numbers of nodes, which depend on the other switches. */
+  readonly needsNodes?: boolean;
+}
+
+/** The switches, in the order in which they are drawn. */
+const TABLE = {
+  changes: {
+    description: "the producer set changes during the run",
+    share: ({ on }) => (on["engines"] ? 1 : 0.3),
+  },
+  engines: {
+    description: "the producers change their engine, too",
+    share: ({ isConsortium }) => (isConsortium ? 0 : 0.4),
+    isPossible: ({ on }) => on["changes"] === true,
+    rules: ENGINE_RULES,
+  },
+  private: {
+    description: "only admitted nodes can connect, and one follower is an outsider",
+    share: ({ isConsortium, on }) => (isConsortium ? 1 : on["changes"] ? 0.3 : 0.1),
+    rules: TERMS_RULES,
+  },
+  terms: {
+    description: "the producers raise and lower the limits, and change the chain's other terms",
+    share: ({ isConsortium, on }) => (isConsortium ? 1 : on["disputes"] ? 0 : 0.2),
+    rules: CLAUSE_RULES,
+  },
+  costs: {
+    description: "transactions, checks and signatures cost steps and virtual time",
+    share: ({ isConsortium }) => (isConsortium ? 1 : 0.5),
+  },
+  heavy: { description: "the execution of transactions takes time", share: () => 0.15 },
+  scarce: {
+    description: "no node has to keep all blocks, and nodes differ in what they store",
+    share: ({ on }) => ((on["prunes"] ?? on["snapshots"]) === false ? 0 : 0.15),
+  },
+  snapshots: { description: "nodes make snapshots", share: () => 0.4 },
+  // Such a run takes several times as much CPU time as another.
+  long: { description: "at the end one fault lasts from ten minutes to a day", share: () => 0.03 },
+  prunes: {
+    flag: "pruning",
+    description: "nodes prune old blocks",
+    // Every node needs a neighbour that keeps old blocks. Byzantine producers can delay transactions for so long that
+    // nearly all blocks are still needed.
+    share: ({ isMesh, byzantine }) => (isMesh && byzantine === 0 ? 0.3 : 0),
+    needsNodes: true,
+  },
+  disputes: {
+    description: "producers compute different results of rare transactions; needs several producers and a fixed set",
+    // A refused block reaches only the neighbours of its producer, so other nodes cannot refuse it as well.
+    share: ({ isMesh }) => (isMesh ? 0.15 : 0),
+    isPossible: ({ producers, on }) => producers !== 1 && !on["changes"] && !on["terms"],
+    needsNodes: true,
+  },
+  relentless: {
+    description: "a Byzantine producer stays a member, and attacks in every one of its turns",
+    share: ({ isConsortium }) => (isConsortium ? 1 : 0),
+    isPossible: ({ byzantine }) => byzantine !== 0,
+    needsNodes: true,
+  },
+} satisfies Record<string, Switch>;
+
+export type SwitchName = keyof typeof TABLE;
+/** A switch that is absent is off in a run, and is drawn in a sweep. */
+export type Switches = { readonly [Name in SwitchName]?: boolean };
+
+type NamedSwitch = Switch & { readonly name: SwitchName; readonly flag: string };
+
+export const SWITCHES = Object.entries(TABLE).map(([name, row]) => ({ name, flag: name, ...row }) as NamedSwitch);
+
+/** Returns an object with a value for each switch. It leaves out those whose value is undefined. */
+export function mapSwitches<T>(map: (row: NamedSwitch) => T | undefined): { [Name in SwitchName]?: T } {
+  return Object.fromEntries(
+    SWITCHES.map((row) => [row.name, map(row)] as const).filter(([, value]) => value !== undefined),
+  );
+}

@@ -1,0 +1,77 @@
+/** The producers of a drawn run change the chain's terms while faults strike. The last terms stay in force. */
+import { utf8 } from "../../base/bytes.ts";
+import { sha256Hex } from "../../base/hash.ts";
+import { lengthDelimitedBytes } from "../../chain/block/scan.ts";
+import { GENESIS_DEFAULTS, LIMIT_RANGES } from "../../chain/constants.ts";
+import { type ChainLimits, PRODUCER_APPROVALS } from "../../chain/genesis.ts";
+import { proposableRange } from "../../chain/producers/clauseRules.ts";
+import { CLAUSE, clausesText } from "../../chain/producers/clauses.ts";
+import type { Terms } from "../../chain/producers/terms.ts";
+import type { Simulation } from "./simulation.ts";
+import { Dice } from "./world/dice.ts";
+
+/** Mean interval between proposals, ms. Each change ends the leader's turn and all open proposals. */
+const PROPOSE_EVERY_MS = 2_500;
+/** Share of the proposals that name a given clause. The others return to the value of the genesis. */
+const NAMED_SHARE = 0.5;
+/** Share of the proposals that open a private chain, until the next change closes it. */
+const OPENING_SHARE = 0.1;
+
+export function beginTermChanges(simulation: Simulation): void {
+  const { queue, faults, seed } = simulation;
+  const dice = Dice.stream(seed, "next terms");
+  const proposeAfter = (ms: number): void =>
+    queue.schedule(queue.now + 1_000 * ms, () => {
+      if (faults.isOver) return;
+      const awake = simulation.honest.filter(
+        (node) => node.isUp && node.pausedUntil <= queue.now && node !== simulation.outsider,
+      );
+      if (awake.length > 0) {
+        const { index, replica } = dice.pick(awake);
+        simulation.proposeTerms(index, drawTerms(simulation, replica.ledger.head.setsAfter.current.producers, dice));
+      }
+      proposeAfter(dice.interval(PROPOSE_EVERY_MS));
+    });
+  proposeAfter(dice.interval(PROPOSE_EVERY_MS / 4));
+}
+
+function drawTerms(simulation: Simulation, producers: readonly string[], dice: Dice): Terms {
+  const { keys, outsider, gates, drawn } = simulation;
+  const others: (readonly [string, string])[] = [
+    ...producers.map((key) => [CLAUSE.governanceKey + key, keys.makeKey(`governance ${dice.seed()}`)] as const),
+    [CLAUSE.barred + (outsider?.key ?? keys.makeKey("stranger")), ""],
+    [CLAUSE.revision, `${dice.seed()}`],
+  ];
+  const limits = Object.entries(drawLimits(simulation, dice))
+    .filter(([name, value]) => value !== simulation.genesis.limits[name as keyof ChainLimits])
+    .map(([name, value]) => [CLAUSE.limit + name, `${value}`] as const);
+  return {
+    clauses: clausesText([...limits, ...others.filter(() => dice.chance(NAMED_SHARE))]),
+    ...(gates && { private: !dice.chance(OPENING_SHARE) }),
+    // With gossip, the proposers name code and hand its file to nodes.
+    ...(!drawn.hasGossip && dice.chance(NAMED_SHARE) && { code: sha256Hex(utf8(`code ${dice.seed()}`)) }),
+  };
+}
+
+/** Draws limits at both ends of what a proposal may bring, and near those of the genesis. */
+function drawLimits({ genesis, hasByzantine }: Simulation, dice: Dice): ChainLimits {
+  const first = genesis.limits;
+  const limits = { ...first };
+  for (const name of Object.keys(LIMIT_RANGES) as (keyof typeof LIMIT_RANGES)[]) {
+    const [min, max] = proposableRange(name, first[name]);
+    if (dice.chance(NAMED_SHARE))
+      limits[name] = dice.pick([min, max, dice.integer(min, Math.min(max, 2 * first[name]))]);
+  }
+  return {
+    ...limits,
+    blockBytes: Math.max(limits.blockBytes, lengthDelimitedBytes(limits.transactionBytes)),
+    // The tiny window of scarce storage holds only the transactions of its own short lifetime.
+    duplicateWindowCount: Math.max(
+      limits.duplicateWindowCount,
+      proposableRange("duplicateWindowCount", GENESIS_DEFAULTS.duplicateWindowCount)[0],
+    ),
+    signaturesRequired: dice.chance(NAMED_SHARE),
+    // A Byzantine producer that decides alone owns the chain.
+    producerApproval: hasByzantine ? first.producerApproval : dice.pick(PRODUCER_APPROVALS),
+  };
+}
