@@ -19,7 +19,7 @@ import { assertStates } from "../oracles/convergence.ts";
 import type { HostileNode } from "../byzantine/hostile.ts";
 import { DEFAULT_WORKLOAD, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
 import { CONVERGENCE_MS } from "../run.ts";
-import type { Damage } from "../schedule.ts";
+import type { Damage } from "../world/damage.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { Simulation } from "../simulation.ts";
 import type { SimulationOptions } from "../simulationOptions.ts";

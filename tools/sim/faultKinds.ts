@@ -1,0 +1,456 @@
+/**
+ * The kinds of faults. A row has the fields of its faults, their sentence, their effect, and the ways to draw them.
+ * Nodes are given by their index, and times in milliseconds.
+ */
+import { BEHAVIOUR_NAMES, ByzantineProducer } from "./byzantine/producer.ts";
+import type { FaultProfile } from "./profile.ts";
+import { type Codec, directions, exactMs, flag, node, nodeList, oneOf, type Value, wholeNumber } from "./valueTexts.ts";
+import { type Damage, DAMAGES } from "./world/damage.ts";
+import type { Dice } from "./world/dice.ts";
+import type { EventQueue } from "./world/eventQueue.ts";
+import type { Network } from "./world/network.ts";
+import type { SimulatedNode } from "./world/simulatedNode.ts";
+
+export interface FaultHost {
+  readonly queue: EventQueue;
+  readonly network: Network;
+  readonly nodes: readonly SimulatedNode[];
+  /** The Byzantine producer that attacks in each of its turns. */
+  readonly relentless: SimulatedNode | undefined;
+  node(index: number): SimulatedNode;
+  crash(node: SimulatedNode, silent: boolean): void;
+  start(node: SimulatedNode): void;
+  /**
+   * Says whether a node may break its promises, for example because it forgets them while the only nodes that know them
+   * are down.
+   */
+  mayContradict(node: SimulatedNode): boolean;
+  runTwice(node: SimulatedNode, durationMs: number): void;
+  /** Proposes the next version of the rules at a node. */
+  upgrade(node: SimulatedNode): void;
+  /** Called when a node has lost its disk or got an older one. The node has then forgotten promises and answers. */
+  damaged(node: SimulatedNode, damage: Damage): void;
+  /** Called when the last fault is over. */
+  healed(): void;
+  note(what: string): void;
+}
+
+/** Longest time until a node that is to crash during its next step crashes anyway, ms. */
+const DIES_WITHIN_MS = 300;
+/** Time that a node has to hand over before it is stopped, ms. */
+const HANDS_OVER_MS = 200;
+const YEAR_MS = 365 * 24 * 3_600_000;
+export const CLOCK_JUMP_MAX_MS = 366 * 24 * 3_600_000;
+
+/** The run into which faults are injected. */
+export interface FaultTarget extends FaultHost {
+  readonly profile: FaultProfile;
+  /** The life in which each node was last asked to stop. */
+  readonly stoppingLives: Map<SimulatedNode, number>;
+  /** Calls `act` later, unless the network has healed by then. */
+  after(ms: number, act: () => void): void;
+}
+
+/** One way to draw faults. */
+export interface FaultSource<Fields> {
+  /** Returns the mean interval between draws. Infinity means never. */
+  readonly everyMs: (profile: FaultProfile) => number;
+  /** Returns no fault when no node can be hit. */
+  readonly draw: (run: FaultTarget, dice: Dice) => readonly Fields[];
+}
+
+export interface FaultKind<Fields> {
+  /** The fields, in the order of the playground's address. */
+  readonly fields: Readonly<Record<string, Codec>>;
+  readonly describe: (fault: Fields) => string;
+  readonly inject: (run: FaultTarget, fault: Fields) => void;
+  /** Sources by the name of their random stream. */
+  readonly sources: Readonly<Record<string, FaultSource<Fields>>>;
+}
+
+function defineKind<Fields extends Record<string, Value>>(
+  fields: { readonly [Name in keyof Fields]: Codec<Fields[Name]> },
+  row: Omit<FaultKind<NoInfer<Fields>>, "fields">,
+): FaultKind<Readonly<Fields>> {
+  return { fields, ...row };
+}
+
+/** Defines a fault that hits one node for some time, as often and as long as this member of the profile says. */
+function defineLasting(
+  rate: "clog" | "pause" | "migration" | "diskFull" | "readErrors" | "secondProcess",
+  describe: (node: number) => string,
+  inject: (node: SimulatedNode, durationMs: number, run: FaultTarget) => void,
+  pick = pickVictim,
+) {
+  return defineKind(
+    { node, durationMs: exactMs },
+    {
+      describe: ({ node, durationMs }) => `${describe(node)} for ${formatMs(durationMs)}`,
+      inject: (run, { node, durationMs }) => inject(run.node(node), durationMs, run),
+      sources: {
+        [rate]: {
+          everyMs: (profile) => profile[rate].everyMs,
+          draw: (run, dice) =>
+            pick(run, dice).map(({ index }) => ({
+              node: index,
+              durationMs: dice.interval(run.profile[rate].durationMs),
+            })),
+        },
+      },
+    },
+  );
+}
+
+/**
+ * An action of operators.
+ * - `passLead`: they ask a leader to pass its lead on.
+ * - `stop`: they stop a node, which hands over before, and start it again later.
+ * - `reject`: they reject the head of a node, and accept it again with a restart.
+ * - `upgrade`: they propose the next version of the rules.
+ */
+type Operation = keyof typeof OPERATIONS;
+
+export const OPERATIONS = {
+  passLead: "has to pass its lead on",
+  stop: "is stopped as planned",
+  reject: "rejects its head",
+  upgrade: "gets a proposal of newer rules",
+} as const;
+
+const OPERATION_NAMES = Object.keys(OPERATIONS) as Operation[];
+
+export const FAULT_KINDS = {
+  crash: defineKind(
+    {
+      node,
+      downMs: exactMs,
+      /** True: the machine dies as well, and the peers notice it only by their pings. */
+      silent: flag,
+      /** True: the node dies between two effects of its next step. False: between two steps. */
+      midStep: flag,
+      /** Time for which the node is cut off from all others before it dies. 0: it is not cut off. */
+      aloneMs: exactMs,
+      damage: oneOf(Object.keys(DAMAGES) as Damage[]),
+    },
+    {
+      describe: ({ node, downMs, midStep, silent, aloneMs, damage }) =>
+        [
+          `node ${node} crashes for ${formatMs(downMs)}`,
+          midStep ? "in the middle of a step" : "",
+          silent ? "silently" : "",
+          aloneMs > 0 ? `after ${formatMs(aloneMs)} alone` : "",
+          DAMAGES[damage],
+        ]
+          .filter((each) => each !== "")
+          .join(", "),
+      inject(run, fault) {
+        if (fault.aloneMs === 0) return crashNode(run, fault);
+        cutLinks(run, isolate(run, fault.node), fault.aloneMs + 500);
+        run.after(fault.aloneMs, () => crashNode(run, fault));
+      },
+      sources: {
+        crash: { everyMs: ({ crash }) => crash.everyMs, draw: drawCrash },
+        blackout: { everyMs: ({ blackout }) => blackout.everyMs, draw: drawBlackout },
+        restore: { everyMs: ({ restore }) => restore.everyMs, draw: drawRestore },
+      },
+    },
+  ),
+  /** Directions of links are blocked, each from a sender to a receiver. */
+  partition: defineKind(
+    { pairs: directions, durationMs: exactMs },
+    {
+      describe: ({ pairs, durationMs }) =>
+        `partition ${pairs.map((pair) => pair.join(">")).join(" ")} for ${formatMs(durationMs)}`,
+      inject: (run, { pairs, durationMs }) => cutLinks(run, pairs, durationMs),
+      sources: { partition: { everyMs: ({ partition }) => partition.everyMs, draw: drawPartition } },
+    },
+  ),
+  /** Links break, and both ends know it at once. */
+  breakLinks: defineKind(
+    { node, peers: nodeList },
+    {
+      describe: ({ node, peers }) => `links of ${node} to ${peers.join(",")} break`,
+      inject({ network }, { node, peers }) {
+        for (const peer of peers) network.breakLink(node, peer);
+      },
+      sources: { linkBreak: { everyMs: ({ linkBreak }) => linkBreak.everyMs, draw: drawBrokenLinks } },
+    },
+  ),
+  clog: defineLasting(
+    "clog",
+    (node) => `only urgent messages reach node ${node}`,
+    ({ index }, ms, run) => {
+      run.network.clog(index);
+      run.after(ms, () => run.network.unclog(index));
+    },
+    ({ nodes }, dice) => [dice.pick(nodes)],
+  ),
+  /** The process stands still with its links up, as in a long garbage collection. */
+  pause: defineLasting(
+    "pause",
+    (node) => `node ${node} pauses`,
+    (node, ms) => node.pause(ms),
+  ),
+  /** The node's virtual machine moves to another host. The process and its monotonic time stand still meanwhile. */
+  migrate: defineLasting(
+    "migration",
+    (node) => `the machine of node ${node} moves`,
+    (node, ms) => node.migrate(ms),
+  ),
+  /** A second process starts from a copy of a producer's directory. It is always the same producer. */
+  secondProcess: defineLasting(
+    "secondProcess",
+    (node) => `a second process with the key of node ${node} runs`,
+    (node, ms, run) => run.runTwice(node, ms),
+    (run) => run.nodes.filter((each) => each.isProducer && each.mayFail && run.mayContradict(each)).slice(0, 1),
+  ),
+  slow: defineKind(
+    { node, durationMs: exactMs, stepMs: exactMs },
+    {
+      describe: ({ node, stepMs, durationMs }) =>
+        `node ${node} takes ${formatMs(stepMs)} a step for ${formatMs(durationMs)}`,
+      inject: (run, { node, stepMs, durationMs }) => run.node(node).slowDown(stepMs, durationMs),
+      sources: {
+        slow: {
+          everyMs: ({ slow }) => slow.everyMs,
+          draw: (run, dice) =>
+            pickVictim(run, dice).map(({ index }) => ({
+              node: index,
+              durationMs: dice.interval(run.profile.slow.durationMs),
+              stepMs: dice.interval(run.profile.slow.stepMs),
+            })),
+        },
+      },
+    },
+  ),
+  diskFull: defineLasting(
+    "diskFull",
+    (node) => `the disk of node ${node} is full`,
+    (node, ms) => node.fillDisk(ms),
+  ),
+  /** Irreversible blocks cannot be read, so they count as missing. */
+  readErrors: defineLasting(
+    "readErrors",
+    (node) => `the disk of node ${node} does not read`,
+    (node, ms) => node.failReads(ms),
+  ),
+  clockJump: defineKind(
+    { node, jumpMs: wholeNumber(-CLOCK_JUMP_MAX_MS, CLOCK_JUMP_MAX_MS) },
+    {
+      describe: ({ node, jumpMs }) => `the clock of node ${node} jumps by ${formatMs(jumpMs)}`,
+      inject: (run, { node, jumpMs }) => run.node(node).jumpClock(jumpMs),
+      sources: { clock: { everyMs: ({ clock }) => clock.jumpEveryMs, draw: drawClockJump } },
+    },
+  ),
+  /** An operator does something to a healthy node. `durationMs` is the time until it is undone. */
+  operate: defineKind(
+    { node, how: oneOf(OPERATION_NAMES), durationMs: exactMs },
+    {
+      describe: ({ node, how, durationMs }) => `node ${node} ${OPERATIONS[how]} for ${formatMs(durationMs)}`,
+      inject: (run, { node, how, durationMs }) => operateNode(run, run.node(node), how, durationMs),
+      sources: {
+        operators: {
+          everyMs: ({ operators }) => operators?.everyMs ?? Infinity,
+          draw: (run, dice) =>
+            pickVictim(run, dice).map(({ index }) => ({
+              node: index,
+              how: dice.pick(OPERATION_NAMES),
+              durationMs: dice.interval(run.profile.operators?.durationMs ?? 0),
+            })),
+        },
+      },
+    },
+  ),
+  /** A Byzantine producer begins a behaviour. It draws these itself, whatever the profile says, also after the heal. */
+  lie: defineKind(
+    { node, how: oneOf(BEHAVIOUR_NAMES), durationMs: exactMs },
+    {
+      describe: ({ node, how, durationMs }) =>
+        `node ${node} is Byzantine: ${how} for ${durationMs === Infinity ? "good" : formatMs(durationMs)}`,
+      inject(run, { node, how, durationMs }) {
+        const { hostile } = run.node(node);
+        if (hostile instanceof ByzantineProducer) hostile.begin(how, durationMs);
+      },
+      sources: {},
+    },
+  ),
+};
+
+function formatMs(ms: number): string {
+  return `${Math.round(ms)} ms`;
+}
+
+/** Picks one running node, if there is any. Half of the time it is a leader, whose faults have the most consequences. */
+function pickVictim({ nodes }: FaultTarget, dice: Dice): SimulatedNode[] {
+  const up = nodes.filter(({ isUp }) => isUp);
+  const leaders = up.filter(({ replica }) => replica.status().engine.status === "leader");
+  return up.length === 0 ? [] : [dice.pick(leaders.length > 0 && dice.chance(0.5) ? leaders : up)];
+}
+
+// Processes
+
+const PLAIN_CRASH = { midStep: false, aloneMs: 0, damage: "none" } as const;
+
+function drawCrash(run: FaultTarget, dice: Dice) {
+  const { crash } = run.profile;
+  return pickVictim(run, dice).map((node) => ({
+    node: node.index,
+    downMs: dice.interval(crash.downMs),
+    silent: dice.chance(crash.silent),
+    midStep: dice.chance(crash.midStep),
+    aloneMs: dice.chance(crash.afterIsolation) ? dice.between(1, 1_500) : 0,
+    damage: drawDamage(node, run.profile, dice),
+  }));
+}
+
+/**
+ * Draws what a crashed disk loses. Only a minority of the producers may lose promises, because no engine tolerates
+ * more. Followers may lose everything.
+ */
+function drawDamage(node: SimulatedNode, profile: FaultProfile, dice: Dice): Damage {
+  if (!node.mayFail) return "none";
+  const { block, record, disk, journal = 0 } = profile.damage;
+  if (dice.chance(block)) return "block";
+  const isProducer = node.isProducer || node.replica.ledger.isVoter(node.key);
+  if (isProducer && dice.chance(record)) return "record";
+  if (dice.chance(disk)) return "disk";
+  return dice.chance(journal) ? "journal" : "none";
+}
+
+function drawBlackout({ nodes, profile }: FaultTarget, dice: Dice) {
+  return nodes
+    .filter(({ isUp }) => isUp)
+    .map(({ index }) => ({
+      ...PLAIN_CRASH,
+      node: index,
+      downMs: dice.interval(profile.blackout.downMs),
+      silent: true,
+    }));
+}
+
+/**
+ * Draws a node that restarts from a backup or from another old state. It is always the same honest producer, or any
+ * follower, because a restored producer does not vote any more.
+ */
+function drawRestore(run: FaultTarget, dice: Dice) {
+  const { amidFaults = false, damages = ["backup"] } = run.profile.restore;
+  const failing = run.nodes.filter((node) => node.mayFail && (!amidFaults || run.mayContradict(node)));
+  const producer = failing.find((node) => node.isProducer && node.hostile === undefined);
+  const candidates = failing.filter((node) => node === producer || !node.isProducer);
+  if (candidates.length === 0) return [];
+  const { index } = dice.pick(candidates);
+  const downMs = dice.between(3_000, 5_000);
+  return [{ ...PLAIN_CRASH, node: index, downMs, silent: dice.chance(0.3), damage: dice.pick<Damage>(damages) }];
+}
+
+function crashNode(run: FaultTarget, fault: ReturnType<typeof drawCrash>[number]): void {
+  const { silent, midStep, downMs, damage } = fault;
+  const node = run.node(fault.node);
+  if (!node.isUp) return;
+  const { life } = node;
+  const die = (): void => {
+    if (node.life === life) run.crash(node, silent);
+    // The node may have been restarted after another crash. The disk of a running node is never replaced.
+    if (damage !== "none" && !node.isUp) {
+      node.damageDisk(damage);
+      run.damaged(node, damage);
+    }
+    startLater(run, node, downMs);
+  };
+  if (!midStep) return die();
+  node.dying = silent ? "silently" : "heard";
+  run.after(DIES_WITHIN_MS, die);
+}
+
+function startLater(run: FaultTarget, node: SimulatedNode, ms: number): void {
+  run.after(ms, () => {
+    if (!node.isUp) run.start(node);
+  });
+}
+
+function operateNode(run: FaultTarget, node: SimulatedNode, how: Operation, durationMs: number): void {
+  if (!node.isUp) return;
+  if (how === "passLead") return node.step({ kind: "passLead" });
+  if (how === "upgrade") return run.upgrade(node);
+  if (how === "reject") {
+    node.reject();
+    return run.after(durationMs, () => acceptRejected(run, node));
+  }
+  node.step({ kind: "handOver" });
+  const { life } = node;
+  run.stoppingLives.set(node, life);
+  run.after(HANDS_OVER_MS, () => {
+    if (node.life !== life) return;
+    run.crash(node, false);
+    startLater(run, node, durationMs);
+  });
+}
+
+/** Accepts the blocks again that the operator of a node has rejected. They count after a restart. */
+export function acceptRejected(run: FaultHost, node: SimulatedNode): void {
+  if (!node.accept() || !node.isUp) return;
+  run.crash(node, false);
+  run.start(node);
+}
+
+/** Sets one clock wrong: the clock of any node by seconds, or the clock of one failing producer by a year. */
+function drawClockJump({ nodes, profile }: FaultTarget, dice: Dice) {
+  const { jumpMs, yearAhead } = profile.clock;
+  const failing = nodes.find((node) => node.mayFail && node.isProducer);
+  if (failing !== undefined && dice.chance(yearAhead)) return [{ node: failing.index, jumpMs: YEAR_MS }];
+  return [{ node: dice.pick(nodes).index, jumpMs: Math.floor(dice.between(-jumpMs, jumpMs)) }];
+}
+
+// Links
+
+type Pair = readonly [number, number];
+
+function drawPartition(run: FaultTarget, dice: Dice) {
+  if (run.nodes.length < 2) return [];
+  const order = dice.shuffled(run.nodes.map(({ index }) => index)) as [number, ...number[]];
+  const half = dice.integer(1, order.length - 1);
+  const victim = pickVictim(run, dice)[0]?.index ?? 0;
+  const end = dice.below(2);
+  const shapes = [
+    pairBothWays(order.slice(0, half), order.slice(half)),
+    isolate(run, victim),
+    // The node receives and is not heard, or it sends and hears nothing.
+    isolate(run, victim).filter((pair) => pair[end] === victim),
+    // Two neighbours lose their link, and can still talk to the rest.
+    pairBothWays([order[0]], dice.shuffled(listNeighbours(run, order[0])).slice(0, 1)),
+  ];
+  const pairs = dice.pick(shapes).filter(([from, to]) => run.network.isWired(from, to));
+  return [{ pairs, durationMs: dice.interval(run.profile.partition.durationMs) }];
+}
+
+function drawBrokenLinks(run: FaultTarget, dice: Dice) {
+  const node = pickVictim(run, dice)[0]?.index ?? 0;
+  const neighbours = listNeighbours(run, node);
+  if (neighbours.length === 0) return [];
+  return [{ node, peers: dice.chance(run.profile.linkBreak.wholeNode) ? neighbours : [dice.pick(neighbours)] }];
+}
+
+function cutLinks(run: FaultTarget, pairs: readonly Pair[], durationMs: number): void {
+  for (const [from, to] of pairs) run.network.block(from, to);
+  run.after(durationMs, () => {
+    for (const [from, to] of pairs) run.network.unblock(from, to);
+  });
+}
+
+/** Returns both directions of all links of a node. */
+function isolate(run: FaultTarget, one: number): Pair[] {
+  return pairBothWays([one], listNeighbours(run, one));
+}
+
+function listNeighbours({ nodes, network }: FaultTarget, one: number): number[] {
+  return nodes.map(({ index }) => index).filter((index) => index !== one && network.isWired(one, index));
+}
+
+function pairBothWays(left: readonly number[], right: readonly number[]): Pair[] {
+  return left.flatMap((a) =>
+    right.flatMap((b): Pair[] => [
+      [a, b],
+      [b, a],
+    ]),
+  );
+}
