@@ -14,7 +14,7 @@ import Database from "better-sqlite3";
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
-import { ENGINE_RULES } from "../../chain/versions.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { rootDigest, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
 import { directorySource } from "../../src/backup/backupSource.ts";
@@ -45,8 +45,9 @@ const LISTEN = "--listen 127.0.0.1:0";
 const SHAPE: ChainShape = {
   ...SMALL_CHAIN,
   firstPort: await reservePorts(),
+  rules: 1,
   changes: [
-    { height: 5, producers: [0, 1, 2, 3], rulesVersion: ENGINE_RULES },
+    { height: 5, producers: [0, 1, 2, 3], rulesVersion: RULES_VERSION },
     { height: 13, producers: [0, 1, 2, 3], engine: "bft" },
   ],
   blocks: 25,

@@ -4,7 +4,6 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
-import { ENGINE_RULES } from "../../chain/versions.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
 import { takeSnapshot, withoutHistory } from "../../src/snapshot/takeSnapshot.ts";
@@ -73,7 +72,7 @@ test("A node from a snapshot without signatures gives proofs across changes, and
   const root = scratchDirectory();
   const cairn = (line: string) => succeeds(line, root);
   const changes = [
-    { height: 5, producers: [0, 1, 2, 3], rulesVersion: ENGINE_RULES },
+    { height: 5, producers: [0, 1, 2, 3] },
     { height: 13, producers: [0, 1, 2, 3], engine: "bft" as const },
   ];
   // A snapshot has the blocks of the last minute, which are three here.

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { asCliError, CliError, EXIT } from "../../src/cli/error.ts";
 import { producersApproveCommand } from "../../src/cli/producers/approve.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
@@ -26,6 +27,7 @@ let unsigned: string;
 function network(name: string): readonly { readonly dir: string; readonly key: string }[] {
   const plan = {
     name,
+    rules: RULES_VERSION,
     engine: "raft",
     producers: 2,
     followers: 0,

@@ -3,7 +3,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } fr
 import { join } from "node:path";
 import { afterEach, beforeAll, describe, expect, test } from "vitest";
 import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
-import { ENGINE_RULES } from "../../chain/versions.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { newGenesis } from "../../src/recovery/newChain.ts";
 import { toHex, utf8 } from "../../base/bytes.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
@@ -58,7 +58,15 @@ async function fill(name: string, blocks: number, uncommitted: number): Promise<
 }
 
 beforeAll(async () => {
-  const plan = { name: "old", engine: "raft", producers: 5, followers: 0, basePort: BASE_PORT, hosts: ["127.0.0.1"] };
+  const plan = {
+    name: "old",
+    rules: RULES_VERSION,
+    engine: "raft",
+    producers: 5,
+    followers: 0,
+    basePort: BASE_PORT,
+    hosts: ["127.0.0.1"],
+  };
   expect(createNetwork(join(root, "net"), { ...plan, engine: "raft", time: TIME })).toMatchObject({ ok: true });
   await fill("node3", 20, 0);
   await fill("node4", 20, 1);
@@ -298,7 +306,15 @@ describe("The new chain", () => {
 });
 
 test("Under BFT a new chain continues the greatest certified block, since it may be irreversible", async () => {
-  const plan = { name: "bft", engine: "bft", producers: 4, followers: 0, basePort: BASE_PORT, hosts: ["127.0.0.1"] };
+  const plan = {
+    name: "bft",
+    rules: RULES_VERSION,
+    engine: "bft",
+    producers: 4,
+    followers: 0,
+    basePort: BASE_PORT,
+    hosts: ["127.0.0.1"],
+  };
   expect(createNetwork(join(root, "bft"), { ...plan, engine: "bft", time: TIME })).toMatchObject({ ok: true });
   const producers = [0, 1, 2, 3].map((index) => `bft/node${index}`);
   const filler = await fillerOf("bft/node0", producers);
@@ -322,10 +338,7 @@ test("Under BFT a new chain continues the greatest certified block, since it may
 test("After a change from BFT to Raft, recover keeps an uncommitted block, and the new chain uses Raft", async () => {
   const names = ["changed/node0", "changed/node1"];
   const shape = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 2, signed: false, blocks: 14 };
-  const changes = [
-    { height: 3, producers: [0, 1, 2, 3], rulesVersion: ENGINE_RULES },
-    { height: 9, producers: [0, 1, 2, 3], engine: "raft" },
-  ] as const;
+  const changes = [{ height: 9, producers: [0, 1, 2, 3], engine: "raft" }] as const;
   for (const [index, name] of names.entries()) {
     const dir = join(root, name);
     await makeChain(dir, { ...shape, engine: "bft", changes, reversible: index });
@@ -348,5 +361,5 @@ test("After a change from BFT to Raft, recover keeps an uncommitted block, and t
   await node.stop();
   expect(await recoverFrom("changed/node1", "node0", "node2", "node3")).toMatchObject({ status: 0 });
   const made = JSON.parse(readFileSync(join(root, "changed/new/genesis.json"), "utf8"));
-  expect(made).toMatchObject({ engine: "raft", continues: { height: 15, rules: ENGINE_RULES } });
+  expect(made).toMatchObject({ engine: "raft", continues: { height: 15, rules: RULES_VERSION } });
 });

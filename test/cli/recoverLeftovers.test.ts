@@ -6,6 +6,7 @@ import Database from "better-sqlite3";
 import { beforeAll, expect, test } from "vitest";
 import { encodeTransaction } from "../../chain/block/transaction.ts";
 import { utf8 } from "../../base/bytes.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { readNodeDirectory } from "../../src/directory/directory.ts";
@@ -58,6 +59,7 @@ const open = (dir: string, application = kv) =>
 beforeAll(() => {
   const plan = {
     name: "old",
+    rules: RULES_VERSION,
     engine: "raft" as const,
     producers: 3,
     followers: 0,
@@ -126,7 +128,14 @@ test("recover refuses a node that has another result for a block that may be irr
 });
 
 test("recover takes the best block under BFT if no vote record says what was certified", async () => {
-  const plan = { name: "bft", producers: 4, followers: 0, basePort: BASE_PORT, hosts: ["127.0.0.1"] };
+  const plan = {
+    name: "bft",
+    rules: RULES_VERSION,
+    producers: 4,
+    followers: 0,
+    basePort: BASE_PORT,
+    hosts: ["127.0.0.1"],
+  };
   expect(createNetwork(join(root, "bft"), { ...plan, engine: "bft", time: TIME })).toMatchObject({ ok: true });
   const filler = await ChainFiller.open({
     dir: join(root, "bft/node0"),

@@ -2,7 +2,6 @@
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { ENGINE_RULES } from "../../chain/versions.ts";
 import { missingFor } from "../../src/cli/operate/wait.ts";
 import { type NodeKey, readNodeKey, writeNodeKey } from "../../src/directory/keys.ts";
 import { makeChain, PRODUCER_KEYS, SMALL_CHAIN } from "../fixtures/makeChain.ts";
@@ -31,8 +30,7 @@ test("Key rotation gives a stopped node a new key and keeps the old one, unless 
 test("Key rotation uses the current engine's quorum", async () => {
   const root = scratchDirectory();
   const change = { height: 9, producers: [0, 1, 2], engine: "bft" } as const;
-  const upgrade = { height: 1, producers: [0, 1, 2], rulesVersion: ENGINE_RULES };
-  await makeChain(join(root, "node"), { ...SMALL_CHAIN, reversible: 0, blocks: 16, changes: [upgrade, change] });
+  await makeChain(join(root, "node"), { ...SMALL_CHAIN, reversible: 0, blocks: 16, changes: [change] });
   expect(writeNodeKey(join(root, "node/node.key"), PRODUCER_KEYS.raft[0] as NodeKey).ok).toBe(true);
   const { status, err } = await answerOf(["keys", "rotate", "node"], root);
   expect([status, err]).toEqual([

@@ -6,6 +6,7 @@ import Database from "better-sqlite3";
 import { expect, test } from "vitest";
 import { encodeTransaction } from "../../chain/block/transaction.ts";
 import { utf8 } from "../../base/bytes.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { createNetwork } from "../../src/directory/network.ts";
 import { ChainFiller } from "../../tools/network/chainFiller.ts";
@@ -41,6 +42,7 @@ test(
   async () => {
     const plan = {
       name: "old",
+      rules: RULES_VERSION,
       engine: "raft" as const,
       producers: 3,
       followers: 0,

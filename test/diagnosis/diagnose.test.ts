@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { err, ok } from "../../base/result.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { settingSources } from "../../src/cli/setup/config.ts";
 import { findingsOf } from "../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../src/diagnosis/finding.ts";
@@ -35,6 +36,7 @@ async function makeProducer(
     name: "test",
     time: 1_767_225_600_000,
     engine: "raft",
+    rules: RULES_VERSION,
     producers: [{ name, key: key.publicKey, address }],
     application: { name: "kv", initialState: {} },
   });

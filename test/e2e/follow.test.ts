@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { type BlockAnswer, CairnClient, type TransactionInput } from "../../src/client/index.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";
@@ -30,6 +31,7 @@ function makeNode(name: string, port: number): NodeProcess {
     name,
     time: Date.now() - 1_000,
     engine: "raft",
+    rules: RULES_VERSION,
     producers: [{ name, key: key.publicKey, address }],
     application: {
       name: "kv",

@@ -3,7 +3,6 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import { ENGINE_RULES } from "../../chain/versions.ts";
 import { inspectHistory } from "../../src/cli/inspect/inspectState.ts";
 import { openSource } from "../../src/cli/inspect/openSource.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
@@ -39,7 +38,7 @@ const SHAPE: ChainShape = {
   reversible: 0,
   signed: true,
   changes: [
-    { height: 3, producers: [0, 3], rulesVersion: ENGINE_RULES },
+    { height: 3, producers: [0, 3] },
     { height: 9, producers: [0, 1, 2] },
     { height: 15, producers: [0, 1, 2, 4], engine: "bft" },
   ],
@@ -108,7 +107,7 @@ describe.each(["stopped", "crashed", "running", "asked over HTTP"])("A node that
     expect((await json(where(), "transactions", "--author", "00000000")).transactions).toEqual([]);
   });
 
-  test("Proofs hold with the genesis alone after changes of producers, rules and engine", async () => {
+  test("Proofs hold with the genesis alone after changes of producers and engine", async () => {
     const [{ id }] = (await json(where(), "history", "key 8.0")).transactions;
     for (const [index, [subject, said]] of (
       [

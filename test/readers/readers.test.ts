@@ -4,7 +4,7 @@
  */
 import { cpSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { ENGINE_RULES } from "../../chain/versions.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { makeProgram } from "../../src/cli/program.ts";
 import { type ChainShape, makeChain } from "../fixtures/makeChain.ts";
 import { reserveAddress, reservePorts } from "../fixtures/resources.ts";
@@ -34,8 +34,9 @@ const SHAPE: Omit<ChainShape, "blocks"> = {
   signed: true,
   failing: "8.1",
   firstPort: await reservePorts(),
+  rules: 1,
   changes: [
-    { height: 3, producers: [0, 3], rulesVersion: ENGINE_RULES },
+    { height: 3, producers: [0, 3], rulesVersion: RULES_VERSION },
     { height: 9, producers: [0, 1, 2] },
     { height: 15, producers: [0, 1, 2, 4], engine: "bft" },
   ],

@@ -1,6 +1,7 @@
 /** Recovery of a producer that founded the chain alone, lost its disk, and does not know the producers since. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { initCommand } from "../../src/cli/setup/init.ts";
 import { createNetwork } from "../../src/directory/network.ts";
 import { confirmLostRecord } from "../../src/recovery/lostRecord.ts";
@@ -14,6 +15,7 @@ test.each(["raft", "vsr", "bft"] as const)(
   async (engine) => {
     const plan = {
       name: "test",
+      rules: RULES_VERSION,
       engine,
       followers: 0,
       basePort: BASE_PORT,

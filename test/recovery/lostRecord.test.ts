@@ -7,6 +7,7 @@ import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import type { EngineName } from "../../chain/genesis.ts";
 import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { jointSets } from "../../chain/producers/producerSets.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { decodeRecord } from "../../consensus/engineChange.ts";
 import { engineKit } from "../../consensus/engines.ts";
 import { type VsrRecord, vsrRecordMessage } from "../../consensus/vsr/record.ts";
@@ -32,6 +33,7 @@ function directory(engine: EngineName, producers: number): string {
   const dir = join(root, `net${made++}`);
   const plan = {
     name: "test",
+    rules: RULES_VERSION,
     engine,
     followers: 0,
     basePort: BASE_PORT,

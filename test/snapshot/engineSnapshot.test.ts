@@ -1,7 +1,6 @@
 /** Snapshots of chains whose engine is changing, or has just changed. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { ENGINE_RULES } from "../../chain/versions.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { verifyKept } from "../../src/inspect/verifyKept.ts";
@@ -32,7 +31,7 @@ describe.each([
     const root = scratchDirectory();
     const [source, dir] = [join(root, "source"), join(root, "node")];
     const changes = [
-      { height: 3, producers: PRODUCERS, rulesVersion: ENGINE_RULES },
+      { height: 3, producers: PRODUCERS, applicationVersion: 2 },
       { height: CHANGE, producers: PRODUCERS, engine: next },
     ];
     const sizes = { transactionsPerBlock: 1, valueBytes: 9, blocksPerCertificate: 1, reversible: 0, signed: false };

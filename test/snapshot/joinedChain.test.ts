@@ -44,7 +44,7 @@ function make(dir: string, height = BLOCKS, before?: string) {
   state.exec(`UPDATE applied SET height = ${height}`);
   state.close();
   const file = join(root, `${made++}.snapshot`);
-  return { file, snapshot: makeSnapshot({ ...chainOf(whole), expiryAheadMs: 20_000, dir, height, file, before })! };
+  return { file, snapshot: makeSnapshot({ ...chainOf(dir), expiryAheadMs: 20_000, dir, height, file, before })! };
 }
 
 function join_(file: string, from = whole): string {
@@ -111,7 +111,7 @@ it("a state that is not the header's is refused since version 3 of the rules, wh
   const shape = { ...SMALL_CHAIN, reversible: 0, blocks: 16 };
   for (const rulesVersion of [2, 3]) {
     const dir = join(root, `rules${rulesVersion}`);
-    await makeChain(dir, { ...shape, changes: [{ height: 5, producers: [0, 1, 2], rulesVersion }] });
+    await makeChain(dir, { ...shape, rules: 1, changes: [{ height: 5, producers: [0, 1, 2], rulesVersion }] });
     join_(make(dir, 16).file, dir);
     const state = openWriter(stateFile(dir), STATE_FORMAT.writer);
     state.exec("UPDATE state SET value = CAST(value || 'x' AS BLOB) WHERE key = (SELECT max(key) FROM state)");

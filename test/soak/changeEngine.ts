@@ -55,7 +55,6 @@ export function changeEngine({ engine, producers, times, port, note }: SoakOptio
       const end = await node.end("SIGTERM");
       if (end !== 0) faults.push(`${node.node.name} ended with ${end} while the engine changed`);
     };
-    await changeProducers(few, few, ["--upgrade"], note);
     for (let i = 1; i <= times; i++) {
       const adds = added.flatMap((each) => ["--add", entryOf(each)]);
       const away = few[i % RAFT_PRODUCERS] as NodeProcess;

@@ -8,6 +8,7 @@ import { once } from "node:events";
 import { createWriteStream, rmSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { promisify } from "node:util";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import type { NodeStatus } from "../../src/api/node.ts";
 import { createNetwork, type NetworkNode, nodePorts } from "../../src/directory/network.ts";
 import { CAIRN, poll } from "../../tools/network/processes.ts";
@@ -41,6 +42,7 @@ class Line {
   constructor(dir: string, basePort: number, kind: Kind) {
     const made = createNetwork(dir, {
       name: "netns",
+      rules: RULES_VERSION,
       engine: "raft",
       producers: PRODUCERS,
       followers: FOLLOWERS,

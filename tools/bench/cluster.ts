@@ -2,7 +2,6 @@
 import { join } from "node:path";
 import { HARD_LIMITS } from "../../chain/constants.ts";
 import type { EngineName } from "../../chain/genesis.ts";
-import { RULES_VERSION } from "../../chain/versions.ts";
 import { makeScratch, removeScratch } from "../../src/inspect/scratch.ts";
 import { NetworkProcesses, type NodeProcess } from "../network/processes.ts";
 import { usageOf } from "../network/usage.ts";
@@ -29,7 +28,6 @@ export async function withCluster<T>(
       engine,
       producers,
       followers: 0,
-      rules: RULES_VERSION,
       basePort,
       ...(source !== undefined && { application: makeProject(dir, source) }),
     });

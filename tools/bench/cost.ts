@@ -7,7 +7,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
-import { RULES_VERSION } from "../../chain/versions.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
 import { ioBytes } from "../network/usage.ts";
 import { duration, integer, machine, oneOf, parse, round } from "./common.ts";
@@ -65,7 +64,7 @@ export async function run(argv: readonly string[]): Promise<number> {
   const status = parse(command, argv);
   if (status !== undefined) return status;
   const { engine, producers, seconds, warmUp, basePort, json } = command.opts();
-  await withNetwork({ producers, followers: 0, rules: RULES_VERSION, basePort, engine }, async (network) => {
+  await withNetwork({ producers, followers: 0, basePort, engine }, async (network) => {
     await Promise.all(network.nodes.map((node) => node.start([], PROFILED_NODE)));
     const cost = await measure(network, seconds, warmUp);
     if (json) process.stdout.write(`${JSON.stringify({ machine: machine(), engine, ...cost })}\n`);

@@ -5,7 +5,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
 import { ENGINE_NAMES } from "../../chain/genesis.ts";
-import { RULES_VERSION } from "../../chain/versions.ts";
 import { LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, withNetwork } from "../network/processes.ts";
 import { type Usage, usageOf } from "../network/usage.ts";
@@ -50,7 +49,7 @@ export async function run(argv: readonly string[]): Promise<number> {
   const measured: Start[] = [];
   let idle: readonly Usage[] = [];
   while (measured.length < starts)
-    await withNetwork({ producers, followers: 0, rules: RULES_VERSION, basePort, engine }, async (network) => {
+    await withNetwork({ producers, followers: 0, basePort, engine }, async (network) => {
       measured.push(await start(network));
       if (measured.length === starts) idle = await rested(network, rest, seconds);
     });

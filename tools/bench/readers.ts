@@ -6,7 +6,6 @@
 import { type ClientRequest, get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "@commander-js/extra-typings";
-import { RULES_VERSION } from "../../chain/versions.ts";
 import { fill, LoadClient, makeTransaction } from "../network/load.ts";
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../network/processes.ts";
 import { usageOf, usageText } from "../network/usage.ts";
@@ -45,7 +44,7 @@ export async function run(argv: readonly string[]): Promise<number> {
   const status = parse(command, argv);
   if (status !== undefined) return status;
   const flags = command.opts();
-  await withNetwork({ producers: 3, followers: 0, rules: RULES_VERSION, basePort: flags.basePort }, async (network) => {
+  await withNetwork({ producers: 3, followers: 0, basePort: flags.basePort }, async (network) => {
     await network.startAll(["--log-level", "warn"]);
     process.stdout.write(`machine: ${JSON.stringify(machine())}\n`);
     process.stdout.write(`${await measureStreams(network, flags)}\n`);

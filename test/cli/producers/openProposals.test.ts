@@ -39,7 +39,7 @@ const json = async (line: string) => JSON.parse((await cairn(`${line} --json`)).
 const asked = (index: number): string => `--url ${nodes[index]?.url}`;
 
 beforeAll(async () => {
-  const plan = { name: "open", engine: "raft", producers: 3, followers: 0, hosts: ["127.0.0.1"] } as const;
+  const plan = { name: "open", rules: 1, engine: "raft", producers: 3, followers: 0, hosts: ["127.0.0.1"] } as const;
   const limits = { signaturesRequired: true };
   const made = createNetwork(join(root, "net"), { ...plan, basePort: await reservePorts(), time: Date.now(), limits });
   expect(made.ok).toBe(true);

@@ -112,10 +112,10 @@ it("An audit continues with a recovered chain, unless that chain leaves out a pr
   const head = join(root, "before", "head.json");
   const kept = JSON.parse(readFileSync(head, "utf8")) as { chainId: string; height: number; header: string };
   const id = createHash("sha256").update(Buffer.from(kept.header, "base64url")).digest("hex");
-  const { application, ...rest } = chainGenesis().value as { application: { name: string } };
+  const { application, rules, ...rest } = chainGenesis().value as { application: { name: string }; rules: number };
   const look = (height: number, last: string): Promise<Ended> => {
     const state = { parts: 1, root: "ab".repeat(32) };
-    const continues = { chainId: kept.chainId, height, id: last, applicationHeight: height, state };
+    const continues = { chainId: kept.chainId, height, id: last, applicationHeight: height, rules, state };
     const file = join(root, "continued.json");
     writeFileSync(file, JSON.stringify({ ...rest, application: { name: application.name }, continues }));
     return audit(urls["honest"] as string, "--once", "--genesis", file, "--dir", join(root, "before"));

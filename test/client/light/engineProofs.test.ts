@@ -10,7 +10,6 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { refOf } from "../../../chain/block/header.ts";
-import { ENGINE_RULES } from "../../../chain/versions.ts";
 import { firstRecord } from "../../../consensus/engineChange.ts";
 import { checkEvidence, LightClient } from "../../../src/client/light/index.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
@@ -35,7 +34,7 @@ const LAST = 11;
 
 beforeAll(async () => {
   for (const engine of ENGINES) {
-    const upgrade = { height: 3, producers: [0, 1, 2, 3], rulesVersion: ENGINE_RULES };
+    const upgrade = { height: 3, producers: [0, 1, 2, 3], applicationVersion: 2 };
     const change = { height: 9, producers: [0, 1, 2, 3], engine: engine === "raft" ? "bft" : "raft" } as const;
     const shape: ChainShape = {
       engine,

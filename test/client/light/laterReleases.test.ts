@@ -1,12 +1,13 @@
 /** A light client meets proofs that a later release has written. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
 
 test("An unknown term, engine or format is reported as too new, and a forged change as invalid", async () => {
-  const node = await startSoleNode(join(scratchDirectory(), "node"));
+  const node = await startSoleNode(join(scratchDirectory(), "node"), undefined, undefined, TREE_RULES);
   onTestFinished(() => node.stop());
   await node.upgrade();
   await node.client.submit({ put: { key: "after", value: "the change" } });

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
+import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { newSigner } from "../../../src/client/index.ts";
 import { checkSaved, LightClient } from "../../../src/client/light/index.ts";
 import { verifyEntries, verifyTransaction } from "../../../src/explorer/verify.ts";
@@ -34,8 +35,8 @@ const fileOf = (name: string): Json => saved.get(name)?.file as Json;
 
 beforeAll(async () => {
   root = scratchDirectory();
-  kv = await startSoleNode(join(root, "kv"));
-  shop = await startSoleNode(join(root, "shop"), SHOP);
+  kv = await startSoleNode(join(root, "kv"), undefined, undefined, TREE_RULES);
+  shop = await startSoleNode(join(root, "shop"), SHOP, undefined, TREE_RULES);
   const signer = await newSigner();
   author = signer.publicKey;
   const puts = ["debt/ann", "debt/bob"].map((key) => ({ put: { key, value: "5000" } }));

@@ -10,7 +10,6 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
-import { ENGINE_RULES } from "../../../chain/versions.ts";
 import { checkSaved, LightClient } from "../../../src/client/light/index.ts";
 import { chainGenesis, makeChain } from "../../fixtures/makeChain.ts";
 import { type Answer, answerOf } from "../../fixtures/commandLine.ts";
@@ -36,10 +35,7 @@ const run = (...args: readonly string[]): Promise<Answer> => answerOf(args, root
 const parsed = (text: string): Record<string, unknown> => JSON.parse(text) as Record<string, unknown>;
 
 beforeAll(async () => {
-  const changes = [
-    { height: 3, producers: [0, 1, 2], rulesVersion: ENGINE_RULES },
-    { height: 7, producers: [0, 1, 2, 3], engine: "bft" as const },
-  ];
+  const changes = [{ height: 7, producers: [0, 1, 2, 3], engine: "bft" as const }];
   const shape = { blocks: 14, transactionsPerBlock: 2, valueBytes: 20, blocksPerCertificate: 2, reversible: 0 };
   await makeChain(dir, { ...shape, signed: false, changes });
   chain = new ServedChain(dir, chainGenesis());

@@ -29,6 +29,7 @@ const SHAPE = {
   ...SMALL_CHAIN,
   reversible: 0,
   blocks: 16,
+  rules: 1,
   changes: [{ height: 5, producers: [0, 1, 2], rulesVersion: 3 }],
 };
 const chains = {} as Record<"new" | "old", ServedChain>;
@@ -42,7 +43,7 @@ beforeAll(async () => {
     ["old", 12],
   ] as const) {
     await makeChain(join(root, name), { ...SHAPE, blocks });
-    chains[name] = new ServedChain(join(root, name), chainGenesis("raft"));
+    chains[name] = new ServedChain(join(root, name), chainGenesis("raft", undefined, undefined, 1));
   }
   const state = StateReader.open(join(root, "old"));
   const [entry] = state.range(Uint8Array.of(0), undefined, 1);

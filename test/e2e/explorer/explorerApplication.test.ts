@@ -52,10 +52,7 @@ describe.skipIf(CHROMIUM === undefined)(
     };
 
     beforeAll(async () => {
-      [browser, node] = await Promise.all([
-        openBrowser(),
-        startSoleNode(join(scratchDirectory(), "node"), lots, undefined, 6),
-      ]);
+      [browser, node] = await Promise.all([openBrowser(), startSoleNode(join(scratchDirectory(), "node"), lots)]);
       page = await browser.newPage({ timezoneId: "Asia/Tokyo" });
       const as = (signer: typeof ann) => node.client.for<typeof lots>("lots", { signer }).submit;
       await as(ann).give({ lot: "wheat", owner: "north", size: 20 });

@@ -10,7 +10,6 @@ import { pathToFileURL } from "node:url";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
-import { ENGINE_RULES } from "../../../chain/versions.ts";
 import { ChainDirectory } from "../../../src/inspect/chainDirectory.ts";
 import { builtFile } from "../../../src/http/routes/explorerRoutes.ts";
 import { decodeKvValue } from "../../../src/kv/kvPayload.ts";
@@ -35,10 +34,7 @@ let key = "";
 
 describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undefined ? WITHOUT_CHROMIUM : ""}`, () => {
   beforeAll(async () => {
-    const changes = [
-      { height: 1, producers: [0, 1, 2], rulesVersion: ENGINE_RULES },
-      { height: 9, producers: [0, 1, 2, 3], engine: "bft" as const },
-    ];
+    const changes = [{ height: 9, producers: [0, 1, 2, 3], engine: "bft" as const }];
     await makeChain(join(root, "chain"), { ...SMALL_CHAIN, reversible: 0, blocks: 16, changes });
     chain = new ServedChain(join(root, "chain"), chainGenesis("raft"));
     const state = StateReader.open(join(root, "chain"));

@@ -20,7 +20,7 @@ const tickets = () =>
       state.opened({ id });
     });
 const root = scratchDirectory();
-const node = await startSoleNode(join(root, "new"), tickets(), undefined, 6);
+const node = await startSoleNode(join(root, "new"), tickets());
 const old = await startSoleNode(join(root, "old"), tickets(), undefined, 5);
 afterAll(() => Promise.all([node.stop(), old.stop()]));
 

@@ -1,6 +1,7 @@
 /** A refused link is told wherever people look: in the status, in the list of peers, and by `cairn doctor`. */
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
+import { RULES_VERSION } from "../../../chain/versions.ts";
 import { REFUSAL_KEPT_MS, Refusals, REFUSALS_MAX } from "../../../net/link/refusals.ts";
 import type { Refusal } from "../../../net/link/types.ts";
 import { settingSources } from "../../../src/cli/setup/config.ts";
@@ -27,7 +28,14 @@ const address = await reserveAddress();
 /** Makes a node of the chain that began at `time`, whose genesis expects the key `expected` at the founder's address. */
 async function make(name: string, { time = 1_767_225_600_000, expected = founder.publicKey } = {}): Promise<string> {
   const producers = [{ name: "founder", key: expected, address }];
-  const genesis = parseGenesis({ name: "test", time, engine: "raft", producers, application: { name: "kv" } });
+  const genesis = parseGenesis({
+    name: "test",
+    time,
+    engine: "raft",
+    rules: RULES_VERSION,
+    producers,
+    application: { name: "kv" },
+  });
   if (!genesis.ok) throw new Error(genesis.error.message);
   const isFounder = name === "founder";
   const settings = {
