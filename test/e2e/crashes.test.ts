@@ -1,4 +1,4 @@
-/** Leaders of real networks that are killed or stopped under load. `npm run soak` does it for longer. */
+/** Leaders of real networks that are killed or stopped under load; under BFT in a consortium. `npm run soak` does it for longer. */
 import { expect, test } from "vitest";
 import { soak } from "../soak/soak.ts";
 

@@ -14,7 +14,7 @@ test.each(["raft"] as const)(
 );
 
 test("a client tells every outcome truly, and streams are gapless, while leaders are killed", async () => {
-  const { figures, faults } = await soak("client", { times: 2, transactions: 300 });
+  const { figures, faults } = await soak("client", { engine: "raft", producers: 3, times: 2, transactions: 300 });
   expect(faults).toEqual([]);
   expect(figures["irreversible"]).toBeGreaterThan(500);
 }, 600_000);

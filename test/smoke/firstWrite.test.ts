@@ -1,23 +1,37 @@
-/** `npm test` shows with this that the parts fit together. The nodes run from the sources, so it needs no build. */
+/** `npm test` shows with this that the parts fit together. Commands and nodes run from the sources, so it needs no build. */
 import { fileURLToPath } from "node:url";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
+import { RULES_VERSION } from "../../chain/versions.ts";
+import { decodePacked } from "../../src/application/loading/packedFile.ts";
 import { CairnClient } from "../../src/client/index.ts";
-import { NetworkProcesses } from "../../tools/network/processes.ts";
-import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { Buyers } from "../../tools/consortium/buyers.ts";
+import { withConsortium } from "../../tools/consortium/consortium.ts";
+import { reservePorts } from "../fixtures/resources.ts";
 
-const FROM_SOURCES = fileURLToPath(new URL("../../src/cli/run.ts", import.meta.url));
+const command = fileURLToPath(new URL("../../src/cli/run.ts", import.meta.url));
 
-test("Two real producers take a write, both show it, and both stop cleanly", async () => {
-  const basePort = await reservePorts();
-  const network = NetworkProcesses.create({ dir: scratchDirectory(), producers: 2, followers: 0, basePort });
-  onTestFinished(async () => void (await network.endAll("SIGKILL")));
-  await Promise.all(network.nodes.map((node) => node.start(["--with-parent"], FROM_SOURCES)));
+test("Two members found a consortium, both nodes execute signed orders, and both stop cleanly", async () => {
+  await withConsortium({ producers: 2, followers: 0, basePort: await reservePorts(), command }, async (consortium) => {
+    const { nodes } = consortium;
+    await Promise.all(nodes.map((node) => node.start(["--with-parent"], command)));
+    const buyers = await Buyers.register(consortium);
+    const client = new CairnClient(nodes.map(({ url }) => url));
 
-  const client = new CairnClient(network.nodes.map(({ url }) => url));
-  const outcome = await client.submit({ put: { key: "greeting", value: "hello" } }, { timeoutMs: 60_000 });
-  expect(outcome.status).toBe("irreversible");
-  await network.awaitEqual();
-  for (const { url } of network.nodes)
-    expect(await new CairnClient(url).get("/v1/kv/greeting")).toMatchObject({ text: "hello" });
-  expect(await network.endAll()).toEqual([0, 0]);
+    const genesis = await client.genesis();
+    const governed = { governanceKey: expect.any(String) };
+    expect(genesis).toMatchObject({
+      engine: "bft",
+      private: true,
+      rules: RULES_VERSION,
+      producers: [governed, governed],
+    });
+    const { text } = await client.get(`/v1/code/${genesis.application.code}`);
+    expect(decodePacked(Buffer.from(text)).value.isIsolated).toBe(true);
+
+    const orders = Array.from({ length: 12 }, () => buyers.signOrder({ bytes: 400 }));
+    for (const { bytes } of orders) expect(bytes.length).toBeCloseTo(400, -1);
+    await client.submitMany(orders, { timeoutMs: 60_000 });
+    expect(await buyers.findFaults(nodes, orders.length)).toEqual([]);
+    expect(await consortium.endAll()).toEqual([0, 0]);
+  });
 });

@@ -7,7 +7,7 @@ import type { ProducerView } from "../../src/api/node.ts";
 import { verifySignature } from "../../src/system/signatures.ts";
 import { type NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { BEHAVIOUR_NAMES } from "../../tools/sim/byzantine/producer.ts";
-import { type SoakOptions, type SoakReport, underLoad } from "./underLoad.ts";
+import { crashUnderLoad, type SoakOptions, type SoakReport } from "./underLoad.ts";
 
 const BYZANTINE_PRODUCER = fileURLToPath(new URL("./byzantineProducer.ts", import.meta.url));
 /** The producer that leads the first view, and every fourth one after it. */
@@ -35,7 +35,10 @@ async function startWithByzantine(
   const honest = network.nodes.filter((node) => node !== byzantine);
   const tenure = ["--set", `consensus.tenureBlocks=${TENURE_BLOCKS}`];
   const flags = ["--each", `${secondsEach}`, "--tenure", `${TENURE_BLOCKS}`, "--behaviours", behaviours.join()];
-  await Promise.all([...honest.map((node) => node.start(tenure)), byzantine.start(flags, BYZANTINE_PRODUCER)]);
+  const [first, ...others] = honest as [NodeProcess, ...NodeProcess[]];
+  await first.start(tenure);
+  flags.push("--genesis", (await ask<{ readonly id: string }>(first, "/v1/blocks/0")).id);
+  await Promise.all([...others.map((node) => node.start(tenure)), byzantine.start(flags, BYZANTINE_PRODUCER)]);
   return honest;
 }
 
@@ -46,7 +49,7 @@ async function startWithByzantine(
 export function surviveEveryBehaviour({ seconds, port, note }: SoakOptions): Promise<SoakReport> {
   const start = (network: NetworkProcesses): Promise<readonly NodeProcess[]> =>
     startWithByzantine(network, seconds, BEHAVIOUR_NAMES);
-  return underLoad({ ...NETWORK, basePort: port, start }, async ({ network, nodes, load, figures, faults }) => {
+  return crashUnderLoad({ ...NETWORK, basePort: port, start }, async ({ network, nodes, load, figures, faults }) => {
     const byzantine = byzantineOf(network);
     const patienceMs = (seconds + 30) * 1000;
     const current = (): string | undefined => BEHAVIOUR.exec(byzantine.stderr)?.[1];
@@ -78,7 +81,7 @@ export function keepEvidence({ port, note }: SoakOptions): Promise<SoakReport> {
   const start = (network: NetworkProcesses): Promise<readonly NodeProcess[]> =>
     startWithByzantine(network, 3_600, ["bothBlocks"]);
   const began = performance.now();
-  return underLoad({ ...NETWORK, basePort: port, start }, async ({ network, nodes, figures, faults }) => {
+  return crashUnderLoad({ ...NETWORK, basePort: port, start }, async ({ network, nodes, figures, faults }) => {
     const { key } = byzantineOf(network).node;
     const [alone, ...others] = nodes as [NodeProcess, ...NodeProcess[]];
     await awaitNamed(nodes, key);

@@ -1,15 +1,13 @@
 /**
- * `node byzantineProducer.ts start DIR --each SECONDS --tenure BLOCKS [--behaviours NAME,...]` runs a producer with the
+ * `node byzantineProducer.ts start DIR --genesis ID_OF_BLOCK_0 --each SECONDS --tenure BLOCKS [--behaviours NAME,...]` runs a producer with the
  * product's replica, disk and links, and misbehaves between replica and links. It shows one behaviour after the other,
  * over and over: those that are named, or all that the simulator knows. Standard error says which.
  */
 import { performance } from "node:perf_hooks";
 import { parseArgs } from "node:util";
-import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
 import { LinkLayer } from "../../net/link/layer.ts";
 import type { Lane } from "../../net/types.ts";
 import { concatBytes } from "../../base/bytes.ts";
-import { createKvApplication } from "../../src/kv/kv.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { toGenesis } from "../../src/directory/genesisFile.ts";
 import { Replica } from "../../consensus/replica/replica.ts";
@@ -23,6 +21,7 @@ const { positionals, values } = parseArgs({
   options: {
     each: { type: "string", default: "8" },
     tenure: { type: "string", default: "100" },
+    genesis: { type: "string", default: "" },
     behaviours: { type: "string" },
   },
 });
@@ -74,7 +73,7 @@ const byzantine = new ByzantineProducer(
       chainId: genesis.chainId,
       nodes,
       producers,
-      genesis: { view: 0, height: 0, id: makeGenesisBlock(genesis, createKvApplication()).block.id },
+      genesis: { view: 0, height: 0, id: values.genesis },
     },
     {
       index: indexOf(key.publicKey),

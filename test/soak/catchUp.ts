@@ -12,7 +12,7 @@ import { BLOCK_INTERVAL_MS, fillOffline } from "../../tools/network/offlineChain
 import { type NetworkProcesses, type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
 import { stateDifferences, stateDigest } from "../../tools/network/stoppedNodes.ts";
 import { usageOf } from "../../tools/network/usage.ts";
-import { Load, type SoakOptions, type SoakReport, underLoad } from "./underLoad.ts";
+import { Load, type SoakOptions, type SoakReport, crashUnderLoad } from "./underLoad.ts";
 
 const BYZANTINE_SOURCE = fileURLToPath(new URL("./byzantineSource.ts", import.meta.url));
 /** A live node may be this many blocks behind what another node says a moment later. */
@@ -48,7 +48,7 @@ async function awaitSynced(
 
 /** A follower is away for some seconds while the chain grows. */
 export function comeBackLate({ engine, producers, seconds, port, note }: SoakOptions): Promise<SoakReport> {
-  return underLoad({ engine, producers, followers: 1, basePort: port }, async ({ network, figures, faults }) => {
+  return crashUnderLoad({ engine, producers, followers: 1, basePort: port }, async ({ network, figures, faults }) => {
     const [producer] = network.nodes as [NodeProcess];
     const follower = network.nodes.at(-1) as NodeProcess;
     await follower.end("SIGTERM");

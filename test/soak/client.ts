@@ -11,9 +11,11 @@ import {
 } from "../../src/client/index.ts";
 import { toHex } from "../../base/bytes.ts";
 import { quantile, round } from "../../tools/bench/common.ts";
-import { type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
+import { Buyers } from "../../tools/consortium/buyers.ts";
+import { Consortium } from "../../tools/consortium/consortium.ts";
+import { type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { irreversibleBlocks } from "../../tools/network/stoppedNodes.ts";
-import type { SoakOptions, SoakReport } from "./underLoad.ts";
+import { type SoakOptions, type SoakReport, withCrashNetwork } from "./underLoad.ts";
 
 const STREAMS = 5;
 const BATCH = 250;
@@ -32,11 +34,12 @@ export async function rideThroughKills(options: SoakOptions): Promise<SoakReport
   const { engine, producers, times, transactions: inFlight, port, note } = options;
   const stop = new AbortController();
   try {
-    return await withNetwork({ engine, producers, followers: 1, basePort: port }, async (network) => {
+    return await withCrashNetwork({ engine, producers, followers: 1, basePort: port }, async (network) => {
       await network.startAll();
       const urls = network.nodes.slice(0, producers).map((node) => node.url);
       const rotated = (by: number): string[] => urls.map((_, i) => urls[(i + by) % urls.length] as string);
-      const ride = new Ride(urls, inFlight, stop.signal);
+      const buyers = network instanceof Consortium ? await Buyers.register(network) : undefined;
+      const ride = new Ride(urls, inFlight, stop.signal, buyers);
       const streams = Array.from({ length: STREAMS }, (_, i) => new StreamReader(rotated(i), stop.signal));
       for (let i = 0; i < times; i++) {
         await ride.settle(inFlight);
@@ -55,12 +58,14 @@ export async function rideThroughKills(options: SoakOptions): Promise<SoakReport
       );
       stop.abort();
       await Promise.all(streams.map((each) => each.ended));
+      const stateFaults = await buyers?.findFaults(network.nodes, ride.outcomes()["irreversible"] ?? 0);
       await network.endAll();
       const blocks = [...irreversibleBlocks((network.nodes[0] as NodeProcess).node.dir)].map((block) => ({
         id: block.id,
         transactions: idsOf(block.transactionIds),
       }));
       const faults = [
+        ...(stateFaults ?? []),
         ...ride.faults(blocks.map((each) => each.transactions)),
         ...streams.flatMap((each, i) =>
           each.faults(
@@ -94,6 +99,7 @@ function idsOf(bytes: Uint8Array): string[] {
 class Ride {
   readonly latenciesMs: number[] = [];
   readonly #client: CairnClient;
+  readonly #buyers: Buyers | undefined;
   readonly #told = new Map<string, Outcome | Unknown | undefined>();
   readonly #workers: readonly Promise<void>[];
   #settled = 0;
@@ -101,7 +107,8 @@ class Ride {
   #keys = 0;
   #isRunning = true;
 
-  constructor(urls: readonly string[], inFlight: number, signal: AbortSignal) {
+  constructor(urls: readonly string[], inFlight: number, signal: AbortSignal, buyers: Buyers | undefined) {
+    this.#buyers = buyers;
     this.#client = new CairnClient(urls);
     signal.addEventListener("abort", () => (this.#isRunning = false));
     const size = Math.min(BATCH, Math.ceil(inFlight / 4));
@@ -188,6 +195,7 @@ class Ride {
   }
 
   #prepare(expiresInMs: number): PreparedTransaction {
+    if (this.#buyers !== undefined) return this.#buyers.signOrder({ expiresInMs });
     const key = `ride/${this.#keys++}`;
     return this.#client.prepare({ put: { key, value: key.padEnd(100, ".") } }, { expiresInMs });
   }

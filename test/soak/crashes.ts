@@ -1,7 +1,7 @@
 /** Nodes that are killed, stopped, paused or away while the others go on. */
 import { quantile } from "../../tools/bench/common.ts";
 import { type NodeProcess, poll } from "../../tools/network/processes.ts";
-import { BATCH, type Load, type SoakOptions, type SoakReport, underLoad } from "./underLoad.ts";
+import { BATCH, crashUnderLoad, type Load, type SoakOptions, type SoakReport } from "./underLoad.ts";
 
 /** A paused node stands still for this long after the others have gone on, ms. Its links may be given up meanwhile. */
 const PAUSE_MS = 2_000;
@@ -19,7 +19,7 @@ export function strikeLeaders(
   { signal, others = false }: Blow,
   { engine, producers, times, port, note }: SoakOptions,
 ): Promise<SoakReport> {
-  return underLoad({ engine, producers, followers: 1, basePort: port }, async ({ network, load, figures }) => {
+  return crashUnderLoad({ engine, producers, followers: 1, basePort: port }, async ({ network, load, figures }) => {
     const downtimesMs: number[] = [];
     for (let i = 0; i < times; i++) {
       const leader = await network.awaitLeader();
@@ -58,7 +58,7 @@ async function strike(victim: NodeProcess, signal: Blow["signal"], load: Load): 
 
 /** Stops the nodes as planned and starts them again, one after the other, as an operator does for an upgrade. */
 export function restartAll({ engine, producers, times, port, note }: SoakOptions): Promise<SoakReport> {
-  return underLoad({ engine, producers, followers: 1, basePort: port }, async ({ network, load, figures }) => {
+  return crashUnderLoad({ engine, producers, followers: 1, basePort: port }, async ({ network, load, figures }) => {
     figures["longest pause ms"] = await load.longestPauseMs(async () => {
       for (let i = 0; i < times; i++) await restartOneByOne(network.nodes, load, note);
     });

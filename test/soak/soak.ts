@@ -18,7 +18,7 @@ const catchUp = () => import("./catchUp.ts");
 const byzantine = () => import("./byzantine.ts");
 const growth = () => import("./growth.ts");
 
-const STRIKES = { engine: "raft", producers: 4, times: 20 } as const;
+const STRIKES = { engine: "bft", producers: 4, times: 20 } as const;
 const JOINS = { followers: 5, times: 10, blocks: 20_000, transactions: 1_000_000 } as const;
 
 const SOAKS = {
@@ -44,7 +44,7 @@ const SOAKS = {
   },
   restart: {
     about: "restarts the nodes one after the other, as for an upgrade",
-    defaults: { engine: "raft", producers: 4, times: 3 },
+    defaults: { engine: "bft", producers: 4, times: 3 },
     run: async (options) => (await crashes()).restartAll(options),
   },
   upgrade: {
@@ -80,7 +80,7 @@ const SOAKS = {
   },
   "late-follower": {
     about: "stops a follower for a while",
-    defaults: { engine: "raft", producers: 4, seconds: 60 },
+    defaults: { engine: "bft", producers: 4, seconds: 60 },
     run: async (options) => (await catchUp()).comeBackLate(options),
   },
   "far-behind": {
@@ -105,7 +105,7 @@ const SOAKS = {
   },
   client: {
     about: "kills leaders while one client has thousands of transactions in flight",
-    defaults: { engine: "raft", producers: 3, times: 20, transactions: 5_000 },
+    defaults: { engine: "bft", producers: 4, times: 20, transactions: 2_000 },
     run: async (options) => (await import("./client.ts")).rideThroughKills(options),
   },
   fill: {
@@ -239,7 +239,7 @@ function helpText(): string {
     "",
     "Examples:",
     "  npm run soak kill-leader",
-    "  npm run soak kill-leader -- --engine bft --times 100",
+    "  npm run soak kill-leader -- --engine raft --times 100",
     "  npm run soak all",
   ].join("\n");
 }

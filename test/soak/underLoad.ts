@@ -3,6 +3,8 @@
  * `irreversible` has to be in every chain once.
  */
 import type { EngineName } from "../../chain/genesis.ts";
+import { Buyers } from "../../tools/consortium/buyers.ts";
+import { Consortium, withConsortium } from "../../tools/consortium/consortium.ts";
 import { LoadClient, type LoadTransaction, makeTransaction } from "../../tools/network/load.ts";
 import {
   type NetworkOptions,
@@ -182,12 +184,24 @@ interface LoadedNetwork extends Omit<NetworkOptions, "dir"> {
   readonly load?: LoadOptions;
 }
 
+type CrashNetwork = Pick<LoadedNetwork, "engine" | "producers" | "followers" | "basePort" | "start">;
+
 /** The harm of a soak. It can return a further check of the stopped nodes' files. */
 type Harm = (scene: Scene) => Promise<void | (() => Promise<void>)>;
 
 /** Starts a new network, and continues with {@link loadAndHarm}. */
 export function underLoad({ start = startAll, load, ...options }: LoadedNetwork, harm: Harm): Promise<SoakReport> {
   return withNetwork(options, async (network) => loadAndHarm(network, await start(network), load, harm));
+}
+
+/** Makes the network of a crash soak: the consortium under BFT, and otherwise an open chain of the key-value store. */
+export function withCrashNetwork<T>(size: CrashNetwork, work: (network: NetworkProcesses) => Promise<T>): Promise<T> {
+  return size.engine === "bft" ? withConsortium(size, work) : withNetwork(size, work);
+}
+
+/** Works like {@link underLoad}, on the network of {@link withCrashNetwork}. */
+export function crashUnderLoad({ start = startAll, ...size }: CrashNetwork, harm: Harm): Promise<SoakReport> {
+  return withCrashNetwork(size, async (network) => loadAndHarm(network, await start(network), undefined, harm));
 }
 
 /** Does `harm` to a running network under load, waits until all nodes are equal and idle, and checks their files. */
@@ -198,7 +212,8 @@ export async function loadAndHarm(
   harm: Harm,
 ): Promise<SoakReport> {
   await network.awaitLeader();
-  const load = new Load(nodes, loadOptions);
+  const buyers = network instanceof Consortium ? await Buyers.register(network, nodes) : undefined;
+  const load = new Load(nodes, { ...loadOptions, ...(buyers && { transaction: () => buyers.signOrder() }) });
   const scene: Scene = { network, nodes, load, figures: {}, faults: [] };
   try {
     await load.someAcknowledged(2 * BATCH);
@@ -207,6 +222,7 @@ export async function loadAndHarm(
     await load.stop();
     const { height } = await network.awaitEqual();
     Object.assign(scene.figures, { acknowledged: load.acknowledged.size, height });
+    if (buyers !== undefined) scene.faults.push(...(await buyers.findFaults(nodes, load.acknowledged.size)));
     scene.faults.push(...(await endFaults(nodes, load)));
     await checkFiles?.();
     return { figures: scene.figures, faults: scene.faults };

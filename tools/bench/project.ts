@@ -10,7 +10,7 @@ import { encodePayload } from "../../src/application/json.ts";
 import type { ChosenApplication } from "../../src/directory/chosenApplication.ts";
 import { loadApplication } from "../../src/application/loading/loadApplication.ts";
 import type { NodeKey } from "../../src/directory/keys.ts";
-import type { LoadTransaction } from "../network/load.ts";
+import type { PreparedTransaction } from "../../src/client/index.ts";
 import { CAIRN } from "../network/processes.ts";
 
 export const PACKAGE = join(CAIRN, "..", "..");
@@ -42,13 +42,18 @@ export function makeProject(dir: string, source: string): ChosenApplication {
   return { application: application.value, module, initialState: null };
 }
 
-export function signOperations(chainId: string, key: NodeKey, operations: unknown): LoadTransaction {
+export function signOperations(
+  chainId: string,
+  key: NodeKey,
+  operations: unknown,
+  expiresInMs = EXPIRES_MS,
+): PreparedTransaction {
   const content = {
     payload: encodePayload(operations),
     nonce: randomBytes(NONCE_BYTES),
-    expiresAt: Date.now() + EXPIRES_MS,
+    expiresAt: Date.now() + expiresInMs,
   };
   const { digest, encode } = unsignedOf(chainId, content, key.publicKey);
   const bytes = encode(key.sign(digest));
-  return { id: toHex(transactionId(bytes)), bytes };
+  return { id: toHex(transactionId(bytes)), bytes, expiresAt: content.expiresAt };
 }

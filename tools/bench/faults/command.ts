@@ -1,14 +1,15 @@
 /**
- * `cairn bench faults`: measures what one faulty producer of four costs a BFT chain. Each row has a new network, which is
+ * `cairn bench faults`: measures what one faulty producer of four costs a consortium. Each row has a new network, which is
  * warmed up before the fault begins. The clients use the same three honest producers in every row.
  */
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
-import { RULES_VERSION } from "../../../chain/versions.ts";
 import { INCLUSION_MS, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import { BLOCKS_LIMIT } from "../../../src/directory/limits.ts";
-import { type NodeProcess, withNetwork } from "../../network/processes.ts";
+import { Buyers } from "../../consortium/buyers.ts";
+import { withConsortium } from "../../consortium/consortium.ts";
+import type { NodeProcess } from "../../network/processes.ts";
 import { duration, type FlagsOf, integer, machine, oneOf, parse, quantile, round } from "../common.ts";
 import { measureThroughput, type ThroughputRow } from "../throughput.ts";
 import { STRATEGIES, type StrategyName } from "./strategies.ts";
@@ -65,8 +66,8 @@ function makeCommand() {
       3,
     )
     .option("--repeat <n>", "measurements of each row, taken in turn; the report has the medians", integer(1, 99), 1)
-    .option("--inflight <n>", "number of transactions in flight; 1 sends single requests", integer(1, 16_384), 1024)
-    .option("--bytes <n>", "size of a transaction in bytes", integer(100, 60_000), 256)
+    .option("--inflight <n>", "number of transactions in flight; 1 sends single requests", integer(1, 16_384), 256)
+    .option("--bytes <n>", "size in bytes to which a shorter transaction is padded", integer(100, 60_000), 256)
     .option(
       "--close-after <duration>",
       "time after which the rows late close their view; a bare number is ms",
@@ -80,6 +81,9 @@ function makeCommand() {
       `
 Rows, by what the fourth producer does:
 ${list}
+
+The chain is a private one of cairn found. Accounts sign orders, which
+isolated code executes.
 
 A client waits for its answer before it sends more. So a pause of the chain
 delays few requests, and may show only in the rate and the longest wait.
@@ -140,8 +144,7 @@ async function measure(flags: Flags): Promise<Row[]> {
 
 function measureOne(name: RowName, flags: Flags): Promise<Run> {
   const { basePort, seconds, warmUp, bytes, inflight: inFlight, closeAfter } = flags;
-  const options = { engine: "bft", producers: 4, followers: 0, rules: RULES_VERSION, basePort } as const;
-  return withNetwork(options, async (network) => {
+  return withConsortium({ producers: 4, followers: 0, basePort }, async (network) => {
     const honest = network.nodes.slice(0, 3);
     const [witness, , , fourth] = network.nodes as [NodeProcess, NodeProcess, NodeProcess, NodeProcess];
     const isPatched = name !== "honest" && name !== "dead";
@@ -154,7 +157,9 @@ function measureOne(name: RowName, flags: Flags): Promise<Run> {
     const urls = honest.map(({ url }) => url);
     const requests = inFlight === 1 ? "single" : "batch";
     const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests } as const;
-    await measureThroughput(urls, { ...settings, seconds: warmUp });
+    const buyers = await Buyers.register(network);
+    const signOrder = () => buyers.signOrder({ bytes });
+    const warm = await measureThroughput(urls, { ...settings, seconds: warmUp }, signOrder);
     const { height } = await network.awaitEqual();
 
     if (name === "dead") await fourth.end("SIGKILL");
@@ -163,11 +168,13 @@ function measureOne(name: RowName, flags: Flags): Promise<Run> {
       // The answer shows that the node has had the time to take the signal.
       await fourth.status();
     }
-    const measured = await measureThroughput(urls, settings);
+    const measured = await measureThroughput(urls, settings, signOrder);
     // A producer that has crashed or halted would pass for a harmless one.
     if (name !== "dead" && (!fourth.running || (await fourth.status()).consensus.status === "halted"))
       throw new Error(`the fourth producer has stopped in the row ${name}:\n${fourth.stderr}`);
-    return { ...measured, turns: await turnsOf(fourth.node.key, witness, height + 1) };
+    const turns = await turnsOf(fourth.node.key, witness, height + 1);
+    await buyers.checkState(honest, warm.irreversible + measured.irreversible);
+    return { ...measured, turns };
   });
 }
 
@@ -198,7 +205,7 @@ function table({ bytes, inflight, seconds, repeat }: Flags, rows: readonly Row[]
     return `| ${[name, transactionsPerSecond, percent(share), ...times, failed, sum("opened"), sum("closed")].join(" | ")} |`;
   };
   const lines = [
-    `machine: ${JSON.stringify(machine())}; 4 BFT producers, ${inflight} transactions of ${bytes} bytes in flight, ${repeat} x ${seconds} s for each row, one more process for the client`,
+    `machine: ${JSON.stringify(machine())}; a consortium of 4 BFT producers, ${inflight} signed orders of at least ${bytes} bytes in flight, ${repeat} x ${seconds} s for each row, one more process for the client`,
     "",
     "| fourth producer | tx/s | of honest | p50 ms | p99 ms | longest ms | failed | opened | closed |",
     "|---|--:|--:|--:|--:|--:|--:|--:|--:|",

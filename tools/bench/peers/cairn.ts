@@ -3,13 +3,24 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type * as ClientModule from "../../../src/client/index.ts";
+import { Buyers } from "../../consortium/buyers.ts";
+import { Consortium } from "../../consortium/consortium.ts";
 import { NetworkProcesses, type NodeProcess, runProgram } from "../../network/processes.ts";
 import { orderOf, ORDERS } from "../orders.ts";
 import { writeProject } from "../project.ts";
-import { type Cluster, type ClusterPlace, nextKey, type Server, type System, VALUE_BYTES } from "./system.ts";
+import {
+  type Cluster,
+  type ClusterPlace,
+  type Connection,
+  nextKey,
+  type Server,
+  type System,
+  VALUE_BYTES,
+} from "./system.ts";
 
 type Client = typeof ClientModule;
 type Writer = (client: Client, url: string) => Promise<() => Promise<void>>;
+type Connect = (url: string) => Promise<Omit<Connection, "close">>;
 
 export const NETWORKS = {
   cairn: { engine: "raft", producers: 3 },
@@ -18,6 +29,8 @@ export const NETWORKS = {
 
 const COMMAND = join("bin", "cairn.js");
 const CLIENT = join("dist", "src", "client", "index.js");
+/** Releases before 0.4.0 lack this library, and the flags with which the consortium is founded. */
+const ACCOUNTS = join("dist", "src", "accounts", "v2");
 
 export function isBuiltCheckout(dir: string): boolean {
   return existsSync(join(dir, COMMAND)) && existsSync(join(dir, CLIENT));
@@ -32,22 +45,35 @@ export async function cairnSystem(name: string, checkout: string, kind: keyof ty
     const args = [command, "testnet", "network", ...flags.split(" "), "--application", application];
     await runProgram(process.execPath, args, { cwd: dir });
     const { nodes } = NetworkProcesses.in(join(dir, "network"), basePort);
-    const servers = nodes.map((node) => serverOf(node, command, () => writer(client, node.url)));
-    return { servers, leader: async () => servers[await leaderIndex(nodes)] };
+    return makeCluster(nodes, command, async (url) => ({ write: await writer(client, url) }));
   };
+  const prepareConsortium = async (place: ClusterPlace): Promise<Cluster> => {
+    const consortium = await Consortium.found({ ...place, producers, followers: 0, checkout });
+    return makeCluster(consortium.nodes, command, (url) => connectBuyers(client, url, consortium));
+  };
+  const hasConsortium = engine === "bft" && existsSync(join(checkout, ACCOUNTS));
   return {
     name,
     version: (await runProgram(process.execPath, [command, "--version"])).trim(),
     prepare: (place) => prepare(place, "kv", valueWriter),
-    prepareOrders: async (place, isPacked) => {
-      const [source, packed] = [writeProject(place.dir, ORDERS, checkout), join(place.dir, "orders.cairn")];
-      if (isPacked) await runProgram(process.execPath, [command, "pack", source, "--out", packed]);
-      return prepare(place, isPacked ? packed : source, orderWriter);
+    prepareOrders: {
+      orders: (place) => prepare(place, writeProject(place.dir, ORDERS, checkout), orderWriter),
+      isolated: async (place) => {
+        const [source, packed] = [writeProject(place.dir, ORDERS, checkout), join(place.dir, "orders.cairn")];
+        await runProgram(process.execPath, [command, "pack", source, "--out", packed]);
+        return prepare(place, packed, orderWriter);
+      },
+      ...(hasConsortium && { consortium: prepareConsortium }),
     },
   };
 }
 
-function serverOf(node: NodeProcess, command: string, makeWrite: () => Promise<() => Promise<void>>): Server {
+function makeCluster(nodes: readonly NodeProcess[], command: string, connect: Connect): Cluster {
+  const servers = nodes.map((node) => serverOf(node, command, connect));
+  return { servers, leader: async () => servers[await leaderIndex(nodes)] };
+}
+
+function serverOf(node: NodeProcess, command: string, connect: Connect): Server {
   return {
     get pid() {
       return node.pid;
@@ -55,7 +81,7 @@ function serverOf(node: NodeProcess, command: string, makeWrite: () => Promise<(
     start: () => node.start(["--log-level", "warn"], command),
     kill: async () => void (await node.end("SIGKILL")),
     // The client closes its connections by itself when they are idle.
-    connect: async () => ({ write: await makeWrite(), close: () => undefined }),
+    connect: async () => ({ ...(await connect(node.url)), close: () => undefined }),
     position: async () => (await node.status()).irreversible.height,
   };
 }
@@ -80,6 +106,19 @@ const orderWriter: Writer = async ({ CairnClient, newSigner }, url) => {
   const { publicKey: to } = await newSigner();
   return () => application.outcome(orderOf(orders++, to) as never).then(requireIrreversible);
 };
+
+async function connectBuyers({ CairnClient }: Client, url: string, consortium: Consortium): ReturnType<Connect> {
+  const client = new CairnClient(url);
+  const buyers = await Buyers.register(consortium);
+  let acknowledged = 0;
+  return {
+    write: async () => {
+      requireIrreversible(await client.submit(buyers.signOrder()));
+      acknowledged++;
+    },
+    checkState: () => buyers.checkState(consortium.nodes, acknowledged),
+  };
+}
 
 function requireIrreversible(outcome: { readonly status: string }): void {
   if (outcome.status !== "irreversible") throw new Error(`a write failed: ${JSON.stringify(outcome)}`);

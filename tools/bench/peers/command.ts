@@ -20,7 +20,7 @@ const PEERS = {
   nats: { program: "nats-server", prepare: prepareNats },
 } as const;
 /** Rows of BFT unless `--rows` names others. The other rows would add minutes to a run. */
-const BFT_ROWS: readonly RowName[] = ["cold", "1024", "failover", "orders", "isolated"];
+const BFT_ROWS: readonly RowName[] = ["cold", "1024", "failover", "orders", "isolated", "consortium"];
 
 interface Column {
   readonly system: System;
@@ -55,14 +55,15 @@ Systems:
 A program that is not on the PATH is named, and its column is left out.
 
 Rows:
-  cold      one write at a time, on servers that have just started
-  warm      one write at a time, after a warm-up with ${WARM_UP_IN_FLIGHT} writes in flight
-  busy      the same beside processes that never rest
-  64, 1024  so many writes in flight
-  catch-up  a server starts, and fetches the entries that were written while it was down
-  failover  time from kill -9 of the leader to the first write that succeeds
-  orders    signed operations of an application, each of which writes eight entries (Cairn only)
-  isolated  the same with a packed application, which is isolated from release 0.4 on
+  cold        one write at a time, on servers that have just started
+  warm        one write at a time, after a warm-up with ${WARM_UP_IN_FLIGHT} writes in flight
+  busy        the same beside processes that never rest
+  64, 1024    so many writes in flight
+  catch-up    a server starts, and fetches the entries that were written while it was down
+  failover    time from kill -9 of the leader to the first write that succeeds
+  orders      signed operations of an application, each of which writes eight entries (Cairn only)
+  isolated    the same with a packed application, which is isolated from release 0.4 on
+  consortium  the same by accounts, on a private chain of cairn found (bft only, from release 0.4 on)
 
 The servers keep their data below TMPDIR, which must be on a disk. CPU time and memory of servers come from /proc.
 

@@ -10,6 +10,7 @@ import {
   type Cluster,
   type ClusterPlace,
   type Connection,
+  ORDER_ROWS,
   PATIENCE_MS,
   portsOf,
   type Server,
@@ -17,7 +18,7 @@ import {
 } from "./system.ts";
 
 /** The rows, in the order in which they are measured. */
-export const ROWS = ["cold", "warm", "busy", "64", "1024", "catch-up", "failover", "orders", "isolated"] as const;
+export const ROWS = ["cold", "warm", "busy", "64", "1024", "catch-up", "failover", ...ORDER_ROWS] as const;
 export type RowName = (typeof ROWS)[number];
 
 export interface Figures {
@@ -60,18 +61,18 @@ export async function measureTurn(
   report: (row: RowName, figures: Figures) => void,
 ): Promise<void> {
   const { rows, basePort, seconds, warmUp } = settings;
-  const isOfOrders = (row: RowName): boolean => row === "orders" || row === "isolated";
-  const valueRows = rows.filter((row) => !isOfOrders(row));
+  const valueRows = rows.filter((row) => !ORDER_ROWS.some((each) => each === row));
   if (valueRows.length > 0)
     await withCluster(basePort, system.prepare, (cluster) => measureValues(cluster, valueRows, settings, report));
-  const { prepareOrders } = system;
-  if (prepareOrders === undefined) return;
-  for (const row of rows.filter(isOfOrders)) {
-    const prepare = (place: ClusterPlace): Promise<Cluster> => prepareOrders(place, row === "isolated");
+  for (const row of ORDER_ROWS) {
+    const prepare = system.prepareOrders?.[row];
+    if (prepare === undefined || !rows.includes(row)) continue;
     await withCluster(basePort, prepare, (cluster) =>
       atLeader(cluster, async (connection) => {
         await load(cluster, connection, ORDERS_IN_FLIGHT, { writes: warmUp });
-        report(row, await load(cluster, connection, ORDERS_IN_FLIGHT, { seconds }));
+        const figures = await load(cluster, connection, ORDERS_IN_FLIGHT, { seconds });
+        await connection.checkState?.();
+        report(row, figures);
       }),
     );
   }

@@ -39,6 +39,7 @@ const SHOWN: Readonly<Record<RowName, readonly (keyof Figures)[]>> = {
   failover: ["seconds"],
   orders: ["writesPerSecond", "serversUs", "clientUs"],
   isolated: ["writesPerSecond", "serversUs", "residentMegabytes"],
+  consortium: ["writesPerSecond", "p99Ms", "serversUs", "residentMegabytes"],
 };
 
 const UNITS: Readonly<Record<keyof Figures, string>> = {
@@ -96,6 +97,7 @@ function titleOf(row: RowName, { warmUp, entries }: Pick<TurnSettings, "warmUp" 
     failover: "first write after kill -9 of the leader",
     orders: `signed orders, ${ORDERS_IN_FLIGHT} in flight`,
     isolated: `signed orders of isolated code, ${ORDERS_IN_FLIGHT} in flight`,
+    consortium: `signed orders of a consortium, ${ORDERS_IN_FLIGHT} in flight`,
   };
   return titles[row];
 }

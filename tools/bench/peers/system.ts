@@ -4,10 +4,14 @@
 export const VALUE_BYTES = 256;
 /** Time after which a server that does not answer counts as failed, ms. */
 export const PATIENCE_MS = 60_000;
+/** Rows whose writes are signed orders of an application. */
+export const ORDER_ROWS = ["orders", "isolated", "consortium"] as const;
 
 export interface Connection {
   /** Writes a new entry. Resolves when a majority of the servers has the entry on disk, and rejects otherwise. */
   write(): Promise<void>;
+  /** Rejects unless the state of every server is the result of the writes. */
+  checkState?(): Promise<void>;
   close(): void;
 }
 
@@ -40,8 +44,8 @@ export interface System {
   readonly version: string;
   /** Prepares a cluster that stores values, and starts nothing. */
   readonly prepare: (place: ClusterPlace) => Promise<Cluster>;
-  /** Prepares a cluster whose writes are signed orders of an application. Only Cairn has applications. */
-  readonly prepareOrders?: (place: ClusterPlace, isPacked: boolean) => Promise<Cluster>;
+  /** Prepares the cluster of each row of orders that the system has. Only Cairn has applications. */
+  readonly prepareOrders?: Partial<Record<(typeof ORDER_ROWS)[number], System["prepare"]>>;
 }
 
 /** Ports of the server with this index, on loopback. */

@@ -1,0 +1,84 @@
+/**
+ * The preset "consortium" is the chain that users run: private, BFT, with governance keys, accounts and isolated code. It
+ * is made by the commands of docs/guides/consortium.md, so it follows their defaults.
+ */
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { type NodeKey, readNodeKey } from "../../src/directory/keys.ts";
+import { type NetworkNode, nodePorts } from "../../src/directory/network.ts";
+import { ORDERS_WITH_ACCOUNTS } from "../bench/orders.ts";
+import { PACKAGE, writeProject } from "../bench/project.ts";
+import { NetworkProcesses, NodeProcess, runProgram, withNetworkFrom } from "../network/processes.ts";
+
+export interface ConsortiumOptions {
+  /** An empty directory. Each member gets a folder there, with `node`, and a founder also with its people's keys. */
+  readonly dir: string;
+  readonly producers: number;
+  /** The first producer admits the followers. */
+  readonly followers: number;
+  readonly basePort: number;
+  /** Directory of the package that makes the chain. Default: this one. */
+  readonly checkout?: string;
+  /** File of the command. Default: the built command of that package. */
+  readonly command?: string;
+}
+
+/** Runs a command in a folder. */
+type Run = (cwd: string, ...words: string[]) => Promise<unknown>;
+
+const FOUNDER_FLAGS = ["--governance-key", "governance", "--admin", "ann", "--admin", "bob"];
+/** A command ends within this time, also on a busy machine. */
+const COMMAND_TIMEOUT_MS = 180_000;
+
+export class Consortium extends NetworkProcesses {
+  /** Makes the directories, and starts nothing. */
+  static async found(options: ConsortiumOptions): Promise<Consortium> {
+    const { dir, producers, followers, checkout = PACKAGE, command = join(checkout, "bin", "cairn.js") } = options;
+    const run: Run = (cwd, ...words) =>
+      runProgram(process.execPath, [command, ...words], { cwd, withinMs: COMMAND_TIMEOUT_MS });
+    const nodes: NetworkNode[] = [];
+    for (let index = 0; index < producers + followers; index++) nodes.push(await createMember(options, index, run));
+    const files = nodes.map((node) => join(node.dir, `${node.name}.member.json`));
+    await run(dir, "pack", writeProject(dir, ORDERS_WITH_ACCOUNTS, checkout), "--out", "orders.cairn");
+    await run(dir, "found", ...files.slice(0, producers), "--name", "consortium", "--application", "orders.cairn");
+    for (const node of nodes)
+      await run(dir, "join", node.dir, "genesis.json", "--yes", ...(node.role === "follower" ? ["--follower"] : []));
+    const [first] = nodes as [NetworkNode];
+    for (const file of files.slice(producers)) await run(dir, "followers", "admit", first.dir, file);
+    return new Consortium(nodes.map((node) => new NodeProcess(node)));
+  }
+
+  /** Returns the organisation of each founder, with the key of one of its administrators. */
+  readOrganisations(): { readonly name: string; readonly admin: NodeKey }[] {
+    return this.nodes
+      .filter(({ node }) => node.role === "producer")
+      .map(({ node }) => ({ name: node.name, admin: readKey(join(node.dir, "..", "ann.key")) }));
+  }
+}
+
+/** Founds a consortium in a temporary directory. After `work` its nodes end, and its files are removed. */
+export function withConsortium<T>(
+  options: Omit<ConsortiumOptions, "dir">,
+  work: (consortium: Consortium) => Promise<T>,
+): Promise<T> {
+  return withNetworkFrom((dir) => Consortium.found({ ...options, dir }), work);
+}
+
+async function createMember(options: ConsortiumOptions, index: number, run: Run): Promise<NetworkNode> {
+  const name = `node${index}`;
+  const role = index < options.producers ? "producer" : "follower";
+  const { peers, http } = nodePorts(options.basePort, index);
+  const address = `127.0.0.1:${peers}`;
+  const home = join(options.dir, name);
+  const dir = join(home, "node");
+  mkdirSync(home);
+  const flags = ["--name", name, "--address", address, "--listen", address];
+  await run(home, "member", dir, ...flags, ...(role === "producer" ? FOUNDER_FLAGS : []));
+  return { name, dir, role, key: readKey(join(dir, "node.key")).publicKey, address, url: `http://127.0.0.1:${http}` };
+}
+
+function readKey(file: string): NodeKey {
+  const key = readNodeKey(file);
+  if (!key.ok) throw new Error(key.error.message);
+  return key.value;
+}
