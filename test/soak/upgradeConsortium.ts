@@ -10,7 +10,7 @@ import { RULES_VERSION } from "../../chain/versions.ts";
 import { readPacked } from "../../src/application/loading/packedFile.ts";
 import { CairnClient, signerOf } from "../../src/client/index.ts";
 import { CAIRN, NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
-import { previousRelease, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
+import { previousRelease, RELEASE_0_3, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
 import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { unpack } from "../stored/make.ts";
 import { linkPackage } from "../stored/makeApplication.ts";
@@ -25,9 +25,9 @@ const CLIENTS = 4;
 const withinMs = 360_000;
 
 export async function upgradeConsortium({ note }: Pick<SoakOptions, "note">): Promise<SoakReport> {
-  const skipped = whyNoPreviousRelease();
+  const skipped = whyNoPreviousRelease(RELEASE_0_3);
   if (skipped !== undefined) return { figures: {}, faults: [], skipped };
-  const previous = await previousRelease();
+  const previous = await previousRelease(RELEASE_0_3);
   await awaitPorts(PORT);
   const dir = scratchDirectory();
   unpack("0.3.0", "consortium", dir);
