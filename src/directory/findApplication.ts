@@ -13,7 +13,7 @@ import type { GenesisFile } from "./genesisFile.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
 import { loadApplication, type SourceKind } from "../application/loading/loadApplication.ts";
 import { InstalledCode, facadeOf } from "./installedCode.ts";
-import { shelfOfNode } from "./shelves.ts";
+import { openNodeCode } from "./codeSources.ts";
 
 /** File by which `cairn dev` tells all other commands that the source files of its node are isolated code. */
 const ISOLATED_SOURCE_FILE = "isolated-source.txt";
@@ -98,5 +98,5 @@ export function findGivenApplication(
 
 /** The code that the node of a directory may run. Nothing of it is evaluated yet. */
 export function installedCodeOf(name: string, module: string | undefined, dir: string): InstalledCode {
-  return new InstalledCode(name, shelfOfNode(dir, module), () => findApplication(name, module, dir));
+  return new InstalledCode(name, openNodeCode(dir, module), () => findApplication(name, module, dir));
 }

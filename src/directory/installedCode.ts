@@ -1,12 +1,12 @@
 /**
- * Chooses the code for each block among the packed files that may run, by the hash that the chain names. A file is evaluated
- * when a block needs it, so a node goes on with approved code without a restart.
+ * The store in which nodes and commands find code by the hash that a chain names, and which decides whether it may run. A file is
+ * evaluated when a block needs it, so a node goes on with approved code without a restart.
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application, ApplicationDescription, ApplicationRefusal } from "../../chain/execution/application.ts";
 import { loadPacked } from "../application/loading/loadApplication.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
-import type { Shelf } from "./shelves.ts";
+import type { CodeSource } from "./codeSources.ts";
 
 type Found = Result<Application, string>;
 type Answer = Result<unknown, ApplicationRefusal>;
@@ -17,14 +17,16 @@ export class InstalledCode {
   /** Chooses the application that checks transactions and answers queries. Default: {@link newest}. */
   current: () => Found = () => this.newest();
   readonly #name: string;
-  readonly #shelf: Shelf;
+  readonly #source: CodeSource;
   readonly #loadModule: () => Found;
   #module: Found | undefined;
   /** Installed files by hash, the oldest first. A damaged file is here with its fault. */
   readonly #files = new Map<string, Result<Packed, string>>();
   readonly #loaded = new Map<string, Found>();
-  /** The shelf's answers about other isolated files since the folder was last read. */
-  readonly #isolated = new Map<string, Packed | undefined>();
+  /** The source's answers about received files since the folder was last read. */
+  readonly #received = new Map<string, Packed | undefined>();
+  /** Files that a command has fetched from a node. */
+  readonly #fetched = new Map<string, Packed>();
   /** Hashes that a block has named while their files could not run. */
   readonly #missed = new Set<string>();
   /** Hashes for which the folder was read once more, because the file might have been installed a moment ago. */
@@ -35,9 +37,9 @@ export class InstalledCode {
    * @param name name of the chain's application
    * @param loadModule loads the application of the setting, for blocks for which the chain names no code
    */
-  constructor(name: string, shelf: Shelf, loadModule: () => Found) {
+  constructor(name: string, source: CodeSource, loadModule = (): Found => err("the chain names no packed code")) {
     this.#name = name;
-    this.#shelf = shelf;
+    this.#source = source;
     this.#loadModule = loadModule;
     this.application = this.#facade();
     this.refresh();
@@ -63,8 +65,22 @@ export class InstalledCode {
   runnable(code: string): Packed | undefined {
     const installed = this.file(code);
     if (installed !== undefined) return installed;
-    if (!this.#isolated.has(code)) this.#isolated.set(code, this.#shelf.isolated?.(code));
-    return this.#isolated.get(code);
+    if (!this.#received.has(code)) this.#received.set(code, keepIsolated(this.#source.received?.(code)));
+    return this.#received.get(code) ?? this.#fetched.get(code);
+  }
+
+  /** Like {@link runnable}, but asks another place for a file that is not here. */
+  async fetch(code: string, download: (code: string) => Promise<Packed | undefined>): Promise<Packed | undefined> {
+    const fetched = this.runnable(code) === undefined ? keepIsolated(await download(code)) : undefined;
+    if (fetched !== undefined) this.#fetched.set(fetched.code, fetched);
+    return this.runnable(code);
+  }
+
+  /** Makes an application that leaves to this store the blocks whose files it has, and executes the others with given code. */
+  withFallback(given: Application): Application {
+    const withCode: Application["withCode"] = (code, version) =>
+      code !== undefined && this.runnable(code) !== undefined ? this.withCode(code, version) : ok(given);
+    return { ...given, withCode };
   }
 
   /** Whether this code was ever needed in vain. */
@@ -74,11 +90,11 @@ export class InstalledCode {
 
   /** Reads the folder again. Code that has run stays, so that a deleted file does not interrupt a block. */
   refresh(): void {
-    const codes = this.#shelf.codes();
-    this.#isolated.clear();
+    const codes = this.#source.codes();
+    this.#received.clear();
     for (const code of this.#files.keys())
       if (!codes.includes(code) && !this.#loaded.has(code)) this.#files.delete(code);
-    for (const code of codes) if (this.file(code) === undefined) this.#files.set(code, this.#shelf.read(code));
+    for (const code of codes) if (this.file(code) === undefined) this.#files.set(code, this.#source.read(code));
   }
 
   /** Calls a listener with each application that is loaded, and with each that will be. */
@@ -100,7 +116,7 @@ export class InstalledCode {
     if (file !== undefined) return this.#load(file);
     const damaged = this.#files.get(code);
     const why = damaged?.ok === false ? damaged.error : "there is no such file here";
-    return err(`the chain names the application code ${code}, and ${why}. ${this.#shelf.advice(code)}`);
+    return err(`the chain names the application code ${code}, and ${why}. ${this.#source.advice(code)}`);
   }
 
   /** The application of the highest version, among the files that may stand in for others. */
@@ -118,7 +134,7 @@ export class InstalledCode {
   /** The files that may stand in for others, the lowest version first. */
   #standIns(): Packed[] {
     return this.#packed()
-      .filter(({ code }) => this.#shelf.mayStandIn(code))
+      .filter(({ code }) => this.#source.mayStandIn(code))
       .sort((a, b) => a.version - b.version);
   }
 
@@ -192,6 +208,11 @@ export class InstalledCode {
       describe: { get: () => now().describe && describe },
     }) as Application;
   }
+}
+
+/** Code to which nobody has consented may run only if it is isolated. */
+function keepIsolated(file: Packed | undefined): Packed | undefined {
+  return file?.isIsolated === true ? file : undefined;
 }
 
 /** The application that stands for all of this code, if its newest file can be loaded. */

@@ -33,7 +33,7 @@ export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "the file of a withdrawn proposal stands in for the approved one",
-    file: "src/directory/shelves.ts",
+    file: "src/directory/codeSources.ts",
     find: "named?.includes(code) ?? true",
     replace: "named !== null",
     tests: CONSENT,
@@ -57,9 +57,9 @@ export const CODE: readonly MutationSpec[] = [
   {
     tag: "U5",
     name: "received trusted code runs like isolated code",
-    file: "src/directory/shelves.ts",
-    find: "received.ok && received.value.isIsolated",
-    replace: "received.ok",
+    file: "src/directory/installedCode.ts",
+    find: "file?.isIsolated === true ? file : undefined",
+    replace: "file",
     tests: CONSENT,
   },
   {

@@ -12,7 +12,7 @@ import { type Packed, type PackedModule, plainText } from "../loading/packedFile
 import type { OldFormUse } from "../oldForm.ts";
 import { LIBRARY } from "./guestLibrary.ts";
 import { placeless } from "./placeless.ts";
-import { findProjectFolder, type ImportingFile, isInProject, isOfNode } from "./sourceFiles.ts";
+import { findProjectFolder, type ImportingFile, isInProject, isOfNode, readModuleType } from "./sourceFiles.ts";
 
 const PACKAGES = "node_modules";
 
@@ -39,7 +39,10 @@ interface BundleOptions {
   readonly listMembers: (file: string) => readonly string[] | undefined;
 }
 
-/** Throws an Error for the user. @param files the application's own files */
+/** Says why files that Node.js may be able to load cannot be packed. */
+export class BundleError extends Error {}
+
+/** Throws BundleError. @param files the application's own files */
 export async function bundleApplication(
   entry: string,
   files: readonly ImportingFile[],
@@ -67,13 +70,16 @@ export async function bundleApplication(
     return { path, imports: Object.fromEntries(targets), text: plainText(readFileSync(file, "utf8")) };
   });
   const commonJs = own.find(({ path }) => !/\.(?:m?[jt]s|json)$/.test(path));
-  if (commonJs !== undefined) throw new Error(`${commonJs.path}: an application's own files are ES modules or JSON`);
+  if (commonJs !== undefined)
+    throw new BundleError(`${commonJs.path}: an application's own files are ES modules or JSON`);
   try {
     const { modules, packages } = await bundlePackages(entries, folder, isOwn, options);
     const paths = new Map([...entries.keys()].map((file) => [file, entryOf("", file)]));
     return { entry: pathOf(entry), modules: [...own, ...modules], paths, packages, outside: [...new Set(outside)] };
   } catch (error) {
-    throw new Error(`its packages cannot be bundled: ${stripVTControlCharacters(messageOf(error))}`, { cause: error });
+    throw new BundleError(`its packages cannot be bundled: ${stripVTControlCharacters(messageOf(error))}`, {
+      cause: error,
+    });
   }
 }
 
@@ -142,6 +148,10 @@ async function bundlePackages(
 
 /** Writes an ES module that exports the members of a CommonJS file by name, as Node does. */
 function writeStub(file: string, members: readonly string[]): string {
+  // The bundler finds no default export in a script that only has side effects, such as a polyfill.
+  const isUntyped = file.endsWith(".js") && readModuleType(file) !== "commonjs";
+  if (members.length === 0 && isUntyped && !/\b(?:exports|module)\b/.test(readFileSync(file, "utf8")))
+    return `import ${JSON.stringify(file)}; export default {};`;
   const names = new Set(["default", ...members.filter((name) => /^[A-Za-z_$][\w$]*$/.test(name))]);
   return `export { ${[...names].join(", ")} } from ${JSON.stringify(file)};`;
 }

@@ -2,14 +2,13 @@
  * Finds the imports of an application without running it. Node.js resolves them, so they lead to the files that a test
  * imports. For that, the process needs the flag `--experimental-import-meta-resolve`.
  */
-import { existsSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync, statSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { type AnyNode, getLineInfo, parse } from "acorn";
 import { withoutTypes } from "../../system/typeScript.ts";
 import { plainText } from "../loading/packedFile.ts";
 import { placeSyntaxError, refuseBuiltIn, whyUnsupported } from "./sourceErrors.ts";
-import { findProjectFolder, type ImportingFile, isInProject, isOfNode, noteFile, walkImports } from "./sourceFiles.ts";
+import { findProjectFolder, type ImportingFile, isInProject, isOfNode, noteFile, readModuleType, walkImports } from "./sourceFiles.ts";
 
 export interface Imports {
   /** The application's own files. */
@@ -88,10 +87,7 @@ function listImportedNames(statement: AnyNode): string[] {
 /** Decides as Node.js does: by the extension, then by the type in package.json, and then by the syntax. */
 function isEsModule(file: string): boolean {
   if (!/\.[jt]s$/.test(file)) return /\.m[jt]s$/.test(file);
-  const folder = findProjectFolder(file);
-  const manifest = join(folder, "package.json");
-  const hasManifest = isInProject(file, folder) && existsSync(manifest);
-  const { type } = (hasManifest ? JSON.parse(readScript(manifest)) : {}) as { readonly type?: unknown };
+  const type = readModuleType(file);
   if (type === "module" || type === "commonjs") return type === "module";
   try {
     parse(readScript(file), { ecmaVersion: "latest", sourceType: "commonjs" });

@@ -17,8 +17,8 @@ export interface PackRequest {
 }
 
 export interface PackFailure {
-  /** `NOT_ISOLATED` means that the code fails in the engine, and may work as trusted code. */
-  readonly code: "INVALID" | "NOT_EXPORTED" | "NOT_ISOLATED";
+  /** Code that is `NOT_ISOLATED` may work as trusted code. So may code that is `NOT_BUNDLED`, if it stays unpacked. */
+  readonly code: "INVALID" | "NOT_EXPORTED" | "NOT_BUNDLED" | "NOT_ISOLATED";
   readonly message: string;
 }
 
@@ -50,5 +50,5 @@ export function packIsolated(request: PackRequest): PackResult {
 /** @param option the flag or option by which the user asks for trusted code */
 export function explainFailure({ code, message }: PackFailure, option: string): string {
   const remedy = `Fix that, or do without it. Code that needs Node.js runs only with ${option}, and then has all your rights`;
-  return code === "NOT_ISOLATED" ? `${message}\n${remedy}` : message;
+  return code === "NOT_ISOLATED" || code === "NOT_BUNDLED" ? `${message}\n${remedy}` : message;
 }

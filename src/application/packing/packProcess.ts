@@ -7,7 +7,7 @@ import { printable } from "../../system/shownText.ts";
 import { placedText } from "../faultMessages.ts";
 import { Stopped } from "../isolation/stops.ts";
 import { encodePacked } from "../loading/packedFile.ts";
-import { type Bundle, bundleApplication } from "./bundle.ts";
+import { type Bundle, BundleError, bundleApplication } from "./bundle.ts";
 import { type Examination, examineBundle } from "./examination.ts";
 import { findImports } from "./findImports.ts";
 import { isolate } from "./guestLibrary.ts";
@@ -67,7 +67,10 @@ const request = JSON.parse(process.argv[2] as string) as PackRequest;
 const result = await pack(request).catch((error: unknown): PackResult =>
   error instanceof Stopped
     ? refuseUnloadable(error.message)
-    : err({ code: "INVALID", message: explainImportError(error, findProjectFolder(request.file)) }),
+    : err({
+        code: error instanceof BundleError ? "NOT_BUNDLED" : "INVALID",
+        message: explainImportError(error, findProjectFolder(request.file)),
+      }),
 );
 writeFileSync(3, serialize({ result, hashes: codeOfApplications() } satisfies PackAnswer));
 process.exit(0);

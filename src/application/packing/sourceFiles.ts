@@ -62,6 +62,14 @@ export function isInProject(file: string, folder: string): boolean {
   return isInFolder && !isOfProgram(pathToFileURL(file).href);
 }
 
+/** Reads the field `type` of the package.json that applies to a file. */
+export function readModuleType(file: string): unknown {
+  const folder = findProjectFolder(file);
+  const manifest = join(folder, "package.json");
+  if (!isInProject(file, folder) || !existsSync(manifest)) return undefined;
+  return (JSON.parse(plainText(readFileSync(manifest, "utf8"))) as { readonly type?: unknown }).type;
+}
+
 /** The package to which a file belongs, such as `zod@4.1.0`, and its folder; undefined if no package.json names one. */
 export function releaseOf(file: string): { readonly release: string; readonly folder: string } | undefined {
   for (let folder = dirname(file); folder !== dirname(folder); folder = dirname(folder)) {

@@ -8,7 +8,7 @@ import { CODE_FOLDER, codeFile, fetchableCode } from "../../directory/codeFiles.
 import { findApplicationOf, isNodeDirectory } from "../../directory/findApplication.ts";
 import { type GenesisFile, parseGenesis } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
-import { codeFolderOf, type PackedAt, packedBeside, packedIn, shelfOfFiles } from "../../directory/shelves.ts";
+import { codeFolderOf, type PackedAt, packedBeside, packedIn, offerFiles } from "../../directory/codeSources.ts";
 import type { Source } from "../../inspect/source/source.ts";
 import { copyIsolated } from "../../inspect/source/sourceCode.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
@@ -70,7 +70,7 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
     const remedy = `Name that code with --application. If you trust the code that came after it, --application ${file} stands in`;
     return err(`the chain began with unpacked code, which its first blocks need, and which no backup holds. ${remedy}`);
   };
-  const installed = new InstalledCode(name, shelfOfFiles(files, chosen?.packed, advice), unpacked);
+  const installed = new InstalledCode(name, offerFiles({ files, given: chosen?.packed, advice }), unpacked);
   const first = orThrow(installed.withCode(code, version), EXIT.usage);
   installed.current = () => ok(first);
   const module = found.find(({ packed }) => packed.code === first.code)?.path ?? given;
@@ -85,14 +85,8 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
 function withUnpacked(unpacked: Application, module: string | undefined, found: readonly PackedAt[]): LogCode {
   const files = found.flatMap(({ packed }) => (packed.isIsolated && packed.name === unpacked.name ? packed : []));
   if (files.length === 0) return { application: unpacked, module, files: () => [] };
-  const installed = new InstalledCode(
-    unpacked.name,
-    shelfOfFiles(files, undefined, () => ""),
-    () => ok(unpacked),
-  );
-  const withCode: Application["withCode"] = (code, version) =>
-    installed.withCode(files.some((each) => each.code === code) ? code : undefined, version);
-  return { application: { ...unpacked, withCode }, module, files: () => installed.evaluated };
+  const installed = new InstalledCode(unpacked.name, offerFiles({ files }));
+  return { application: installed.withFallback(unpacked), module, files: () => installed.evaluated };
 }
 
 /** Writes the isolated code of the genesis, and these files, beside an export or a snapshot. Throws CliError. */

@@ -4,11 +4,11 @@ import { Readable } from "node:stream";
 import { decodeBlock } from "../../../chain/block/block.ts";
 import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { loadPacked } from "../../application/loading/loadApplication.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 import type { ChosenApplication } from "../../directory/chosenApplication.ts";
 import { fetchableCode, findCode, writeCode } from "../../directory/codeFiles.ts";
-import { findBeside } from "../../directory/shelves.ts";
+import { InstalledCode } from "../../directory/installedCode.ts";
+import { findBeside, offerFiles } from "../../directory/codeSources.ts";
 import { nodeSource, type Source } from "../../inspect/source/source.ts";
 import { bringCode } from "./logCode.ts";
 import { baseUrl, findToken } from "../../client/request/nodes.ts";
@@ -260,12 +260,10 @@ async function openSnapshot(from: string, flags: VerifyFlags) {
   const genesis = first.done === true ? undefined : parseGenesis(genesisIn(first.value));
   const code = genesis?.ok === true && flags.application === undefined ? fetchableCode(genesis.value) : undefined;
   const isFile = from !== "-" && !isUrlOf(from);
-  const isolated = async (hash: string): Promise<Packed | undefined> => {
-    const found =
-      findBeside([flags.genesis, isFile ? from : undefined], hash)?.packed ??
-      (isUrlOf(from) ? await codeAt(from, flags)(hash) : undefined);
-    return found?.isIsolated === true ? found : undefined;
-  };
+  const received = (hash: string) => findBeside([flags.genesis, isFile ? from : undefined], hash)?.packed;
+  const store = new InstalledCode(genesis?.ok === true ? genesis.value.application.name : "", offerFiles({ received }));
+  const isolated = (hash: string) =>
+    store.fetch(hash, async () => (isUrlOf(from) ? codeAt(from, flags)(hash) : undefined));
   const firstCode = code === undefined ? undefined : await isolated(code);
   const laterCode = async (): Promise<Packed[]> => {
     const files: Packed[] = [];
@@ -281,7 +279,9 @@ async function openSnapshot(from: string, flags: VerifyFlags) {
     yield* rest;
   })();
   const applicationOf = (chain: GenesisFile): Application =>
-    firstCode ? orThrow(loadPacked(firstCode)) : applicationOfChain(chain, flags.application);
+    firstCode
+      ? orThrow(store.withCode(firstCode.code, firstCode.version))
+      : applicationOfChain(chain, flags.application);
   return { records, firstCode, laterCode, applicationOf };
 }
 

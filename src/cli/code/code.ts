@@ -68,11 +68,10 @@ function findEntry(module: string | undefined): string {
 }
 
 async function pack(file: string, isIsolated: boolean): Promise<PackedApplication> {
+  const explain = (failure: PackFailure): string =>
+    failure.code === "NOT_BUNDLED" ? failure.message : explainFailure(failure, "--trusted");
   const refusal = (why: string | PackFailure): CliError =>
-    new CliError(
-      EXIT.usage,
-      `application ${file}: ${typeof why === "string" ? why : explainFailure(why, "--trusted")}`,
-    );
+    new CliError(EXIT.usage, `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
   const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
   if (!result.ok) throw refusal(result.error);
   const made = result.value;

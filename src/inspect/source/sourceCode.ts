@@ -1,12 +1,12 @@
 /** The isolated code of a chain, as a source gives it. Such code cannot harm the program that reads the chain. */
-import { err, ok } from "../../../base/result.ts";
+import { err } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 import { fetchableCode, writeCodeTo } from "../../directory/codeFiles.ts";
 import type { GenesisFile } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
-import { codeFolderOf, shelfOfFiles } from "../../directory/shelves.ts";
+import { codeFolderOf, offerFiles } from "../../directory/codeSources.ts";
 import type { Source } from "./source.ts";
 
 const ADVICE = "The node does not give it as isolated code; name a node's directory that has it with --application";
@@ -26,23 +26,18 @@ export async function codeOfSource(
   genesis: GenesisFile,
   given?: Application,
 ): Promise<SourceCode | undefined> {
-  const fetched = new Map<string, Packed>();
-  const fetch = async (hash: string | undefined): Promise<void> => {
-    const file = hash === undefined || fetched.has(hash) ? undefined : await source.code(hash);
-    if (file?.isIsolated === true) fetched.set(file.code, file);
-  };
-  const follow = ({ nextConfiguration }: Block): Promise<void> => fetch(nextConfiguration?.code);
-  const shelf = { ...shelfOfFiles([], undefined, () => ADVICE), isolated: (hash: string) => fetched.get(hash) };
-  const installed = new InstalledCode(genesis.application.name, shelf, () => err(ADVICE));
+  const installed = new InstalledCode(genesis.application.name, offerFiles({ advice: () => ADVICE }), () =>
+    err(ADVICE),
+  );
+  const fetch = async (hash: string | undefined): Promise<Packed | undefined> =>
+    hash === undefined ? undefined : installed.fetch(hash, () => source.code(hash));
+  const follow = async ({ nextConfiguration }: Block): Promise<void> => void (await fetch(nextConfiguration?.code));
   const { code } = genesis.terms;
   if (given !== undefined) {
     if (given.withCode !== undefined || (code !== undefined && code !== given.code)) return undefined;
-    const withCode: Application["withCode"] = (hash, version) =>
-      hash !== undefined && fetched.has(hash) ? installed.withCode(hash, version) : ok(given);
-    return { application: { ...given, withCode }, follow };
+    return { application: installed.withFallback(given), follow };
   }
-  await fetch(fetchableCode(genesis));
-  if (fetched.size === 0) return undefined;
+  if ((await fetch(fetchableCode(genesis))) === undefined) return undefined;
   installed.current = () => installed.withCode(code, genesis.application.version);
   return { application: installed.application, follow };
 }

@@ -17,7 +17,7 @@ import { type Restored, restoreFromDisk, voteRecordWarning } from "./restoreFrom
 import { ok } from "../../../base/result.ts";
 import { applicationUnder, codeOf } from "../../../chain/execution/code.ts";
 import { applicationByName } from "../../application/loading/applicationByName.ts";
-import { shelfOfNode } from "../../directory/shelves.ts";
+import { openNodeCode } from "../../directory/codeSources.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
 
 export interface NodeStorage {
@@ -105,7 +105,7 @@ function applicationOf(options: StartOptions, first: Genesis): Pick<NodeStorage,
   const installed =
     given === undefined
       ? installedCodeOf(name, config.applicationModule, dir)
-      : new InstalledCode(name, shelfOfNode(dir, undefined), () => ok(given));
+      : new InstalledCode(name, openNodeCode(dir, undefined), () => ok(given));
   const { application } = installed;
   const ofGenesis = applicationUnder(application, { current: first.configuration }, first);
   if (!ofGenesis.ok) throw new StartError("UNKNOWN_APPLICATION", ofGenesis.error);

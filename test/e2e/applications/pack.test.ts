@@ -1,11 +1,12 @@
 /** `cairn pack`: the same bytes everywhere, and the same results as the unpacked application. */
-import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
+import { HEAD } from "../../application/isolation/guests.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -138,4 +139,38 @@ test("a missing package is named with the remedy, and pack overwrites only packe
   expect(missing.err).toMatch(/Cannot find package 'spinner'.*npm install/);
   const { status, err } = await answerOf(["pack", "--out", "src/count.ts"], project(FLAT));
   expect([status, err]).toEqual([2, expect.stringContaining("is not a packed application")]);
+});
+
+test("the engine finds the members of a CommonJS package that Node.js finds, also those that the application adds", async () => {
+  const root = project({
+    ...FLAT,
+    "src/count.ts": 'import * as all from "common"; all.default.added = new all.Refusal(); export const count = 1;',
+  });
+  const chunks = [];
+  for (const flags of [[], ["--trusted"]]) {
+    expect(await answerOf(["pack", ...flags], root)).toMatchObject({ status: 0 });
+    const sections = readFileSync(join(root, "work-1.cairn"), "utf8").split("//// cairn file ");
+    chunks.push(sections.find((each) => each.startsWith('"node_modules/1-common.js"')));
+  }
+  expect(chunks[0]).toContain("added");
+  expect(chunks[0]).toBe(chunks[1]);
+});
+
+test.each([
+  ["const a = ;", /count\.ts:2: Expression expected/],
+  ["async function later() {}", /count\.ts: async and await.*\(2:0\)/],
+  ['import "./none.ts";', /none\.ts' imported from .*count\.ts/],
+  ["const start = Date.now();", /Date\.now\(\) differs among nodes.*count\.ts:2:/],
+])("pack refuses `%s`, and names its place", async (line, why) => {
+  const root = project({ ...FLAT, "src/count.ts": `export const count = 1;\n${line}` });
+  expect(await answerOf(["pack"], root)).toMatchObject({ status: 2, err: expect.stringMatching(why) });
+});
+
+test("pack finds an inherited use of a removed field, although the engine stops the trial of another operation", async () => {
+  const source = `${HEAD}export default application("work", { rows: collection() })
+    .operation("deep", any, function deep() { return deep() + 1; })
+    .query("old", any, (id, { rows }) => rows.get(id).kg)
+    .nextVersion({ rows: collection() }, { rows: ({ kg }) => ({ grams: 1000 * kg }) });`;
+  const { status, err } = await answerOf(["pack"], project({ ...FLAT, "src/application.ts": source }));
+  expect([status, err]).toEqual([2, expect.stringContaining("the inherited query old uses the field kg of rows")]);
 });

@@ -172,12 +172,12 @@ test("a proposal warns if its approvals leave too few producers with the code", 
   expect(await warningsWith(3)).toMatch(/install first: b, c, d$/);
 });
 
-test("code with a newer built-in is not packed, and fails its trial", async () => {
+test("trusted code with a newer built-in is not packed, and fails its trial", async () => {
   const { root, dir, cairn } = await founded();
   const newer = packedToy(2, 0, 'const quote = () => RegExp.escape("a");');
   writeFileSync(join(root, "toy.mjs"), newer.modules[0]!.text);
   const lacks = expect.stringContaining("Node.js 22.15 lacks RegExp.escape");
-  expect(await cairn("pack ./toy.mjs")).toMatchObject({ status: 2, err: lacks });
+  expect(await cairn("pack ./toy.mjs --trusted")).toMatchObject({ status: 2, err: lacks });
   writeCode(dir, "installed", newer);
   const trial = (await start(dir)).tryUpgrade(undefined, newer.code);
   expect("report" in trial && (await trial.report)).toEqual({ state: "fails", unfit: true, because: lacks });

@@ -6,14 +6,14 @@ import { isPackedFile, type Packed, PACKED_SUFFIX, packedAs, readPacked } from "
 import { CODE_FOLDER, codeFoldersIn, codesIn, installAdvice, listedIn, readCode } from "./codeFiles.ts";
 
 /** Packed files, each of which may run for the blocks for which the chain names it. */
-export interface Shelf {
+export interface CodeSource {
   /** Their hashes, the oldest file first. */
   codes(): readonly string[];
   read(code: string): Result<Packed, string>;
   /** Whether a file may run in the place of a missing earlier one. A file contains all earlier versions. */
   mayStandIn(code: string): boolean;
-  /** An isolated file that is not among {@link codes}. It runs only where its own hash is named. */
-  isolated?(code: string): Packed | undefined;
+  /** A file to which nobody has consented. It runs only if it is isolated, and only where its own hash is named. */
+  received?(code: string): Packed | undefined;
   /** Tells the user how to supply a missing file. */
   advice(code: string): string;
 }
@@ -23,7 +23,7 @@ export interface Shelf {
  * that joins after upgrades cannot know yet that its chain names its file, so any file may stand in at first. From then on only
  * named ones do, because the proposal of another one may have been withdrawn.
  */
-export function shelfOfNode(dir: string, module: string | undefined): Shelf {
+export function openNodeCode(dir: string, module: string | undefined): CodeSource {
   const file = module === undefined ? undefined : resolve(dir, module);
   const read = file !== undefined && isPackedFile(file) ? readPacked(file) : undefined;
   const ofSetting = read?.ok === true ? read.value : undefined;
@@ -35,9 +35,9 @@ export function shelfOfNode(dir: string, module: string | undefined): Shelf {
     },
     read: (code) => (ofSetting?.code === code ? ok(ofSetting) : readCode(dir, "installed", code)),
     mayStandIn: (code) => named?.includes(code) ?? true,
-    isolated(code) {
+    received(code) {
       const received = readCode(dir, "received", code);
-      return received.ok && received.value.isIsolated ? received.value : undefined;
+      return received.ok ? received.value : undefined;
     },
     advice: (code) => installAdvice(dir, code),
   };
@@ -88,13 +88,28 @@ export function findBeside(files: readonly (string | undefined)[], code: string)
   })[0];
 }
 
-/** Files for a command. Only the one that the user has named may stand in for others. */
-export function shelfOfFiles(files: readonly Packed[], given: Packed | undefined, advice: Shelf["advice"]): Shelf {
+interface OfferedFiles {
+  /** Files to which the user has consented. */
+  readonly files?: readonly Packed[];
+  /** The file that the user has named. Only this one may stand in for others. */
+  readonly given?: Packed | undefined;
+  readonly received?: (code: string) => Packed | undefined;
+  readonly advice?: CodeSource["advice"];
+}
+
+/** Makes the source of a command that has no node's directory. */
+export function offerFiles({
+  files = [],
+  given,
+  received = () => undefined,
+  advice = () => "",
+}: OfferedFiles): CodeSource {
   const byCode = new Map([...files, ...(given ? [given] : [])].map((packed) => [packed.code, ok(packed)]));
   return {
     codes: () => [...byCode.keys()],
     read: (code) => byCode.get(code) ?? err(`there is no file with the hash ${code}`),
     mayStandIn: (code) => code === given?.code,
+    received,
     advice,
   };
 }

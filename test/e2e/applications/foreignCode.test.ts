@@ -1,0 +1,155 @@
+/** No command runs isolated code in Node.js. The project here leaves a trace wherever any of it gets there. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { CommandUnknownOpts } from "@commander-js/extra-typings";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { makeProgram } from "../../../src/cli/program.ts";
+import { writeProject } from "../../../tools/bench/project.ts";
+import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
+import { HEAD } from "../../application/isolation/guests.ts";
+import { answerOf } from "../../fixtures/commandLine.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { start } from "./startedNode.ts";
+
+const [root, port] = [scratchDirectory(), await reservePorts()];
+const TRACE = join(root, "trace");
+const leaveTrace = (who: string): string =>
+  `globalThis.process?.getBuiltinModule("fs").appendFileSync(${JSON.stringify(TRACE)}, "${who} ");`;
+const NEXT = 'import first from "./first.ts"; export default first.nextVersion();';
+const FIRST = `${HEAD}import { one } from "modern"; import { two } from "legacy";
+export default application("odd", { rows: collection() })
+  .operation("add", any, (_, { rows }) => { console.log("adding"); rows.set("a", one + two); });`;
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(join(root, path)), { recursive: true });
+  writeFileSync(join(root, path), text);
+}
+
+writeProject(root, FIRST);
+write("first.ts", FIRST);
+write("next.ts", NEXT);
+write("package.json", '{"type": "module", "cairn": {"application": "./application.ts"}}');
+write("node_modules/modern/package.json", '{"name": "modern", "type": "module", "exports": "./index.js"}');
+write("node_modules/modern/index.js", `${leaveTrace("modern")} export const one = 1;`);
+write("node_modules/legacy/index.js", `${leaveTrace("legacy")} exports.two = 2;`);
+for (const name of ["rolldown.config.js", "vite.config.js", ".pnp.cjs", "node_modules/rolldown/index.js"])
+  write(name, leaveTrace(name));
+
+function takeTrace(): string {
+  const trace = existsSync(TRACE) ? readFileSync(TRACE, "utf8") : "";
+  rmSync(TRACE, { force: true });
+  return trace;
+}
+
+const tried: string[][] = [];
+
+async function cairn(words: string, status = 0): Promise<string> {
+  tried.push(words.split(" "));
+  const answer = await answerOf(words.split(" "), root);
+  expect({ words, trace: takeTrace(), status: answer.status }, answer.err).toEqual({ words, trace: "", status });
+  return answer.out + answer.err;
+}
+
+/** Starts a command that runs until the test ends, and waits until it is ready. @returns a function that waits for output */
+async function serve(words: string): Promise<(pattern: RegExp) => Promise<void>> {
+  tried.push(words.split(" "));
+  const child = spawn(process.execPath, [CAIRN, ...words.split(" ")], { cwd: root });
+  const closed = once(child, "close");
+  onTestFinished(async () => void (child.kill(), await closed));
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
+  const awaitOutput = (pattern: RegExp) => vi.waitFor(() => expect(output).toMatch(pattern), 60_000);
+  await awaitOutput(/ready http/);
+  return awaitOutput;
+}
+
+function listCommandsWithCode(command: CommandUnknownOpts, path: readonly string[] = []): (readonly string[])[] {
+  return [
+    ...(command.options.some(({ long }) => long === "--application") ? [path] : []),
+    ...command.commands.flatMap((each) => listCommandsWithCode(each, [...path, each.name()])),
+  ];
+}
+
+test("A chain is founded, read, copied and upgraded without a trace, also where its sources stand in", async () => {
+  await cairn("pack --out one");
+  await cairn("pack next.ts --out two");
+  await cairn("init single --application one");
+  await cairn("testnet net --application one");
+  await cairn(`member a --address 127.0.0.1:${port} --listen 127.0.0.1:${port}`);
+  await cairn(`member b --address 127.0.0.1:${port + 6} --listen 127.0.0.1:${port + 6}`);
+  await cairn("found a/a.member.json b/b.member.json --name c --engine raft --application one");
+  await cairn(`join a genesis.json --application one --http 127.0.0.1:${port + 1}`);
+  await cairn(`join b genesis.json --http 127.0.0.1:${port + 7}`);
+  await cairn("init follower --genesis genesis.json");
+  const [{ url }] = await Promise.all([start(join(root, "a")), start(join(root, "b"))]);
+  await cairn(`call add {} --key a/node.key --url ${url}`);
+  await cairn("backup create a backup");
+  await cairn("snapshot create a --out state");
+  await cairn("inspect a export --out blocks");
+  await cairn("backup restore backup restored");
+  await cairn("snapshot restore state resumed");
+  await cairn("import blocks imported --genesis genesis.json");
+  await cairn("inspect a verify --against ./application.ts");
+  const questions = ["verify", "history a --collection rows"];
+  const readers = ["a", url].flatMap((where) => questions.map((question) => `inspect ${where} ${question}`));
+  for (const words of [...readers, "backup verify backup", "snapshot verify state"])
+    for (const flag of ["", " --application ./application.ts"]) await cairn(words + flag);
+
+  // Where the packed file is missing, the project of the working directory is tried in its place.
+  for (const folder of ["state.code", "blocks.code"]) rmSync(join(root, folder), { recursive: true });
+  await cairn("snapshot verify state");
+  expect(await cairn("import blocks lacking --genesis genesis.json", 2)).toContain("code fetch");
+
+  await cairn("code install follower two");
+  await cairn("producers propose a --application two --out proposal.json");
+  await cairn("producers approve proposal.json b --application two");
+}, 300_000);
+
+test("cairn devnet runs a packed file without a trace", async () => {
+  await serve(`devnet --application one --producers 1 --followers 0 --base-port ${port + 2}`);
+  await cairn(`call add {} --url http://127.0.0.1:${port + 3}`);
+}, 300_000);
+
+test("cairn dev, its replay, the trial of an upgrade and commands on its directory leave no trace", async () => {
+  const awaitOutput = await serve(`dev --base-port ${port + 4}`);
+  await cairn(`call add {} --url http://127.0.0.1:${port + 5}`);
+  await awaitOutput(/^adding$/m);
+  await cairn("inspect .cairn/node0 verify");
+  write("application.ts", NEXT);
+  await awaitOutput(/replayed 1 transactions[^]*ready http/);
+  await runProgram(process.execPath, [CAIRN, "producers", "propose", ".cairn/node0", "--upgrade"], { cwd: root });
+  write("application.ts", 'import "reader";');
+  write("node_modules/reader/index.js", `${leaveTrace("reader")} require("node:fs");`);
+  await awaitOutput(/requires node:fs[^]*--trusted[^]*keeps running/);
+  expect(takeTrace()).toBe("");
+}, 300_000);
+
+test("The tests above have tried every command that takes code", () => {
+  // The questions of inspect get their code in the same way, and a benchmark takes only the name of one of its own.
+  const commands = listCommandsWithCode(makeProgram(() => undefined)).filter(
+    ([first]) => first !== "inspect" && first !== "bench",
+  );
+  expect(commands).toContainEqual(["producers", "approve"]);
+  expect(commands.filter((path) => !tried.some((words) => path.every((word, i) => words[i] === word)))).toEqual([]);
+});
+
+test("After the test's own import, testChain runs the application in Node.js only for coverage", async () => {
+  write(
+    "check.js",
+    `import { rmSync } from "node:fs"; import { testChain } from "cairn-ledger/testing"; import odd from "./first.ts";
+    rmSync("trace"); testChain(odd).as("ann").add();`,
+  );
+  expect(await runProgram(process.execPath, ["check.js"], { cwd: root })).toBe("adding\nadding\n");
+  expect(takeTrace()).toBe("");
+  const env = { NODE_V8_COVERAGE: join(root, "coverage") };
+  await once(spawn(process.execPath, ["check.js"], { cwd: root, env, stdio: "ignore" }), "close");
+  expect(takeTrace()).toContain("modern");
+}, 300_000);
+
+test("A chain that begins with source files has trusted code, and the command says so", async () => {
+  const { err } = await answerOf(["init", "trusting", "--application", "./first.ts"], root);
+  expect(err).toContain("first.ts is not packed, so it is trusted code");
+  expect(takeTrace()).toBe("modern legacy ");
+});
