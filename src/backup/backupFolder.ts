@@ -13,6 +13,7 @@ import { issueOf } from "../directory/zodIssue.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
 import { MessageStreamError, readMessages, withLength } from "../system/messageStream.ts";
 import { systemCode } from "../system/systemError.ts";
+// oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
 import { readChunks, readJsonValue } from "../system/textFile.ts";
 import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
 import { RepeatedName } from "../../base/jsonText.ts";

@@ -8,6 +8,7 @@ import { readGenesisFile } from "../directory/genesisFile.ts";
 import { laterCodeIn } from "../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError } from "../snapshot/snapshotFile.ts";
 import { MessageStreamError, readMessages } from "../system/messageStream.ts";
+// oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
 import { readChunks } from "../system/textFile.ts";
 import {
   type Backup,

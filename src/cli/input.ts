@@ -3,6 +3,7 @@ import { parseDuration, type Unit, UNIT_MS } from "../system/duration.ts";
 import { asHex } from "../system/shownText.ts";
 import { whyNotRead } from "../system/systemError.ts";
 import { CliError, EXIT } from "./error.ts";
+// oxlint-disable-next-line no-restricted-imports -- A transaction may be binary, and callers pass text to `decodeText`.
 import { readBytes, readStream } from "../system/textFile.ts";
 
 /** A whole number within bounds. Throws CliError 2. */

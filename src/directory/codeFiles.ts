@@ -11,7 +11,7 @@ import { type Packed, PACKED_SUFFIX, packedAs, readPacked } from "../application
 import { systemCode } from "../system/systemError.ts";
 import { writeWhole } from "../system/wholeFile.ts";
 import { firstVersions, type GenesisFile } from "./genesisFile.ts";
-import { readBytes } from "../system/textFile.ts";
+import { readLossyText } from "../system/textFile.ts";
 import { makeDirectory } from "../system/ownership.ts";
 
 export const CODE_FOLDER = "code";
@@ -86,11 +86,7 @@ export function moveCode(dir: string, to: CodeState, code: string): void {
 /** Hashes in a list; undefined until the node has written it. */
 export function listedIn(dir: string, list: keyof typeof LISTS): string[] | undefined {
   const file = join(dir, LISTS[list]);
-  return existsSync(file)
-    ? (readBytes(file)
-        .toString("latin1")
-        .match(/[0-9a-f]{64}/g) ?? [])
-    : undefined;
+  return existsSync(file) ? (readLossyText(file).match(/[0-9a-f]{64}/g) ?? []) : undefined;
 }
 
 /** Throws the system's error. */

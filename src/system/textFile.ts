@@ -11,6 +11,8 @@ import { messageOf, whyNotRead } from "./systemError.ts";
 
 /** Longest file of a kind that has no limit of its own. A proof of a head with 1,000 changes of 100 producers fits. */
 export const FILE_MAX_BYTES = 16 * 1024 * 1024;
+/** A module of a package may be far larger than the part of it that is packed. */
+const SOURCE_MAX_BYTES = 256 * 1024 * 1024;
 const CHUNK_BYTES = 64 * 1024;
 
 /** A file is above its limit. The message follows the name of the file. */
@@ -55,6 +57,12 @@ export async function readStream(stream: AsyncIterable<Uint8Array>, maxBytes: nu
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
+}
+
+/** Reads text in which a wrong byte becomes U+FFFD, as Node.js reads modules. Throws as {@link readBytes}. */
+export function readLossyText(file: string): string {
+  const bytes = readBytes(file, SOURCE_MAX_BYTES);
+  return fileText(bytes) ?? bytes.toString();
 }
 
 /** Reads a PEM file for OpenSSL, as UTF-8. Throws as {@link readBytes}. */

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { disclosed, isSealed, requireSealed } from "../../src/accounts/v2/index.ts";
 import { jsonSchemaOf } from "../../src/application/schema.ts";
 import { isDisclosureOf, newEncryptionKey, seal, unseal } from "../../src/client/sealed/index.ts";
-import { SAVED_FORMS } from "../fixtures/savedText.ts";
+import { SAVED_FORMS } from "../system/savedText.ts";
 
 const [north, south, west] = await Promise.all([newEncryptionKey(), newEncryptionKey(), newEncryptionKey()]);
 const keys = [{ name: "north", ...north }, { name: "south", ...south }, { name: "west", ...west }, { name: "east" }];

@@ -13,7 +13,7 @@ import { type HttpServer, startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { FakeNode } from "./fakeNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
-import { SAVED_FORMS } from "../fixtures/savedText.ts";
+import { SAVED_FORMS } from "../system/savedText.ts";
 
 const dir = scratchDirectory();
 const tls = { certificate: join(dir, "node.crt"), key: join(dir, "node.key") };

@@ -1,10 +1,20 @@
 import { truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { decodeText, jsonFault, readBytes, readJson, readPackageJson } from "../../src/system/textFile.ts";
+import {
+  decodeText,
+  jsonFault,
+  readBytes,
+  readLossyText,
+  readJson,
+  readPackageJson,
+} from "../../src/system/textFile.ts";
 import { parseJsonText } from "../../base/jsonText.ts";
 import { jsonFileText } from "../../src/system/wholeFile.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
+import { encodePacked, isPackedFile, plainText, readPacked } from "../../src/application/loading/packedFile.ts";
+import { orFail } from "../../src/system/failure.ts";
+import { SAVED_FORMS } from "./savedText.ts";
 
 const TEXT = '{"city": "Zürich 🏔"}\n';
 const swapped = (bytes: Buffer): Buffer => Buffer.from(bytes).swap16();
@@ -76,4 +86,15 @@ test("A package.json may repeat comments, and any name unless it has settings fo
   expect(read('{"main": "a", "main": "b"}')).toEqual({ main: "b" });
   expect(read('{"//": "a", "//": "b", "cairn": {}}')).toMatchObject({ cairn: {} });
   expect(() => read('{"cairn": {"keys": {"ann": "1", "ann": "2"}}}')).toThrow('has the name "ann" twice');
+});
+
+test.each(SAVED_FORMS)("Source files and packed applications are read when they are saved as %s", (_, save) => {
+  const file = join(scratchDirectory(), "code");
+  const modules = [{ path: "a.js", imports: {}, text: "export default 'ü';\n" }];
+  writeFileSync(file, save(modules[0]!.text));
+  expect(plainText(readLossyText(file))).toBe(modules[0]!.text);
+  expect(isPackedFile(file)).toBe(false);
+  const packed = orFail(encodePacked({ name: "a", version: 1, entry: "a.js", isIsolated: false, modules }));
+  writeFileSync(file, save(Buffer.from(packed.bytes).toString()));
+  expect([isPackedFile(file), orFail(readPacked(file)).code]).toEqual([true, packed.code]);
 });

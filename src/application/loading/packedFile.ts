@@ -15,13 +15,16 @@
  * unpacked files, and counts the same steps. Format 2 is isolated code: the engine runs its modules as they are (guestLibrary.ts).
  */
 import { isUtf8 } from "node:buffer";
-import { closeSync, openSync, readFileSync, readSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { z } from "zod";
 import { sha256Hex } from "../../../base/hash.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
 import { whyNotRead } from "../../system/systemError.ts";
 import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
+import { fileText } from "../../../base/fileText.ts";
+// oxlint-disable-next-line no-restricted-imports -- A packed file is hashed as bytes, after `asWritten` has decoded it.
+import { readBytes, readFirstLine } from "../../system/textFile.ts";
 
 /** Beginning of the lines that divide the file. */
 const MARK = "//// cairn ";
@@ -113,7 +116,10 @@ export function readPacked(file: string): Result<Packed, string> {
   try {
     const { size } = statSync(file);
     // UTF-16 with CRLF takes up to four bytes for one.
-    const packed = size > 4 * PACKED_MAX_BYTES ? err(tooLarge(size)) : decodePacked(asWritten(readFileSync(file)));
+    const packed =
+      size > 4 * PACKED_MAX_BYTES
+        ? err(tooLarge(size))
+        : decodePacked(asWritten(readBytes(file, 4 * PACKED_MAX_BYTES)));
     return packed.ok ? packed : err(`${file}: ${packed.error}`);
   } catch (error) {
     return err(whyNotRead(file, error));
@@ -122,10 +128,8 @@ export function readPacked(file: string): Result<Packed, string> {
 
 /** The bytes of a packed file before git, an editor or a shell has saved it in its own way. */
 function asWritten(bytes: Buffer): Uint8Array {
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
-  if (!isUtf16 && !isUtf8(bytes)) return bytes;
-  const text = bytes.toString(isUtf16 ? "utf16le" : "utf8");
-  return Buffer.from(text.replace(/^\ufeff/, "").replaceAll("\r\n", "\n"));
+  const text = fileText(bytes);
+  return text === undefined ? bytes : Buffer.from(text.replaceAll("\r\n", "\n"));
 }
 
 /** The file with this hash, if `packed` is that file, perhaps with a last line end more or fewer. */
@@ -140,19 +144,14 @@ export function packedAs(packed: Packed, code: string): Packed | undefined {
 
 /** Whether a path leads to a file that is named or begins like a packed file. Such a file is never loaded as a module. */
 export function isPackedFile(file: string): boolean {
-  const first = Buffer.alloc(2 * FIRST_LINE.length + 2);
   try {
     if (!statSync(file).isFile()) return false;
-    const descriptor = openSync(file, "r");
-    readSync(descriptor, first);
-    closeSync(descriptor);
+    // In UTF-8 this reaches past the mark, and may end within a character.
+    const { raw, text = new TextDecoder().decode(raw) } = readFirstLine(file, 2 * FIRST_LINE.length + 2);
+    return file.endsWith(PACKED_SUFFIX) || text.startsWith(FIRST_LINE);
   } catch {
     return false;
   }
-  return (
-    file.endsWith(PACKED_SUFFIX) ||
-    /^(?:\xef\xbb\xbf|\xff\xfe)?\/{4} cairn packed /.test(first.toString("latin1").replaceAll("\0", ""))
-  );
 }
 
 function tooLarge(bytes: number): string {

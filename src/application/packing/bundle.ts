@@ -2,7 +2,6 @@
  * Makes the modules of a packed file: the application's own files as they are, and its packages through a bundler. The bundler
  * only reads them. It gets all its options and plug-ins from here, and none from the project.
  */
-import { readFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import { posix, relative, sep } from "node:path";
 import { stripVTControlCharacters } from "node:util";
@@ -13,6 +12,7 @@ import type { OldFormUse } from "../oldForm.ts";
 import { LIBRARY } from "./guestLibrary.ts";
 import { placeless } from "./placeless.ts";
 import { findProjectFolder, type ImportingFile, isInProject, isOfNode, readModuleType } from "./sourceFiles.ts";
+import { readLossyText } from "../../system/textFile.ts";
 
 const PACKAGES = "node_modules";
 
@@ -67,7 +67,7 @@ export async function bundleApplication(
     const targets = imports
       .map(([specifier, to]) => [specifier, isOwn(to) ? pathOf(to) : entryOf(specifier, to)] as const)
       .filter(([specifier, to]) => !/^\.\.?\//.test(specifier) || posix.join(posix.dirname(path), specifier) !== to);
-    return { path, imports: Object.fromEntries(targets), text: plainText(readFileSync(file, "utf8")) };
+    return { path, imports: Object.fromEntries(targets), text: plainText(readLossyText(file)) };
   });
   const commonJs = own.find(({ path }) => !/\.(?:m?[jt]s|json)$/.test(path));
   if (commonJs !== undefined)
@@ -150,7 +150,7 @@ async function bundlePackages(
 function writeStub(file: string, members: readonly string[]): string {
   // The bundler finds no default export in a script that only has side effects, such as a polyfill.
   const isUntyped = file.endsWith(".js") && readModuleType(file) !== "commonjs";
-  if (members.length === 0 && isUntyped && !/\b(?:exports|module)\b/.test(readFileSync(file, "utf8")))
+  if (members.length === 0 && isUntyped && !/\b(?:exports|module)\b/.test(readLossyText(file)))
     return `import ${JSON.stringify(file)}; export default {};`;
   const names = new Set(["default", ...members.filter((name) => /^[A-Za-z_$][\w$]*$/.test(name))]);
   return `export { ${[...names].join(", ")} } from ${JSON.stringify(file)};`;

@@ -2,13 +2,22 @@
  * Finds the imports of an application without running it. Node.js resolves them, so they lead to the files that a test
  * imports. For that, the process needs the flag `--experimental-import-meta-resolve`.
  */
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { type AnyNode, getLineInfo, parse } from "acorn";
 import { withoutTypes } from "../../system/typeScript.ts";
 import { plainText } from "../loading/packedFile.ts";
 import { placeSyntaxError, refuseBuiltIn, whyUnsupported } from "./sourceErrors.ts";
-import { findProjectFolder, type ImportingFile, isInProject, isOfNode, noteFile, readModuleType, walkImports } from "./sourceFiles.ts";
+import {
+  findProjectFolder,
+  type ImportingFile,
+  isInProject,
+  isOfNode,
+  noteFile,
+  readModuleType,
+  walkImports,
+} from "./sourceFiles.ts";
+import { readLossyText } from "../../system/textFile.ts";
 
 export interface Imports {
   /** The application's own files. */
@@ -38,7 +47,7 @@ export function findImports(entry: string): Imports {
 }
 
 function readScript(file: string): string {
-  const text = plainText(readFileSync(file, "utf8"));
+  const text = plainText(readLossyText(file));
   return file.endsWith("ts") ? withoutTypes(text) : text;
 }
 

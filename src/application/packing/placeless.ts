@@ -1,10 +1,10 @@
 /** A plug-in of the bundler that makes its output the same in every folder. */
-import { readFileSync } from "node:fs";
 import { isAbsolute, relative, sep } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Plugin } from "rolldown";
 import { noteFile, releaseOf } from "./sourceFiles.ts";
 import { plainText } from "../loading/packedFile.ts";
+import { readLossyText } from "../../system/textFile.ts";
 
 /**
  * Names each module by its package and version, such as `zod@4.1.0/index.js`, so that nothing in the bundle shows where
@@ -31,7 +31,7 @@ export function placeless(
       packages.add(release);
       noteFile(pathToFileURL(file).href);
       const id = `${release}/${relative(root, file).split(sep).join("/")}`;
-      const text = plainText(readFileSync(file, "utf8"));
+      const text = plainText(readLossyText(file));
       const known = modules.get(id) ?? { file, text };
       if (known.text !== text) throw new Error(`${file} and ${known.file} differ, and both are ${id}`);
       modules.set(id, known);

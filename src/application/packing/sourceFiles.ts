@@ -1,9 +1,11 @@
 /** The files of an unpacked application: which are its own, which belong to packages, and which have been read. */
+// oxlint-disable-next-line no-restricted-imports -- The bytes of files are hashed.
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { sha256Hex } from "../../../base/hash.ts";
 import { plainText } from "../loading/packedFile.ts";
+import { readLossyText } from "../../system/textFile.ts";
 
 const PACKAGE = "cairn-ledger";
 /** Folders of this package. Their files are not applications, but its examples and tests can be. */
@@ -67,7 +69,7 @@ export function readModuleType(file: string): unknown {
   const folder = findProjectFolder(file);
   const manifest = join(folder, "package.json");
   if (!isInProject(file, folder) || !existsSync(manifest)) return undefined;
-  return (JSON.parse(plainText(readFileSync(manifest, "utf8"))) as { readonly type?: unknown }).type;
+  return (JSON.parse(plainText(readLossyText(manifest))) as { readonly type?: unknown }).type;
 }
 
 /** The package to which a file belongs, such as `zod@4.1.0`, and its folder; undefined if no package.json names one. */
@@ -75,7 +77,7 @@ export function releaseOf(file: string): { readonly release: string; readonly fo
   for (let folder = dirname(file); folder !== dirname(folder); folder = dirname(folder)) {
     const manifest = join(folder, "package.json");
     if (!existsSync(manifest)) continue;
-    const { name, version = "0" } = JSON.parse(plainText(readFileSync(manifest, "utf8"))) as Record<string, string>;
+    const { name, version = "0" } = JSON.parse(plainText(readLossyText(manifest))) as Record<string, string>;
     if (name !== undefined) return { release: `${name}@${version}`, folder };
   }
   return undefined;

@@ -1,10 +1,10 @@
 /** The imports of trusted code, as Node has resolved them. `cairn pack` and the digest of unpacked code follow them. */
-import { readFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import { plainText } from "../loading/packedFile.ts";
 import { type ImportingFile, releaseOf, walkImports } from "../packing/sourceFiles.ts";
+import { readLossyText } from "../../system/textFile.ts";
 
 /** Files by the specifiers that import them, by the URL of the importing file. */
 const importsOf = new Map<string, Map<string, string>>();
@@ -23,7 +23,7 @@ export function filesFrom(entry: string, follows: (file: string) => boolean): Im
 /** SHA-256 over the texts of an application's own files, and the names and versions of the packages that they import. */
 export function digestOf(entry: string, isOwn: (file: string) => boolean): string {
   const parts = filesFrom(entry, isOwn).map(({ file, imports }) => [
-    plainText(readFileSync(file, "utf8")),
+    plainText(readLossyText(file)),
     ...imports.flatMap(([, imported]) => (isOwn(imported) ? [] : (releaseOf(imported)?.release ?? ""))),
   ]);
   return sha256Hex(utf8(JSON.stringify(parts)));

@@ -1,4 +1,5 @@
 /** Evaluates trusted code in Node.js. Hooks of Node's loader put the application's own files into the sandbox. */
+// oxlint-disable-next-line no-restricted-imports -- Trusted code is read as Node.js reads its modules.
 import { readFileSync } from "node:fs";
 import inspector from "node:inspector";
 import module from "node:module";

@@ -23,6 +23,7 @@ import { chosenApplication } from "../setup/project.ts";
 import { colour, fields, printError, printJson, printResult } from "../terminal.ts";
 import { codeOfLog, type LogCode } from "./logCode.ts";
 import { shareText, withProgress } from "./progressLine.ts";
+// oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
 
 type VerifyFlags = Pick<InitFlags, "genesis" | "trust" | "application" | "json"> & { readonly to?: string };

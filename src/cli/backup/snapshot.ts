@@ -33,6 +33,7 @@ import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
 import { applicationOfChain, chosenApplication } from "../setup/project.ts";
 import { durationText, fields, print, printError, printJson, printResult } from "../terminal.ts";
+// oxlint-disable-next-line no-restricted-imports -- A snapshot is binary.
 import { readChunks } from "../../system/textFile.ts";
 
 type SnapshotFlags = Omit<ClientFlags, "url">;

@@ -14,7 +14,7 @@ import { sshKeyBlob } from "../../../src/directory/signing/sshAgent.ts";
 import { readEntry } from "../../../src/governance/proposedSet.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
-import { SAVED_FORMS } from "../../fixtures/savedText.ts";
+import { SAVED_FORMS } from "../../system/savedText.ts";
 
 const root = scratchDirectory();
 const cairn = (line: string, ...more: string[]) => answerOf([...line.split(" "), ...more], root);
