@@ -1,4 +1,5 @@
 /** Output of commands: text for people, JSON for programs, and what happens when it cannot be written. */
+import { indentJson } from "../../base/indentedJson.ts";
 import { outlive } from "../system/logOutput.ts";
 import { harmless } from "../system/shownText.ts";
 import { systemCode, whyNotWritten } from "../system/systemError.ts";
@@ -12,7 +13,7 @@ export function print(text: string): void {
 }
 
 export function printJson(value: unknown): void {
-  print(JSON.stringify(value, null, 2));
+  print(indentJson(value));
 }
 
 /** Prints a value as JSON after `--json`, and else as text. @returns the exit status 0 */
@@ -36,7 +37,10 @@ export function colour(name: keyof typeof CODES, text: string): string {
 
 /** A table whose columns are as wide as their widest cell. Rows have as many cells as the head. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const widths = head.map((title, column) => Math.max(title.length, ...rows.map((row) => (row[column] ?? "").length)));
+  // The last column is not padded, because one long receipt or value there would lengthen every row.
+  const widths = head
+    .slice(0, -1)
+    .map((title, column) => rows.reduce((most, row) => Math.max(most, row[column]?.length ?? 0), title.length));
   const line = (cells: readonly string[]): string =>
     cells
       .map((cell, column) => cell.padEnd(widths[column] ?? 0))

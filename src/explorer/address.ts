@@ -2,6 +2,8 @@
  * Addresses within the page, such as `#/keys?prefix=order%2F`. An address determines all that a view shows, so a link
  * shows the same to others.
  */
+import { toBase64Url } from "../../base/base64url.ts";
+import { utf8 } from "../../base/bytes.ts";
 import type { QueryAt } from "../api/paths.ts";
 
 export interface Address {
@@ -28,6 +30,12 @@ export function addressOf(view: string, target = "", query: Readonly<Record<stri
 export function requestOf<Path extends string>(path: Path, query: QueryAt<Path>): Path {
   const given = Object.entries(query as object).filter(([, value]) => value !== undefined && value !== "");
   return `${path}${queryOf(given.map(([name, value]) => [name, String(value)]))}` as Path;
+}
+
+/** Makes the request for a key's value. Browsers take `.` and `..` for steps in the path, so these are sent as bytes. */
+export function makeKeyRequest(key: string, encoding: string | undefined): `/v1/kv/${string}` {
+  if (key === "." || key === "..") return makeKeyRequest(toBase64Url(utf8(key)), "base64url");
+  return requestOf(`/v1/kv/${encodeURIComponent(key)}`, { encoding });
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Elements of the page. Data of a node becomes text or the value of a named attribute, never markup. */
+import { indentJson } from "../../base/indentedJson.ts";
 import { addressOf, urlOf } from "./address.ts";
 
 export type Child = Node | string;
@@ -84,7 +85,11 @@ export function copyable(text: string, what: string, shown: HTMLElement = elemen
 
 /** Shows text of users, up to a length. The direction of its letters has no effect on what stands around it. */
 export function userText(text: string, length = Number.POSITIVE_INFINITY): HTMLElement {
-  return element("bdi", "text", text.length > length ? `${text.slice(0, length)}…` : text);
+  return element("bdi", "text", cutText(text, length));
+}
+
+export function cutText(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length)}…` : text;
 }
 
 /** Shows a name that a node or a producer gave itself. */
@@ -192,7 +197,7 @@ export function details(summary: string, ...children: readonly Child[]): HTMLDet
 
 /** Has the browser save a JSON file. */
 export function saveFile(name: string, content: unknown): void {
-  saveText(name, JSON.stringify(content, null, 1), "application/json");
+  saveText(name, indentJson(content, 1), "application/json");
 }
 
 export function saveText(name: string, text: string, type: string): void {

@@ -58,7 +58,7 @@ function valueOf(field: string, value: unknown, differs: boolean): Child {
     value === undefined
       ? "–"
       : field === "time"
-        ? new Date(Number(value)).toISOString()
+        ? (new Date(Number(value)).toJSON() ?? `${Number(value)} ms`)
         : typeof value !== "string"
           ? JSON.stringify(value)
           : value.length > 12

@@ -4,12 +4,14 @@
  */
 import { changeText } from "../application/producerChangeJson.ts";
 import { type RequestStep, requestStepsOf, stepText } from "../application/requestSteps.ts";
+import { describeBytes } from "../application/shownJson.ts";
 import { hadEffect, isObject } from "../client/shape.ts";
+import { isBytesJson } from "../client/stream/watch.ts";
 import type { BytesJson } from "../kv/kvJson.ts";
 import { addressOf } from "./address.ts";
 import type { ShownContent } from "./answers.ts";
 import { shortValue } from "./application/values.ts";
-import { blockLink, blockOfVersion, type Child, element, link, nameText, shortId, userText } from "./dom.ts";
+import { blockLink, blockOfVersion, type Child, element, link, nameText, shortId, userText, cutText } from "./dom.ts";
 
 interface KeyOperation {
   readonly kind: "put" | "delete" | "compareAndSet";
@@ -24,7 +26,7 @@ const OPERATIONS_SHOWN = 3;
 const FIELDS_SHOWN = 4;
 
 export type Content = Pick<ShownContent, "payload"> &
-  Partial<Pick<ShownContent, "producerChange">> & { readonly operations?: readonly unknown[] };
+  Partial<Pick<ShownContent, "producerChange" | "undecoded">> & { readonly operations?: readonly unknown[] };
 
 /** The present status of requests, by their ids. */
 export type Statuses = ReadonlyMap<string, RequestStep["status"]>;
@@ -131,10 +133,11 @@ function stepSentence(step: RequestStep): Child[] {
 }
 
 /** Tells in sentences what a transaction did: "`invoice/2026-117` was set to `paid`". */
-function effectSentences({ operations, producerChange, payload }: Content, who?: Child): HTMLElement[] {
+function effectSentences({ operations, producerChange, payload, undecoded }: Content, who?: Child): HTMLElement[] {
   if (producerChange !== undefined)
     return [element("span", "", "A committed change sets ", nameText(changeText(producerChange)))];
-  if (!Array.isArray(operations)) return [element("span", "", userText(payload, TEXT_SHOWN), " was recorded")];
+  if (!Array.isArray(operations))
+    return [element("span", "", userText(describeBytes(payload, undecoded), TEXT_SHOWN), " was recorded")];
   return shortened(operations, (operation) => {
     const kv = keyOperationOf(operation);
     if (kv === undefined && who === undefined) return namedValue(operation, " was executed");
@@ -184,9 +187,12 @@ export function operationsText(content: ShownContent, receipt: unknown, key?: st
 }
 
 /** Operations in short: "`invoice/2026-117` = `paid`". */
-export function operationLines({ operations, producerChange, payload }: Content, key?: string): HTMLElement[] {
+export function operationLines(
+  { operations, producerChange, payload, undecoded }: Content,
+  key?: string,
+): HTMLElement[] {
   if (producerChange !== undefined) return [element("span", "", "sets ", nameText(changeText(producerChange)))];
-  if (!Array.isArray(operations)) return [userText(payload, TEXT_SHOWN)];
+  if (!Array.isArray(operations)) return [userText(describeBytes(payload, undecoded), TEXT_SHOWN)];
   const wanted =
     key === undefined ? operations : operations.filter((each) => textOf(keyOperationOf(each)?.key ?? "") === key);
   return shortened(wanted, (operation) => {
@@ -222,11 +228,11 @@ function namedValue(operation: unknown, verb: string): Child[] {
   const told = fields
     .slice(0, FIELDS_SHOWN)
     .flatMap(([field, of], index): Child[] => [
-      element("span", "faint", `${index === 0 ? ": " : ", "}${field}${field === "" ? "" : " "}`),
+      element("span", "faint", `${index === 0 ? ": " : ", "}${cutText(field, TEXT_SHOWN)}${field === "" ? "" : " "}`),
       fieldText(of, field),
     ]);
   const more = fields.length > FIELDS_SHOWN ? [element("span", "faint", ", …")] : [];
-  return [element("strong", "", name), verb, ...told, ...more];
+  return [element("strong", "", cutText(name, TEXT_SHOWN)), verb, ...told, ...more];
 }
 
 function fieldText(value: unknown, field: string): HTMLElement {
@@ -237,9 +243,11 @@ function fieldText(value: unknown, field: string): HTMLElement {
 function keyOperationOf(operation: unknown): KeyOperation | undefined {
   const [[kind, value] = []] = isObject(operation) ? Object.entries(operation) : [];
   if ((kind !== "put" && kind !== "delete" && kind !== "compareAndSet") || !isObject(value)) return undefined;
-  const { key } = value;
-  const isKey = typeof key === "string" || (isObject(key) && "base64url" in key);
-  return isKey ? ({ kind, ...value } as unknown as KeyOperation) : undefined;
+  // Another application can have operations of these names, with any input.
+  const { key, value: content = "", expectedVersion = 0 } = value;
+  const isVersion = typeof expectedVersion === "number" || expectedVersion === "genesis";
+  if (!isBytesJson(key) || !textOf(key).isWellFormed() || !isBytesJson(content) || !isVersion) return undefined;
+  return { ...value, kind, key };
 }
 
 function keyLink(key: BytesJson): HTMLElement {

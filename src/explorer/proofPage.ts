@@ -1,4 +1,5 @@
 /** The page that checks a proof with nothing but the genesis: without a node, a network, or Web Cryptography. */
+import { indentJson } from "../../base/indentedJson.ts";
 import { provenOrNot } from "../client/light/authorName.ts";
 import { fileText } from "../../base/fileText.ts";
 import { trustedGenesis } from "../client/light/trustedGenesis.ts";
@@ -188,7 +189,7 @@ function resultText(shown: SavedVerdict, chainOf: GenesisJson): HTMLElement[] {
         definitionList([
           ["id", element("code", "", proven.id)],
           ["block id", element("code", "", proven.blockId)],
-          ["operations", element("div", "text", JSON.stringify(content.operations ?? content.payload, null, 1))],
+          ["operations", element("div", "text", indentJson(content.operations ?? content.payload, 1))],
           ["receipt", element("div", "text", JSON.stringify(receipt))],
           ["changes of the producers", known],
         ]),

@@ -130,7 +130,7 @@ const CONNECT_MS = 10_000;
 const PROBE_AFTER_MS = 30_000;
 
 /** Tries the ways to the database in order. Throws the errors of all of them. */
-export async function openPostgres({ ways }: PostgresDatabase, chainId: string): Promise<Target> {
+export async function openPostgres({ ways }: PostgresDatabase, chainId: string, cutOff?: AbortSignal): Promise<Target> {
   const errors: unknown[] = [];
   for (const [index, way] of ways.entries()) {
     const client = new PostgresClient({
@@ -142,9 +142,15 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string):
     });
     // A connection may end between two statements. The next one fails then.
     client.on("error", () => undefined);
-    const close = (): Promise<void> => client.end().catch(() => undefined);
+    const onCutOff = (): void => void close();
+    const close = (): Promise<void> => {
+      cutOff?.removeEventListener("abort", onCutOff);
+      return client.end().catch(() => undefined);
+    };
     try {
       await client.connect();
+      cutOff?.throwIfAborted();
+      cutOff?.addEventListener("abort", onCutOff);
       if (index < ways.length - 1 && (await isStandby(client))) {
         await close();
         continue;

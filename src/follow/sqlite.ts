@@ -1,6 +1,7 @@
 /** Keeps the tables in a file of SQLite. */
 import { setImmediate as eventLoop } from "node:timers/promises";
 import Database from "better-sqlite3";
+import { timeText } from "../system/shownText.ts";
 import { openCollections } from "./sqliteCollections.ts";
 import {
   type Batch,
@@ -149,13 +150,9 @@ function writerOf(connection: Database.Database): Database.Transaction<(batch: B
   const move = connection.prepare(
     "UPDATE cairn_position SET height = ?, block_id = ? WHERE height = ? AND block_id = ?",
   );
-  const addBlock = connection.prepare(
-    "INSERT INTO blocks VALUES (?, ?, ?, strftime('%Y-%m-%dT%H:%M:%fZ', ? / 1000.0, 'unixepoch'), ?, ?, ?)",
-  );
+  const addBlock = connection.prepare("INSERT INTO blocks VALUES (?, ?, ?, ?, ?, ?, ?)");
   const addTransaction = connection.prepare("INSERT INTO transactions VALUES (?, ?, ?, ?, ?, ?, ?, ?)");
-  const addCall = connection.prepare(
-    "INSERT INTO cairn_calls VALUES (?, strftime('%Y-%m-%dT%H:%M:%fZ', ? / 1000.0, 'unixepoch'))",
-  );
+  const addCall = connection.prepare("INSERT INTO cairn_calls VALUES (?, ?)");
   const putKey = connection.prepare(
     `INSERT INTO keys (key, value, version, key_bytes, value_bytes) VALUES (?, ?, ?, ?, ?) ON CONFLICT (key_bytes)
      DO UPDATE SET value = excluded.value, value_bytes = excluded.value_bytes, version = excluded.version`,
@@ -164,11 +161,11 @@ function writerOf(connection: Database.Database): Database.Transaction<(batch: B
   return connection.transaction(({ after, last, blocks, transactions, keys }: Batch) => {
     if (move.run(last.height, last.id, after.height, after.id).changes !== 1) throw movedError();
     for (const { height, id, parent, time, producer, view, transactionCount } of blocks) {
-      addBlock.run(height, id, parent, time, producer, view, transactionCount);
+      addBlock.run(height, id, parent, timeText(time), producer, view, transactionCount);
     }
     for (const { height, index, id, ok, receipt, operations, payload, author, scheduledFor } of transactions) {
       addTransaction.run(height, index, id, ok ? 1 : 0, receipt, operations, payload, author);
-      if (scheduledFor !== undefined) addCall.run(id, scheduledFor);
+      if (scheduledFor !== undefined) addCall.run(id, timeText(scheduledFor));
     }
     for (const { key, value, version } of keys) {
       if (value === undefined) deleteKey.run(bytesOf(key));

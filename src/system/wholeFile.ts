@@ -19,6 +19,7 @@ import {
   writeSync,
 } from "node:fs";
 import { dirname } from "node:path";
+import { indentJson } from "../../base/indentedJson.ts";
 import { syncDirectory } from "./diskSync.ts";
 import { systemCode } from "./systemError.ts";
 import { inheritOwner, MODES } from "./ownership.ts";
@@ -36,7 +37,7 @@ export function jsonFileText(value: unknown, maxBytes = FILE_MAX_BYTES): string 
   const bytes = Buffer.byteLength(compact);
   if (bytes > maxBytes) throw new TooLarge(maxBytes);
   if (bytes > INDENTED_MAX_BYTES) return compact;
-  const indented = `${JSON.stringify(value, null, 2)}\n`;
+  const indented = `${indentJson(value)}\n`;
   return Buffer.byteLength(indented) > maxBytes ? compact : indented;
 }
 

@@ -169,6 +169,24 @@ describe("errors of a stream", () => {
     expect(nodes.time.now - began).toBeLessThan(60_000);
   });
 
+  test("A stream ends if its connections keep ending before a block that the node has", async () => {
+    let left = 1_000;
+    const nodes = new VirtualNodes({
+      a: (asked) => (asked.path === "/v1/stream" && left-- > 0 ? streamed("") : holds(3)(asked)),
+    });
+    const reading = heights(nodes.client(), 1, { from: 1, giveUpMs: 30_000 }).catch((error: unknown) => error);
+    expect(await nodes.run(reading)).toMatchObject({
+      code: "UNREACHABLE",
+      message: expect.stringContaining("before block 1"),
+    });
+  });
+
+  test("A stream of an idle chain outlasts any number of ended connections", async () => {
+    let left = 200;
+    const nodes = new VirtualNodes({ a: (asked) => holds(left-- > 0 ? 0 : 1, "ends")(asked) });
+    expect(await nodes.run(heights(nodes.client(), 1, { from: 1, giveUpMs: 30_000 }))).toEqual([1]);
+  });
+
   test("A refused request ends the stream", async () => {
     const nodes = new VirtualNodes({ a: () => failure(400, "INVALID_REQUEST") });
     expect(await failureOf(nodes)).toMatchObject({ code: "REFUSED", details: { nodeCode: "INVALID_REQUEST" } });

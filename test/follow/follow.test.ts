@@ -3,15 +3,19 @@ import { readdirSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { ClientError } from "../../src/client/index.ts";
 import { sha256Hex } from "../../base/hash.ts";
 import { utf8 } from "../../base/bytes.ts";
+import { changesByCollection } from "../../src/follow/collectionTables.ts";
 import { jsonText } from "../../src/follow/jsonText.ts";
+import { openPostgres } from "../../src/follow/postgres.ts";
+import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { Batch, TargetError, type Target } from "../../src/follow/tables.ts";
 import { follow, type FollowEvent } from "../../src/follow/follow.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
+import { POSTGRES, PostgresServer } from "../fixtures/postgres.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const CHAIN = sha256Hex(utf8("chain"));
@@ -343,6 +347,87 @@ describe("Following a chain", () => {
       write: () => Promise.reject(new TargetError("the disk is full", true)),
     });
     await expect(run(nodeOf(chainOf("a", 5)), failing, { once: false, giveUpMs: 0 })).rejects.toThrow("disk is full");
+  });
+
+  /** Follows with a time limit of a minute, and is stopped after two minutes of virtual time. */
+  async function followForTwoMinutes(node: unknown, opening: typeof open): Promise<unknown> {
+    vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
+    onTestFinished(() => void vi.useRealTimers());
+    const stop = new AbortController();
+    const ended = run(node, opening, { once: false, giveUpMs: 60_000, signal: stop.signal }).then(
+      () => "stopped",
+      String,
+    );
+    await vi.advanceTimersByTimeAsync(120_000);
+    stop.abort();
+    return ended;
+  }
+
+  test("The work gives up on a stream that stays open without the node's blocks, but not on an idle chain", async () => {
+    const idle = nodeOf(chainOf("a", 5));
+    await run(idle, open);
+    expect(await followForTwoMinutes(idle, open)).toBe("stopped");
+    const heldBack = { ...idle, status: nodeOf(chainOf("a", 6)).status };
+    expect(await followForTwoMinutes(heldBack, open)).toContain("makes no progress");
+  });
+
+  test.skipIf(POSTGRES === undefined)(
+    "PostgreSQL takes any time and key, and a lock there does not outlast the time limit",
+    async () => {
+      const server = new PostgresServer();
+      onTestFinished(() => server.remove());
+      await server.start();
+      const database = readPostgresUrl(server.url("postgres"));
+      const chain = chainOf("a", 3);
+      chain[1]!.header.time = Number.MAX_SAFE_INTEGER;
+      await run(nodeOf(chain.slice(0, 2)), (chainId) => openPostgres(database, chainId));
+      const other = await openPostgres(database, CHAIN);
+      onTestFinished(() => other.close());
+      const tables = await other.collections();
+      const long = Array.from({ length: 60 }, (_, at) => idOf(`${at}`)).join();
+      await tables.put(
+        changesByCollection(
+          ["a", "b"].map((end) => ({ collection: "notes", key: long + end, value: 1 })),
+          {},
+        ),
+      );
+      expect(await server.query("postgres", "SELECT key FROM notes ORDER BY key")).toEqual([
+        { key: `${long}a` },
+        { key: `${long}b` },
+      ]);
+
+      await tables.begin();
+      vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
+      onTestFinished(() => void vi.useRealTimers());
+      const ended = run(nodeOf(chain), (...given) => openPostgres(database, ...given), { giveUpMs: 600_000 }).catch(
+        String,
+      );
+      await vi.waitUntil(
+        async () => (await server.query("postgres", "SELECT FROM pg_locks WHERE NOT granted")).length > 0,
+        60_000,
+      );
+      await vi.advanceTimersByTimeAsync(700_000);
+      expect(await ended).toContain("makes no progress");
+    },
+  );
+
+  test("SQLite takes times beyond its calendar, and gets bytes in place of JSON that is too deep for it", async () => {
+    const chain = chainOf("a", 3);
+    chain[1]!.header.time = 2 ** 48;
+    chain[2]!.header.time = Number.MAX_SAFE_INTEGER;
+    const [deep] = chain[2]!.transactions;
+    Object.assign(deep!.operations[0]!, { deep: JSON.parse("[".repeat(1_500) + "]".repeat(1_500)) });
+    Object.assign(deep!, { scheduledFor: 2 ** 48 - 1 });
+    await run(nodeOf(chain), open);
+    expect(rows(file(), "SELECT time FROM blocks").flat()).toEqual([
+      "2026-01-01T00:00:00.000Z",
+      "+010889-08-02T05:31:50.656Z",
+      "9007199254740991 ms",
+    ]);
+    expect(rows(file(), "SELECT operations ->> '$[0].put.key', length(payload) FROM transactions")).toEqual([
+      ["k", null],
+      [null, 3],
+    ]);
   });
 
   test("Of a node that does not tell the state of its application, the tables get the blocks", async () => {

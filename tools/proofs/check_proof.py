@@ -815,6 +815,8 @@ def check(chain, proof, formats=tuple(CHECKS)):
 # What proven bytes say.
 
 CHAINS_OWN = b"\0cairn/producers/1\0"
+# Nodes give these reasons for bytes that they do not show as JSON.
+UNDECODED = ("not in the application's format", "nested deeper than 100 levels", "a number is out of range")
 
 
 def is_kv(chain):
@@ -846,7 +848,16 @@ def attempt(read, *given):
 
 
 def json_in(data):
-    return json.loads(data.decode("utf-8-sig"), parse_float=number_in, parse_constant=number_in)
+    value = json.loads(data.decode("utf-8-sig"), parse_float=number_in, parse_constant=number_in)
+    demand(can_show(value), "nodes give such JSON as bytes")
+    return value
+
+
+def can_show(value, depth=0):
+    if isinstance(value, (dict, list)):
+        members = value.values() if isinstance(value, dict) else value
+        return depth < 101 and all(can_show(each, depth + 1) for each in members)
+    return not isinstance(value, (int, float)) or abs(value) <= sys.float_info.max
 
 
 TRANSACTION = {1: "bytes", 2: "bytes", 3: "number", 4: "bytes", 5: "bytes", 6: "bytes"}
@@ -1061,6 +1072,8 @@ def transaction_rules(chain, file, proof, shown):
     fields = fields_of(transaction, TRANSACTION)
     content = Has({name: shown.get(name) or never for name in ("payload", "author", "operations", "producerChange")})
     content |= {"bytes": transaction, "nonce": only(fields[2]).hex(), "expiresAt": number(fields[3])}
+    if not shown.get("operations") and not shown.get("producerChange"):
+        content["undecoded"] = lambda said: said in UNDECODED
     content["signature"] = (fields[5] + fields[6] + [never])[0]
     # Receipts of earlier releases have no `applicationCode`.
     forms = [shown["receipt"], *([{"ok": False} | shown["failure"]] if shown["failure"] else [])]
@@ -1104,7 +1117,9 @@ def entry_rules(chain, key, value):
     rules = Has(dict.fromkeys(("collection", "text", "version"), never) | name_of(chain, key))
     if not is_kv(chain) or not key:
         decoded = attempt(lambda: [json_in(value)])
-        rules["value"] = decoded[0] if decoded else {"base64url": base64url(value)}
+        encoded = {"base64url": base64url(value)}
+        as_bytes = lambda said: said in [encoded, *(encoded | {"undecoded": each} for each in UNDECODED)]
+        rules["value"] = decoded[0] if decoded else as_bytes
         return rules
     text = text_of(value[8:])
     rules |= {"value": value[8:], "version": int.from_bytes(value[:8], "big")}

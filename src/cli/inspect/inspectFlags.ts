@@ -1,6 +1,7 @@
 /** The flags that subcommands of `cairn inspect` share, and where an answer goes. */
 import { existsSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
+import { indentJson } from "../../../base/indentedJson.ts";
 import type { Range } from "../../inspect/source/search.ts";
 import { harmless } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
@@ -74,7 +75,7 @@ export function showResult<T>(
 ): ExitStatus {
   const { json, out } = flags;
   if (out === undefined || out === "-") return printResult(flags, value, textOf);
-  const text = json ? JSON.stringify(value, null, 2) : stripVTControlCharacters(textOf(value));
+  const text = json ? indentJson(value) : stripVTControlCharacters(textOf(value));
   try {
     writeNew(out, `${harmless(text)}\n`);
   } catch (error) {

@@ -6,10 +6,10 @@ import { toBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { elementAt } from "../../../chain/block/byteList.ts";
 import { authorNameKey, nameIn } from "../../application/authorNames.ts";
-import { decodeJson } from "../../application/json.ts";
 import type { Key } from "../../application/key.ts";
 import { jsonFormOf } from "../../application/loading/applicationByName.ts";
 import { parseJson } from "../../application/parseJson.ts";
+import { showValue } from "../../application/shownJson.ts";
 import { ClientError } from "../../client/errors.ts";
 import { type KeyRange, rangeOf, rangeOfEntry } from "../../client/light/state.ts";
 import { findGivenApplication } from "../../directory/findApplication.ts";
@@ -182,6 +182,6 @@ function changeJson({ block, index, value, read }: EntryChange, application: str
     ...by,
     ...(authorName !== undefined && { authorName }),
     deleted: value === undefined,
-    value: value && (decodeJson(value) ?? null),
+    value: value && showValue(value),
   };
 }

@@ -1,6 +1,7 @@
 /** `cairn inspect WHERE tx ID` and `transactions`, and the output that `history` uses, too. */
 import type { TransactionAnswer } from "../../api/transactions.ts";
 import { changeText } from "../../application/producerChangeJson.ts";
+import { describeBytes } from "../../application/shownJson.ts";
 import { outcomeText } from "../../client/lostBlockText.ts";
 import { requestStepsOf, stepLine, waitingIn } from "../../application/requestSteps.ts";
 import { hadEffect } from "../../client/shape.ts";
@@ -33,8 +34,9 @@ export function digitsOf(text: string, what: string): string {
 }
 
 /** Says in one short line what a transaction asks for. */
-export function doesText({ operations, producerChange, payload }: Content): string {
-  const text = printable(producerChange ? `sets ${changeText(producerChange)}` : JSON.stringify(operations ?? payload));
+export function doesText({ operations, producerChange, payload, undecoded }: Content): string {
+  const asked = JSON.stringify(operations) ?? describeBytes(payload, undecoded);
+  const text = printable(producerChange ? `sets ${changeText(producerChange)}` : asked);
   return text.length > DOES_LENGTH ? `${text.slice(0, DOES_LENGTH)}...` : text;
 }
 
@@ -62,9 +64,16 @@ export async function inspectTx(source: Source, digits: string, flags: InspectFl
     const { author = "nobody has signed it", operations, producerChange, payload, scheduledFor } = transaction;
     return fields([
       ...lines,
-      scheduledFor === undefined ? ["author", author] : ["scheduled for", new Date(scheduledFor).toISOString()],
+      scheduledFor === undefined ? ["author", author] : ["scheduled for", timeText(scheduledFor)],
       ...(found.authorName === undefined ? [] : [["name", printable(found.authorName)] as [string, string]]),
-      ["does", printable(withoutCiphertext(JSON.stringify(producerChange ?? operations) ?? payload))],
+      [
+        "does",
+        printable(
+          withoutCiphertext(
+            JSON.stringify(producerChange ?? operations) ?? describeBytes(payload, transaction.undecoded),
+          ),
+        ),
+      ],
     ]);
   });
   if (status !== "irreversible" || receipt !== undefined || height === undefined) return EXIT.ok;

@@ -11,7 +11,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--once", "exit after copying the blocks that are irreversible now")
     .option(
       "--give-up <duration>",
-      "exit with status 3 when the node or the database has failed for this long; a bare number is seconds (default: keep trying)",
+      "exit with status 3 when the copy has failed or stalled for this long; a bare number is seconds (default: keep trying)",
     )
     .addHelpText("after", FOLLOW_HELP)
     .action(runs(() => import("./follow.ts"), "followCommand"));

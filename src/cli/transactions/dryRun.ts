@@ -1,6 +1,6 @@
 /** `cairn call --dry-run`: shows what an operation would do. */
 import type { DryRun } from "../../client/index.ts";
-import { oneLine } from "../../system/shownText.ts";
+import { oneLine, timeText } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { authorOfFlags, forPeople, type SignerFlags } from "../setup/keyNames.ts";
@@ -35,9 +35,7 @@ function linesOf(answer: DryRun): string[] {
       if (after === undefined) return `deletes ${entry}: ${stringify(before)}`;
       return `changes ${entry}: ${stringify(before)} -> ${stringify(after)}`;
     }),
-    ...answer.scheduled.map(
-      ({ at, operation }) => `schedules ${stringify(operation)} for ${new Date(at).toISOString()}`,
-    ),
+    ...answer.scheduled.map(({ at, operation }) => `schedules ${stringify(operation)} for ${timeText(at)}`),
     ...end,
   ];
 }

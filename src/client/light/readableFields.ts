@@ -8,6 +8,9 @@ import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { leafHash, rootOfLeafHashes } from "../../../chain/history/merkle.ts";
 import type { ProvenBlock, ProvenHead, ProvenTransaction } from "../../../consensus/proofs/proofs.ts";
 import type { ProvenState, StateRange } from "../../../consensus/proofs/stateProof.ts";
+import { PLAIN_FORM } from "../../application/json.ts";
+import { showPayload } from "../../application/shownJson.ts";
+import { KV_FORM } from "../../kv/kvJson.ts";
 import { decodeKvValue } from "../../kv/kvPayload.ts";
 import { isObject, isText } from "../shape.ts";
 import { provenContent, provenReceipt } from "./provenJson.ts";
@@ -93,6 +96,7 @@ function transactionRules(proven: ProvenTransaction, application: string | undef
   const receipt = provenReceipt(proven);
   // An application may have a JSON form of its own, which only its nodes know.
   const isOwnForm = application !== "kv";
+  const { undecoded } = decoded.ok ? showPayload(decoded.value.payload, isOwnForm ? PLAIN_FORM : KV_FORM) : {};
   const content = has({
     ...each({
       bytes,
@@ -105,6 +109,7 @@ function transactionRules(proven: ProvenTransaction, application: string | undef
       scheduledFor,
     }),
     operations: isOwnForm && (operations ?? producerChange) === undefined ? UNPROVEN : is(operations),
+    undecoded: (said, ...rest) => (isOwnForm && said !== undecoded ? UNPROVEN : is(undecoded))(said, ...rest),
   });
   // Receipts of earlier releases have no `applicationCode`.
   const decodedReceipt = holds((said) => isSame(said, receipt) || isSame(said, failure && { ok: false, ...failure }));
@@ -150,7 +155,15 @@ export function noKeyMessage(key: unknown, height: number, timeMs: number): stri
 
 function entryRules(entry: StateRange["entries"][number], application: string | undefined): Rules {
   const { collection, key, value, version } = readableEntry(entry, application);
-  if (version === undefined) return each({ collection, key, value, version, text: undefined });
+  if (version === undefined) {
+    // Files of releases up to 0.4.0 give bytes without a reason.
+    const isBytes = (said: unknown): boolean => isSame(said, { base64url: toBase64Url(entry.value) });
+    const isUndecoded = (): boolean => isObject(value) && isBytes({ base64url: value["base64url"] });
+    return {
+      ...each({ collection, key, version, text: undefined }),
+      value: holds((said) => isSame(said, value) || (isUndecoded() && isBytes(said))),
+    };
+  }
   const { value: bytes } = decodeKvValue(entry.value);
   return each({ collection, key, value: bytes, version, text: exactText(bytes) });
 }
@@ -205,8 +218,7 @@ function isSame(said: unknown, proven: unknown): boolean {
   }
   if (Array.isArray(proven))
     return Array.isArray(said) && said.length === proven.length && proven.every((one, i) => isSame(said[i], one));
-  // JSON writes a number that is too large as null.
-  if (!isObject(proven)) return said === proven || (said === null && Math.abs(proven as number) === Infinity);
+  if (!isObject(proven)) return said === proven;
   if (!isObject(said)) return false;
   const own = (object: Readonly<Record<string, unknown>>, name: string): unknown =>
     Object.hasOwn(object, name) ? object[name] : undefined;

@@ -61,6 +61,8 @@ export class BlockStream {
   #readAt: number;
   /** Number of times that another node was asked for its height. */
   #looks = 0;
+  /** Height of a block that a node has, and has ended a connection without sending. */
+  #withheld: number | undefined;
 
   constructor({ next, lastId, chainId }: Place, wanted: Wanted, caller: Caller, onStale: OnStale) {
     this.#onStale = onStale;
@@ -131,6 +133,7 @@ export class BlockStream {
     if (next - 1 > successor.height || isOtherBlock) throw droppedBy(successor, this.#position);
     Object.assign(this.#place, { chainId: successor.chainId, next: 1, lastId: undefined });
     this.#from = 1;
+    this.#withheld = undefined;
     this.#failures.clear();
     return { ...this.#position, successor };
   }
@@ -159,11 +162,25 @@ export class BlockStream {
     this.#failures.serves(node);
     try {
       const unable = yield* this.#read(opened, node, signal);
-      if (unable === undefined) this.#readAt = platform.now();
+      if (unable === undefined && this.#withheld !== place.next) this.#readAt = platform.now();
       return unable;
     } finally {
       opened.close();
     }
+  }
+
+  /**
+   * Proxies end the connections of an idle chain, which is no failure. But once a node has the next block, further connections
+   * that end without it count towards the time limit.
+   */
+  async #onRepeatedEnd(node: NodeEntry, why: string, signal: AbortSignal): Promise<void> {
+    const { next } = this.#place;
+    if (this.#withheld !== next) {
+      if (!(await this.#isBetter(node, false, signal))) return;
+      this.#withheld = next;
+      this.#readAt = this.#caller.platform.now();
+    }
+    this.#failures.note(`the stream of ${node.url} ends before block ${next} (${why}); see that node's log`);
   }
 
   #ofOtherChain({ url }: NodeEntry, chainId: string): ClientError | undefined {
@@ -203,6 +220,8 @@ export class BlockStream {
     let lookedAt = heardAt;
     while (!this.#isAtEnd) {
       const arrival = await connection.next(NO_BLOCK_MS);
+      if (arrival.kind === "end" && !signal.aborted && this.#failures.count > 0)
+        await this.#onRepeatedEnd(node, arrival.why, signal);
       if (arrival.kind === "end" || signal.aborted) return undefined;
       const now = platform.now();
       if (arrival.kind === "event" || arrival.hadBytes) heardAt = now;
@@ -272,7 +291,7 @@ export class BlockStream {
     return leaves;
   }
 
-  /** Asks whether another node has further blocks, is of an unknown chain, or is current while this one is stale. */
+  /** Asks whether a node has further blocks, is of an unknown chain, or is current while this one is stale. */
   async #isBetter(other: NodeEntry, isStale: boolean, signal: AbortSignal): Promise<boolean> {
     const { nodes } = this.#caller;
     if (!other.breaker.enter()) return false;

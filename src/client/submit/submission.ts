@@ -277,7 +277,7 @@ class Submission {
       state.absentIfExpired !== undefined &&
       expiresAt < state.absentIfExpired.from
     ) {
-      const from = new Date(state.absentIfExpired.from).toISOString();
+      const from = new Date(state.absentIfExpired.from).toJSON() ?? `${state.absentIfExpired.from} ms`;
       const message = `it expired before ${from}, and ${node.url} lacks blocks of that time: it may have been executed. Ask a node that has all blocks`;
       item.refusal = { ...item.refusal, message };
     }

@@ -1,4 +1,5 @@
 /** Forms that run a query, or an operation as a dry run. Neither changes anything, so the address holds the input. */
+import { indentJson } from "../../../base/indentedJson.ts";
 import type { DryRunAnswer } from "../../api/dryRun.ts";
 import { parseJson } from "../../application/parseJson.ts";
 import { waitingIn } from "../../application/requestSteps.ts";
@@ -77,7 +78,7 @@ async function query(name: string, input: unknown): Promise<HTMLElement[]> {
   return [
     element("h3", "", `Answer at block ${height}`),
     fullValue(result),
-    details("As JSON", userText(JSON.stringify(result, null, 1))),
+    details("As JSON", userText(indentJson(result, 1))),
   ];
 }
 

@@ -1,10 +1,11 @@
 /** Receipts as JSON, and keys of the state in parameters. */
-import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
+import { fromBase64Url } from "../../../base/base64url.ts";
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
 import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failure.ts";
 import { decodeChangeReceipt, type ProducerChangeReceipt } from "../../../chain/producers/producerChange.ts";
 import { withApplicationCode } from "../../application/failureCode.ts";
+import { showReceipt } from "../../application/shownJson.ts";
 import { httpError } from "../errors.ts";
 
 /**
@@ -33,7 +34,7 @@ export function receiptJson(
 ): FailureJson | ProducerChangeReceipt | object | string {
   const failure = decodeFailure(receipt);
   if (failure !== undefined) return { ok: false, ...withApplicationCode(failure) };
-  return decodeChangeReceipt(receipt) ?? form.receipt(receipt) ?? toBase64Url(receipt);
+  return decodeChangeReceipt(receipt) ?? showReceipt(receipt, form);
 }
 
 let lastReceipt: { readonly hex: string; readonly form: JsonForm; readonly text: string } | undefined;

@@ -67,6 +67,7 @@ export function drawExtremePayload(dice: Dice, maxBytes: number, names: readonly
   if (dice.chance(0.5)) return utf8(drawOperation(maxBytes)).slice(0, maxBytes);
   const draw = dice.pick([
     () => utf8(drawOperations()),
+    () => utf8(drawKvImitation(dice)),
     () => utf8(drawExtremeJson(dice, maxBytes)),
     () => utf8(`\ufeff\r\n${drawOperation(maxBytes - 7)}\n\n`),
     () => concatBytes(utf8('{"a":"'), Uint8Array.from(dice.pick(NOT_UTF8)), utf8('"}')),
@@ -74,6 +75,16 @@ export function drawExtremePayload(dice: Dice, maxBytes: number, names: readonly
     () => drawExtremeKvPayload(dice, maxBytes),
   ]);
   return draw().slice(0, maxBytes);
+}
+
+/** Draws JSON with the names of a key-value operation, which readers may take for one, and with any values. */
+export function drawKvImitation(dice: Dice): string {
+  const drawField = (): string => {
+    const json = dice.pick([drawExtremeJson(dice, 40), drawString(dice, 40), '"\\ud800"', '{"toString":0}']);
+    return dice.chance(0.3) ? `{"base64url":${json}}` : json;
+  };
+  const fields = ["key", "value", "expectedVersion"].map((name) => `"${name}":${drawField()}`);
+  return `{"${dice.pick(["put", "delete", "compareAndSet"])}":{${fields.join()}}}`;
 }
 
 /** Draws valid JSON text of at most `maxBytes`, or one digit if there is no room. */

@@ -1,0 +1,17 @@
+/** Indents JSON for people. Indentation grows with depth times width, so a megabyte of input could become hundreds. */
+
+/** Indentation may add this many characters, and this many times the length of the plain text. */
+const FREE_LENGTH = 64 * 1024;
+const GROWTH_MAX = 3;
+
+/** Writes JSON with `width` spaces for each level, or on one line if the spaces would be most of a long text. */
+export function indentJson(value: unknown, width = 2): string {
+  const plain = JSON.stringify(value ?? null);
+  const isModest = width * countIndents(value, 0) <= FREE_LENGTH + GROWTH_MAX * plain.length;
+  return isModest ? JSON.stringify(value ?? null, null, width) : plain;
+}
+
+function countIndents(value: unknown, depth: number): number {
+  if (typeof value !== "object" || value === null) return depth;
+  return Object.values(value).reduce((sum: number, member) => sum + countIndents(member, depth + 1), 2 * depth);
+}

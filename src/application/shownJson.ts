@@ -1,0 +1,75 @@
+/**
+ * Decides which bytes of a chain are shown as JSON. A Byzantine producer can put any payload into a block, and every reader has
+ * to get past it. So JSON is passed on only if printers and databases can take it. All else stays bytes, with the reason.
+ */
+import { toBase64Url } from "../../base/base64url.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { JsonForm } from "../../chain/execution/application.ts";
+import { decodeJson } from "./json.ts";
+import { type ProducerChangeJson, producerChangeJson } from "./producerChangeJson.ts";
+
+/** Applications take 100 levels. The list of operations, or the version of an entry, adds one. */
+const DEPTH_MAX = 101;
+
+/** Saved proofs contain these words, so they cannot change. */
+const REASONS = {
+  otherForm: "not in the application's format",
+  tooDeep: "nested deeper than 100 levels",
+  outOfRange: "a number is out of range",
+} as const;
+
+/** The content of a payload has exactly one of these fields. */
+export interface ShownPayload {
+  readonly operations?: readonly unknown[];
+  readonly producerChange?: ProducerChangeJson;
+  /** The reason why the payload is given only as bytes. */
+  readonly undecoded?: string;
+}
+
+export function showPayload(payload: Uint8Array, form: Pick<JsonForm, "operations">): ShownPayload {
+  const producerChange = producerChangeJson(payload);
+  if (producerChange !== undefined) return { producerChange };
+  const operations = decodeSafely(() => form.operations(payload));
+  return operations.ok ? { operations: operations.value } : { undecoded: operations.error };
+}
+
+/** Decodes a receipt of the application. One that cannot be shown is given in base64url. */
+export function showReceipt(receipt: Uint8Array, form: Pick<JsonForm, "receipt">): object | string {
+  const json = decodeSafely(() => form.receipt(receipt));
+  return json.ok ? json.value : toBase64Url(receipt);
+}
+
+/** Decodes a value of the state. One that cannot be shown is given as `{ base64url, undecoded }`. */
+export function showValue(value: Uint8Array): unknown {
+  const json = decodeSafely(() => decodeJson(value));
+  return json.ok ? json.value : { base64url: toBase64Url(value), undecoded: json.error };
+}
+
+/** Puts the reason before encoded bytes, for people. Nodes up to release 0.4.0 give no reason. */
+export function describeBytes(encoded: string, undecoded: string | undefined): string {
+  return undecoded === undefined ? encoded : `bytes (${undecoded}) ${encoded}`;
+}
+
+function decodeSafely<T>(decode: () => T | undefined): Result<T, string> {
+  try {
+    const json = decode();
+    if (json === undefined) return err(REASONS.otherForm);
+    const reason = findReasonNotToShow(json);
+    return reason === undefined ? ok(json) : err(reason);
+  } catch {
+    // An application's own form may throw on bytes that its check would have refused.
+    return err(REASONS.otherForm);
+  }
+}
+
+/** Returns undefined for parsed JSON that every reader can take. */
+export function findReasonNotToShow(json: unknown, depth = 0): string | undefined {
+  if (typeof json === "number") return Number.isFinite(json) ? undefined : REASONS.outOfRange;
+  if (typeof json !== "object" || json === null) return undefined;
+  if (depth === DEPTH_MAX) return REASONS.tooDeep;
+  for (const member of Array.isArray(json) ? json : Object.values(json)) {
+    const reason = findReasonNotToShow(member, depth + 1);
+    if (reason !== undefined) return reason;
+  }
+  return undefined;
+}

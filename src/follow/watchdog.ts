@@ -1,0 +1,34 @@
+/** Notices a copy that stands still without an error, as behind a lock of the database or a proxy that holds streams back. */
+
+const TICK_MS = 1_000;
+
+export class Watchdog {
+  readonly #stalled = new AbortController();
+  /** Aborts when the copy has made no progress for the time limit. */
+  readonly signal = this.#stalled.signal;
+  #timer: NodeJS.Timeout | undefined;
+  /** Ticks are counted in place of time, because a long write to SQLite blocks this thread. */
+  #ticks = 0;
+
+  /** @param isUpToDate tells whether there is nothing to copy, which counts as progress */
+  start(limitMs: number, isUpToDate: () => Promise<boolean>): void {
+    let isAsking = false;
+    const ask = async (): Promise<void> => {
+      isAsking = true;
+      if (await isUpToDate().catch(() => false)) this.reset();
+      isAsking = false;
+    };
+    this.#timer = setInterval(() => {
+      if (++this.#ticks * TICK_MS > limitMs) this.#stalled.abort();
+      else if (this.#ticks > 1 && !isAsking) void ask();
+    }, TICK_MS);
+  }
+
+  reset(): void {
+    this.#ticks = 0;
+  }
+
+  stop(): void {
+    clearInterval(this.#timer);
+  }
+}
