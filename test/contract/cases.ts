@@ -49,10 +49,9 @@ export function* casesOf(contract: ContractDocument, bindings: Bindings): Genera
   yield* otherMethods(contract, bindings);
 }
 
-/** Operations that the node under test has to refuse: it is alone, and its chain is new and has the first rules. */
+/** Operations that the node under test has to refuse: it is alone, and its chain is new. */
 const IMPOSSIBLE: Readonly<Record<string, readonly number[]>> = {
   passLead: [501],
-  stateProof: [409],
   lostBlock: [404],
   code: [404],
 };
