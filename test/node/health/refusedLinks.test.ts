@@ -1,7 +1,6 @@
 /** A refused link is told wherever people look: in the status, in the list of peers, and by `cairn doctor`. */
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
-import { RULES_VERSION } from "../../../chain/versions.ts";
 import { REFUSAL_KEPT_MS, Refusals, REFUSALS_MAX } from "../../../net/link/refusals.ts";
 import type { Refusal } from "../../../net/link/types.ts";
 import { settingSources } from "../../../src/cli/setup/config.ts";
@@ -32,7 +31,8 @@ async function make(name: string, { time = 1_767_225_600_000, expected = founder
     name: "test",
     time,
     engine: "raft",
-    rules: RULES_VERSION,
+    // These are the newest rules of release 0.2.0, whose peer is refused although it has them.
+    rules: 4,
     producers,
     application: { name: "kv" },
   });
