@@ -135,6 +135,13 @@ groups:
           summary: "Writes to the disk of {{ $labels.instance }} take more than 0.1 s"
           action: Every write waits for the disks of a quorum of producers. Give the node a faster disk.
 
+      - alert: CairnHistoryGap
+        expr: cairn_problem{code="HISTORY_GAP"} == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has skipped blocks that it should keep"
+          action: cairn status names them. Save them from another node before it prunes them.
+
       - alert: CairnLogLost
         expr: increase(cairn_log_dropped_lines_total[10m]) > 0
         labels: { severity: warning }

@@ -120,6 +120,9 @@ export const PROBLEMS = {
   CERTIFICATE_NOT_RENEWED: warning("The files of the TLS certificate cannot be reloaded."),
   DISK_NEARLY_FULL: warning(`The disk is nearly full. ${DISK}`),
   DISK_SLOW: warning(`A write has taken 0.1 s or more. ${DISK}`),
+  HISTORY_GAP: warning(
+    "The node has skipped blocks that it should keep. [What to do](../guides/operate.md#a-gap-in-the-history).",
+  ),
   CLOCK_WRONG: warning("The clock is over a second off. Run NTP; the node needs no restart."),
   PEER_PORT_OPEN: warning(`HTTP needs a token, but the peer port lets anybody read and write. ${PORTS}`),
   PEER_PORT_TAKES_WRITES: notice(`Writing by HTTP needs a token, but the peer port lets anybody write. ${PORTS}`),

@@ -20,6 +20,8 @@ import { replayJournalIfPossible } from "../storage/chain/journalReplay.ts";
 import { decodeStored } from "../storage/chain/storedBlocks.ts";
 import { StorageError } from "../storage/types.ts";
 import type { Manifest } from "./backupFolder.ts";
+import { listSegments } from "../storage/archive.ts";
+import type { HeightRange } from "../../chain/history/heightRanges.ts";
 
 export interface BackupSource {
   /** The directory or URL, for messages. */
@@ -27,8 +29,10 @@ export interface BackupSource {
   readonly genesis: GenesisFile;
   /** File with the first state, if the genesis names one. It may be missing. */
   readonly firstState: string | undefined;
-  /** Height of the oldest block that the node has; 1 if it has all blocks. */
+  /** Height from which on the node has every block; 1 if it has all blocks. */
   readonly firstHeight: number;
+  /** Older blocks in the archive of the node, each range of which is a source of its own. */
+  readonly archived?: readonly HeightRange[] | undefined;
   readonly irreversibleHeight: number;
   /** Number of blocks above the irreversible one in the directory of a node that does not run. */
   readonly uncommitted?: number;
@@ -66,6 +70,7 @@ export async function directorySource(dir: string): Promise<BackupSource> {
       genesis: genesis.value,
       firstState: existsSync(firstState) ? firstState : undefined,
       firstHeight,
+      archived: listSegments(dir),
       irreversibleHeight,
       isRunning,
       uncommitted: isRunning ? 0 : [...chain.blocksAbove(irreversibleHeight)].length,

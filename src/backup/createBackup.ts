@@ -6,7 +6,7 @@ import { NODE_FILES } from "../directory/directory.ts";
 import { checkFirstState, copyFirstState, FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { syncFile } from "../system/diskSync.ts";
-import { writeWhole } from "../system/wholeFile.ts";
+import { UNFINISHED_SUFFIX, writeWhole } from "../system/wholeFile.ts";
 import {
   type Backup,
   BACKUP_FORMAT,
@@ -27,6 +27,8 @@ import { withoutManifest } from "./lostManifest.ts";
 import { writeBase, writePart, type Written } from "./writePart.ts";
 import { genesisFileText, readGenesisFile } from "../directory/genesisFile.ts";
 import { makeDirectory } from "../system/ownership.ts";
+import { segmentDir } from "../storage/archive.ts";
+import { findRange } from "../../chain/history/heightRanges.ts";
 
 export interface Added {
   readonly blocks: number;
@@ -55,7 +57,8 @@ const NAMES_OF_EMPTY_FOLDER: ReadonlySet<string> = new Set([
   "lock",
   "lock-journal",
   "lost+found",
-  `${MANIFEST_FILE}.new`,
+  MANIFEST_FILE + UNFINISHED_SUFFIX,
+  `${MANIFEST_FILE}.new`, // of releases up to 0.4.0
 ]);
 
 /**
@@ -182,8 +185,13 @@ function refuseUnfitting(source: BackupSource, { manifest }: Backup): void {
 }
 
 /** @param height of the newest block in the backup */
-function refuseGap({ name, firstHeight }: BackupSource, height: number): void {
+function refuseGap({ name, firstHeight, archived = [] }: BackupSource, height: number): void {
   if (firstHeight <= height + 1) return;
+  const range = findRange(archived, height + 1);
+  if (range !== undefined)
+    throw new BackupError(
+      `${name} has blocks ${height + 1} to ${range.to} only in its archive\nBack up the folder ${segmentDir("", range)} of its directory into this backup first`,
+    );
   const why = `${name} lacks blocks ${height + 1} to ${firstHeight - 1}: it has pruned them, or began with a snapshot`;
   const remedy = `Back up a node that has these blocks; after that, ${name} can continue the same backup`;
   const otherwise = "If no node has them, choose a new folder, whose backup then begins with a snapshot";

@@ -16,7 +16,7 @@ import { ownStatus, tryLinks, WITHOUT_TLS } from "./handshakes.ts";
 import { ownKey } from "./ownKey.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { accessOf } from "../node/health/access.ts";
-import { accessProblems } from "../node/health/health.ts";
+import { accessProblems, historyProblems } from "../node/health/health.ts";
 import { acquireLock, findHolder } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
 import { clock, disk, nodeVersion, openFiles } from "./machine.ts";
@@ -55,6 +55,7 @@ export async function* findingsOf(
   const isPrivate = termsOf(chain.sets?.current ?? {}, read.value.genesis.terms).private;
   // A running node has told these problems itself.
   if (!isRunning) for (const each of accessProblems(accessOf(config, isPrivate))) yield findingOf("access", each);
+  if (!isRunning) yield* chain.gaps ?? [];
   yield openFiles(config);
   yield* certificate(config);
   yield* clock(time);
@@ -139,12 +140,14 @@ interface ChainFacts {
   readonly hasRecord: boolean;
   /** Producer sets that vote on the next block; absent if the databases cannot be read. */
   readonly sets?: ProducerSets;
+  readonly gaps?: readonly Finding[];
 }
 
 function chainOf({
   dir,
   genesis,
-}: Pick<NodeDirectory, "dir" | "genesis">): ChainFacts & { readonly finding?: Finding } {
+  config,
+}: Pick<NodeDirectory, "dir" | "genesis" | "config">): ChainFacts & { readonly finding?: Finding } {
   if (awaitsFirstCode(dir)) {
     const message = "the node makes them at its first start, once a peer has sent the application's code";
     return {
@@ -159,7 +162,11 @@ function chainOf({
     chain = ChainDirectory.open(dir);
     const newest = chain.block("irreversible");
     const time = typeof newest === "object" ? newest.block.header.time : 0;
+    const history = { firstHeight: chain.firstHeight(), archived: chain.archived(), config };
     return {
+      gaps: [...historyProblems(history, chain.status().irreversible.height)].map((each) =>
+        findingOf("databases", each),
+      ),
       producers: chain.producers(),
       sets: chain.nextSets(),
       time,

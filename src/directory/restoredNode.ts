@@ -38,7 +38,8 @@ export async function makeRestoredNode<T>(
   if (!free.ok) return free;
   const outer = makeDirectory(dir, node.genesis.terms.private);
   const inner = makeDirectory(work);
-  const made = outer ?? inner ?? work;
+  // New parent folders stay after a failure, because others can put files there during a long restore.
+  const made = outer === undefined ? (inner ?? work) : dir;
   const lock = acquireLock(work);
   removeAtEnd(made);
   let leftover = made;

@@ -26,21 +26,24 @@ export async function lateStart(
     if (height === from && from > 0) start = { height: from - 1, id: header.parent };
     const hasReceipts = receipts?.length === transactionCount;
     if (transactionCount > 0 && !hasReceipts) start = { height, id };
-    // A node that has executed one block has executed all later ones.
-    if ((transactionCount > 0 && hasReceipts) || height >= status.irreversible.height) break;
+    // A node that has executed one block after its archive has executed all later ones.
+    const isArchived = status.archived?.some(({ to }) => height <= to) === true;
+    if ((transactionCount > 0 && hasReceipts && !isArchived) || height >= status.irreversible.height) break;
   }
   return start;
 }
 
-/** Height of the oldest block of the client's nodes, if all of them have deleted the first blocks; otherwise 0. */
+/** Height from which on the client's nodes have every block; 0 if they lack none. */
 async function oldestHeight(
   client: CairnClient,
-  { firstHeight = 0 }: NodeStatus,
+  { firstHeight = 0, archived = [] }: NodeStatus,
   signal: AbortSignal,
 ): Promise<number> {
   if (firstHeight === 0) return 0;
   try {
-    await client.blocks(1, 1, { signal, transactions: false });
+    // A gap begins at block 1, or after a range of the archive.
+    for (const from of [1, ...archived.map(({ to }) => to + 1)])
+      await client.blocks(from, 1, { signal, transactions: false });
     return 0;
   } catch (error) {
     if (!(error instanceof ClientError) || error.details.nodeCode !== "BLOCKS_GONE") throw error;

@@ -19,6 +19,7 @@ import { StorageError } from "../storage/types.ts";
 import { Failure, orFail } from "../system/failure.ts";
 import { whyNotWritten } from "../system/systemError.ts";
 import { keyIn } from "./signer.ts";
+import { UNFINISHED_SUFFIX } from "../system/wholeFile.ts";
 
 const STOP_IT = "To give the node a new key at once, stop it and run this command again";
 
@@ -45,7 +46,7 @@ export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey
     const producer = producerOf(dir, own.publicKey, other, isForced);
     const [file, formerFile] = [join(dir, NODE_FILES.key), formerKeyFile(dir, own)];
     const next = successorOf(own);
-    const unfinished = `${file}.new`;
+    const unfinished = file + UNFINISHED_SUFFIX;
     rmSync(unfinished, { force: true });
     orFail(writeNodeKey(unfinished, next));
     try {

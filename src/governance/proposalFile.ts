@@ -26,6 +26,7 @@ import { whyNotRead, whyNotWritten } from "../system/systemError.ts";
 import { jsonFault, readText } from "../system/textFile.ts";
 import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
 import { parseJsonText } from "../../base/jsonText.ts";
+import { existsSync, statSync } from "node:fs";
 
 const PROPOSAL_FORMAT = "cairn-producer-proposal-1";
 
@@ -167,6 +168,17 @@ export function readProposal(file: string): ProposalFile {
   const parsed = parseProposal(text);
   if (parsed.ok) return parsed.value;
   throw new Failure("unavailable", `${file}: ${parsed.error}`);
+}
+
+/** Throws a Failure if a file has anything but a proposal, so that a mistaken `--out` costs no key or setting. */
+export function requireReplaceable(file: string): void {
+  const stats = existsSync(file) ? statSync(file) : undefined;
+  if (stats?.isFile() !== true || stats.size === 0) return;
+  try {
+    readProposal(file);
+  } catch {
+    throw new Failure("invalid", `${file} exists and is not a proposal; name another file with --out`);
+  }
 }
 
 /** Writes the whole file or nothing: a full disk must not cost the approvals in it. */

@@ -105,6 +105,8 @@ export interface Report extends Counts {
   readonly firstHeight?: number;
   /** Height of the first receipts in state.db, if it lacks earlier ones. */
   readonly firstReceiptHeight?: number;
+  /** Older blocks in the archive, which were verified as well. The counts do not include them. */
+  readonly archived?: readonly { readonly from: number; readonly to: number }[];
   readonly stateHeight?: number;
   readonly stateRows?: number;
   readonly indexHeight?: number;

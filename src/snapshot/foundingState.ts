@@ -10,7 +10,7 @@ import type { StateFile } from "../../chain/genesis.ts";
 import { EMPTY_FRONTIER } from "../../chain/history/merkle.ts";
 import { type SnapshotEntry, snapshotParts, type SnapshotRoot } from "../../chain/snapshot.ts";
 import { writeStoredSnapshot } from "../storage/storedSnapshot.ts";
-import { openNew } from "../system/wholeFile.ts";
+import { openNew, UNFINISHED_SUFFIX } from "../system/wholeFile.ts";
 
 const CACHE_KIB = 64 * 1024;
 
@@ -57,7 +57,7 @@ export class FoundingState implements StateAccess {
 
   /** Writes the file, which appears whole or not at all. Throws the system's error. */
   write(file: string, mode: number): StateFile {
-    const unfinished = `${file}.new`;
+    const unfinished = file + UNFINISHED_SUFFIX;
     try {
       rmSync(unfinished, { force: true });
       closeSync(openNew(unfinished, mode));

@@ -28,6 +28,9 @@ import { FILE_MAX_BYTES, TooLarge } from "./textFile.ts";
 /** Errors for a file that is mounted, or whose directory cannot be changed. The file itself can still be written. */
 const CANNOT_BE_REPLACED: ReadonlySet<string | undefined> = new Set(["EBUSY", "EXDEV", "EACCES", "EPERM", "EROFS"]);
 
+/** Ends the name of a file while it is written. A leftover is deleted, so this is no name that a user would choose. */
+export const UNFINISHED_SUFFIX = ".cairn-new";
+
 /** Longest JSON that is indented. Nobody reads more by eye, and indentation can make it five times as large. */
 const INDENTED_MAX_BYTES = 1024 * 1024;
 
@@ -74,7 +77,7 @@ export function writeNew(file: string, content: string | Uint8Array, mode?: numb
 }
 
 function replace(file: string, content: string | Uint8Array, before: Stats | undefined): void {
-  const unfinished = `${file}.new`;
+  const unfinished = file + UNFINISHED_SUFFIX;
   try {
     rmSync(unfinished, { force: true }); // a crash may have left it
     const descriptor = openNew(unfinished);

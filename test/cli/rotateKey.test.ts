@@ -22,7 +22,10 @@ test("Key rotation gives a stopped node a new key and keeps the old one, unless 
   expect([status, directoryOf(dir).key.publicKey]).toEqual([0, key]);
   expect(replace).toBe(`${old.slice(0, 12)}=${key},node0,${directoryOf(dir).config.p2p.listen}`);
   expect(readNodeKey(join(root, formerFile))).toMatchObject({ ok: true, value: { publicKey: old } });
-  expect([statSync(join(dir, "node.key")).mode & 0o777, existsSync(join(dir, "node.key.new"))]).toEqual([0o600, false]);
+  expect([statSync(join(dir, "node.key")).mode & 0o777, existsSync(join(dir, "node.key.cairn-new"))]).toEqual([
+    0o600,
+    false,
+  ]);
   const again = JSON.parse((await answerOf(["keys", "rotate", "node", "--json"], root)).out);
   expect([again.former, again.replace]).toEqual([key, undefined]);
 });

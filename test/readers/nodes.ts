@@ -91,7 +91,7 @@ export interface Row {
   readonly lacksWhileIdle?: readonly Lack[];
   /** Things that it lacks until it has had a link. */
   readonly lacksAtFirst?: readonly Lack[];
-  /** Whether the node gets its chain from a peer, so that its directory is empty before its start. */
+  /** Whether the node gets its chain from a peer, so that its directory lacks it before its start. */
   readonly fetches?: "blocks" | "a snapshot";
 }
 
@@ -102,7 +102,7 @@ const restoredSnapshot = (from: string, flag: string) => async (name: string, fl
 const empty = (name: string, flags: string) => cairn(`init ${name} --genesis idle/genesis.json ${flags}`);
 
 /**
- * The rows are made from these directories: `idle` has the chain, and `earlier` a beginning of it. `signed` has a signed
+ * The rows are made from these directories: `idle` has the chain, `earlier` and `away` a beginning of it. `signed` has a signed
  * snapshot, too, and `middle` one of a longer beginning. The snapshot of `young` has all blocks, as that of a chain in its first minute has.
  */
 export const ROWS: readonly Row[] = [
@@ -111,6 +111,13 @@ export const ROWS: readonly Row[] = [
   {
     kind: "joined by a snapshot",
     make: empty,
+    fetches: "a snapshot",
+    lacks: ["old blocks"],
+    lacksWhileIdle: ["newest receipts"],
+  },
+  {
+    kind: "has a gap, because it had blocks before it joined by a snapshot",
+    make: (name, flags) => followerOn("away", name, flags),
     fetches: "a snapshot",
     lacks: ["old blocks"],
     lacksWhileIdle: ["newest receipts"],

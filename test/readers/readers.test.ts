@@ -112,6 +112,8 @@ let source: string;
 beforeAll(async () => {
   for (const name of ["earlier", "middle", "idle", "later"] as const)
     await makeChain(at(name), { ...SHAPE, blocks: HEIGHTS[name] });
+  // With the later change to BFT, this chain would get evidence, which is invalid under Raft.
+  await makeChain(at("away"), { ...SHAPE, changes: SHAPE.changes!.slice(0, 1), blocks: HEIGHTS.earlier });
   for (const name of ["signed", "young"]) cpSync(at("idle"), at(name), { recursive: true });
   await signSnapshot("signed", HEIGHTS.idle, LAST_PRODUCERS);
   await signSnapshot("middle", HEIGHTS.middle, LAST_PRODUCERS);

@@ -57,7 +57,7 @@ test.skipIf(!isRoot)("Root gives away no file outside the directory to which a l
   const [soft, hard] = [join(outside, "soft"), join(outside, "hard")];
   for (const file of [soft, hard]) writeFileSync(file, "kept");
   symlinkSync(outside, join(dir, "folder"));
-  symlinkSync(soft, join(dir, "followers.json.new"));
+  symlinkSync(soft, join(dir, "followers.json.cairn-new"));
   linkSync(hard, join(dir, "hard"));
   writeWhole(join(dir, "followers.json"), "{}");
   acquireLock(dir).release();

@@ -65,6 +65,7 @@ export class Pruning {
   /** The first block to be kept, and the first that is there. */
   #target = 0;
   #first = 0;
+  #wanted = 0;
 
   /** @param stepBlocks blocks that one write deletes at most */
   constructor(host: PruningHost, stepBlocks: number) {
@@ -89,7 +90,8 @@ export class Pruning {
       this.#first,
       applied,
     );
-    this.#target = lowestKept(applied - keepBlocks + 1, {
+    this.#wanted = applied - keepBlocks + 1;
+    this.#target = lowestKept(this.#wanted, {
       expired,
       asked: lowestAsked(),
       proven: lowestProven(),
@@ -100,6 +102,11 @@ export class Pruning {
   next(): number | undefined {
     if (this.#target <= this.#first) return undefined;
     return (this.#first = Math.min(this.#target, this.#first + this.#stepBlocks));
+  }
+
+  /** The lowest height that the operator wants. Nothing else needs the blocks in the archive. */
+  get wanted(): number {
+    return this.#wanted;
   }
 
   /** The first block that is kept; undefined while all are. */

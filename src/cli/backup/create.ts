@@ -19,6 +19,8 @@ import { shareText, withProgress } from "./progressLine.ts";
 import { recordsOf } from "./snapshot.ts";
 import { withLastGoodBlock } from "../../inspect/lastGoodBlock.ts";
 import { SnapshotError } from "../../snapshot/snapshotFile.ts";
+import { segmentDir } from "../../storage/archive.ts";
+import { formatRanges } from "../../../chain/history/heightRanges.ts";
 
 interface CreateFlags {
   readonly genesis?: string;
@@ -63,6 +65,10 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
       );
     }
     const { base } = manifest;
+    for (const range of source.archived?.filter(({ to }) => to < (base?.height ?? 0)) ?? [])
+      printError(
+        `warning: ${folder} lacks the archived blocks ${formatRanges([range])}; copy the folder ${segmentDir("", range)} of the node's directory`,
+      );
     const made = {
       folder,
       chainId: manifest.chainId,
@@ -122,12 +128,14 @@ async function urlSource(url: string, flags: CreateFlags, { onStale }: StaleWatc
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
   const evidence = evidenceSchema.safeParse(await node.evidence());
   if (!evidence.success) throw new CliError(EXIT.no, "the node's evidence against producers has a wrong form");
-  const irreversibleHeight = (await node.summary()).irreversible.height;
+  const { irreversible, archived } = await node.summary();
+  const irreversibleHeight = irreversible.height;
   return {
     name: url,
     genesis: genesis.value,
     firstState: undefined,
     firstHeight: Math.max(1, await node.firstHeight()),
+    archived,
     irreversibleHeight,
     evidence: evidence.data,
     async *blocks(from) {

@@ -12,6 +12,7 @@ import { bringCode } from "../backup/logCode.ts";
 import type { RangeFlags } from "./inspectFlags.ts";
 import type { Source } from "../../inspect/source/source.ts";
 import { saysPrivate } from "../../directory/genesisFile.ts";
+import { describeGap } from "../../../chain/history/heightRanges.ts";
 
 export interface ExportFlags extends RangeFlags {
   readonly format?: ExportFormat;
@@ -89,14 +90,19 @@ async function rangeOf(source: Source, flags: ExportFlags): Promise<Range> {
     const why = named > head.height ? `the head is at height ${head.height}` : "that block is not irreversible yet";
     throw new CliError(EXIT.no, `--to ${named}: ${why}; --to irreversible ends with block ${irreversible.height}`);
   }
-  const first = await source.firstHeight();
-  if (from < first) {
+  const to = Math.min(named ?? (end === "head" ? head : irreversible).height, from + limit - 1);
+  const gap = (await source.gaps()).find((each) => from <= each.to && each.from <= Math.max(1, to));
+  if (gap !== undefined && gap.from > 1) {
+    const parts = `--to ${gap.from - 1}, and --from ${gap.to + 1}`;
+    throw new CliError(EXIT.no, `${describeGap(from, gap)}. Ask another node, or export in parts: ${parts}`);
+  }
+  if (gap !== undefined) {
+    const first = gap.to + 1;
     const why = `this node has only the blocks from ${first} on: it has pruned the others, or began with a snapshot`;
     const whole = isProtobuf ? first : Math.max(first, firstReceiptHeight);
     throw new CliError(EXIT.no, `${why}. Ask another node, or export what it has in full with --from ${whole}`);
   }
-  const to = named ?? (end === "head" ? head : irreversible).height;
-  return { from, to: Math.min(to, from + limit - 1), committed: irreversible.height };
+  return { from, to, committed: irreversible.height };
 }
 
 async function isIrreversible(source: Source, height: number): Promise<boolean> {

@@ -6,6 +6,7 @@ import { EXIT, type ExitStatus } from "../error.ts";
 import { fields } from "../terminal.ts";
 import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { voteRecordLine } from "./voteRecord.ts";
+import { formatRanges } from "../../../chain/history/heightRanges.ts";
 
 export async function inspectSummary(source: Source, flags: InspectFlags): Promise<ExitStatus> {
   const summary = await source.summary();
@@ -47,6 +48,7 @@ function summaryText(summary: Summary): string {
     ["branches", String(branches)],
   ];
   if (firstHeight !== null) lines.push(["first block", String(firstHeight)]);
+  if (summary.archived !== undefined) lines.push(["archived", `blocks ${formatRanges(summary.archived)}`]);
   if (firstReceiptHeight > (firstHeight ?? 0)) lines.push(["first receipts", String(firstReceiptHeight)]);
   if (record !== null) lines.push(["vote record", voteRecordLine(record)]);
   if (stateHeight !== undefined) lines.push(["state", stateHeight === null ? "none" : `height ${stateHeight}`]);

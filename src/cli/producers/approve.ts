@@ -6,7 +6,7 @@ import type { Signer } from "../../directory/signing/signer.ts";
 import type { Asked } from "../../governance/checks.ts";
 import { withConsent, withdrawConsent } from "../../governance/consent.ts";
 import { engineOf, factsOf, toleranceText } from "../../governance/engine.ts";
-import { approved, readProposal, writeProposal } from "../../governance/proposalFile.ts";
+import { approved, readProposal, requireReplaceable, writeProposal } from "../../governance/proposalFile.ts";
 import { findProposal, isProposalId, publish } from "../../governance/published.ts";
 import { requireDeciding, signedBy, signersFor } from "../../governance/signer.ts";
 import { signerOf } from "../../../consensus/replica/gossip/proposalBoard.ts";
@@ -115,6 +115,7 @@ function tallyOf({ id, approvedBy, needed, undecided }: ProposalView): object {
 
 /** Signs a file and publishes nothing: the change is made when somebody hands the file in. */
 async function approveFile(file: string, dir: string, flags: ApproveFlags): Promise<ExitStatus> {
+  if (flags.out !== undefined) requireReplaceable(flags.out);
   const read = readProposal(file);
   const { chainId, proposal } = read;
   const key = signerFor(dir, chainId, flags);

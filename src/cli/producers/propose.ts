@@ -12,6 +12,7 @@ import {
   type ProposalFile,
   readProposal,
   tally,
+  requireReplaceable,
   writeProposal,
 } from "../../governance/proposalFile.ts";
 import { entriesOf, proposalsAt, publish, submittedByNodes } from "../../governance/published.ts";
@@ -139,6 +140,7 @@ async function collect(
     const remedy = "delete it if you no longer want its change, or name another file with --out";
     throw new CliError(EXIT.usage, `${out} exists already, and has a proposal that no node holds; ${remedy}`);
   }
+  requireReplaceable(out);
   const view = await published(file, entry, keys, known, flags);
   const whole = (view && merged(file, { ...file, approvals: approvalsIn(view.signed) })) ?? file;
   const isWritten = writeCopy(out, whole, view !== undefined && flags.out === undefined);

@@ -50,6 +50,7 @@ import { withAuthorName } from "./authorNames.ts";
 import { SourceError } from "./error.ts";
 import { changesOf } from "./provenChanges.ts";
 import { type VoteRecordJson, voteRecordJson } from "./voteRecordJson.ts";
+import { describeGap, findGap, type HeightRange, listGaps } from "../../../chain/history/heightRanges.ts";
 
 export interface Summary {
   readonly chainId: string;
@@ -77,6 +78,8 @@ export interface Summary {
   readonly firstHeight: number | null;
   /** Height of the first block with receipts. Absent for a node over HTTP whose release does not tell it. */
   readonly firstReceiptHeight?: number | undefined;
+  /** Older blocks in the archive; absent if there are none. */
+  readonly archived?: readonly HeightRange[] | undefined;
   /** Null for a node over HTTP. */
   readonly record: VoteRecordJson | null;
   readonly stateHeight?: number | null;
@@ -93,8 +96,10 @@ export interface Source {
   readonly directory?: Pick<ChainDirectory, "dir" | "application">;
   summary(): Promise<Summary>;
   headHeight(): Promise<number>;
-  /** Height of the first block that is kept; 0 is the genesis block. */
+  /** Height from which on all blocks are kept; 0 is the genesis block. */
   firstHeight(): Promise<number>;
+  /** The ranges of older blocks that the node lacks. */
+  gaps(): Promise<readonly HeightRange[]>;
   /** Blocks without their transactions. */
   blocks(from: number, limit: number): AsyncIterable<BlockAnswer>;
   block(ref: string): Promise<BlockAnswer | "ambiguous" | undefined>;
@@ -138,12 +143,19 @@ export function directorySource(chain: ChainDirectory): Source {
 
   /** Throws SourceError for blocks that were deleted. */
   function needKept(height: number): void {
-    const first = chain.firstHeight();
-    if (height >= first) return;
-    throw new SourceError(
-      "notKept",
-      `block ${height} is not kept here any more; the first is ${first}. Ask another node`,
-    );
+    const gap = findGap(chain, height);
+    if (gap !== undefined) throw new SourceError("notKept", `${describeGap(height, gap)}. Ask another node`);
+  }
+
+  /** Throws SourceError when it comes to a gap. */
+  function* readBlocks(from: number, limit: number): Generator<BlockView, void, undefined> {
+    needKept(from);
+    let count = 0;
+    for (const view of chain.blocks(from, limit)) {
+      count++;
+      yield view;
+    }
+    if (count < limit) needKept(from + count);
   }
 
   let lost: readonly KeptLostBlock[] | undefined;
@@ -170,9 +182,9 @@ export function directorySource(chain: ChainDirectory): Source {
     summary: async () => directorySummary(chain),
     headHeight: async () => chain.tree().head.block.height,
     firstHeight: async () => chain.firstHeight(),
+    gaps: async () => listGaps(chain.firstHeight(), chain.archived()),
     async *blocks(from, limit) {
-      needKept(from);
-      for (const view of chain.blocks(from, limit)) yield shown(view, false);
+      for (const view of readBlocks(from, limit)) yield shown(view, false);
     },
     async block(ref) {
       const view = chain.block(ref);
@@ -215,8 +227,7 @@ export function directorySource(chain: ChainDirectory): Source {
       return chain.certificate(height);
     },
     async *exported(from, to) {
-      needKept(from);
-      for (const view of chain.blocks(from, to - from + 1)) {
+      for (const view of readBlocks(from, to - from + 1)) {
         const { block, certificate, status } = view;
         yield {
           read: () => ({ block, certificate }),
@@ -251,6 +262,7 @@ function directorySummary(chain: ChainDirectory): Summary {
     irreversible: { height: root.block.height, id: root.block.id, time: root.block.time },
     branches: leaves(root),
     firstHeight: chain.firstHeight(),
+    ...(chain.archived().length > 0 && { archived: chain.archived() }),
     firstReceiptHeight: chain.firstReceiptHeight(),
     record: voteRecordJson(chain.voteRecord()),
     stateHeight: chain.applied()?.height ?? null,
@@ -303,15 +315,28 @@ export function nodeSource(client: CairnClient): Source {
 
   return {
     async summary() {
-      const { chainId, name, consensus, head, irreversible, firstHeight = null, firstReceiptHeight } = await status();
+      const {
+        chainId,
+        name,
+        consensus,
+        head,
+        irreversible,
+        firstHeight = null,
+        firstReceiptHeight,
+        archived,
+      } = await status();
       const { engine, engines, producers } = consensus;
       const application = (await client.genesis({ initialState: false })).application.name;
       const branches = leaves(await forks());
       const known = { chainId, name, engine, ...(engines && { engines }), application, producers };
-      return { ...known, head, irreversible, branches, firstHeight, firstReceiptHeight, record: null };
+      return { ...known, head, irreversible, branches, firstHeight, firstReceiptHeight, archived, record: null };
     },
     headHeight: async () => (await status()).head.height,
     firstHeight: async () => (await status()).firstHeight ?? 0,
+    async gaps() {
+      const { firstHeight = 0, archived = [] } = await status();
+      return listGaps(firstHeight, archived);
+    },
     blocks: (from, limit) => pages(from, limit, false),
     block,
     forks,

@@ -250,7 +250,8 @@ it("A restarted audit continues an incomplete log, and names a damaged proof", a
 });
 
 it("An audit that cannot write its files says so, continues, and prints evidence", async () => {
-  for (const name of ["head.json.new", "fork-20.json.new"]) mkdirSync(join(root, "full", name), { recursive: true });
+  for (const name of ["head.json.cairn-new", "fork-20.json.cairn-new"])
+    mkdirSync(join(root, "full", name), { recursive: true });
   const quiet = await once("full", "honest");
   expect([quiet.status, quiet.text]).toEqual([3, expect.stringContaining("not kept")]);
   const { status, text } = await once("full", "honest", "fork");

@@ -118,6 +118,15 @@ it("a node that has caught up deletes what it has of a snapshot of others, also 
   await snapshots.stop();
 });
 
+it("the blocks that a node gains while it runs count in its choice between replay and a snapshot", async () => {
+  const host = { step: expect.unreachable, target: () => 0, built: expect.unreachable, failed: expect.unreachable };
+  const chain = { ...chainOf(source), dir: join(root, "grown") };
+  const snapshots = NodeSnapshots.open(chain, { snapshotEveryMs: 1_000 }, { first: 1, count: 0 }, SILENT, host)!;
+  snapshots.flush({ height: 50_000, id: "", changes: [], blocks: [] });
+  expect(snapshots.folder.joinBlocks).toBe(500_000);
+  await snapshots.stop();
+});
+
 it("a node makes a snapshot each period of the chain's time, and keeps the last two that are proven", async () => {
   const dir = join(root, "running");
   cpSync(source, dir, { recursive: true });
@@ -216,7 +225,7 @@ describe("the folder of snapshots", () => {
     expect(folder.part(50, 0)).toBeUndefined();
   });
 
-  it("after a restart whole files are found again, and others deleted", async () => {
+  it("after a restart whole files are found again, and only unfinished ones are deleted", async () => {
     const folder = open();
     for (const height of [10, 20, 30]) await put(folder, height);
     folder.close();
@@ -224,9 +233,10 @@ describe("the folder of snapshots", () => {
     truncateSync(at("20.snapshot"), SNAPSHOT_PART_BYTES);
     writeFileSync(at("30.proof"), "torn");
     writeFileSync(at("40.unfinished"), "a beginning");
+    writeFileSync(at("monday.snapshot"), "of the operator");
     const again = open();
     expect([again.made().at(-1)?.height, again.proven()]).toEqual([30, undefined]);
-    expect(names()).toEqual(["30.proof", "30.snapshot"]);
+    expect(names()).toEqual(["20.proof", "20.snapshot", "30.proof", "30.snapshot", "monday.snapshot"]);
   });
 
   it("a snapshot goes when the node lacks blocks that go with it", async () => {

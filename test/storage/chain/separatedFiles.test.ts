@@ -114,6 +114,13 @@ test("a journal that comes back late does not replace later promises", async () 
   expect(await start()).toEqual({ record: "confirmed by the operator", told: [] });
 });
 
+test("a journal that is set aside does not replace an earlier one", async () => {
+  writeFileSync(`${journalFile(dir)}.unused`, "earlier");
+  writeFileSync(journalFile(dir), "");
+  await start();
+  expect(existsSync(`${journalFile(dir)}.unused.1`)).toBe(true);
+});
+
 test.each(["another node", "an empty file"])("the votes of %s in place of the journal are not taken", async (what) => {
   const other = await killedAfter("other 1", "other 2", "other 3", "other 4");
   if (what === "an empty file") writeFileSync(journalFile(dir), "");

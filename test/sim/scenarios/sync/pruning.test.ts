@@ -105,6 +105,24 @@ describe("nodes that delete old blocks", () => {
     expect(cluster.simulation.oracles.snapshots.joined).toBe(1);
   });
 
+  it.each([undefined, 10_000])(
+    "A producer with keepBlocks %s keeps its blocks when it needs a snapshot, and votes again",
+    (keepBlocks) => {
+      const away = 2;
+      const cluster = Cluster.open(3, { ...OPTIONS, prunes: (index) => (index === away ? keepBlocks : 1) });
+      cluster.grow(0, 30);
+      cluster.settle();
+      cluster.crash(away);
+      const to = cluster.node(away).disk.irreversibleHeight;
+      for (let times = 0; times < 4; times++) age(cluster);
+      cluster.start(away);
+      cluster.settle();
+      cluster.crash(1);
+      age(cluster);
+      expect(cluster.node(away).disk.archived).toEqual([{ from: 1, to }]);
+    },
+  );
+
   it("A node gets the blocks that its neighbours have deleted from the one that keeps all", () => {
     const cluster = Cluster.open(3, { ...OPTIONS, followers: 1 });
     const follower = 3;

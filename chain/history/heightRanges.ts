@@ -1,0 +1,44 @@
+/** Computes which blocks a node lacks. It has all blocks from a first height on, and archived ranges of older ones. */
+
+/** Heights of consecutive blocks. Both ends are included. */
+export interface HeightRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+export function findRange<T extends HeightRange>(ranges: readonly T[], height: number): T | undefined {
+  return ranges.find(({ from, to }) => from <= height && height <= to);
+}
+
+/** Lists the missing ranges, the lowest first. @param archived is ordered by `from`, and its ranges can overlap */
+export function listGaps(firstHeight: number, archived: readonly HeightRange[]): HeightRange[] {
+  const gaps: HeightRange[] = [];
+  let next = 1;
+  for (const { from, to } of [...archived, { from: firstHeight, to: firstHeight }]) {
+    const end = Math.min(from, firstHeight) - 1;
+    if (next <= end) gaps.push({ from: next, to: end });
+    next = Math.max(next, to + 1);
+  }
+  return gaps;
+}
+
+export interface KeptBlocks {
+  firstHeight(): number;
+  archived(): readonly HeightRange[];
+}
+
+/** Finds the missing range around a height. Block 0 counts with block 1. */
+export function findGap(kept: KeptBlocks, height: number): HeightRange | undefined {
+  return findRange(listGaps(kept.firstHeight(), kept.archived()), Math.max(1, height));
+}
+
+/** Says that a block is in a gap, and where the blocks continue. */
+export function describeGap(height: number, { from, to }: HeightRange): string {
+  return from === 1
+    ? `block ${height} is not kept here any more; the first is ${to + 1}`
+    : `blocks ${from} to ${to} are not kept here; the next is ${to + 1}`;
+}
+
+export function formatRanges(ranges: readonly HeightRange[]): string {
+  return ranges.map(({ from, to }) => `${from} to ${to}`).join(", ");
+}

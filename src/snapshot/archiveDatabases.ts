@@ -1,0 +1,101 @@
+/**
+ * Makes a segment of the archive from the databases that a snapshot is about to replace. The files get a second name,
+ * which needs neither time nor space, and the node has a chain.db at every moment.
+ */
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from "node:fs";
+import { basename, dirname, join } from "node:path";
+import type { HeightRange } from "../../chain/history/heightRanges.ts";
+import { CODE_FOLDER } from "../directory/codeFiles.ts";
+import { NODE_FILES } from "../directory/directory.ts";
+import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
+import { segmentDir } from "../storage/archive.ts";
+import { ChainReader } from "../storage/chain/chainReader.ts";
+import { CHAIN_WRITER, chainFile } from "../storage/chain/chainSchema.ts";
+import { openWriter } from "../storage/connection.ts";
+import { indexFile } from "../storage/derived/indexSegments.ts";
+import { stateFile } from "../storage/derived/stateDatabase.ts";
+import { proofFile } from "../storage/storedSnapshot.ts";
+import { syncDirectory, syncFile } from "../system/diskSync.ts";
+
+/**
+ * Can be repeated after a crash. The caller holds the lock, and has copied the vote record to the new chain.db.
+ * @param hasOldState false if state.db is already that of the snapshot
+ */
+export function archiveDatabases(dir: string, hasOldState: boolean): void {
+  const range = existsSync(chainFile(dir)) ? readRange(dir) : undefined;
+  if (range === undefined) return;
+  const segment = segmentDir(dir, range);
+  dropVoteRecord(dir);
+  // With these files, commands read a segment like the directory of a node.
+  for (const name of [NODE_FILES.genesis, FIRST_STATE_FILE, ...listCodeFiles(dir)])
+    linkOrCopy(join(dir, name), join(segment, name));
+  linkOrCopy(proofFile(dir, range.to), proofFile(segment, range.to));
+  for (const locate of [indexFile, ...(hasOldState ? [stateFile] : []), chainFile]) linkDatabase(locate(dir), segment);
+  for (const folder of [segment, dirname(segment), dir]) syncDirectory(folder);
+}
+
+function listCodeFiles(dir: string): string[] {
+  const folder = join(dir, CODE_FOLDER);
+  const names = existsSync(folder) ? readdirSync(folder, { recursive: true, encoding: "utf8" }) : [];
+  return names.map((name) => join(CODE_FOLDER, name));
+}
+
+function readRange(dir: string): HeightRange | undefined {
+  const chain = ChainReader.open(dir);
+  try {
+    const { firstHeight, irreversible } = chain.meta();
+    return firstHeight === undefined ? undefined : irreversible && { from: firstHeight, to: irreversible.height };
+  } finally {
+    chain.close();
+  }
+}
+
+/** A producer whose operator puts the old file back must not vote by an outdated record [S12]. */
+function dropVoteRecord(dir: string): void {
+  const connection = openWriter(chainFile(dir), CHAIN_WRITER);
+  try {
+    connection.exec("INSERT OR REPLACE INTO meta (key, value) VALUES ('archived', 1); DELETE FROM record");
+  } finally {
+    connection.close();
+  }
+}
+
+/** A database that is a link to another disk stays on that disk. */
+function linkDatabase(file: string, segment: string): void {
+  if (!existsSync(file)) return;
+  const [source, name] = [realpathSync(file), join(segment, basename(file))];
+  const target = lstatSync(file).isSymbolicLink() ? `${source}.${basename(segment)}` : name;
+  for (const stale of [name, `${target}-wal`, `${target}-shm`]) rmSync(stale, { force: true });
+  // While another process reads the database, its newest commits stay in the log.
+  for (const suffix of ["-wal", ""]) linkOrCopy(source + suffix, target + suffix);
+  if (existsSync(`${target}-wal`)) syncFile(`${target}-wal`);
+  if (target !== name) symlinkSync(target, name);
+}
+
+function linkOrCopy(from: string, to: string): void {
+  const stats = statSync(from, { throwIfNoEntry: false });
+  if (stats?.isFile() !== true) return;
+  mkdirSync(dirname(to), { recursive: true });
+  rmSync(to, { force: true });
+  try {
+    linkSync(realpathSync(from), to);
+  } catch {
+    // Not every file system has hard links, and they never lead to another disk.
+    copyFileSync(from, to);
+    chmodSync(to, stats.mode | 0o200); // only a writable file can be synced
+    syncFile(to);
+  }
+  syncDirectory(dirname(to));
+}

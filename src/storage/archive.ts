@@ -1,0 +1,154 @@
+/**
+ * The blocks that a node had before it installed a snapshot. Each folder DIR/archive/FROM-TO is a segment: the databases
+ * of that time, in their usual formats, with the irreversible blocks FROM to TO. A segment is never written again.
+ */
+import { existsSync, lstatSync, readdirSync } from "node:fs";
+import { realpath, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { type HeightRange, findRange } from "../../chain/history/heightRanges.ts";
+import type { StoredBlock, StoredCertificate } from "../../chain/stored.ts";
+import type { TransactionPlace } from "../../consensus/replica/types.ts";
+import { ChainReader } from "./chain/chainReader.ts";
+import { chainFile } from "./chain/chainSchema.ts";
+import { IndexReader } from "./derived/indexReader.ts";
+import { indexFile } from "./derived/indexSegments.ts";
+import { stateFile, StateReader } from "./derived/stateDatabase.ts";
+import { asStorage, ifThere } from "./errors.ts";
+import { StorageError } from "./types.ts";
+
+const ARCHIVE_FOLDER = "archive";
+
+export function segmentDir(dir: string, { from, to }: HeightRange): string {
+  return join(dir, ARCHIVE_FOLDER, `${from}-${to}`);
+}
+
+/** Lists the segments of a node's directory, the oldest first. Throws StorageError. */
+export function listSegments(dir: string): HeightRange[] {
+  const folder = join(dir, ARCHIVE_FOLDER);
+  // The dot makes a file of that name count as no folder.
+  if (!existsSync(`${folder}/.`)) return [];
+  return asStorage(folder, "chain", () =>
+    readdirSync(folder)
+      .flatMap((name) => {
+        const [, from, to] = /^(\d{1,15})-(\d{1,15})$/.exec(name) ?? [];
+        return to === undefined ? [] : { from: Number(from), to: Number(to) };
+      })
+      .filter((range) => lstatSync(chainFile(segmentDir(dir, range)), { throwIfNoEntry: false }) !== undefined)
+      .sort((a, b) => a.from - b.from),
+  );
+}
+
+/** A segment opens each database at its first use, so that a damaged one does not prevent a start. */
+class Segment implements HeightRange {
+  readonly from: number;
+  readonly to: number;
+  readonly #dir: string;
+  readonly #chainId: string;
+  #chain: ChainReader | undefined;
+  #state: StateReader | undefined;
+  #index: IndexReader | undefined;
+
+  constructor(dir: string, chainId: string, range: HeightRange) {
+    this.from = range.from;
+    this.to = range.to;
+    this.#dir = segmentDir(dir, range);
+    this.#chainId = chainId;
+  }
+
+  get chain(): ChainReader {
+    return (this.#chain ??= ChainReader.open(this.#dir, this.#chainId));
+  }
+  get state(): StateReader | undefined {
+    return (this.#state ??= ifThere(() => StateReader.open(this.#dir, this.#chainId)));
+  }
+  get index(): IndexReader | undefined {
+    return (this.#index ??= ifThere(() => IndexReader.open(this.#dir, this.#chainId)));
+  }
+
+  close(): void {
+    for (const reader of [this.#chain, this.#state, this.#index]) reader?.close();
+  }
+
+  /** Deletes chain.db last, so that the next start finds a half deleted segment. A database can be a link to another disk. */
+  async remove(): Promise<void> {
+    this.close();
+    for (const file of [indexFile, stateFile, chainFile].map((locate) => locate(this.#dir)).filter(existsSync)) {
+      const target = await realpath(file);
+      for (const suffix of ["-wal", "-shm", ""]) await rm(target + suffix, { force: true });
+    }
+    await rm(this.#dir, { recursive: true, force: true });
+  }
+}
+
+/** Reads by height throw StorageError for a damaged segment. */
+export class Archive {
+  #segments: readonly Segment[];
+
+  constructor(dir: string, chainId: string) {
+    this.#segments = listSegments(dir).map((range) => new Segment(dir, chainId, range));
+  }
+
+  get ranges(): HeightRange[] {
+    return this.#segments.map(({ from, to }) => ({ from, to }));
+  }
+
+  byHeight(height: number): StoredBlock | undefined {
+    const chain = findRange(this.#segments, height)?.chain;
+    const block = chain?.byHeight(height);
+    if (chain === undefined || block !== undefined) return block;
+    const message = `${chain.file}: block ${height} is missing; ask another node, and restore that folder from a copy`;
+    throw new StorageError("DAMAGED", chain.file, message, { height });
+  }
+
+  /** The first certificate at or above a height, within its segment. */
+  certificateFor(height: number): StoredCertificate | undefined {
+    return findRange(this.#segments, height)?.chain.certificateFor(height);
+  }
+
+  receipts(height: number): Uint8Array | undefined {
+    return findRange(this.#segments, height)?.state?.receipts(height);
+  }
+
+  /** Finds the height of an irreversible block. */
+  findHeight(id: string): number | undefined {
+    return this.#search(({ chain }) => chain.heightOf(id) ?? [])[0];
+  }
+
+  /** Ids of irreversible blocks, at most `limit` of each segment. */
+  idsWithPrefix(prefix: string, limit: number): string[] {
+    return this.#search(({ chain }) =>
+      chain.idsWithPrefix(prefix, limit).filter((id) => chain.heightOf(id) !== undefined),
+    );
+  }
+
+  /** See `DerivedStore.lookup`. */
+  lookup(id: string): TransactionPlace[] {
+    return this.#search(({ index }) => index?.lookup(id) ?? []);
+  }
+
+  /** Deletes the segments whose blocks are all below a height. Rejects with the system's error. */
+  async pruneBelow(height: number): Promise<void> {
+    const old = this.#segments.filter(({ to }) => to < height);
+    this.#segments = this.#segments.filter((segment) => !old.includes(segment));
+    await Promise.all(old.map((segment) => segment.remove()));
+  }
+
+  close(): void {
+    for (const segment of this.#segments) segment.close();
+  }
+
+  /**
+   * Skips damaged segments, which would otherwise break every search for a new id. A node never claims that an id is
+   * absent from the blocks below those of its own chain.db.
+   */
+  #search<T>(find: (segment: Segment) => T | T[]): T[] {
+    return this.#segments.flatMap((segment) => {
+      try {
+        return find(segment);
+      } catch (error) {
+        if (error instanceof StorageError) return [];
+        throw error;
+      }
+    });
+  }
+}

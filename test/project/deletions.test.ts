@@ -1,0 +1,60 @@
+/** Keeps the table "What Cairn deletes or replaces" of docs/guides/operate.md complete. */
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+
+const ROOT = join(import.meta.dirname, "../..");
+const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
+const DESTRUCTIVE =
+  /(?<![#\w])(?:(?:rm|unlink|rename|writeFile)(?:Sync)?|writeWhole|removeNow|removeCode)\(|DELETE FROM|DROP TABLE/;
+
+/** The modules of `src` behind each row. */
+const ROWS: Readonly<Record<string, readonly string[]>> = {
+  "old blocks": ["storage/chain/deletedBlocks", "storage/archive"],
+  "uncommitted blocks": ["storage/chain/chainTables", "node/reads/lostBlocks"],
+  "spoiled copies": ["storage/chain/chainTables"],
+  databases: ["snapshot/takeOver", "snapshot/archiveDatabases"],
+  "state entries": ["storage/derived/stateDatabase"],
+  "the vote record": ["storage/chain/journal", "storage/chain/journalReplay"],
+  snapshots: ["snapshot/snapshotFolder"],
+  "received code": ["directory/codeFiles", "node/code/nodeCode"],
+  "lists of a node": [
+    "directory/followersFile",
+    "directory/knownPeers",
+    "directory/operatorList",
+    "node/proposals/proposalsFile",
+  ],
+  keys: ["cli/setup/keyFiles", "directory/otherKey", "governance/keyRotation"],
+  settings: ["directory/directory"],
+  "files of a backup": ["backup/backupFolder", "backup/createBackup", "backup/writePart"],
+  "mirrored rows": ["follow/postgres", "follow/postgresCollections", "follow/sqlite", "follow/sqliteCollections"],
+  "packed applications": ["cli/code/code"],
+  "proposal files": ["governance/proposalFile"],
+  "audit records": ["audit/auditLog"],
+  "development logs": ["devnet/nodeProcess"],
+  "simulator output": [],
+};
+
+/** These modules touch only temporary files, derived data, files that they have just made, or what their caller names. */
+const HARMLESS = `
+  application/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machine directory/keys
+  directory/memberDirectory directory/network directory/restoredNode inspect/scratch node/disk/snapshots
+  node/disk/treeFile recovery/newChain snapshot/fillDatabases snapshot/foundingState snapshot/installSnapshot
+  snapshot/joining storage/chain/chainSchema storage/derived/changedKeys storage/derived/indexSegments storage/errors
+  storage/lock system/removeAtEnd system/streamedFile system/wholeFile directory/findApplication
+`.split(/\s+/);
+
+test("Every module that deletes or replaces data belongs to a row of the manual, or is known to be harmless", () => {
+  const known = new Set([...Object.values(ROWS).flat(), ...HARMLESS].map((name) => join("src", `${name}.ts`)));
+  const found = globSync("src/**/*.ts", { cwd: ROOT }).filter((file) => DESTRUCTIVE.test(read(file)));
+  expect(found).toContain(join("src", "storage", "archive.ts"));
+  expect(found.filter((file) => !known.has(file))).toEqual([]);
+});
+
+test("The manual has exactly these rows", () => {
+  const section = read("docs/guides/operate.md")
+    .split("\n## ")
+    .find((each) => each.startsWith("What Cairn deletes"))!;
+  const rows = section.split("\n").filter((line) => line.startsWith("| "));
+  expect(rows.slice(1).map((row) => row.split("|")[1]?.trim())).toEqual(Object.keys(ROWS));
+});
