@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { makeProgram } from "../../../src/cli/program.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
@@ -42,6 +42,8 @@ function takeTrace(): string {
   rmSync(TRACE, { force: true });
   return trace;
 }
+
+beforeEach(() => void vi.spyOn(console, "log").mockReturnValue());
 
 const tried: string[][] = [];
 
