@@ -159,6 +159,11 @@ export function blockBytes(block: Pick<Block, "headerBytes" | "signature" | "bod
   return block.headerBytes.length + block.signature.length + block.body.length + 16;
 }
 
+/** Approximate memory of a decoded block. With empty transactions, that is over 20 times its size on the wire. */
+export function decodedBlockBytes(block: Block): number {
+  return blockBytes(block) + block.transactionIds.length + block.transactions.offsets.buffer.byteLength;
+}
+
 /** The claim that `block.header.producer` has signed the block. */
 export function blockClaim(chainId: string, block: Pick<Block, "id" | "header" | "signature">): SignatureClaim {
   return {

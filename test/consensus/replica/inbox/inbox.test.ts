@@ -4,6 +4,7 @@ import { encodeList } from "../../../../chain/block/byteList.ts";
 import { encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
 import { type SignatureClaim, signingDigest } from "../../../../chain/block/signing.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
+import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
 import { engineKit } from "../../../../consensus/engines.ts";
@@ -31,7 +32,7 @@ import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelo
 import { encodeAddressRecords, makeAddressRecord } from "../../../../net/transport/addressMessages.ts";
 import { encodeRouteRequest, encodeRouteUpdates, encodeSeqno } from "../../../../net/transport/routeMessages.ts";
 import { RoutedTransport } from "../../../../net/transport/routedTransport.ts";
-import { concatBytes, utf8 } from "../../../../base/bytes.ts";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../../../base/bytes.ts";
 import { err } from "../../../../base/result.ts";
 import type { FaultClass } from "../../../../consensus/replica/peers/faults.ts";
 import { GATE_BOUNDS } from "../../../../consensus/replica/constants.ts";
@@ -978,6 +979,14 @@ describe("A disk that does not keep up", () => {
 describe("A full queue of checks", () => {
   const large = Array.from({ length: 4 }, (_, n) => signedTransaction(n, STRANGER, new Uint8Array(1_040_000)));
   const fill = Math.floor(GATE_BOUNDS.maxBytes / 4_160_000);
+
+  it("A block of empty transactions takes as much of the queue as of the memory", () => {
+    const { block } = child(root, Array(HARD_LIMITS.blockTransactions).fill(EMPTY_BYTES));
+    const most = Math.floor(GATE_BOUNDS.maxBytes / block.transactionIds.length);
+    const node = new Node();
+    for (let i = 0; i <= most && node.disconnected.length === 0; i++) node.sync(A, blockFrame(block));
+    expect(node.disconnected).toEqual([[A, "overloaded"]]);
+  });
 
   it("A block that finds the queue full closes the link, because a stream that lacks a block is useless", () => {
     const bytes = blockFrame(child(root, large).block);
