@@ -218,7 +218,9 @@ export function settled(
     return { ...held, signed, end: { state: "accepted", transaction: change.transaction }, isPast: true };
   };
   const all = board.map((held) => (isLeft(held) ? ended(held) : held));
-  const forgotten = all.filter(({ isPast }) => isPast === true).slice(0, -PAST_KEPT);
+  // Heights decide, because a proposer can name any time.
+  const past = all.filter(({ isPast }) => isPast === true).sort((one, other) => one.height - other.height);
+  const forgotten = past.slice(0, -PAST_KEPT);
   return all.filter((held) => !forgotten.includes(held));
 }
 

@@ -337,6 +337,22 @@ describe("Open proposals", () => {
     expect(line.nodes[3].views(line.time)).toMatchObject([{ state: "refused", because: line.refusal }]);
   });
 
+  it("A proposal that has just ended stays visible, although another producer dates its own far ahead", () => {
+    const line = new Line([]);
+    for (let changesBefore = 1; changesBefore <= 4; changesBefore++) {
+      const publish = (openedAt: number, key: NodeKey) =>
+        line.publish(
+          0,
+          opened(CHAIN_ID, { ...REMOVAL, changesBefore }, { openedAt, expiresAt: openedAt + HOUR_MS }, key),
+        );
+      for (let place = 0; place < PLACES_PER_PRODUCER; place++) publish(2 ** 52 + place, D);
+      const { id } = publish(line.time, A).value;
+      line.chains.fill(chainAfter(changesBefore + 1));
+      line.pass();
+      expect(line.nodes[0].views(line.time).map((view) => view.id)).toContain(id);
+    }
+  });
+
   it("A proposal ends when another change comes first, but not when a crash has set its node's chain back", () => {
     const line = new Line();
     line.publish(0, open());
