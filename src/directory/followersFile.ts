@@ -84,7 +84,14 @@ export function withLastDecisions(dir: string, inFile: readonly OwnDecision[]): 
 
 /** Throws the system's error if nothing has changed. */
 export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): void {
-  const followers = decisions.map(({ key, name, at, admitted, height }) => ({ key, name, at, admitted, height }));
+  // A name from a signed list can be any text, and the reader would refuse the whole file for it.
+  const followers = decisions.map(({ key, name, at, admitted, height }) => ({
+    key,
+    name: isFollowerName(name) ? name : "",
+    at,
+    admitted,
+    height,
+  }));
   const text = jsonFileText({ followers }, FILE_MAX_BYTES);
   writeWhole(join(dir, FOLLOWERS_FILE), text);
   try {
