@@ -20,7 +20,7 @@ export function lostBlockJson(
       id,
       expiresAt,
       ...outcomeOf(state, expiresAt),
-      ...(transaction && "payload" in transaction && { transaction }),
+      ...(transaction && { transaction }),
     };
   });
   return { ...block, outcomes } as LostBlockAnswer;
