@@ -1,9 +1,8 @@
 /** The second key of a running node that rotates its key: reads it for the replica, and retires it. */
 import type { OtherKey } from "../../consensus/replica/start.ts";
-import { toleranceOf } from "../../chain/producers/producerDifference.ts";
 import { readOtherKey, retireKey } from "../directory/otherKey.ts";
 import { messageOf } from "../system/systemError.ts";
-import type { NodeProducers } from "./nodeProducers.ts";
+import { includesHonest, type NodeProducers } from "./nodeProducers.ts";
 import type { StartOptions } from "./startTypes.ts";
 
 export class NodeKeys {
@@ -39,12 +38,10 @@ export class NodeKeys {
     this.#refusing.add(peer);
     const other = this.other();
     if (other?.role !== "next") return false;
-    const { engine, waiting } = producers.view();
+    const { waiting } = producers.view();
     const isNamed =
       producers.roleOf(other.key) === "producer" || waiting?.producers.some(({ key }) => key === other.key);
-    const { producers: current } = producers.sets.current;
-    const refusing = current.filter((key) => this.#refusing.has(key)).length;
-    return isNamed === true && refusing > toleranceOf(current.length, engine ?? "bft").lying;
+    return isNamed === true && includesHonest(this.#refusing, producers);
   }
 
   retire(): void {

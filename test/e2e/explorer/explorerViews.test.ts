@@ -6,6 +6,9 @@ import { encodeTransaction, transactionId } from "../../../chain/block/transacti
 import { fromBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { encodeFailure } from "../../../chain/execution/failure.ts";
+import { toBase64Url } from "../../../base/base64url.ts";
+import { headerMessage } from "../../../chain/block/header.ts";
+import { evidenceOfBlocks } from "../../../consensus/bft/evidence.ts";
 import { EVIDENCE } from "../../../src/api/evidence.ts";
 import { collectionPrefix } from "../../../src/application/collection.ts";
 import { encodeKey } from "../../../src/application/key.ts";
@@ -100,6 +103,19 @@ describe.skipIf(CHROMIUM === undefined)(
       const marked = page.locator(".piece tr", { has: page.locator("mark") }).locator("td:first-child");
       expect(await marked.allInnerTexts()).toEqual(["id", "signature"]);
       await expect.poll(() => page.locator("main b").count()).toBe(0);
+      await page.close();
+    });
+
+    it("evidence shows the time of a header that no date can hold", async () => {
+      const { header } = node.block("0").block;
+      const signAt = (time: number) => ({
+        headerBytes: headerMessage.encode({ ...header, time }),
+        signature: new Uint8Array(64),
+      });
+      const evidence = toBase64Url(evidenceOfBlocks(signAt(0), signAt(Number.MAX_SAFE_INTEGER)));
+      node.evidence = () => EVIDENCE.evidence.map((each) => ({ ...each, kind: "twoBlocks", evidence })) as never;
+      const page = await open("#/producers");
+      await expect.poll(() => page.locator("main").innerText()).toContain(String(Number.MAX_SAFE_INTEGER));
       await page.close();
     });
 

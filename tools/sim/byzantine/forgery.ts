@@ -31,7 +31,7 @@ export interface Content {
  * when it is executed, and not before.
  */
 export function forge(
-  toolkit: ByzantineToolkit,
+  toolkit: Pick<ByzantineToolkit, "chainId" | "key" | "sign">,
   parent: Base,
   fields: Partial<Header> = {},
   content: Content = {},

@@ -1,0 +1,257 @@
+/** A member of a founded chain sends real nodes extreme data that no committed block holds. They go on, and stay readable. */
+import { cpSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
+import { concatBytes, EMPTY_BYTES, utf8 } from "../../../base/bytes.ts";
+import { type Block, encodeBlockParts } from "../../../chain/block/block.ts";
+import { signingDigest } from "../../../chain/block/signing.ts";
+import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
+import { PRODUCERS_MAX, VIEW_MAX } from "../../../chain/constants.ts";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
+import { VERSION_MAX } from "../../../chain/versions.ts";
+import { handoffEntry } from "../../../consensus/bft/certificates.ts";
+import { evidenceOfBlocks } from "../../../consensus/bft/evidence.ts";
+import { BLOCK_PREFIX, encodeEvidencePayload, encodeHello } from "../../../consensus/messages.ts";
+import { encodeGossip, GOSSIP_FEATURES } from "../../../consensus/replica/gossip/messages.ts";
+import { opened } from "../../../consensus/replica/gossip/signedProposal.ts";
+import { decisionDigest } from "../../../consensus/replica/membership/followerList.ts";
+import { gateFrameMessage } from "../../../consensus/replica/membership/memberGate.ts";
+import type { GateLink } from "../../../net/gate.ts";
+import { LinkLayer } from "../../../net/link/index.ts";
+import { encodeEnvelope } from "../../../net/transport/envelope.ts";
+import { readNodeDirectory } from "../../../src/directory/directory.ts";
+import { readDecisions } from "../../../src/directory/followersFile.ts";
+import { SILENT, startHttp, startNode } from "../../../src/index.ts";
+import type { BlockView, NodeApi } from "../../../src/node/api.ts";
+import { featuresOf, PROTOCOL_VERSION } from "../../../src/node/version.ts";
+import { genesisFrontier } from "../../../src/storage/chain/storedBlocks.ts";
+import { forge } from "../../../tools/sim/byzantine/forgery.ts";
+import { answerOf } from "../../fixtures/commandLine.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { initOf, Recorder } from "../../net/link/nodes.ts";
+
+/** The second member is the Byzantine one, because it leads the first view. */
+const MEMBERS = ["a", "b", "c", "d"] as const;
+const NAMES = [...MEMBERS, "copy"] as const;
+type Name = (typeof NAMES)[number];
+const WAIT = { timeout: 60_000, interval: 50 };
+const MAX = Number.MAX_SAFE_INTEGER;
+const UNPRINTABLE = "\0\u001b[2J\u202e";
+const FOLLOWER = "f".repeat(64);
+
+const root = scratchDirectory();
+const port = await reservePorts();
+const running = new Map<Name, { readonly api: NodeApi; stop(): Promise<void> }>();
+const failures = new Map<Name, string>();
+let links: LinkLayer | undefined;
+let invalid: Block;
+
+const address = (name: Name, offset = 0): string => `127.0.0.1:${port + 10 * NAMES.indexOf(name) + offset}`;
+const url = `http://${address("a", 1)}`;
+const api = (name: Name = "a"): NodeApi => running.get(name)?.api as NodeApi;
+
+async function cairn(words: string, statuses = [0]): Promise<string> {
+  const { status, out, err } = await answerOf(words.split(" "), root);
+  expect(statuses, `${words}: ${err}${out.slice(0, 500)}`).toContain(status);
+  return out;
+}
+
+function readDirectory(name: Name) {
+  const read = readNodeDirectory(join(root, name), {});
+  if (!read.ok) throw new Error(read.error.messages.join());
+  return read.value;
+}
+
+async function start(name: Name): Promise<void> {
+  const { dir, config, genesis, key } = readDirectory(name);
+  const p2p = { ...config.p2p, listen: address(name) };
+  const onFatal = (error: Error): void => void failures.set(name, error.message);
+  const node = await startNode({ dir, config: { ...config, p2p }, genesis, key, log: SILENT, onFatal });
+  const options = { ...config.http, transactionBytes: config.transactionBytes, log: SILENT };
+  const http = name === "a" ? await startHttp(node.api, options) : undefined;
+  running.set(name, { api: node.api, stop: () => Promise.resolve(http?.close()).then(() => node.stop()) });
+}
+
+async function stop(name: Name): Promise<void> {
+  await running.get(name)?.stop();
+  running.delete(name);
+}
+
+/** Dials the first member with the Byzantine member's key. */
+async function dial(onConnection: (link: GateLink) => void): Promise<Recorder> {
+  const { genesis, key } = readDirectory("b");
+  const init = initOf({
+    versionMajor: PROTOCOL_VERSION.major,
+    chainId: genesis.chainId,
+    features: [...featuresOf({ rules: VERSION_MAX, application: VERSION_MAX }), ...GOSSIP_FEATURES],
+    name: "",
+    firstHeight: MAX,
+    irreversibleHeight: MAX,
+    startedAt: MAX,
+  });
+  const connect = (link: GateLink) => {
+    onConnection(link);
+    return { receive: () => link.pass(), ended: () => undefined };
+  };
+  const seen = new Recorder();
+  const own = { privateKeySeed: key.seed, listen: "127.0.0.1:0", init: () => init, maxPeers: 1, log: () => undefined };
+  links = await LinkLayer.start({ ...own, gate: { isPrivate: false, connect } }, seen.events);
+  links.setTarget(address("a"));
+  return seen;
+}
+
+function claimLongestChain(): void {
+  const head = { view: MAX, height: MAX, id: FOLLOWER };
+  links?.send(api().status().node.key, "chain", [encodeHello({ seq: 1, echo: 1, head, certified: head, locator: [] })]);
+}
+
+/** Sends a list of followers, a hello, a report, a proposal, an invalid block and evidence. */
+async function sendExtremeData(): Promise<void> {
+  const { key } = readDirectory("b");
+  const { chainId } = api();
+  const [member, to] = [key.publicKey, api().status().node.key];
+  const decision = { key: FOLLOWER, name: UNPRINTABLE, at: MAX, admitted: true };
+  const list = {
+    producer: member,
+    decisions: [{ ...decision, signature: key.sign(decisionDigest(chainId, decision)) }],
+  };
+  const seen = await dial((link) => link.send(gateFrameMessage.encode({ list, admits: true, asks: false })));
+  await seen.first("up");
+
+  const report = {
+    at: Date.now(),
+    name: "",
+    version: "",
+    understands: { rules: 0, application: MAX },
+    notVotingBecause: "",
+    height: MAX,
+    snapshot: { height: MAX, time: MAX },
+    disk: { freeBytes: MAX, totalBytes: 0 },
+    clockAheadMs: -MAX,
+    application: { version: 0, code: FOLLOWER, installed: [] },
+    problems: ["", "__proto__", "constructor"],
+  };
+  const content = utf8(JSON.stringify(report));
+  const signature = key.sign(signingDigest("nodeReport", chainId, content));
+  links?.send(to, "urgent", [encodeGossip({ kind: "report", signer: member, content, signature }).frame]);
+
+  const keys = Array.from({ length: PRODUCERS_MAX }, (_, index) => index.toString(16).padStart(64, "0"));
+  const proposal = {
+    base: api().producerSet().config,
+    changesBefore: 0,
+    producers: keys.map((each) => ({ key: each, name: "\u202e__proto__", address: "\\".repeat(256) })),
+    rulesVersion: VERSION_MAX,
+    expiresAt: MAX,
+  };
+  const signed = opened(chainId, proposal, { openedAt: MAX, expiresAt: MAX }, key);
+  links?.send(to, "urgent", [encodeGossip({ kind: "proposal", signed }).frame]);
+
+  const { block } = api().block("0") as BlockView;
+  const genesis = { block, frontier: genesisFrontier(block) };
+  const signer = { chainId, key: member, sign: (digest: Uint8Array) => key.sign(digest) };
+  const change = { ...proposal, rulesVersion: 0, applicationVersion: MAX, engine: MAX, clauses: UNPRINTABLE };
+  const payloads = [encodeProducerChange({ proposal: change, approvals: [] }), utf8(UNPRINTABLE)];
+  const nonce = new Uint8Array(16).fill(255);
+  const transactions = [1, MAX].flatMap((expiresAt) =>
+    payloads.map((payload) => encodeTransaction({ payload, nonce, expiresAt })),
+  );
+  const nextConfiguration = makeConfiguration(keys, { rules: VERSION_MAX }, "raft", { clauses: UNPRINTABLE });
+  const body = { transactions: [EMPTY_BYTES, ...transactions], nextConfiguration, entry: handoffEntry(EMPTY_BYTES) };
+  invalid = forge(signer, genesis, { view: 1 }, body).block;
+  claimLongestChain();
+  links?.send(to, "chain", [concatBytes(BLOCK_PREFIX, ...encodeBlockParts(invalid))]);
+
+  const signAt = (time: number): Block => forge(signer, genesis, { view: VIEW_MAX, height: MAX, time }).block;
+  const evidence = encodeEvidencePayload(evidenceOfBlocks(signAt(0), signAt(MAX)));
+  links?.send(to, "urgent", encodeEnvelope({ source: member, destinations: [to], ttl: 1, broadcast: false }, evidence));
+  await vi.waitUntil(
+    () =>
+      api()
+        .nodes()
+        .nodes.some(({ snapshot }) => snapshot?.time === MAX),
+    WAIT,
+  );
+}
+
+function countHeld(): number[] {
+  return [api().admissions(), api().proposals(), api().evidence(), api().forks().children].map(({ length }) => length);
+}
+
+async function readEverything(): Promise<void> {
+  for (const path of ["metrics", "v1/network", "v1/followers", "v1/hour", "v1/forks/lost"])
+    expect.soft((await fetch(`${url}/${path}`)).status, path).toBe(200);
+  for (const command of ["status", "peers", "routes", "producers"]) await cairn(`${command} --url ${url}`);
+  expect.soft(await cairn(`status --all --url ${url}`, [0, 1])).toContain("DISK FREE");
+  await cairn("followers a");
+  const commands = ["summary", "blocks", `block ${invalid.id}`, "transactions", "forks", "evidence", "verify"];
+  for (const where of ["a", url]) for (const command of commands) await cairn(`inspect ${where} ${command}`);
+}
+
+beforeAll(async () => {
+  for (const name of MEMBERS)
+    await cairn(`member ${name} --name ${name} --address ${address(name)} --listen ${address(name)}`);
+  await cairn(`found ${MEMBERS.map((name) => `${name}/${name}.member.json`).join(" ")} --name members`);
+  for (const name of MEMBERS) await cairn(`join ${name} genesis.json --yes`);
+  cpSync(join(root, "d"), join(root, "copy"), { recursive: true });
+  await start("a");
+});
+afterEach(() => links?.stop());
+afterAll(() => Promise.all(NAMES.map(stop)));
+
+test("Routes and commands show a member's extreme data, and the node starts again with it", async () => {
+  await sendExtremeData();
+  await expect.poll(countHeld).toEqual([1, 1, 1, 1]);
+  await readEverything();
+  await links?.stop();
+  await stop("a");
+  await cairn(`inspect a tx ${Buffer.from(transactionId(EMPTY_BYTES)).toString("hex")}`);
+  await start("a");
+  expect(countHeld()).toEqual([1, 1, 1, 1]);
+});
+
+test("The other members commit, and the member's invalid block can be read as a lost one", async () => {
+  for (const name of ["c", "d"] as const) await start(name);
+  await cairn(`kv put key value --url ${url}`);
+  await expect.poll(() => api().lostBlock(invalid.id)).toBeDefined();
+  await readEverything();
+  await cairn(`inspect ${url} export`);
+  expect([...failures]).toEqual([]);
+});
+
+test("A producer keeps the member's follower, although its name is not printable", async () => {
+  await cairn("followers keep a b --yes");
+  expect(readDecisions(join(root, "a"))).toMatchObject({ value: [{ key: FOLLOWER, admitted: true }] });
+});
+
+test("A node goes on when one producer says that its key is used twice, and a copy stops when two say so", async () => {
+  await dial((link) => link.close("duplicateIdentity", "was it copied?"));
+  await vi.waitUntil(
+    () =>
+      api()
+        .refusedLinks()
+        .some(({ reason }) => reason === "duplicateIdentity"),
+    WAIT,
+  );
+  await vi.waitUntil(() => api("d").peers().length === 2, WAIT);
+  await start("copy");
+  await expect.poll(() => failures.get("copy")).toContain("another node is running with the key");
+  expect([...failures.keys()]).toEqual(["copy"]);
+});
+
+test("A node with a link to only one honest producer stays ready when the member claims the longest chain", async () => {
+  api().setPeerOff(api("d").status().node.key, true);
+  const seen = await dial((link) => link.send(gateFrameMessage.encode({ admits: true, asks: false })));
+  await seen.first("up");
+  claimLongestChain();
+  await expect
+    .poll(() =>
+      api()
+        .peers()
+        .map(({ height }) => height === MAX),
+    )
+    .toEqual([false, true]);
+  await expect
+    .poll(() => [api().status().sync.state, api().notReadyBecause(), api().staleBecause()])
+    .toEqual(["synced", undefined, undefined]);
+});
