@@ -12,7 +12,7 @@ import type { ChainLimits } from "../genesis.ts";
 import type { StateAccess, StateView } from "./application.ts";
 import { queueOf, SCHEDULE_PREFIX, type WaitingCall } from "./schedule.ts";
 
-/** Steps of the calls with priority that can be due in one second. They take about half a second. */
+/** Steps of the calls with priority that can be due in one second. */
 export const SECOND_STEPS = 100_000_000;
 /** Calls without priority that may wait. They can multiply without any submitted transaction. */
 export const WAITING_WITHOUT_PRIORITY = 100_000;

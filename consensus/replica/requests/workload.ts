@@ -3,12 +3,12 @@
  * in bytes and entries, and it could hold more than the chain executes before they expire. Other applications take no steps,
  * so nothing here limits them.
  */
-import { BLOCK_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { BLOCK_STEPS_MAX, STEPS_A_MS } from "../../../chain/execution/isolation.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
 
-/** Expected steps of the transactions that this node's submitters have under way, about half a second. */
+/** Expected steps of the transactions that this node's submitters have under way: two full blocks. */
 export const WAITING_STEPS_MAX = 2 * BLOCK_STEPS_MAX;
 /** Number of transactions that may be under way, however many steps they take. */
 const WAITING_MIN = 16;
@@ -20,7 +20,7 @@ export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
 /** Steps of checks after which a forwarded batch ends. If the leader left a part, the next batch would overtake it. */
 export const FORWARD_STEPS_MAX = BATCH_STEPS_MAX / 10;
 /** Steps a millisecond for repeated checks, and for each neighbour's refused transactions: about a twentieth of a core. */
-export const WASTED_STEPS_A_MS = 10_000;
+export const WASTED_STEPS_A_MS = STEPS_A_MS / 20;
 /** Time for which a neighbour may waste steps in advance, ms. */
 const WASTE_RESERVE_MS = 1_000;
 

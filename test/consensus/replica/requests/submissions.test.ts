@@ -745,7 +745,7 @@ describe("Transactions of an isolated application", () => {
       submissions.forward();
       return core.start.application.usedSteps() / 20_000_000;
     };
-    expect([0, 500, 1_000, 500].map(checksAfter)).toEqual([2, 2, 2, 3]);
+    expect([0, 500, 4_000, 500].map(checksAfter)).toEqual([2, 2, 2, 3]);
   });
 
   it("A BFT leader owes a producer a block for a refused transaction only while it leads", () => {
@@ -766,7 +766,7 @@ describe("Transactions of an isolated application", () => {
     forward(OTHER, 1);
     forward(LEADER, 2);
     expect(mempool.count).toBe(1);
-    world.now += 9_000;
+    world.now += 24_000;
     forward(OTHER, 1);
     expect(mempool.count).toBe(2);
   });
