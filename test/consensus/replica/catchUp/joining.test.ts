@@ -56,6 +56,7 @@ function begin({
     now: () => clock.now,
     ledger: {
       isFormerSet: () => false,
+      findKeptLongerMs: () => undefined,
       irreversible: { setsAfter: { current: {} } },
       get committed() {
         return own.committed;

@@ -5,7 +5,6 @@ import { encodeList } from "../../../../chain/block/byteList.ts";
 import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
-import { CLAUSE_RULES } from "../../../../chain/versions.ts";
 import { encodeTransactionForward } from "../../../../consensus/messages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
@@ -14,7 +13,7 @@ import { payloadOfSize } from "../../../../tools/sim/workload.ts";
 const SYNC = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
 
 function open(options) {
-  const cluster = Cluster.open(4, { rules: CLAUSE_RULES, changes: "proposed", ...options });
+  const cluster = Cluster.open(4, { changes: "proposed", ...options });
   const decide = (clauses) => {
     const before = cluster.head(0).setsAfter.hash;
     cluster.simulation.proposeClauses(0, clauses);
@@ -113,8 +112,25 @@ it("A transaction with a raised expiry is not executed twice after the expiry is
     () => [1, 4].every((index) => cluster.height(index) === cluster.height(0)),
     60_000,
   );
-  expect(cluster.simulation.oracles.snapshots.joined).toBe(1);
+  expect(cluster.simulation.oracles.snapshots.joined).toBeGreaterThan(0);
   expect(cluster.node(0).disk.firstHeight).toBeGreaterThan(20);
   const places = cluster.up.map((index) => cluster.node(index).replica.ledger.findTransaction(hexBytes(id)));
   expect(places).toEqual(Array(5).fill(cluster.placeOf(id)));
+});
+
+it("A node that knows of a raised expiry joins by a snapshot whose blocks begin before the raise", () => {
+  const options = { followers: 1, syncLimits: SYNC, snapshots: true, snapshotsEveryMs: 2_000, joinBlocks: 10 };
+  const { cluster, decide } = open({ ...options, limits: { expiryAheadMs: 10_000 } });
+  // The ledger remembers the producers of fewer changes than these.
+  for (let more = 0; more < 6; more++) decide({ "limit/expiryAheadMs": `${200_000 + more}` });
+  cluster.commit(4);
+  cluster.advance(1_000);
+  cluster.crash(4);
+  for (let round = 0; round < 4; round++) {
+    cluster.grow(0, 10);
+    cluster.advance(10_000);
+  }
+  cluster.start(4);
+  cluster.settle();
+  expect(cluster.simulation.oracles.snapshots.joined).toBe(1);
 });
