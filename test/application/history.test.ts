@@ -1,8 +1,8 @@
-import { describe, expect, expectTypeOf, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import type { StateView } from "../../chain/execution/application.ts";
 import { accounts, approvedBy } from "../../src/accounts/v2/index.ts";
-import { application, collection, fail, type Guard, type Key, type Version } from "../../src/application/index.ts";
+import { application, collection, fail, type Guard, type Key } from "../../src/application/index.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import { keyOf, testChain } from "../../tools/sim/testChain.ts";
 import { contextOf } from "../fixtures/naiveChain.ts";
@@ -46,7 +46,6 @@ describe("A versioned collection", () => {
       { number: 1, height: 1, time: TIME + 1_000, ...facts, value: 5 },
     ]);
     expect(query.history(["first"])).toEqual([{ number: 1, height: 0, value: 0 }]);
-    expectTypeOf(query.history).returns.toEqualTypeOf<Version<number>[]>();
   });
 
   test("gives an entry as it was at each height and time", () => {

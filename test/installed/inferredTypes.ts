@@ -1,6 +1,6 @@
 /** The types that the package infers for an application. The type checker of an installed project evaluates this file. */
 export const INFERRED_TYPES = `
-import { application, collection, event } from "cairn-ledger/application";
+import { application, collection, event, type Version } from "cairn-ledger/application";
 import { CairnClient } from "cairn-ledger/client";
 import { testChain } from "cairn-ledger/testing";
 import { z } from "zod";
@@ -27,6 +27,11 @@ const next = shop
   .operation("open", z.number(), (number) => number);
 const { result } = testChain(next).as().open(5);
 true satisfies Equal<typeof result, number>;
+
+const assets = application("assets", { assets: collection<number>().versioned() })
+  .query("history", z.string(), (key, { assets }) => [...assets.history(key)]);
+const versions = testChain(assets).query.history("a");
+true satisfies Equal<typeof versions, Version<number>[]>;
 
 const app = new CairnClient("http://127.0.0.1").for<typeof shop>("shop");
 for await (const paid of app.events({ name: "paid", where: { to: "a" } })) {
