@@ -8,6 +8,7 @@ import { singleSet } from "../../chain/producers/producerSets.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import { State } from "../../chain/state/state.ts";
 import { encodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { application, collection, event } from "../../src/application/index.ts";
 import { StoredCollection } from "../../src/application/collection.ts";
 import { decodeJson, encodePayload } from "../../src/application/json.ts";
@@ -36,14 +37,18 @@ class Chain {
     this.state.endBlock();
   }
   /** @returns the receipts, and the number of steps of the migration */
-  block(transactions: readonly [author: string | undefined, json: unknown][], version = this.#first, rules = 1) {
+  block(
+    transactions: readonly [author: string | undefined, json: unknown][],
+    version = this.#first,
+    rules = RULES_VERSION,
+  ) {
     const { versions, producers } = configuration;
     const set = makeConfiguration([...producers], { ...versions, rules, application: version });
     const setting = {
       application: this.#application,
       engine: "raft" as const,
       limits,
-      versions: { rules: 1, application: this.#first },
+      versions: { rules: RULES_VERSION, application: this.#first },
       state: this.state,
       duplicates: this.#duplicates,
     };
@@ -66,7 +71,7 @@ class Chain {
     const answer = this.#application.ask?.(name, input, this.state, {
       height: this.height,
       time: this.height,
-      rules: 1,
+      rules: RULES_VERSION,
     });
     return answer?.ok ? answer.value : answer?.error;
   }
@@ -358,7 +363,9 @@ it("describe returns the schemas of operations and queries", () => {
     operations: { close: { type: "object", properties: { id: { type: "string" } } } },
     queries: { of: { required: ["owner"] } },
   });
-  expect(tickets.ask("nothing", {}, new Chain(tickets).state, { height: 1, time: 1, rules: 1 })).toMatchObject({
+  expect(
+    tickets.ask("nothing", {}, new Chain(tickets).state, { height: 1, time: 1, rules: RULES_VERSION }),
+  ).toMatchObject({
     error: { code: "UNKNOWN_QUERY", message: expect.stringContaining("list, of") },
   });
 });

@@ -3,6 +3,7 @@ import { createHash, createHmac } from "node:crypto";
 import { describe, expect, it, vi } from "vitest";
 import { z } from "zod";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { application, collection, fail, saltedHash, type Schema, sha256 } from "../../src/application/index.ts";
 import { newSalt } from "../../src/client/index.ts";
 import { keyOf, simulate, testChain } from "../../tools/sim/testing.ts";
@@ -107,7 +108,9 @@ it("Fields, operations and queries of a version that is not in force are refused
   expect(second.check(withKind, NO_STATE, 2).ok).toBe(true);
   const notYet = refusal(/Version 2 has it, but version 1 is in force.*--upgrade/);
   expect(second.check(utf8('{"suspend":{"a":1}}'), NO_STATE, 1)).toMatchObject(notYet);
-  expect(second.ask("count", {}, NO_STATE, { height: 1, time: 1, now: 1, version: 1, rules: 1 })).toMatchObject(notYet);
+  expect(
+    second.ask("count", {}, NO_STATE, { height: 1, time: 1, now: 1, version: 1, rules: RULES_VERSION }),
+  ).toMatchObject(notYet);
   expect([1, 2].map((version) => Object.keys(second.describe(version).operations))).toEqual([
     ["add"],
     ["add", "suspend"],
@@ -115,7 +118,7 @@ it("Fields, operations and queries of a version that is not in force are refused
 });
 
 it("A strict application executes a block with an unknown field as before", () => {
-  const context = { height: 1, time: 1, version: 1, rules: 1 } as never;
+  const context = { height: 1, time: 1, version: 1, rules: RULES_VERSION } as never;
   const receipt = taking(a)
     .strict()
     .execute(payloadOf({ a: 1, x: 2 }), NO_STATE as never, context);

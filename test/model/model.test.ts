@@ -7,7 +7,6 @@ import { shapes } from "./universe.ts";
 describe("two nodes in every order of everything that may happen (docs/design/protocol.md, section 3)", () => {
   it.each(FAST)(
     "$name, $blocks blocks: no rule is broken, and left alone they reach the same head",
-    { timeout: 120_000 },
     ({ blocks, bounds }) => {
       for (const shape of shapes(blocks)) {
         const outcome = new Search(shape, bounds).run();

@@ -1,6 +1,7 @@
 /** Isolated applications for tests, which are packed in memory. */
 import { err } from "../../../base/result.ts";
 import type { Application, ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
+import { RULES_VERSION } from "../../../chain/versions.ts";
 import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { isolate } from "../../../src/application/packing/guestLibrary.ts";
@@ -62,11 +63,11 @@ export function newState(): MemoryState & StateAccess {
 
 export const BLOCK: ExecutionContext = {
   ...contextOf(7, 1_800_000_000_000, 3),
-  rules: 6,
+  rules: RULES_VERSION,
   author: "ab".repeat(32),
   proposeProducers: (keys) => err({ code: "NO_CHANGE", detail: keys.join() }),
 };
-export const QUERY = { height: 7, time: 1_000, now: 2_000, version: 1, rules: 6 };
+export const QUERY = { height: 7, time: 1_000, now: 2_000, version: 1, rules: RULES_VERSION };
 
 /** The receipt of a transaction, or the text that the chain keeps of its failure. */
 export function outcomeOf(application: Application, json: unknown, state: StateAccess = newState()): string {

@@ -228,7 +228,9 @@ describe("the execution budget of a transaction", () => {
   it("A range read beyond the budget is cut short", () => {
     const { setting } = makeSetting(testGenesis({ executionOperations: 4 }));
     const asked: number[] = [];
-    const range = (_start: string, _end: string | undefined, limit: number) => {
+    const range = (start: string, _end: string | undefined, limit: number) => {
+      // The state tree reads from other keys.
+      if (start !== "k") return [];
       asked.push(limit);
       return Array.from({ length: Math.min(limit, 1_000) }, (_, i) => ({ key: `k${i}`, value: new Uint8Array(1) }));
     };

@@ -15,7 +15,7 @@ import {
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
 import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
-import { NEWCOMER_RULES } from "../../../chain/versions.ts";
+import { NEWCOMER_RULES, RULES_VERSION } from "../../../chain/versions.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
 import { fakeSignature, KEYS, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
@@ -78,15 +78,15 @@ const namesOf = (ledger: Ledger): string[] => recordOf(ledger).producers.map(({ 
 describe("a block with a change of the producers", () => {
   it("A change makes the block propose the set, and a refused change leaves only a receipt", () => {
     const { ledger } = makeLedger(genesis);
-    const four = [A, B, C, D].map((key) => entry(key));
-    expect(produce(ledger, [change(ledger, four, [A]), change(ledger, four, [A, A, D])])).toEqual([
+    const turned = [B, C, A].map((key) => entry(key));
+    expect(produce(ledger, [change(ledger, turned, [A]), change(ledger, turned, [A, A, D])])).toEqual([
       "TOO_FEW_APPROVALS",
       "TOO_FEW_APPROVALS",
     ]);
     expect(ledger.head.block.nextConfiguration).toBeUndefined();
     expect(recordOf(ledger).changes).toBe(0);
-    expect(produce(ledger, [change(ledger, four), change(ledger, [entry(A)])])).toEqual(["made", "BASE_REPLACED"]);
-    expect(ledger.head.block.nextConfiguration?.producers).toEqual([A, B, C, D]);
+    expect(produce(ledger, [change(ledger, turned), change(ledger, [entry(A)])])).toEqual(["made", "BASE_REPLACED"]);
+    expect(ledger.head.block.nextConfiguration?.producers).toEqual([B, C, A]);
     expect(produce(ledger, [change(ledger, [entry(A)])])).toEqual(["CHANGE_UNDER_WAY"]);
     // Another node computes the same block.
     const other = makeLedger(genesis).ledger;
@@ -99,7 +99,7 @@ describe("a block with a change of the producers", () => {
     const { ledger } = makeLedger(genesis);
     const first = change(
       ledger,
-      [A, B, D].map((key) => entry(key)),
+      [B, C, A].map((key) => entry(key)),
     );
     expect(produce(ledger, [first])).toEqual(["made"]);
     expect(produce(ledger, [], 1)).toEqual([]);
@@ -122,7 +122,8 @@ describe("a block with a change of the producers", () => {
   });
 
   it("Names and addresses are kept, also of removed producers and if the application proposes keys", () => {
-    const { ledger } = makeLedger(genesis);
+    // Under these rules, newcomers need not confirm.
+    const { ledger } = makeLedger({ ...genesis, versions: { rules: NEWCOMER_RULES - 1, application: 1 } });
     produce(ledger, [change(ledger, [entry(A, "one"), entry(B, "two"), entry(D, "four")])]);
     expect(namesOf(ledger)).toEqual(["one", "two", "four"]);
     produce(ledger, [], 1);
@@ -147,8 +148,8 @@ describe("a block with a change of the producers", () => {
 
 describe("versions that producers decide on", () => {
   /** Ledger whose application supports versions up to `version` and records which version executed a transaction. */
-  function ledgerWith(version) {
-    const { ledger, setting } = makeLedger(genesis);
+  function ledgerWith(version, rules = RULES_VERSION) {
+    const { ledger, setting } = makeLedger({ ...genesis, versions: { rules, application: 1 } });
     const execute = (_payload, state, context) => {
       state.put("judged by", utf8(`${context.version}`));
       return utf8("");
@@ -189,7 +190,7 @@ describe("versions that producers decide on", () => {
     produce(ledger, [], 1);
     produce(ledger, [change(ledger, [entry(A), entry(B)])], 1);
     produce(ledger, [], 3);
-    expect(produce(ledger, [utf8(`propose ${C},${D}`)], 3)).toEqual(["of the application"]);
+    expect(produce(ledger, [utf8(`propose ${B}`)], 3)).toEqual(["of the application"]);
     const { current, next } = ledger.head.setsAfter;
     expect([current, next?.configuration].map((each) => each?.versions)).toEqual([
       { application: 2 },
@@ -198,8 +199,8 @@ describe("versions that producers decide on", () => {
   });
 
   /** Ledger whose application migrates the state in two steps, and throws in the second one for these versions. */
-  function migrating(version, faulty) {
-    const ledger = ledgerWith(version);
+  function migrating(version, faulty, rules?) {
+    const ledger = ledgerWith(version, rules);
     const told = [];
     const prepare = function* (state, inForce) {
       if (fromUtf8(state.get("form") ?? utf8("1")) === `${inForce}`) return;
@@ -298,7 +299,7 @@ describe("versions that producers decide on", () => {
     ["writes", "operations on the state"],
     ["does nothing", "steps"],
   ])("From version 2 of the rules on, a migration that %s for ever is skipped, too", (what, unit) => {
-    const { ledger, told } = migrating(2, []);
+    const { ledger, told } = migrating(2, [], 1);
     ledger.setting.application.prepare = function* (state, version) {
       if (version === 1) return;
       for (let i = 0; ; i++) {

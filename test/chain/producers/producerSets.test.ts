@@ -17,10 +17,12 @@ import {
 } from "../../../chain/producers/producerSets.ts";
 import { transactionId } from "../../../chain/block/transaction.ts";
 import { sha256Hex } from "../../../base/hash.ts";
+import { NEWCOMER_RULES } from "../../../chain/versions.ts";
 import { makeLedger, settle } from "../../fixtures/memoryLedger.ts";
 import { fakeSignature, KEYS, makeTransaction, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 
-const genesis = testGenesis();
+/** Under these rules, a change with newcomers begins in the block of its proposal. */
+const genesis = { ...testGenesis(), versions: { rules: NEWCOMER_RULES - 1, application: 1 } };
 const [A, B, C, D, E] = KEYS as [string, string, string, string, string];
 const NEW = makeConfiguration([B, C, D, E]);
 

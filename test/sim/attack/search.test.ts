@@ -39,7 +39,7 @@ describe("the search for attacks", () => {
     await expect(run(words)).rejects.toThrow(why);
   });
 
-  it("The command that a search prints repeats its run byte for byte", { timeout: 120_000 }, async () => {
+  it("The command that a search prints repeats its run byte for byte", async () => {
     const printed = async (...words: string[]): Promise<{ program: string }> => {
       const write = vi.spyOn(process.stdout, "write").mockImplementation(() => true);
       expect(await run(["--seed", "1", "--until", "15s", "--json", ...words])).toBe(0);

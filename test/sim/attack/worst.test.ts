@@ -39,7 +39,7 @@ const WORST: readonly (readonly [what: string, seed: number, program: string, le
 ];
 
 describe("attacks on the guarantees of BFT", () => {
-  it.each(WORST)("All guarantees hold against an attacker that %s", { timeout: 120_000 }, (_, seed, text, least) => {
+  it.each(WORST)("All guarantees hold against an attacker that %s", (_, seed, text, least) => {
     const program = readProgram(text);
     if (!program.ok) throw new Error(program.error);
     const { violation, figures } = runAttack({ seed, program: program.value, durationMs: 20_000 });
@@ -48,16 +48,12 @@ describe("attacks on the guarantees of BFT", () => {
       expect(figures[name as keyof Figures], name).toBeGreaterThanOrEqual(value);
   });
 
-  it(
-    "A leader's successor executes a slow block that was hidden from it while the others do",
-    { timeout: 120_000 },
-    () => {
-      const program = readProgram("producer,empty:1:14,wait:20,bury:620:14,vote:1,wait:10000");
-      const { violation, figures } = runAttack({ seed: 1, program: program.value, durationMs: 15_000 });
-      expect(violation).toBeUndefined();
-      // The block takes 1,240 ms, and writes do not wait for it twice.
-      expect(figures.inclusionMs).toBeGreaterThan(1_240);
-      expect(figures.inclusionMs).toBeLessThan(2 * 1_240);
-    },
-  );
+  it("A leader's successor executes a slow block that was hidden from it while the others do", () => {
+    const program = readProgram("producer,empty:1:14,wait:20,bury:620:14,vote:1,wait:10000");
+    const { violation, figures } = runAttack({ seed: 1, program: program.value, durationMs: 15_000 });
+    expect(violation).toBeUndefined();
+    // The block takes 1,240 ms, and writes do not wait for it twice.
+    expect(figures.inclusionMs).toBeGreaterThan(1_240);
+    expect(figures.inclusionMs).toBeLessThan(2 * 1_240);
+  });
 });

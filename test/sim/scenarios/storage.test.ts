@@ -141,22 +141,18 @@ describe("full disks", () => {
     cluster.settle();
   });
 
-  it(
-    "A disk that is full for long does not fill the memory, and the node catches up when there is room",
-    { timeout: 120_000 },
-    () => {
-      const cluster = Cluster.open(3, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
-      const full = cluster.others(cluster.leader)[0] as number;
-      cluster.simulation.beginWorkload();
-      cluster.node(full).fillDisk(30_000);
-      // The oracle of bounds checks the memory meanwhile.
-      cluster.advance(29_000);
-      const { persistOutstanding } = cluster.status(full).sizes;
-      expect(persistOutstanding).toBeGreaterThan(OUTSTANDING_PERSISTS_MAX);
-      cluster.simulation.endWorkload();
-      cluster.settle();
-    },
-  );
+  it("A disk that is full for long does not fill the memory, and the node catches up when there is room", () => {
+    const cluster = Cluster.open(3, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
+    const full = cluster.others(cluster.leader)[0] as number;
+    cluster.simulation.beginWorkload();
+    cluster.node(full).fillDisk(30_000);
+    // The oracle of bounds checks the memory meanwhile.
+    cluster.advance(29_000);
+    const { persistOutstanding } = cluster.status(full).sizes;
+    expect(persistOutstanding).toBeGreaterThan(OUTSTANDING_PERSISTS_MAX);
+    cluster.simulation.endWorkload();
+    cluster.settle();
+  });
 
   it("A node that dies while its disk is full has promised nothing of what it could not write", () => {
     const cluster = Cluster.open(3);

@@ -3,7 +3,6 @@
  * and a timely network without other faults.
  */
 import { HARD_LIMITS } from "../../../chain/constants.ts";
-import { RULES_VERSION } from "../../../chain/versions.ts";
 import { judgeDamage } from "../oracles/guarantees/damage.ts";
 import { assertRate } from "../oracles/guarantees/throughput.ts";
 import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../profile.ts";
@@ -81,7 +80,6 @@ export function runAttack(attack: Attack, print?: (line: string) => void): Attac
   const simulation = new Simulation({
     seed: attack.seed,
     engine: "bft",
-    rules: RULES_VERSION,
     producers: PRODUCERS,
     followers: attack.program.role === "producer" ? 1 : 2,
     faults: TIMELY,

@@ -12,6 +12,7 @@
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Versions } from "../../../chain/versions.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
+import { RULES_VERSION } from "../../../chain/versions.ts";
 import type { ReplicaStatus } from "../../../consensus/replica/types.ts";
 import { ByzantineProducer, type BehaviourName } from "../byzantine/producer.ts";
 import type { ByzantineToolkit } from "../byzantine/toolkit.ts";
@@ -224,6 +225,12 @@ export class Cluster {
   propose(at: number, producers: readonly number[], engine?: EngineName): void {
     this.simulation.propose(at, producers, engine);
   }
+  /** Proposes a producer set, and waits until its newcomers have confirmed it and a leader has begun the change. */
+  beginChange(at: number, producers: readonly number[], engine?: EngineName): void {
+    this.propose(at, producers, engine);
+    const hasBegun = (index: number): boolean => this.head(index).setsAfter.next !== undefined;
+    this.until("the change begins", () => this.up.some(hasBegun), CHANGE_MS);
+  }
   /**
    * Returns the producers that vote on the next block on a node's head. During a change these are the old ones.
    */
@@ -360,7 +367,7 @@ export function toolkitOf(cluster: Cluster, index: number): ByzantineToolkit {
 /** A network without faults, whose messages are slow enough to be followed. */
 interface CalmNetworkOptions {
   readonly engine: EngineName;
-  /** Version of the rules with which the chain begins. Default: 1. */
+  /** Version of the rules with which the chain begins. Default: the newest. */
   readonly rules?: number;
   readonly followers: number;
   readonly seed: number;
@@ -372,7 +379,7 @@ interface CalmNetworkOptions {
 
 export function calmNetwork({
   engine,
-  rules = 1,
+  rules = RULES_VERSION,
   followers,
   seed,
   latencyMs,

@@ -4,7 +4,6 @@
  * at every producer, and so must the newest admission that the member's file has.
  */
 import type { EngineName } from "../../../chain/genesis.ts";
-import { RULES_VERSION } from "../../../chain/versions.ts";
 import type { Decision } from "../../../consensus/replica/membership/followerList.ts";
 import { RuleBroken } from "../violation.ts";
 import { Dice } from "../world/dice.ts";
@@ -29,7 +28,6 @@ export function drawFollowerDecisions(seed: number, engine: EngineName): string[
     seed,
     engine,
     followers,
-    rules: RULES_VERSION,
     changes: "proposed",
     private: true,
   });

@@ -21,7 +21,7 @@ import { verifySignature } from "../../../../src/system/signatures.ts";
 import { boardSchema } from "../../../../src/node/proposals/proposalsFile.ts";
 import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
 import { decoded } from "./delivery.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
+import { RULES_VERSION, NEWCOMER_RULES } from "../../../../chain/versions.ts";
 import { DEFAULT_LIMITS } from "../../../../src/directory/genesisFile.ts";
 
 const CHAIN_ID = "ab".repeat(32);
@@ -32,8 +32,8 @@ const CONFIGURATION = makeConfiguration(SET.map(({ key }) => key));
 const REMOVAL: ProducerProposal = { base: CONFIGURATION.hash, changesBefore: 1, producers: SET.slice(0, 3) };
 const HOUR_MS = 3_600_000;
 
-function chainAfter(changes: number): ChainFacts {
-  const rules = { engine: "raft", versions: { rules: 1, application: 1 }, terms: {} } as const;
+function chainAfter(changes: number, version = RULES_VERSION): ChainFacts {
+  const rules = { engine: "raft", versions: { rules: version, application: 1 }, terms: {} } as const;
   const base = { ...rules, limits: DEFAULT_LIMITS, configuration: CONFIGURATION, isUnderWay: false, changes } as const;
   return {
     chainId: CHAIN_ID,
@@ -203,7 +203,6 @@ describe("Open proposals", () => {
     ],
     ["too long a life", opened(CHAIN_ID, REMOVAL, { openedAt: 0, expiresAt: LIFETIME_MAX_MS + 1 }, A), "90 days"],
     ["a replaced base", opened(CHAIN_ID, { ...REMOVAL, changesBefore: 0 }, open(), A), "BASE_REPLACED"],
-    ["a field of later rules", opened(CHAIN_ID, { ...REMOVAL, force: true }, open(), A), "CHANGE_UNDECODABLE"],
   ])("A node refuses %s", (_, signed, why) => {
     const line = new Line();
     const [node] = line.nodes;
@@ -211,6 +210,13 @@ describe("Open proposals", () => {
       { ok: false, error: expect.stringContaining(why) },
       [],
     ]);
+  });
+
+  it("A node refuses a field of later rules", () => {
+    const line = new Line();
+    line.chains.fill(chainAfter(1, NEWCOMER_RULES - 1));
+    const forced = opened(CHAIN_ID, { ...REMOVAL, force: true }, open(), A);
+    expect(line.publish(0, forced)).toEqual({ ok: false, error: expect.stringContaining("CHANGE_UNDECODABLE") });
   });
 
   it("A forged proposal counts against its sender, and nothing more is read until the next link", () => {

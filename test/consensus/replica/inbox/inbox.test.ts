@@ -5,7 +5,7 @@ import { encodeProducerChange } from "../../../../chain/producers/producerChange
 import { type SignatureClaim, signingDigest } from "../../../../chain/block/signing.ts";
 import { encodeTransaction } from "../../../../chain/block/transaction.ts";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
-import { ENGINE_RULES } from "../../../../chain/versions.ts";
+import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
 import { engineKit } from "../../../../consensus/engines.ts";
 import {
@@ -101,7 +101,7 @@ class Node {
     isProducer: (key) => genesis.configuration.producers.includes(key),
     get: (id) => (this.inLedger.has(id) ? {} : undefined),
     findProducerSets: () => undefined,
-    nextVersions: { rules: 1, application: 1 },
+    nextVersions: { rules: RULES_VERSION, application: 1 },
     findTransaction: () => undefined,
     isVoter: () => true,
   };

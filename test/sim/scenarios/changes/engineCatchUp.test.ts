@@ -5,7 +5,6 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes, utf8 } from "../../../../base/bytes.ts";
 import type { EngineName } from "../../../../chain/producers/engineName.ts";
-import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import { decodeSyncMessage, encodeHello } from "../../../../consensus/messages.ts";
 import type { Lane } from "../../../../net/types.ts";
 import { createKvApplication } from "../../../../src/kv/kv.ts";
@@ -25,7 +24,7 @@ const EXPIRED_MS = 9_000;
 const ROUTES_MS = 500;
 
 function open(engine: EngineName, options: ClusterOptions = {}): Cluster {
-  const whole = { engine, rules: ENGINE_RULES, changes: "proposed", followers: 1, syncLimits: LIMITS } as const;
+  const whole = { engine, changes: "proposed", followers: 1, syncLimits: LIMITS } as const;
   return Cluster.open(PRODUCERS.length, { ...whole, ...options });
 }
 

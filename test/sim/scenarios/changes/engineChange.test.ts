@@ -4,7 +4,6 @@ import { sha256Hex } from "../../../../base/hash.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import type { BlockNode } from "../../../../chain/forkDatabase.ts";
 import { headerMessage } from "../../../../chain/block/header.ts";
-import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { voteDigest } from "../../../../consensus/bft/messages.ts";
 import { encodeHello } from "../../../../consensus/messages.ts";
@@ -12,7 +11,7 @@ import { Cluster, misbehave } from "../../../../tools/sim/scenarios/cluster.ts";
 import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 
 const open = (engine: EngineName, followers = 1, byzantine = 0): Cluster =>
-  Cluster.open(4, { engine, rules: ENGINE_RULES, changes: "proposed", followers, byzantine });
+  Cluster.open(4, { engine, changes: "proposed", followers, byzantine });
 
 const CHANGES = ENGINE_NAMES.flatMap((from) =>
   ENGINE_NAMES.filter((to) => to !== from).map((to) => [from, to] as const),

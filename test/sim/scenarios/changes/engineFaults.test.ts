@@ -4,7 +4,6 @@
  */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
-import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { readBftRecord, readWire, type WireMessage } from "../../../../tools/sim/oracles/wire.ts";
 
@@ -13,7 +12,7 @@ const CHANGES = ENGINE_NAMES.flatMap((from) =>
 );
 
 const open = (engine: EngineName, producers: number, followers: number): Cluster =>
-  Cluster.open(producers, { engine, rules: ENGINE_RULES, changes: "proposed", followers });
+  Cluster.open(producers, { engine, changes: "proposed", followers });
 
 function awaitEngine(cluster: Cluster, engine: EngineName): void {
   const runs = (): boolean => cluster.up.every((index) => cluster.node(index).engine === engine);

@@ -5,7 +5,6 @@
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
 import type { EngineName } from "../../../../chain/producers/engineName.ts";
-import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import { certificateMessage } from "../../../../consensus/certificate.ts";
 import { ackOf } from "../../../../consensus/leading/ackTable.ts";
 import { contentDigest, encodeCertificatePayload } from "../../../../consensus/messages.ts";
@@ -13,7 +12,7 @@ import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const FOLLOWER = 4;
-const CHANGING = { rules: ENGINE_RULES, changes: "proposed" } as const;
+const CHANGING = { changes: "proposed" } as const;
 
 function changeEngine(cluster: Cluster, producers: readonly number[], engine: EngineName): void {
   cluster.elect(undefined, 10_000);

@@ -7,8 +7,8 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
 import { type BlockRef, headerMessage, refOf } from "../../../../chain/block/header.ts";
-import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import type { SnapshotRoot } from "../../../../chain/snapshot.ts";
+import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate, timeoutEntry } from "../../../../consensus/bft/certificates.ts";
 import { viewChangeDigest } from "../../../../consensus/bft/messages.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
@@ -275,7 +275,8 @@ function joinsBeside(cluster: Cluster, made: SnapshotDisk): void {
   expect(isThere()).toBe(true);
 }
 
-it("A new node accepts no state that only former producers have signed", { timeout: 60_000 }, () => {
+it("A new node accepts no state that only former producers have signed", () => {
+  // Under the first rules, no header shows that a state is false.
   const cluster = foundedAlone(1, 600_000);
   const made = falseSnapshot(cluster);
   cluster.change(0, [0, 1, 2, 3], 60_000);
@@ -285,7 +286,7 @@ it("A new node accepts no state that only former producers have signed", { timeo
 });
 
 it("A new node takes another snapshot after one that the producers have signed and that is false [T6]", () => {
-  const cluster = foundedAlone(3, 30_000);
+  const cluster = foundedAlone(RULES_VERSION, 30_000);
   const told: string[] = [];
   cluster.simulation.listeners.push({
     stepped: (_, input) => {
@@ -391,7 +392,7 @@ it.each([
   ["bft", "vsr"],
   ["raft", "bft"],
 ] as const)("All producers of the time of %s together cannot stop %s [P1] [P2]", (from, to) => {
-  const cluster = Cluster.open(4, { engine: from, rules: ENGINE_RULES, changes: "proposed", followers: 3 });
+  const cluster = Cluster.open(4, { engine: from, changes: "proposed", followers: 3 });
   const present = [4, 5, 6];
   for (let i = 0; i < 3; i++) cluster.commit(0);
   cluster.propose(0, present, to);
@@ -428,7 +429,7 @@ describe.each([
   ["bft", "vsr"],
 ] as const)("From %s to %s", (from, to) => {
   it("a removed leader that does not hand over cannot hold its view by heartbeats [P3]", () => {
-    const cluster = Cluster.open(4, { engine: from, rules: ENGINE_RULES, changes: "proposed" });
+    const cluster = Cluster.open(4, { engine: from, changes: "proposed" });
     const removed = cluster.leader;
     const staying = cluster.others(removed);
     const { ledger } = cluster.node(removed).replica;
@@ -459,7 +460,7 @@ describe.each([
 describe("A Byzantine producer that was removed when BFT gave way to VSR [P3]", () => {
   /** @param forgery returns what the Byzantine producer says to a producer after each step of the network */
   function withByzantine(forgery: (cluster: Cluster, to: number) => SignedContent) {
-    const cluster = Cluster.open(4, { engine: "bft", rules: ENGINE_RULES, changes: "proposed" });
+    const cluster = Cluster.open(4, { engine: "bft", changes: "proposed" });
     cluster.propose(1, HONEST, "vsr");
     cluster.until("all run VSR", () => HONEST.every((index) => cluster.node(index).engine === "vsr"), 15_000);
     cluster.commit(1);

@@ -2,12 +2,12 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../base/random.ts";
 import type { EngineName } from "../../../../chain/producers/engineName.ts";
-import { NEWCOMER_RULES } from "../../../../chain/versions.ts";
+import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { calmNetwork, Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { prepareRotation, type Rotation } from "../../../../tools/sim/scenarios/keyRotation.ts";
 
 /** Opens a cluster whose last node stands for the new key. */
-function open(engine: EngineName, producers: number, seed = 7, rules = NEWCOMER_RULES): Cluster {
+function open(engine: EngineName, producers: number, seed = 7, rules = RULES_VERSION): Cluster {
   return Cluster.open(producers, calmNetwork({ engine, rules, followers: 1, seed, latencyMs: 4, load: 20 }));
 }
 

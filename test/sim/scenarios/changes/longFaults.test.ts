@@ -4,7 +4,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { committedWith } from "../../../../chain/forkDatabase.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
-import { CARRIER_RULES, ENGINE_RULES } from "../../../../chain/versions.ts";
+import { ENGINE_RULES, RULES_VERSION } from "../../../../chain/versions.ts";
 import { BELOW_MAX } from "../../../../consensus/bft/certificates.ts";
 import { BftLead } from "../../../../consensus/bft/lead.ts";
 import { Lead } from "../../../../consensus/leading/lead.ts";
@@ -34,10 +34,10 @@ function expectToGoOn(cluster: Cluster, engine: EngineName): void {
 
 /** Begins a change from two producers to four, of which the new ones get votes and no blocks. */
 function withDeafNewcomers(from: EngineName, to: EngineName, settings = {}): Cluster {
-  const cluster = Cluster.open(2, { engine: from, rules: ENGINE_RULES, changes: "proposed", followers: 2, settings });
+  const cluster = Cluster.open(2, { engine: from, changes: "proposed", followers: 2, settings });
   cluster.commit(0, 3);
+  cluster.beginChange(0, [0, 1, 2, 3], to);
   for (const index of [2, 3]) cluster.simulation.network.clog(index);
-  cluster.propose(0, [0, 1, 2, 3], to);
   return cluster;
 }
 
@@ -94,6 +94,7 @@ describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (
     cluster.advance(LONG_MS);
     expect(blocksHeld(cluster)).toBeLessThanOrEqual(UNCOMMITTED_VIEWS_MAX + 3);
     expect(carriersAt(cluster, 0)).toBeLessThanOrEqual(1);
+    expect(cluster.node(0).replica.ledger.irreversible.setsAfter.next).toBeDefined();
     cluster.heal();
     expectToGoOn(cluster, to);
   });
@@ -109,7 +110,7 @@ it("Producers that catch up with many uncommitted views say so, and the leader w
 });
 
 it("Under BFT a carrier replaces one that a quorum has prepared [E1]", () => {
-  const [cluster, heal] = withoutLastCommits(CARRIER_RULES);
+  const [cluster, heal] = withoutLastCommits(RULES_VERSION);
   cluster.until("there are carriers", () => cluster.simulation.oracles.producerSets.carriers >= 5, 60_000);
   expect(cluster.up.map((index) => carriersAt(cluster, index))).toEqual([1, 1, 1, 1]);
   heal();

@@ -3,14 +3,13 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../../chain/producers/producerChange.ts";
-import { NEWCOMER_RULES } from "../../../../chain/versions.ts";
 import { decodeSyncMessage, encodeHello } from "../../../../consensus/messages.ts";
 import type { Lane } from "../../../../net/types.ts";
 import type { Parts } from "../../../../tools/sim/byzantine/toolkit.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 const open = (engine: EngineName, producers: number, followers: number): Cluster =>
-  Cluster.open(producers, { engine, rules: NEWCOMER_RULES, changes: "proposed", followers });
+  Cluster.open(producers, { engine, changes: "proposed", followers });
 
 /** Returns the nodes for which a change waits, as node 0 knows it. */
 function awaited(cluster: Cluster): number[] {

@@ -5,7 +5,6 @@ import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/genesis.ts";
 import { decodePayload, encodeProofResponse, type Payload } from "../../../../consensus/messages.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { CHAINS_HEARD_MS } from "../../../../consensus/replica/constants.ts";
 import { SYNC_LIMITS } from "../../../../consensus/sync/constants.ts";
 import type { ProofStep } from "../../../../consensus/sync/missingProof.ts";
@@ -33,7 +32,7 @@ function allPairs(): number[][] {
 }
 
 describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => {
-  it("Each set of up to four nodes can be replaced by each other one", { timeout: 120_000 }, () => {
+  it("Each set of up to four nodes can be replaced by each other one", () => {
     const cluster = open(engine, 4, 0);
     const [first, ...rest] = allPairs();
     expect([first, rest.length]).toEqual([[0, 1, 2, 3], 210]);
@@ -42,25 +41,21 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
     cluster.settle();
   });
 
-  it(
-    "A change that begins while a node is cut off completes when the node is back, at the latest",
-    { timeout: 60_000 },
-    () => {
-      const cluster = open(engine, 4, 0);
-      for (const [i, set] of allPairs().entries()) {
-        if (i % 10 !== 3) continue;
-        const away = i % 4;
-        const at = (away + 1) % 4;
-        cluster.cutOff(away);
-        cluster.propose(at, set);
-        cluster.advance(1_500);
-        cluster.heal();
-        cluster.changed(set, 30_000);
-      }
-      cluster.commit(0);
-      cluster.settle();
-    },
-  );
+  it("A change that begins while a node is cut off completes when the node is back, at the latest", () => {
+    const cluster = open(engine, 4, 0);
+    for (const [i, set] of allPairs().entries()) {
+      if (i % 10 !== 3) continue;
+      const away = i % 4;
+      const at = (away + 1) % 4;
+      cluster.cutOff(away);
+      cluster.propose(at, set);
+      cluster.advance(1_500);
+      cluster.heal();
+      cluster.changed(set, 30_000);
+    }
+    cluster.commit(0);
+    cluster.settle();
+  });
 
   it("A change completes on an idle network, which makes no further blocks afterwards", () => {
     const cluster = open(engine, 3, 1);
@@ -68,9 +63,9 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
     const { height } = cluster.head(0);
     cluster.advance(20_000);
     expect(cluster.head(0).height).toBe(height);
-    // Three blocks are needed: one proposes the set, one ends the change, and one opens the first view of the new set.
+    // Four blocks are needed: they propose the set, confirm it, end the change, and open the first view of the new set.
     // The first view has one, too.
-    expect(height).toBeLessThanOrEqual(4);
+    expect(height).toBeLessThanOrEqual(5);
   });
 
   it("Producers can be added and removed, and a dead one can be replaced", () => {
@@ -103,9 +98,9 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
 
   it("A set that is proposed during another change has no effect", () => {
     const cluster = open(engine, 4, 2);
-    cluster.propose(0, [0, 1, 2, 3, 4]);
-    cluster.propose(0, [0, 1, 2]);
-    cluster.propose(1, [0, 1, 2, 3, 5]);
+    cluster.beginChange(0, [0, 1, 2, 3, 4]);
+    cluster.propose(cluster.leader, [0, 1, 2]);
+    cluster.propose(cluster.leader, [0, 1, 2, 3, 5]);
     cluster.until("one set is in force", () => cluster.producers(0).length === 5, 10_000);
     cluster.settle();
     const { changes } = cluster.simulation.oracles.producerSets;
@@ -113,7 +108,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
   });
 
   it("A change completes when the leader dies, at whatever moment", () => {
-    for (let afterMs = 0; afterMs <= 24; afterMs += 2) {
+    for (let afterMs = 0; afterMs <= 36; afterMs += 3) {
       const cluster = open(engine, 4, 2);
       const leader = cluster.leader;
       const [at] = cluster.others(leader) as [number];
@@ -131,7 +126,7 @@ describe.each(ENGINE_NAMES)("changes of the producer set under %s", (engine) => 
   it("A change goes on when all nodes restart in the middle of it", () => {
     for (let afterMs = 2; afterMs <= 14; afterMs += 4) {
       const cluster = open(engine, 3, 2);
-      cluster.propose(0, [1, 2, 3, 4]);
+      cluster.beginChange(0, [1, 2, 3, 4]);
       cluster.advance(afterMs);
       for (const index of cluster.up) cluster.crash(index);
       cluster.startAll();
@@ -171,15 +166,17 @@ describe("a fork at the block that proposes a set", () => {
       const old = cluster.leader;
       const rest = [0, 1, 2].filter((index) => index !== old);
       cluster.part([old], cluster.others(old));
-      cluster.propose(old, [0, 1, 2, 3]);
+      // A set without newcomers needs no confirmation.
+      cluster.propose(old, [old, rest[0]]);
       cluster.advance(20);
-      expect(cluster.head(old).setsAfter.next?.configuration.producers.length).toBe(4);
+      expect(cluster.head(old).setsAfter.next?.configuration.producers.length).toBe(2);
       cluster.elect(old, 5_000);
       const [at] = rest as [number];
       cluster.propose(at, [...rest, 4]);
       cluster.until("the others have changed", () => cluster.producers(at).includes(4), 10_000);
+      const { height } = cluster.head(at);
       cluster.heal();
-      cluster.until("all know", () => cluster.up.every((index) => cluster.producers(index).includes(4)), 20_000);
+      cluster.until("all know", () => cluster.up.every((index) => cluster.height(index) >= height), 20_000);
       cluster.settle();
       // The set that the cut-off leader proposed may still be proposed, because its transaction waited.
       expect(cluster.up.every((index) => cluster.head(index).id === cluster.head(at).id)).toBe(true);
@@ -189,9 +186,9 @@ describe("a fork at the block that proposes a set", () => {
   it("A change that waits because the new set cannot be reached completes when it can be reached again", () => {
     for (const engine of ENGINE_NAMES) {
       const cluster = open(engine, 4, 3);
+      cluster.beginChange(0, [0, 4, 5, 6]);
       // The new set cannot be reached. The old set commits the proposal and nothing more.
       cluster.part([0, 1, 2, 3], [4, 5, 6]);
-      cluster.propose(0, [0, 4, 5, 6]);
       cluster.advance(5_000);
       const height = Math.max(...[0, 1, 2, 3].map((index) => cluster.height(index)));
       // The block that ends the change waits for both sets.
@@ -327,7 +324,7 @@ it("A node that dropped the blocks of a change while it chose a chain blames nob
 });
 
 it("A node proves its state also while the newest block that it has begins a change of the producers", () => {
-  const cluster = Cluster.open(3, { rules: RULES_VERSION, changes: "proposed", followers: 1 });
+  const cluster = Cluster.open(3, { changes: "proposed", followers: 1 });
   cluster.commit(0, 3);
   cluster.propose(0, [0, 1, 3]);
   const begins = (index: number): boolean => {

@@ -102,7 +102,7 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
   }
 
   it("All nodes go from the first rules to the newest ones, while producers crash in the migration", () => {
-    const run = open([]);
+    const run = open([], { rules: 1 });
     const { cluster, versionsAt } = run;
     cluster.underLoad(() => {
       cluster.advance(500);
@@ -134,7 +134,7 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
     install(3);
     cluster.startAll();
     cluster.settle();
-    expect(cluster.up.map(versionsAt)).toEqual(Array(6).fill({ rules: 1, application: 1 }));
+    expect(cluster.up.map(versionsAt)).toEqual(Array(6).fill({ rules: RULES_VERSION, application: 1 }));
     expect(cluster.simulation.oracles.snapshots.joined).toBeGreaterThan(0);
 
     for (const index of cluster.others()) cluster.crash(index);
@@ -142,6 +142,6 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
     cluster.elect(undefined, 10_000);
     cluster.upgrade(0, { application: 3 });
     cluster.settle();
-    expect(cluster.up.map(versionsAt)).toEqual(Array(6).fill({ rules: 1, application: 3 }));
+    expect(cluster.up.map(versionsAt)).toEqual(Array(6).fill({ rules: RULES_VERSION, application: 3 }));
   });
 });

@@ -294,16 +294,12 @@ describe("more Byzantine producers than BFT tolerates", () => {
     expect(new Set(proven)).toEqual(new Set([a, b]));
   });
 
-  it(
-    "Whatever two of four producers do, no node crashes, and the others notice conflicting commits",
-    { timeout: 60_000 },
-    () => {
-      for (const seed of [1, 4, 9]) {
-        const faults = { seed, engine: "bft", producers: 4, byzantine: 2, faults: "lossy", durationMs: 4_000 } as const;
-        expect(runSimulation(faults).violation).toBeUndefined();
-      }
-    },
-  );
+  it("Whatever two of four producers do, no node crashes, and the others notice conflicting commits", () => {
+    for (const seed of [1, 4, 9]) {
+      const faults = { seed, engine: "bft", producers: 4, byzantine: 2, faults: "lossy", durationMs: 4_000 } as const;
+      expect(runSimulation(faults).violation).toBeUndefined();
+    }
+  });
 });
 
 it("A follower that was away takes a block at once that its neighbours have only prepared", () => {

@@ -1,7 +1,6 @@
 /** Linearizable reads under BFT [B10] (docs/design/protocol.md, section 7). The oracle checks that no read misses a block. */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES, type EngineName } from "../../../../chain/producers/engineName.ts";
-import { ENGINE_RULES } from "../../../../chain/versions.ts";
 import { decodePayload, encodeReadIndexReply } from "../../../../consensus/messages.ts";
 import { READ_PATIENCE_MS, READ_QUESTION_EVERY_MS } from "../../../../consensus/replica/constants.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
@@ -144,7 +143,7 @@ describe("Linearizable reads under BFT", () => {
 
 describe("Linearizable reads across changes", () => {
   const open = (engine: EngineName, followers: number): Cluster =>
-    Cluster.open(4, { engine, rules: ENGINE_RULES, changes: "proposed", followers });
+    Cluster.open(4, { engine, changes: "proposed", followers });
 
   /** Reads at every node every 2 ms, until the change has ended. All reads must be answered. */
   function readThrough(cluster: Cluster, hasEnded: () => boolean): void {

@@ -461,7 +461,7 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
     expect(cluster.status(LOSER).engine.status).not.toBe("recovering");
   }
 
-  it("A Byzantine producer that was removed does not keep the producer out for ever", { timeout: 60_000 }, () => {
+  it("A Byzantine producer that was removed does not keep the producer out for ever", () => {
     const cluster = open(0);
     const byzantine = cluster.scriptPeer(BYZANTINE);
     loseRecord(cluster);
@@ -471,29 +471,29 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
     expectTakesPart(cluster);
   });
 
-  it(
-    "Three Byzantine producers, each in the place of the one before, do not keep the producer out for ever",
-    { timeout: 60_000 },
-    () => {
-      const cluster = open(2);
-      const byzantineNodes = [BYZANTINE, 7, 8].map((index) => cluster.scriptPeer(index));
-      const silent = 6;
-      // The producer must wait for this answer while the Byzantine producers take turns.
-      cluster.intercept(silent, (lane, parts, to) => {
-        const isAnswer =
-          to === LOSER && lane === "urgent" && signedMessage(cluster, concatBytes(...parts))?.kind === "summary";
-        return isAnswer ? [] : [parts];
-      });
-      loseRecord(cluster);
-      for (const byzantine of byzantineNodes) {
-        if (byzantine.index !== BYZANTINE) cluster.change(1, [0, 1, 2, 4, 5, 6, byzantine.index], 60_000);
-        mislead(cluster, byzantine);
-      }
-      expect(cluster.status(LOSER).engine.status).toBe("recovering");
-      cluster.node(silent).hostile = undefined;
-      expectTakesPart(cluster);
-    },
-  );
+  it("Three Byzantine producers, each in the place of the one before, do not keep the producer out for ever", () => {
+    const cluster = open(2);
+    const first = cluster.scriptPeer(BYZANTINE);
+    const silent = 6;
+    // The producer must wait for this answer while the Byzantine producers take turns.
+    cluster.intercept(silent, (lane, parts, to) => {
+      const isAnswer =
+        to === LOSER && lane === "urgent" && signedMessage(cluster, concatBytes(...parts))?.kind === "summary";
+      return isAnswer ? [] : [parts];
+    });
+    loseRecord(cluster);
+    mislead(cluster, first);
+    for (const index of [7, 8]) {
+      const producers = [0, 1, 2, 4, 5, 6, index];
+      cluster.beginChange(1, producers);
+      const byzantine = cluster.scriptPeer(index);
+      cluster.changed(producers, 60_000);
+      mislead(cluster, byzantine);
+    }
+    expect(cluster.status(LOSER).engine.status).toBe("recovering");
+    cluster.node(silent).hostile = undefined;
+    expectTakesPart(cluster);
+  });
 });
 
 // A producer whose lost record was confirmed waits until all others have told their views [S13]. One of them is dead

@@ -1,6 +1,5 @@
 /** BFT producers at rest, whose leader a test then plays itself, with that leader's key alone. */
 import type { Block } from "../../../../chain/block/block.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import {
   type Cluster,
@@ -11,7 +10,7 @@ import {
 
 /** @param before runs while the leader is still honest */
 export function withFaultyLeader(options: ClusterOptions = {}, before?: (cluster: Cluster) => void, producers = 4) {
-  const cluster = openBftCluster(producers, { rules: RULES_VERSION, ...options });
+  const cluster = openBftCluster(producers, options);
   cluster.commit(cluster.others(cluster.leader)[0] as number, 3);
   before?.(cluster);
   cluster.settle();

@@ -1,7 +1,6 @@
 /** Under BFT no leader keeps a valid transaction out of the chain, whether it is Byzantine or dead. */
 import { describe, expect, it } from "vitest";
 import { HARD_LIMITS } from "../../../../chain/constants.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate } from "../../../../consensus/bft/certificates.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
@@ -97,7 +96,7 @@ describe("inclusion under BFT", () => {
   ])(
     "A follower with %i waiting transactions of %i bytes sends less than %i bytes in a second without blocks",
     (count, bytes, most) => {
-      const cluster = openBftCluster(4, { followers: 1, rules: RULES_VERSION, limits: HARD_LIMITS });
+      const cluster = openBftCluster(4, { followers: 1, limits: HARD_LIMITS });
       const { workload } = cluster.simulation;
       const follower = cluster.node(4);
       cluster.commit(4);
@@ -119,7 +118,7 @@ describe("inclusion under BFT", () => {
   it.each([300_000, HARD_LIMITS.transactionBytes])(
     "A write of %i bytes commits after the leader of a quiet chain has died, and a small one after it",
     (largeBytes) => {
-      const cluster = openBftCluster(4, { rules: RULES_VERSION, limits: HARD_LIMITS });
+      const cluster = openBftCluster(4, { limits: HARD_LIMITS });
       const { workload } = cluster.simulation;
       const asked = cluster.node((cluster.leader + 2) % 4);
       const write = (bytes: number): void => {

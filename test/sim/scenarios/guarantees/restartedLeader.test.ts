@@ -1,7 +1,6 @@
 /** Under BFT a producer opens a view once, even if it has lost the block that made it the leader [S7]. */
 import { expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
@@ -12,7 +11,7 @@ import { openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/clust
 function withNewLeader() {
   const latency = { ...NO_FAULTS.latency, lowMs: 20, highMs: 20, jitter: 0 };
   const faults = { ...NO_FAULTS, latency, disk: { typicalMs: 5, capMs: 10 } };
-  const cluster = openBftCluster(4, { rules: RULES_VERSION, changes: "proposed", faults });
+  const cluster = openBftCluster(4, { changes: "proposed", faults });
   cluster.settle();
   const { leader, simulation } = cluster;
   const next = cluster.node((leader + 2) % 4);

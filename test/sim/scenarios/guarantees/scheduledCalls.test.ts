@@ -6,7 +6,6 @@ import { elementAt } from "../../../../chain/block/byteList.ts";
 import { decodeTransaction, encodeTransaction } from "../../../../chain/block/transaction.ts";
 import type { Application } from "../../../../chain/execution/application.ts";
 import { addCall, transactionOf, type WaitingCall, waitingCalls } from "../../../../chain/execution/schedule.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { withStepLimit } from "../../../../src/application/trusted/sandbox.ts";
 import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
@@ -21,7 +20,6 @@ import { withFaultyLeader } from "./faultyLeader.ts";
 const asIsolated = { ...withStepLimit(alarms), standsForIsolated: true };
 const tested: TestedApplication = {
   application: () => asIsolated,
-  rules: RULES_VERSION,
   initialState: null,
   next: () => ({ payload: utf8('{"count":{"n":1}}'), author: 0 }),
   invariant: () => undefined,

@@ -3,7 +3,6 @@ import { describe, expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
 import { approvalDigest, encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { BLOCK_TIME_OFF_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeSigned } from "../../../../consensus/messages.ts";
 import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
@@ -49,7 +48,7 @@ describe("time under BFT", () => {
 
   it("A leader that has made the voters' timeouts grow before its turn commits no older block for that", () => {
     const faults = { ...NO_FAULTS, latency: { ...NO_FAULTS.latency, lowMs: 15, highMs: 35 } };
-    const cluster = openBftCluster(4, { rules: RULES_VERSION, faults });
+    const cluster = openBftCluster(4, { faults });
     cluster.advance(10_000);
     const { leader, simulation } = cluster;
     const byzantine = (leader + 1) % 4;

@@ -1,7 +1,6 @@
 /** Under BFT a leader can neither take its successor's turn nor prolong its own by sending one voter ahead to the next view. */
 import { describe, expect, it } from "vitest";
 import type { BlockRef } from "../../../../chain/block/header.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeQuorumCertificate, handoffEntry } from "../../../../consensus/bft/certificates.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { bftRecordMessage } from "../../../../consensus/bft/record.ts";
@@ -86,7 +85,7 @@ describe("turns under BFT", () => {
   });
 
   it("The next leader cannot keep a closing block from committing by sending a voter ahead before it has the certificate", () => {
-    const cluster = openBftCluster(4, { rules: RULES_VERSION });
+    const cluster = openBftCluster(4);
     cluster.commit(0);
     cluster.settle();
     const { leader } = cluster;

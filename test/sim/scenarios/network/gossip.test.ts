@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
-import { RULES_VERSION } from "../../../../chain/versions.ts";
 import { encodeGossip, featureOf } from "../../../../consensus/replica/gossip/messages.ts";
 import { Proposers } from "../../../../tools/sim/proposers.ts";
 import { runSimulation } from "../../../../tools/sim/run.ts";
@@ -13,7 +12,7 @@ const FILE = utf8("packed application");
 const code = sha256Hex(FILE);
 const FOLLOWER = 3;
 
-const open = (options = {}) => Cluster.open(3, { followers: 1, rules: RULES_VERSION, gossip: true, ...options });
+const open = (options = {}) => Cluster.open(3, { followers: 1, gossip: true, ...options });
 const viewsAt = (cluster: Cluster, index: number) =>
   cluster.node(index).replica.proposals.views(cluster.node(index).timeMs);
 
@@ -85,7 +84,7 @@ test("An approved proposal takes effect by one transaction, which every node nam
 });
 
 test("A node does not submit an approval that its disk has damaged, and says so", () => {
-  const cluster = Cluster.open(1, { rules: RULES_VERSION, gossip: true });
+  const cluster = Cluster.open(1, { gossip: true });
   const node = cluster.node(0);
   const signed = proposalOf(cluster, 0, { code }, [0]);
   const [held] = node.replica.proposals.judge(signed, node.timeMs).value.board;

@@ -1,7 +1,6 @@
 /** Only admitted nodes get links on a private chain (docs/design/network.md, "Private chains"). */
 import { describe, expect, it } from "vitest";
 import { ENGINE_NAMES } from "../../../../chain/producers/engineName.ts";
-import { TERMS_RULES } from "../../../../chain/versions.ts";
 import { decisionDigest } from "../../../../consensus/replica/membership/followerList.ts";
 import { type GateFrame, gateFrameMessage } from "../../../../consensus/replica/membership/memberGate.ts";
 import { describeFailure } from "../../../../tools/sim/command.ts";
@@ -15,7 +14,6 @@ const STRANGER = "e".repeat(64);
 
 function open(producers: number, followers: number, options: ClusterOptions = {}) {
   const cluster = Cluster.open(producers, {
-    rules: TERMS_RULES,
     changes: "proposed",
     private: true,
     followers,
@@ -228,15 +226,11 @@ describe("Proofs of later producers", () => {
   });
 });
 
-it.each(ENGINE_NAMES)(
-  "Under %s a private chain keeps all rules through changes, snapshots and pruning",
-  (engine) => {
-    const options = { firstSeed: 1, seeds: 1, producers: [4, 4], followers: [3, 3], durationMs: 3_000 } as const;
-    const drawn = { private: true, changes: true, snapshots: true, prunes: true, long: false, byzantine: 0 };
-    for (const run of planSweep({ ...options, ...drawn, engine, faults: "default", topology: "mesh" })) {
-      const result = runOne(run);
-      if (result.violation !== undefined) expect.fail(describeFailure(run, result));
-    }
-  },
-  120_000,
-);
+it.each(ENGINE_NAMES)("Under %s a private chain keeps all rules through changes, snapshots and pruning", (engine) => {
+  const options = { firstSeed: 1, seeds: 1, producers: [4, 4], followers: [3, 3], durationMs: 3_000 } as const;
+  const drawn = { private: true, changes: true, snapshots: true, prunes: true, long: false, byzantine: 0 };
+  for (const run of planSweep({ ...options, ...drawn, engine, faults: "default", topology: "mesh" })) {
+    const result = runOne(run);
+    if (result.violation !== undefined) expect.fail(describeFailure(run, result));
+  }
+});

@@ -66,7 +66,7 @@ function caughtUp(cluster: Cluster, boundMs = 30_000): void {
 }
 
 describe("a follower that is far behind", () => {
-  it("It fetches old blocks in ranges and gets new ones as a stream, and no block twice", { timeout: 120_000 }, () => {
+  it("It fetches old blocks in ranges and gets new ones as a stream, and no block twice", () => {
     const { cluster, watched } = farBehind(2_100, { syncLimits: undefined as never });
     cluster.start(FOLLOWER);
     caughtUp(cluster);
@@ -76,31 +76,27 @@ describe("a follower that is far behind", () => {
     cluster.simulation.run(comeToRest(cluster.simulation));
   });
 
-  it(
-    "It catches up while the chain grows, and fetches ranges again when it falls behind again",
-    { timeout: 60_000 },
-    () => {
-      const { cluster, watched } = farBehind(200, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 60 } });
-      cluster.simulation.beginWorkload();
-      cluster.start(FOLLOWER);
-      cluster.advance(CHAINS_HEARD_MS + 2_000);
-      expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
-      // A second pull may fetch what was committed while it chose a chain.
-      const { pulls } = watched;
-      expect(pulls).toBeLessThanOrEqual(2);
-      cluster.simulation.network.clog(FOLLOWER);
-      cluster.cutOff(FOLLOWER);
-      cluster.advance(12_000);
-      cluster.simulation.network.clearAll();
-      cluster.advance(8_000);
-      expect(watched.pulls).toBeGreaterThan(pulls);
-      expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
-      cluster.simulation.endWorkload();
-      cluster.simulation.run(comeToRest(cluster.simulation));
-    },
-  );
+  it("It catches up while the chain grows, and fetches ranges again when it falls behind again", () => {
+    const { cluster, watched } = farBehind(200, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 60 } });
+    cluster.simulation.beginWorkload();
+    cluster.start(FOLLOWER);
+    cluster.advance(CHAINS_HEARD_MS + 2_000);
+    expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
+    // A second pull may fetch what was committed while it chose a chain.
+    const { pulls } = watched;
+    expect(pulls).toBeLessThanOrEqual(2);
+    cluster.simulation.network.clog(FOLLOWER);
+    cluster.cutOff(FOLLOWER);
+    cluster.advance(12_000);
+    cluster.simulation.network.clearAll();
+    cluster.advance(8_000);
+    expect(watched.pulls).toBeGreaterThan(pulls);
+    expect(cluster.height(FOLLOWER)).toBeGreaterThan(cluster.height(cluster.leader) - LIMITS.farBehindBlocks);
+    cluster.simulation.endWorkload();
+    cluster.simulation.run(comeToRest(cluster.simulation));
+  });
 
-  it("It catches up over links on which each range takes longer than its timeout", { timeout: 60_000 }, () => {
+  it("It catches up over links on which each range takes longer than its timeout", () => {
     const [blocks, blockBytes, bytesPerMs] = [400, 20_000, 60];
     const cluster = Cluster.open(1, { followers: 1 });
     const { workload, network } = cluster.simulation;
@@ -118,7 +114,7 @@ describe("a follower that is far behind", () => {
   it.each([
     ["as fast as the link allows", 0, 1.03],
     ["although a request is lost", 3, 1.2],
-  ])("It gets large blocks behind small ones at 0.5 Mbit/s, %s", { timeout: 60_000 }, (_how, lost, slack) => {
+  ])("It gets large blocks behind small ones at 0.5 Mbit/s, %s", (_how, lost, slack) => {
     const [small, large, blockBytes, bytesPerMs] = [256, 44, 400_000, 63];
     const cluster = Cluster.open(1, { followers: 1 });
     const { workload, network } = cluster.simulation;
@@ -135,7 +131,7 @@ describe("a follower that is far behind", () => {
     cluster.until("it has caught up", () => cluster.height(1) >= small + large, slack * transferMs);
   });
 
-  it("It catches up soon although its only peer throttles it, and so drops requests", { timeout: 60_000 }, () => {
+  it("It catches up soon although its only peer throttles it, and so drops requests", () => {
     const cluster = Cluster.open(1, { followers: 1, syncLimits: { ...LIMITS, rangeBlocks: 2, pullRanges: 1 } });
     cluster.crash(1);
     while (cluster.height(0) < 140) cluster.commit(0);
@@ -152,7 +148,7 @@ describe("a follower that is far behind", () => {
     expect(cluster.status(0).peers).toMatchObject([{ slowed: true }]);
   });
 
-  it("It goes on with other peers when one peer stalls or crashes", { timeout: 60_000 }, () => {
+  it("It goes on with other peers when one peer stalls or crashes", () => {
     const { cluster, watched } = farBehind(600);
     const [stalled, dying] = cluster.others(cluster.leader, FOLLOWER) as [number, number];
     cluster.start(FOLLOWER);
@@ -167,7 +163,7 @@ describe("a follower that is far behind", () => {
     caughtUp(cluster);
   });
 
-  it("It accepts nothing from a Byzantine peer, and does not need that peer", { timeout: 60_000 }, () => {
+  it("It accepts nothing from a Byzantine peer, and does not need that peer", () => {
     const { cluster } = farBehind(300, { followers: 2, faults: { ...NO_FAULTS, lies: true } });
     cluster.until("the Byzantine node has the chain", () => cluster.height(4) === cluster.height(0), 2_000);
     cluster.start(FOLLOWER);
@@ -189,41 +185,33 @@ describe("a follower that is far behind", () => {
   it.each([
     ["goes on", true],
     ["falls silent meanwhile", false],
-  ])(
-    "It soon gets the blocks that were made while it chose a chain, whether the chain %s",
-    { timeout: 120_000 },
-    (_, goesOn) => {
-      const late = 4;
-      const calm = calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 });
-      const cluster = Cluster.open(4, calm);
-      cluster.simulation.beginWorkload();
-      cluster.advance(1_000);
-      cluster.crash(late);
-      cluster.advance(1_500);
-      cluster.start(late);
-      cluster.advance(1_500);
-      if (!goesOn) cluster.simulation.endWorkload();
-      const isThere = (): boolean => cluster.height(0) - cluster.height(late) < GAP_BLOCKS;
-      cluster.until("it has caught up", isThere, CHAINS_HEARD_MS);
-    },
-  );
+  ])("It soon gets the blocks that were made while it chose a chain, whether the chain %s", (_, goesOn) => {
+    const late = 4;
+    const calm = calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 });
+    const cluster = Cluster.open(4, calm);
+    cluster.simulation.beginWorkload();
+    cluster.advance(1_000);
+    cluster.crash(late);
+    cluster.advance(1_500);
+    cluster.start(late);
+    cluster.advance(1_500);
+    if (!goesOn) cluster.simulation.endWorkload();
+    const isThere = (): boolean => cluster.height(0) - cluster.height(late) < GAP_BLOCKS;
+    cluster.until("it has caught up", isThere, CHAINS_HEARD_MS);
+  });
 
-  it(
-    "It fetches a long gap in its streams in ranges, because single blocks would come too slowly",
-    { timeout: 120_000 },
-    () => {
-      const late = 4;
-      const cluster = Cluster.open(4, calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 }));
-      cluster.simulation.beginWorkload();
-      const gapEnd = cluster.height(0) + 4 * GAP_BLOCKS;
-      const instead = (lane: Lane, parts: readonly Uint8Array[], to: number) =>
-        to === late && cluster.height(0) < gapEnd && readWire(lane, parts)?.kind === "block" ? [] : [parts];
-      for (const index of cluster.others(late))
-        cluster.node(index).hostile = { index, garbles: true, instead, healed: () => undefined };
-      cluster.until("the gap is there", () => cluster.height(0) >= gapEnd, 30_000);
-      cluster.until("it has caught up", () => cluster.height(late) >= gapEnd, 4_000);
-    },
-  );
+  it("It fetches a long gap in its streams in ranges, because single blocks would come too slowly", () => {
+    const late = 4;
+    const cluster = Cluster.open(4, calmNetwork({ engine: "bft", followers: 1, seed: 3, latencyMs: 100, load: 60 }));
+    cluster.simulation.beginWorkload();
+    const gapEnd = cluster.height(0) + 4 * GAP_BLOCKS;
+    const instead = (lane: Lane, parts: readonly Uint8Array[], to: number) =>
+      to === late && cluster.height(0) < gapEnd && readWire(lane, parts)?.kind === "block" ? [] : [parts];
+    for (const index of cluster.others(late))
+      cluster.node(index).hostile = { index, garbles: true, instead, healed: () => undefined };
+    cluster.until("the gap is there", () => cluster.height(0) >= gapEnd, 30_000);
+    cluster.until("it has caught up", () => cluster.height(late) >= gapEnd, 4_000);
+  });
 
   it.each([
     ["all producers answer", [FOLLOWER], 0, CHAINS_HEARD_MS / 4],
@@ -247,7 +235,7 @@ describe("a follower that is far behind", () => {
     },
   );
 
-  it("After a crash it continues with the blocks on its disk", { timeout: 60_000 }, () => {
+  it("After a crash it continues with the blocks on its disk", () => {
     const { cluster, watched } = farBehind(600);
     let before = 0;
     for (const at of [48, 150, 300, 450]) {
@@ -264,7 +252,7 @@ describe("a follower that is far behind", () => {
     cluster.simulation.run(comeToRest(cluster.simulation));
   });
 
-  it("It reports that no peer has the blocks when that is so", { timeout: 60_000 }, () => {
+  it("It reports that no peer has the blocks when that is so", () => {
     // The chain is longer than what is asked for at once, so that requests are under way when the node is cut off.
     const { cluster } = farBehind(300);
     cluster.start(FOLLOWER);

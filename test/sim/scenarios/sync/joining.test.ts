@@ -55,21 +55,17 @@ function misbehave(cluster, forge) {
 }
 
 describe("a node that is far behind", () => {
-  it(
-    "It starts from a snapshot and the newest blocks, and gets the same state as all others",
-    { timeout: 60_000 },
-    () => {
-      const { cluster, joined, caughtUp, grow } = longChain();
-      cluster.start(NEWCOMER);
-      caughtUp();
-      expect(joined()).toBe(1);
-      expect(cluster.node(NEWCOMER).disk.firstHeight).toBeGreaterThan(40);
-      grow(5);
-      cluster.settle();
-    },
-  );
+  it("It starts from a snapshot and the newest blocks, and gets the same state as all others", () => {
+    const { cluster, joined, caughtUp, grow } = longChain();
+    cluster.start(NEWCOMER);
+    caughtUp();
+    expect(joined()).toBe(1);
+    expect(cluster.node(NEWCOMER).disk.firstHeight).toBeGreaterThan(40);
+    grow(5);
+    cluster.settle();
+  });
 
-  it.each([1, 3])("It joins as fast as %i links of 0.5 Mbit/s carry the parts", { timeout: 60_000 }, (producers) => {
+  it.each([1, 3])("It joins as fast as %i links of 0.5 Mbit/s carry the parts", (producers) => {
     const [parts, partBytes, bytesPerMs] = [12, 1024 * 1024, 63];
     const snapshots = { snapshots: true, snapshotsEveryMs: 600_000, joinBlocks: 100, partBytes };
     const cluster = Cluster.open(producers, { followers: 1, ...snapshots });
@@ -109,7 +105,7 @@ describe("a node that is far behind", () => {
     expect(joined()).toBe(1);
   });
 
-  it("A transaction that it accepts while it joins gets into the chain", { timeout: 60_000 }, () => {
+  it("A transaction that it accepts while it joins gets into the chain", () => {
     const { cluster, joined } = longChain();
     // The leader does not get the transaction before the node begins with the snapshot.
     cluster.intercept(NEWCOMER, (_lane, parts) => {
@@ -159,7 +155,7 @@ describe("a node that is far behind", () => {
     cluster.settle(15_000);
   });
 
-  it("It replays the chain when no node has a snapshot", { timeout: 60_000 }, () => {
+  it("It replays the chain when no node has a snapshot", () => {
     const { cluster, joined, caughtUp } = longChain({ snapshots: false });
     cluster.start(NEWCOMER);
     caughtUp();
@@ -167,23 +163,19 @@ describe("a node that is far behind", () => {
     expect(cluster.node(NEWCOMER).disk.firstHeight).toBe(1);
   });
 
-  it(
-    "It starts from a snapshot when all nodes have deleted the blocks that it lacks, however few these are",
-    { timeout: 60_000 },
-    () => {
-      const { cluster, joined, caughtUp, grow } = longChain({ prunes: () => 1, joinBlocks: 1_000 });
-      for (let periods = 0; periods < 5; periods++) {
-        grow(5);
-        cluster.advance(5_000);
-      }
-      cluster.start(NEWCOMER);
-      caughtUp(90_000);
-      expect(joined()).toBe(1);
-      cluster.settle();
-    },
-  );
+  it("It starts from a snapshot when all nodes have deleted the blocks that it lacks, however few these are", () => {
+    const { cluster, joined, caughtUp, grow } = longChain({ prunes: () => 1, joinBlocks: 1_000 });
+    for (let periods = 0; periods < 5; periods++) {
+      grow(5);
+      cluster.advance(5_000);
+    }
+    cluster.start(NEWCOMER);
+    caughtUp(90_000);
+    expect(joined()).toBe(1);
+    cluster.settle();
+  });
 
-  it("It reports its progress, and resumes with what it has when it is killed meanwhile", { timeout: 60_000 }, () => {
+  it("It reports its progress, and resumes with what it has when it is killed meanwhile", () => {
     const { cluster, joined, caughtUp } = longChain();
     const seen = [];
     for (let kills = 0; kills < 10; kills++) {
@@ -201,7 +193,7 @@ describe("a node that is far behind", () => {
     cluster.settle();
   });
 
-  it("It accepts no false piece of a snapshot, and gets the pieces from other nodes", { timeout: 60_000 }, () => {
+  it("It accepts no false piece of a snapshot, and gets the pieces from other nodes", () => {
     const { cluster, joined, caughtUp } = longChain({ followers: 2 });
     const dice = new Dice(1);
     misbehave(cluster, (piece) => falsePiece(piece, dice));
@@ -211,46 +203,38 @@ describe("a node that is far behind", () => {
     cluster.settle();
   });
 
-  it(
-    "It notices a false list of the blocks that it needs with the snapshot, and asks other nodes",
-    { timeout: 60_000 },
-    () => {
-      const { cluster, joined, caughtUp } = longChain({ followers: 2 });
-      const dice = new Dice(1);
-      const isOffer = ({ piece, content }) => piece === PIECE.offer && content.length > 0;
-      misbehave(cluster, (piece) =>
-        encodeSnapshotPiece(isOffer(piece) ? { ...piece, content: falseBeginning(piece.content, dice) } : piece),
-      );
-      cluster.part([NEWCOMER], [0, 1, 2]);
-      cluster.start(NEWCOMER);
-      cluster.advance(500);
-      cluster.heal();
-      caughtUp(60_000);
-      expect(joined()).toBe(1);
-      cluster.settle();
-    },
-  );
+  it("It notices a false list of the blocks that it needs with the snapshot, and asks other nodes", () => {
+    const { cluster, joined, caughtUp } = longChain({ followers: 2 });
+    const dice = new Dice(1);
+    const isOffer = ({ piece, content }) => piece === PIECE.offer && content.length > 0;
+    misbehave(cluster, (piece) =>
+      encodeSnapshotPiece(isOffer(piece) ? { ...piece, content: falseBeginning(piece.content, dice) } : piece),
+    );
+    cluster.part([NEWCOMER], [0, 1, 2]);
+    cluster.start(NEWCOMER);
+    cluster.advance(500);
+    cluster.heal();
+    caughtUp(60_000);
+    expect(joined()).toBe(1);
+    cluster.settle();
+  });
 
-  it.each(["replays", "joins"])(
-    "A node that %s only accepts a chain that has the trusted block",
-    { timeout: 60_000 },
-    (how) => {
-      const trusted = { height: 20, id: "ab".repeat(32) };
-      const options = { snapshots: how === "joins", trustedBy: (index) => (index === NEWCOMER ? trusted : undefined) };
-      const wrong = longChain(options);
-      wrong.cluster.start(NEWCOMER);
-      wrong.cluster.advance(20_000);
-      expect(wrong.cluster.height(NEWCOMER)).toBe(0);
-      expect(wrong.cluster.status(NEWCOMER).sync.stall).toEqual({ code: "TRUSTED_BLOCK_UNSEEN" });
-      const right = longChain(options);
-      trusted.id = right.cluster.simulation.oracles.finality.idAt(20);
-      right.cluster.start(NEWCOMER);
-      right.caughtUp();
-      expect(right.joined()).toBe(how === "joins" ? 1 : 0);
-    },
-  );
+  it.each(["replays", "joins"])("A node that %s only accepts a chain that has the trusted block", (how) => {
+    const trusted = { height: 20, id: "ab".repeat(32) };
+    const options = { snapshots: how === "joins", trustedBy: (index) => (index === NEWCOMER ? trusted : undefined) };
+    const wrong = longChain(options);
+    wrong.cluster.start(NEWCOMER);
+    wrong.cluster.advance(20_000);
+    expect(wrong.cluster.height(NEWCOMER)).toBe(0);
+    expect(wrong.cluster.status(NEWCOMER).sync.stall).toEqual({ code: "TRUSTED_BLOCK_UNSEEN" });
+    const right = longChain(options);
+    trusted.id = right.cluster.simulation.oracles.finality.idAt(20);
+    right.cluster.start(NEWCOMER);
+    right.caughtUp();
+    expect(right.joined()).toBe(how === "joins" ? 1 : 0);
+  });
 
-  it("A producer that lost its disk joins by a snapshot and takes part again", { timeout: 60_000 }, () => {
+  it("A producer that lost its disk joins by a snapshot and takes part again", () => {
     const { cluster, joined, grow } = longChain({ engine: "vsr", prunes: () => 1 });
     const [lost] = cluster.others(cluster.leader, NEWCOMER);
     cluster.crash(lost);
@@ -263,7 +247,7 @@ describe("a node that is far behind", () => {
     cluster.settle();
   });
 
-  it("It accepts a snapshot of a later producer set than the one that it knows", { timeout: 60_000 }, () => {
+  it("It accepts a snapshot of a later producer set than the one that it knows", () => {
     const { cluster, joined, caughtUp, grow } = longChain({ followers: 2, changes: "proposed" });
     cluster.simulation.propose(cluster.leader, [0, 1, 2, 4]);
     cluster.until("the set has changed", () => cluster.head(0).setsAfter.current.producers.length === 4, 20_000);
@@ -278,7 +262,7 @@ describe("a node that is far behind", () => {
   });
 });
 
-it("A snapshot is made in each period, also while many blocks are made", { timeout: 60_000 }, () => {
+it("A snapshot is made in each period, also while many blocks are made", () => {
   const workload = { ...NO_WORKLOAD, transactionsPerSecond: 100 };
   const cluster = Cluster.open(3, { snapshots: true, workload });
   const { oracles, drawn } = cluster.simulation;

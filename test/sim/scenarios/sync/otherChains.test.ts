@@ -81,7 +81,7 @@ describe("a new node that is shown two chains", () => {
   it.each([
     ["starts from a snapshot of", true],
     ["replays", false],
-  ])("It %s the chain in which the first producers handed over", { timeout: 60_000 }, (_, snapshots) => {
+  ])("It %s the chain in which the first producers handed over", (_, snapshots) => {
     const { cluster, other, caughtUp, joined } = twoChains({ snapshots });
     cluster.start(NEWCOMER);
     other.advance(20_000, caughtUp);
@@ -89,22 +89,18 @@ describe("a new node that is shown two chains", () => {
     expect(joined()).toBe(snapshots ? 1 : 0);
   });
 
-  it(
-    "It chooses no chain during the first two seconds of a link, even if the false chain comes first",
-    { timeout: 60_000 },
-    () => {
-      const { cluster, other, caughtUp } = twoChains();
-      cluster.part([NEWCOMER], [1, 2, 3]);
-      cluster.start(NEWCOMER);
-      other.advance(1_000);
-      expect(cluster.height(NEWCOMER)).toBe(0);
-      cluster.heal();
-      other.advance(20_000, caughtUp);
-      expect(caughtUp()).toBe(true);
-    },
-  );
+  it("It chooses no chain during the first two seconds of a link, even if the false chain comes first", () => {
+    const { cluster, other, caughtUp } = twoChains();
+    cluster.part([NEWCOMER], [1, 2, 3]);
+    cluster.start(NEWCOMER);
+    other.advance(1_000);
+    expect(cluster.height(NEWCOMER)).toBe(0);
+    cluster.heal();
+    other.advance(20_000, caughtUp);
+    expect(caughtUp()).toBe(true);
+  });
 
-  it("It chooses the right chain under BFT when both are short", { timeout: 60_000 }, () => {
+  it("It chooses the right chain under BFT when both are short", () => {
     const options = { engine: "bft", followers: 5, changes: "proposed" };
     const cluster = Cluster.open(1, options);
     cluster.crash(NEWCOMER);
@@ -125,41 +121,33 @@ describe("a new node that is shown two chains", () => {
     expect(caughtUp()).toBe(true);
   });
 
-  it(
-    "It halts and reports both changes when the first producers have signed a change in each chain",
-    { timeout: 60_000 },
-    () => {
-      const { cluster, other } = twoChains({ bothChange: true });
-      cluster.start(NEWCOMER);
-      const key = (index) => cluster.node(index).key.slice(0, 16);
-      const four = [0, 1, 2, 3].map(key).join(", ");
-      const two = [FORMER, SECOND].map(key).join(", ");
-      let why = "";
-      try {
-        other.advance(20_000);
-      } catch (error) {
-        why = error.message;
-      }
-      expect(why).toMatch(new RegExp(`block \\d+ [0-9a-f]{64}, signed by ${key(FORMER)}, makes ${four} the producers`));
-      expect(why).toMatch(new RegExp(`block \\d+ [0-9a-f]{64}, signed by ${key(FORMER)}, makes ${two} the producers`));
-      expect(why).toContain("--trust HEIGHT:ID");
-      expect(cluster.height(NEWCOMER)).toBe(0);
-    },
-  );
+  it("It halts and reports both changes when the first producers have signed a change in each chain", () => {
+    const { cluster, other } = twoChains({ bothChange: true });
+    cluster.start(NEWCOMER);
+    const key = (index) => cluster.node(index).key.slice(0, 16);
+    const four = [0, 1, 2, 3].map(key).join(", ");
+    const two = [FORMER, SECOND].map(key).join(", ");
+    let why = "";
+    try {
+      other.advance(20_000);
+    } catch (error) {
+      why = error.message;
+    }
+    expect(why).toMatch(new RegExp(`block \\d+ [0-9a-f]{64}, signed by ${key(FORMER)}, makes ${four} the producers`));
+    expect(why).toMatch(new RegExp(`block \\d+ [0-9a-f]{64}, signed by ${key(FORMER)}, makes ${two} the producers`));
+    expect(why).toContain("--trust HEIGHT:ID");
+    expect(cluster.height(NEWCOMER)).toBe(0);
+  });
 
   it.each([
     ["snapshots", true],
     ["blocks alone", false],
-  ])(
-    "It chooses the chain with the trusted block by %s, whatever else was signed",
-    { timeout: 60_000 },
-    (_, snapshots) => {
-      const { cluster, other, caughtUp } = twoChains({ bothChange: true, snapshots, trustsAt: 120 });
-      cluster.start(NEWCOMER);
-      other.advance(20_000, caughtUp);
-      expect(caughtUp()).toBe(true);
-    },
-  );
+  ])("It chooses the chain with the trusted block by %s, whatever else was signed", (_, snapshots) => {
+    const { cluster, other, caughtUp } = twoChains({ bothChange: true, snapshots, trustsAt: 120 });
+    cluster.start(NEWCOMER);
+    other.advance(20_000, caughtUp);
+    expect(caughtUp()).toBe(true);
+  });
 });
 
 // A BFT producer that lost its disk. Producers 0 to 3 were replaced by 2, 4, 5 and 6, and producer 2 starts from
@@ -171,45 +159,41 @@ const RETURNS = 2;
 it.each([
   ["lower", 20],
   ["higher", 60],
-])(
-  "A producer that lost its disk chooses the chain of the present producers when the false one is %s",
-  { timeout: 60_000 },
-  (_, blocks) => {
-    const options = { engine: "bft", followers: 3, changes: "proposed" } as const;
-    const cluster = Cluster.open(4, options);
-    cluster.grow(0, 5);
-    cluster.change(0, [2, 4, 5, 6], 60_000);
-    cluster.grow(4, 30);
-    cluster.settle();
-    const home = Cluster.closed(4, options);
-    for (const index of [0, 1, 3]) home.start(index);
-    home.submit(0);
-    home.until("three of four commit", () => home.height(0) > 0, 20_000);
-    home.grow(0, blocks);
-    home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
-    cluster.crash(RETURNS);
-    for (const index of [1, 3]) cluster.crash(index);
-    cluster.loseDisk(RETURNS);
-    // The oracles would report the first false block that the node has. The test only cares which blocks it calls
-    // irreversible.
-    const { views } = cluster.simulation.oracles;
-    Object.assign(views, { seen: (_node: number, block: Parameters<typeof views.admit>[0]) => views.admit(block) });
-    const other = new OtherChain(cluster, home, 0, RETURNS);
-    const { finality } = cluster.simulation.oracles;
-    const caughtUp = (): boolean => cluster.height(RETURNS) >= finality.height;
-    cluster.start(RETURNS);
-    other.advance(20_000, caughtUp);
-    const { irreversible } = cluster.node(RETURNS).replica.ledger;
-    expect(irreversible.id).toBe(finality.idAt(irreversible.height));
-    expect(cluster.status(RETURNS).halted).toBeUndefined();
-    expect(caughtUp()).toBe(true);
-  },
-);
+])("A producer that lost its disk chooses the chain of the present producers when the false one is %s", (_, blocks) => {
+  const options = { engine: "bft", followers: 3, changes: "proposed" } as const;
+  const cluster = Cluster.open(4, options);
+  cluster.grow(0, 5);
+  cluster.change(0, [2, 4, 5, 6], 60_000);
+  cluster.grow(4, 30);
+  cluster.settle();
+  const home = Cluster.closed(4, options);
+  for (const index of [0, 1, 3]) home.start(index);
+  home.submit(0);
+  home.until("three of four commit", () => home.height(0) > 0, 20_000);
+  home.grow(0, blocks);
+  home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
+  cluster.crash(RETURNS);
+  for (const index of [1, 3]) cluster.crash(index);
+  cluster.loseDisk(RETURNS);
+  // The oracles would report the first false block that the node has. The test only cares which blocks it calls
+  // irreversible.
+  const { views } = cluster.simulation.oracles;
+  Object.assign(views, { seen: (_node: number, block: Parameters<typeof views.admit>[0]) => views.admit(block) });
+  const other = new OtherChain(cluster, home, 0, RETURNS);
+  const { finality } = cluster.simulation.oracles;
+  const caughtUp = (): boolean => cluster.height(RETURNS) >= finality.height;
+  cluster.start(RETURNS);
+  other.advance(20_000, caughtUp);
+  const { irreversible } = cluster.node(RETURNS).replica.ledger;
+  expect(irreversible.id).toBe(finality.idAt(irreversible.height));
+  expect(cluster.status(RETURNS).halted).toBeUndefined();
+  expect(caughtUp()).toBe(true);
+});
 
 // A new node has chosen the right chain and fetches its blocks. Before it reaches the change of the producers, the
 // first producer, which was a quorum then, sends it another block.
 
-it("A new node accepts no block of former producers while it fetches the chosen chain", { timeout: 60_000 }, () => {
+it("A new node accepts no block of former producers while it fetches the chosen chain", () => {
   const LIMITS = { farBehindBlocks: 8, rangeBlocks: 4, rangeBytes: 16 * 1024, pullRanges: 2 };
   const cluster = Cluster.open(1, { engine: "bft", followers: 4, changes: "proposed", syncLimits: LIMITS });
   const { oracles } = cluster.simulation;
@@ -252,40 +236,36 @@ it("A new node accepts no block of former producers while it fetches the chosen 
 it.each([
   ["lower than the trusted block", 15],
   ["higher", 60],
-])(
-  "A node with a trusted block accepts no block of a short chain without it: the chain is %s",
-  { timeout: 60_000 },
-  (_, blocks) => {
-    const trusted: { block?: { readonly height: number; readonly id: string } } = {};
-    const options = {
-      engine: "bft",
-      followers: 4,
-      changes: "proposed",
-      trustedBy: (index: number) => (index === NEWCOMER ? trusted.block : undefined),
-    } as const;
-    const cluster = Cluster.open(1, options);
-    const { finality } = cluster.simulation.oracles;
-    cluster.crash(NEWCOMER);
-    cluster.grow(0, 5);
-    cluster.change(0, [0, 1, 2, 3], 60_000);
-    cluster.grow(1, 30);
-    trusted.block = { height: 30, id: finality.idAt(30) as string };
-    const home = Cluster.closed(1, options);
-    home.start(FORMER);
-    home.elect();
-    home.grow(FORMER, blocks);
-    home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
-    const other = new OtherChain(cluster, home, FORMER, NEWCOMER);
-    cluster.part([NEWCOMER], [1, 2, 3]);
-    cluster.start(NEWCOMER);
-    other.advance(10_000);
-    expect(cluster.height(NEWCOMER)).toBe(0);
-    cluster.heal();
-    const caughtUp = (): boolean => cluster.height(NEWCOMER) >= finality.height;
-    other.advance(20_000, caughtUp);
-    expect(caughtUp()).toBe(true);
-  },
-);
+])("A node with a trusted block accepts no block of a short chain without it: the chain is %s", (_, blocks) => {
+  const trusted: { block?: { readonly height: number; readonly id: string } } = {};
+  const options = {
+    engine: "bft",
+    followers: 4,
+    changes: "proposed",
+    trustedBy: (index: number) => (index === NEWCOMER ? trusted.block : undefined),
+  } as const;
+  const cluster = Cluster.open(1, options);
+  const { finality } = cluster.simulation.oracles;
+  cluster.crash(NEWCOMER);
+  cluster.grow(0, 5);
+  cluster.change(0, [0, 1, 2, 3], 60_000);
+  cluster.grow(1, 30);
+  trusted.block = { height: 30, id: finality.idAt(30) as string };
+  const home = Cluster.closed(1, options);
+  home.start(FORMER);
+  home.elect();
+  home.grow(FORMER, blocks);
+  home.advance(Math.max(0, cluster.simulation.nowMs - home.simulation.nowMs));
+  const other = new OtherChain(cluster, home, FORMER, NEWCOMER);
+  cluster.part([NEWCOMER], [1, 2, 3]);
+  cluster.start(NEWCOMER);
+  other.advance(10_000);
+  expect(cluster.height(NEWCOMER)).toBe(0);
+  cluster.heal();
+  const caughtUp = (): boolean => cluster.height(NEWCOMER) >= finality.height;
+  other.advance(20_000, caughtUp);
+  expect(caughtUp()).toBe(true);
+});
 
 // No node is Byzantine. A new node checks the signatures of a neighbour's proof while the blocks that others send take
 // it past a change of the producers.
@@ -294,58 +274,54 @@ const SMALL_LIMITS = { farBehindBlocks: 8, rangeBlocks: 4, rangeBytes: 16 * 1024
 const LATE_NODE = 5;
 const SLOW = 1;
 
-it(
-  "A node blames nobody for a proof that it read before a change of the producers and checked after it",
-  { timeout: 60_000 },
-  () => {
-    const cluster = Cluster.open(1, {
-      engine: "bft",
-      followers: 5,
-      changes: "proposed",
-      syncLimits: SMALL_LIMITS,
-      faults: { ...NO_FAULTS, checkedOnTheSpot: 0 },
-    });
-    const { finality } = cluster.simulation.oracles;
-    cluster.crash(LATE_NODE);
-    cluster.grow(0, 20);
-    cluster.change(0, [0, 1, 2, 3], 60_000);
-    const passed = finality.height;
-    cluster.grow(1, 60);
-    cluster.change(1, [1, 2, 3, 4], 60_000);
-    cluster.grow(1, 60);
-    cluster.settle();
+it("A node blames nobody for a proof that it read before a change of the producers and checked after it", () => {
+  const cluster = Cluster.open(1, {
+    engine: "bft",
+    followers: 5,
+    changes: "proposed",
+    syncLimits: SMALL_LIMITS,
+    faults: { ...NO_FAULTS, checkedOnTheSpot: 0 },
+  });
+  const { finality } = cluster.simulation.oracles;
+  cluster.crash(LATE_NODE);
+  cluster.grow(0, 20);
+  cluster.change(0, [0, 1, 2, 3], 60_000);
+  const passed = finality.height;
+  cluster.grow(1, 60);
+  cluster.change(1, [1, 2, 3, 4], 60_000);
+  cluster.grow(1, 60);
+  cluster.settle();
 
-    const node = cluster.node(LATE_NODE);
-    const batches = new Set<number>();
-    const held: Input[] = [];
-    let holds = true;
-    cluster.simulation.listeners.push({
-      stepped: (at, input, effects) => {
-        if (at.index !== LATE_NODE || input.kind !== "received" || input.from !== cluster.node(SLOW).key) return;
-        const payload = input.lane === "bulk" ? decodeEnvelope(input.frame)?.payload : undefined;
-        const decoded = payload && decodePayload(cluster.simulation.genesis.chainId, payload);
-        if (decoded?.ok !== true || decoded.value.kind !== "proofResponse") return;
-        for (const effect of effects) if (effect.kind === "checkSignatures") batches.add(effect.batch);
-      },
-    });
-    node.hostile = {
-      index: LATE_NODE,
-      garbles: false,
-      healed: () => undefined,
-      instead: (_lane: unknown, parts: readonly Uint8Array[]) => [parts],
-      hears: (input: Input) => {
-        if (!holds || input.kind !== "signaturesChecked" || !batches.has(input.batch)) return true;
-        held.push(input);
-        return false;
-      },
-    } as unknown as typeof node.hostile;
-    cluster.start(LATE_NODE);
-    cluster.until("it has passed the first change", () => cluster.height(LATE_NODE) > passed, 20_000);
-    expect(held).not.toEqual([]);
-    holds = false;
-    for (const input of held) node.step(input);
-    cluster.advance(2_000);
-    expect(cluster.status(LATE_NODE).halted).toBeUndefined();
-    cluster.settle();
-  },
-);
+  const node = cluster.node(LATE_NODE);
+  const batches = new Set<number>();
+  const held: Input[] = [];
+  let holds = true;
+  cluster.simulation.listeners.push({
+    stepped: (at, input, effects) => {
+      if (at.index !== LATE_NODE || input.kind !== "received" || input.from !== cluster.node(SLOW).key) return;
+      const payload = input.lane === "bulk" ? decodeEnvelope(input.frame)?.payload : undefined;
+      const decoded = payload && decodePayload(cluster.simulation.genesis.chainId, payload);
+      if (decoded?.ok !== true || decoded.value.kind !== "proofResponse") return;
+      for (const effect of effects) if (effect.kind === "checkSignatures") batches.add(effect.batch);
+    },
+  });
+  node.hostile = {
+    index: LATE_NODE,
+    garbles: false,
+    healed: () => undefined,
+    instead: (_lane: unknown, parts: readonly Uint8Array[]) => [parts],
+    hears: (input: Input) => {
+      if (!holds || input.kind !== "signaturesChecked" || !batches.has(input.batch)) return true;
+      held.push(input);
+      return false;
+    },
+  } as unknown as typeof node.hostile;
+  cluster.start(LATE_NODE);
+  cluster.until("it has passed the first change", () => cluster.height(LATE_NODE) > passed, 20_000);
+  expect(held).not.toEqual([]);
+  holds = false;
+  for (const input of held) node.step(input);
+  cluster.advance(2_000);
+  expect(cluster.status(LATE_NODE).halted).toBeUndefined();
+  cluster.settle();
+});

@@ -62,7 +62,7 @@ function caughtUp(cluster: Cluster, index: number, boundMs: number): void {
   cluster.until("it has caught up", () => cluster.height(index) >= cluster.simulation.oracles.finality.height, boundMs);
 }
 
-describe("a node that is served spoiled copies", { timeout: 60_000 }, () => {
+describe("a node that is served spoiled copies", () => {
   it("It takes the blocks below the first one, blames nobody, and goes on when a peer has a good copy", () => {
     const cluster = chainOf(100, [NODE, OTHER]);
     servesSpoiled(cluster, PEER, (height) => height === 21);
@@ -97,7 +97,7 @@ describe("a node that is served spoiled copies", { timeout: 60_000 }, () => {
   });
 });
 
-describe("a node whose disk holds spoiled copies", { timeout: 60_000 }, () => {
+describe("a node whose disk holds spoiled copies", () => {
   it.each<[string, Heights]>([
     ["one", (height) => height === 5],
     ["every other one", (height) => height % 2 === 1],

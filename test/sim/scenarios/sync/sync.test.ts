@@ -4,6 +4,7 @@ import { toHex } from "../../../../base/bytes.ts";
 import type { Block } from "../../../../chain/block/block.ts";
 import { encodeProducerChange } from "../../../../chain/producers/producerChange.ts";
 import { encodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
+import { RULES_VERSION, ENGINE_RULES } from "../../../../chain/versions.ts";
 import { encodeHello } from "../../../../consensus/messages.ts";
 import { proposalPayload } from "../../../../tools/sim/world/application.ts";
 import { type FaultProfile, NO_FAULTS, NO_WORKLOAD } from "../../../../tools/sim/profile.ts";
@@ -11,12 +12,15 @@ import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Nodes 3 and 4 follow scripted producers. A message between them takes 20 ms. */
-function twoFollowers(faults: Partial<FaultProfile> = {}): {
+function twoFollowers(
+  faults: Partial<FaultProfile> = {},
+  rules = RULES_VERSION,
+): {
   cluster: Cluster;
   tell: (to: number, blocks: readonly Block[]) => void;
 } {
   const latency = { lowMs: 20, highMs: 20, jitter: 0, tailChance: 0, tailMs: 0 };
-  const cluster = Cluster.closed(3, { followers: 2, faults: { ...NO_FAULTS, latency, ...faults } });
+  const cluster = Cluster.closed(3, { rules, followers: 2, faults: { ...NO_FAULTS, latency, ...faults } });
   const producers = [0, 1, 2].map((index) => cluster.scriptPeer(index));
   cluster.block(3, 4);
   cluster.startAll();
@@ -41,7 +45,7 @@ function last<T>(list: readonly T[]): T {
 
 describe("blocks of rules that the receiver does not know yet", () => {
   it("A neighbour keeps its link when it passes on a block with false signatures that the rules do not ask for", () => {
-    const { cluster, tell } = twoFollowers({ checkedOnTheSpot: 0 });
+    const { cluster, tell } = twoFollowers({ checkedOnTheSpot: 0 }, ENGINE_RULES - 1);
     const { blockMaker: forge, simulation } = cluster;
     const transaction = (payload: Uint8Array): Uint8Array => {
       const bytes = encodeTransaction({
