@@ -134,8 +134,8 @@ const SHOWS: Record<string, (run: Shown, engine: EngineName) => void> = {
     const after = run.end();
     expect(after.nodes.map(({ engine }) => engine)).toEqual(Array(4).fill("bft"));
     expect([after.sets, after.engines]).toEqual([[[0, 1, 2, 3]], ["bft"]]);
-    // The chain has the blocks of both.
-    expect(after.blocks.filter(({ transactions }) => transactions > 0).map(({ height }) => height)).toHaveLength(3);
+    // The chain has the blocks of both, with the proposal and its confirmation.
+    expect(after.blocks.filter(({ transactions }) => transactions > 0).map(({ height }) => height)).toHaveLength(4);
     expect(new Set(committed(after)).size).toBe(1);
   },
   "lost-disk": (run) => {

@@ -52,7 +52,7 @@ export const RULES = {
     engines: ["bft"],
     title: "One branch in each view",
     text: "A Byzantine leader can send two different blocks. Each producer votes for only one of them, so at most one block gets a quorum.",
-    run: `bft4;seed=24;length=7000;rules=${RULES_VERSION};off=twoBranches;0.1:lie.1.twoBlocks;4.1:submit.3`,
+    run: `bft4;seed=6;length=7000;rules=${RULES_VERSION};off=twoBranches;0.1:lie.1.twoBlocks;4.1:submit.3`,
   },
   jointSets: {
     code: ["the old set alone commits during a change of the producers"],

@@ -158,7 +158,7 @@ export const SITUATIONS: readonly Situation[] = [
     text: "The leader sends one block to some producers and a different block to the rest. Its signatures on both blocks are evidence of the fault, so the other producers replace it.",
     point: "has been removed",
     runs: {
-      bft: `bft4+1;seed=21;length=1420;rules=${RULES_VERSION};0.9:lie.1.twoBlocks;1:submit.0;1.2:propose.0.0+2+3+4`,
+      bft: `bft4+1;seed=2;length=1420;rules=${RULES_VERSION};0.9:lie.1.twoBlocks;1:submit.0;1.2:propose.0.0+2+3+4`,
     },
   },
   {
