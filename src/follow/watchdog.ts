@@ -5,7 +5,7 @@ const TICK_MS = 1_000;
 export class Watchdog {
   readonly #stalled = new AbortController();
   /** Aborts when the copy has made no progress for the time limit. */
-  readonly signal = this.#stalled.signal;
+  readonly signal: AbortSignal = this.#stalled.signal;
   #timer: NodeJS.Timeout | undefined;
   /** Ticks are counted in place of time, because a long write to SQLite blocks this thread. */
   #ticks = 0;
