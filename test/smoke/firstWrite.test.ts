@@ -25,7 +25,7 @@ test("Two members found a consortium, both nodes execute signed orders, and both
       rules: RULES_VERSION,
       producers: [governed, governed],
     });
-    const { text } = await client.get(`/v1/code/${genesis.application.code}`);
+    const { text } = await client.get(`/v1/code/${String(genesis.application.code)}`);
     expect(decodePacked(Buffer.from(text)).value.isIsolated).toBe(true);
 
     const orders = Array.from({ length: 12 }, () => buyers.signOrder({ bytes: 400 }));
