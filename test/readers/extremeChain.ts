@@ -63,8 +63,10 @@ export async function makeExtremeChain(name: "notes" | "kv", dice: Dice): Promis
   await foundChain(name);
   const { genesis, key } = directoryOf(at(name));
   const application = orFail(findGivenApplication(genesis, at(name)), "invalid");
-  const filler = await ChainFiller.open({ dir: at(name), genesis, application, keys: [key], view: 1 });
   const sent: Sent[] = [];
+  // A block that has used up its steps leaves out its last transactions.
+  const onLeftOut = (): void => void sent.pop();
+  const filler = await ChainFiller.open({ dir: at(name), genesis, application, keys: [key], view: 1, onLeftOut });
   for (let height = 1; height <= BLOCKS + 1; height++) {
     const payloads =
       height <= BLOCKS ? drawPayloads(name, dice).filter(({ length }) => length > 0) : [makeLargestPayload(name)];
