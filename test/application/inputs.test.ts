@@ -160,6 +160,7 @@ describe("testChain behaves as a node does", () => {
       application("clock", {})
         .query("stale", z.object({}), (_, __, { time }) => time)
         .query("both", z.object({}), (_, __, { time, now }) => now - time),
+      { trusted: true },
     );
     chain.query.stale();
     expect(warn).not.toHaveBeenCalled();

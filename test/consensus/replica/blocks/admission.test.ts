@@ -19,6 +19,7 @@ function make(prepared: readonly string[] = [], state = { takesNoBlocks: false }
   const core = {
     start: { oldest: root, blocks: [] },
     ledger,
+    commonTime: { agreed: START_TIME },
     finality: new Finality(ledger, undefined),
     effects: new StepEffects(() => 0),
     kit: () => ({ proofOf: () => undefined }),

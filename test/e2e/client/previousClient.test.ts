@@ -3,16 +3,16 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { CAIRN } from "../../tools/network/processes.ts";
-import { previousRelease, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
-import { reservePorts } from "../fixtures/resources.ts";
-import { makeWith } from "../soak/upgrade.ts";
+import { CAIRN } from "../../../tools/network/processes.ts";
+import { previousRelease, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
+import { reservePorts } from "../../fixtures/resources.ts";
+import { makeWith } from "../../soak/upgrade.ts";
 
 test("The previous release's clients write, read, stream and prove", { timeout: 900_000 }, async ({ skip }) => {
   const why = whyNoPreviousRelease();
   if (why !== undefined) skip(why);
   const command = await previousRelease();
-  const load = (name) => import(pathToFileURL(join(command, "../../dist/src/client", name)).href);
+  const load = (name) => import(pathToFileURL(join(command, "../../../dist/src/client", name)).href);
   const [{ CairnClient }, { LightClient }] = [await load("index.js"), await load("light/index.js")];
   const network = await makeWith(CAIRN, { engine: "bft", producers: 1, followers: 0, port: await reservePorts() }, []);
   onTestFinished(async () => void (await network.endAll("SIGKILL")));
