@@ -12,7 +12,7 @@ test("The previous release's clients write, read, stream and prove", { timeout: 
   const why = whyNoPreviousRelease();
   if (why !== undefined) skip(why);
   const command = await previousRelease();
-  const load = (name) => import(pathToFileURL(join(command, "../../../dist/src/client", name)).href);
+  const load = (name) => import(pathToFileURL(join(command, "../../dist/src/client", name)).href);
   const [{ CairnClient }, { LightClient }] = [await load("index.js"), await load("light/index.js")];
   const network = await makeWith(CAIRN, { engine: "bft", producers: 1, followers: 0, port: await reservePorts() }, []);
   onTestFinished(async () => void (await network.endAll("SIGKILL")));
