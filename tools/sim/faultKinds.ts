@@ -299,7 +299,8 @@ function drawCrash(run: FaultTarget, dice: Dice) {
     silent: dice.chance(crash.silent),
     midStep: dice.chance(crash.midStep),
     aloneMs: dice.chance(crash.afterIsolation) ? dice.between(1, 1_500) : 0,
-    damage: drawDamage(node, run.profile, dice),
+    // A producer without its vote record takes no turns.
+    damage: node === run.relentless ? "none" : drawDamage(node, run.profile, dice),
   }));
 }
 
