@@ -5,7 +5,7 @@ import { ENGINE_NAMES } from "../../chain/genesis.ts";
 import { CLAUSE } from "../../chain/producers/clauses.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { produced } from "../../tools/sim/byzantine/blocks.ts";
-import { TURN_BEHAVIOURS } from "../../tools/sim/byzantine/producer.ts";
+import { ByzantineProducer, TURN_BEHAVIOURS } from "../../tools/sim/byzantine/producer.ts";
 import { DEFAULT_WORKLOAD } from "../../tools/sim/profile.ts";
 import { runSimulation } from "../../tools/sim/run.ts";
 import { Simulation } from "../../tools/sim/simulation.ts";
@@ -96,11 +96,14 @@ it("A relentless producer has a behaviour for every turn, from the start and for
   expect(simulation.faults.schedule).toEqual([{ atUs: 0, fault }]);
 });
 
-it.each(TURN_BEHAVIOURS)("The behaviour %s changes or adds frames in every turn of its producer", (how) => {
+it.each(TURN_BEHAVIOURS)("The behaviour %s forges or withholds something in every turn of its producer", (how) => {
   const simulation = new Simulation({ ...BFT, seed: 1, settings: { tenureBlocks: 2 } });
   const [node] = simulation.byzantineNodes;
   const toolkit = simulation.toolkitOf(node);
-  const byzantine = simulation.corrupt(node);
+  // Whatever a behaviour does by chance or by its timer does not count.
+  toolkit.dice.chance = () => false;
+  const byzantine = new ByzantineProducer(toolkit, { now: 0, schedule: () => undefined });
+  node.hostile = byzantine;
   const [turns, attacked] = [new Set<number>(), new Set<number>()];
   const noteAttack = () => attacked.add(node.replica.ledger.head.view);
   const instead = byzantine.instead.bind(byzantine);
@@ -120,6 +123,9 @@ it.each(TURN_BEHAVIOURS)("The behaviour %s changes or adds frames in every turn 
   });
   byzantine.begin(how, Infinity);
   simulation.startAll();
+  const { mempool } = node.replica;
+  const add = mempool.add.bind(mempool);
+  mempool.add = (entry, ...rest) => (entry.source === node.key ? void noteAttack() : add(entry, ...rest));
   simulation.beginWorkload();
   simulation.until("the producer begins its sixth turn", () => turns.size === 6, 20_000);
   expect([...turns].slice(0, -1).filter((view) => !attacked.has(view))).toEqual([]);
