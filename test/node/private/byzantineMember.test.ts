@@ -211,9 +211,12 @@ test("Routes and commands show a member's extreme data, and the node starts agai
 });
 
 test("The other members commit, and the member's invalid block can be read as a lost one", async () => {
+  const statuses = new Set<string | undefined>();
+  api().onIrreversible(() => void statuses.add((api().block(invalid.id) as BlockView | undefined)?.status));
   for (const name of ["c", "d"] as const) await start(name);
   await cairn(`kv put key value --url ${url}`);
   await expect.poll(() => api().lostBlock(invalid.id)).toBeDefined();
+  expect([...statuses]).toEqual([undefined]);
   await readEverything();
   await cairn(`inspect ${url} export`);
   expect([...failures]).toEqual([]);
