@@ -31,6 +31,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "packed applications": ["cli/code/code"],
   "proposal files": ["governance/proposalFile"],
   "audit records": ["audit/auditLog"],
+  "a development chain": ["../tools/network/replayChain"],
   "development logs": ["devnet/nodeProcess"],
   "simulator output": [],
 };

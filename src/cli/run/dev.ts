@@ -52,6 +52,7 @@ const DEBUGGER_PORT = 9_229;
 
 export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
   const dir = join(flags.dir, "node0");
+  refuseSharedChain(dir);
   if (flags.replay) return prepareHere(dir, flags);
   if (existsSync(dir)) refuseRunning(dir);
   outliveOutput();
@@ -99,6 +100,14 @@ export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
     stopListening();
   }
   return companion.hasFailed ? EXIT.no : EXIT.ok;
+}
+
+/** Throws CliError 2 for a chain with several producers, since a replay replaces the blocks and the vote record. */
+function refuseSharedChain(dir: string): void {
+  const genesis = readGenesisFile(join(dir, NODE_FILES.genesis));
+  if (!genesis.ok || genesis.value.producers.length === 1) return;
+  const why = `${dir} has a chain with several producers, whose blocks cairn dev would replace`;
+  throw new CliError(EXIT.usage, `${why}; choose another --dir, or run this node with cairn start`);
 }
 
 const LOADED = "loaded";
