@@ -39,10 +39,14 @@ export function withoutCiphertext(text: string): string {
   return text.replace(AGE_FILE, "(ciphertext)");
 }
 
+/** Matches the middle line of a key file. Every Ed25519 key in PKCS #8 begins with these bytes. */
+export const PRIVATE_KEY_LINE = /MC4CAQAwBQYDK2Vw[\w+/-]+/;
+
 /** Hides the secrets that show by their form, for messages that quote what a user gave in the wrong place. */
 export function hideSecrets(text: string): string {
   return text
     .replace(/(-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----)[\w+/=\\\s]{16,}/g, "$1(hidden)")
+    .replace(new RegExp(PRIVATE_KEY_LINE, "g"), "(hidden)")
     .replace(/(AGE-SECRET-KEY-)[0-9A-Z-]{8,}/gi, "$1(hidden)")
     .replace(/(https?:\/\/)[^\s/@]+@/gi, "$1(hidden)@");
 }

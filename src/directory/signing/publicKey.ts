@@ -5,6 +5,7 @@ import { basename } from "node:path";
 import { ed25519 } from "@noble/curves/ed25519.js";
 import { fileText } from "../../../base/fileText.ts";
 import { Failure, orFail } from "../../system/failure.ts";
+import { PRIVATE_KEY_LINE } from "../../system/shownText.ts";
 // oxlint-disable-next-line no-restricted-imports -- A key in DER is not text.
 import { readBytes } from "../../system/textFile.ts";
 import { KEY_FILE_MAX_BYTES, readPublicKey } from "../keys.ts";
@@ -33,9 +34,8 @@ export function isPublicKey(hex: string): boolean {
 
 /** Whether an argument is a key of some kind itself, and not the name of a key or of a file. */
 export function isKeyText(text: string): boolean {
-  return (
-    /^(?:0x)?[0-9a-f]{48,}$|^[\w+/-]{43,}={1,2}$|^AGE-SECRET-KEY-|-----BEGIN /i.test(text.trim()) && !existsSync(text)
-  );
+  const forms = [/^(?:0x)?[0-9a-f]{48,}$|^[\w+/-]{43,}={1,2}$|^AGE-SECRET-KEY-|-----BEGIN /i, PRIVATE_KEY_LINE];
+  return forms.some((form) => form.test(text.trim())) && !existsSync(text);
 }
 
 /** Reads a public key in order to publish it. Takes a key in hex, or a file with a public or private key. Throws a Failure. */

@@ -6,7 +6,7 @@ import { expect, test, vi } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
 import { ok } from "../../../base/result.ts";
 import { newEncryptionKey } from "../../../src/client/sealed/index.ts";
-import { generateNodeKey, nodeKeyPem, readNodeKey } from "../../../src/directory/keys.ts";
+import { generateNodeKey, nodeKeyFromSeed, nodeKeyPem, readNodeKey } from "../../../src/directory/keys.ts";
 import { newPassphrase } from "../../../src/directory/signing/passphrase.ts";
 import { isPublicKey } from "../../../src/directory/signing/publicKey.ts";
 import { openSigner } from "../../../src/directory/signing/signer.ts";
@@ -86,6 +86,8 @@ test("A secret key in place of a name or a public key is refused and not repeate
     otherSeed + key.publicKey,
     Buffer.from(key.seed).toString("base64"),
     pem,
+    // The middle line of this key's file has only letters and digits, like the name of a key.
+    nodeKeyPem(nodeKeyFromSeed(new Uint8Array(32).fill(1))).split("\n")[1]!,
   ];
   for (const secret of secrets)
     for (const flag of ["--admin=", "--admin=a=", "--governance-key=", "--encryption-key=", "--unknown="])
