@@ -13,7 +13,7 @@ import type { GenesisFile } from "./genesisFile.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
 import { loadApplication, type SourceKind } from "../application/loading/loadApplication.ts";
 import { InstalledCode, facadeOf } from "./installedCode.ts";
-import { openNodeCode } from "./codeSources.ts";
+import { openNodeCode, packedIn } from "./codeSources.ts";
 
 /** File by which `cairn dev` tells all other commands that the source files of its node are isolated code. */
 const ISOLATED_SOURCE_FILE = "isolated-source.txt";
@@ -30,12 +30,15 @@ function readSourceKind(dir: string): SourceKind {
 
 /**
  * Source files that stand in for the code of a chain are trusted only if that chain is known to have begun with trusted code.
- * @param dir the directory of one of its nodes, if the command has one
+ * Its first packed file shows that, in `dir` or in the working directory.
+ * @param dir the directory of one of its nodes or backups, if the command has one
  */
 export function chooseSourceKind(genesis: GenesisFile, dir?: string): SourceKind {
   const code = fetchableCode(genesis);
   if (code === undefined) return dir === undefined ? "trusted" : readSourceKind(dir);
-  return dir !== undefined && findCode(dir, code)?.isIsolated === false ? "trusted" : "isolated";
+  const stored = dir === undefined ? undefined : findCode(dir, code);
+  const first = stored ?? packedIn(["."]).find(({ packed }) => packed.code === code)?.packed;
+  return first?.isIsolated === false ? "trusted" : "isolated";
 }
 
 /**

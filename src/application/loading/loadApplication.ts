@@ -59,7 +59,11 @@ function loadIsolated(file: string): Result<Application, string> {
   const known = isolatedSources.get(file);
   if (known !== undefined) return ok(known);
   const loaded = loadIsolatedSource({ file }, reports);
-  if (!loaded.ok) return err(explainFailure(loaded.error, "--trusted of cairn dev or cairn pack"));
+  if (!loaded.ok) {
+    const why = explainFailure(loaded.error, "--trusted of cairn dev or cairn pack");
+    const remedy = "If the chain began with trusted code, bring that packed file here with cairn code fetch";
+    return err(reports === undefined ? `${why}\n${remedy}` : why);
+  }
   isolatedSources.set(file, loaded.value);
   return loaded;
 }

@@ -54,7 +54,7 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
   const chosen = needsNone ? undefined : chosenApplication(given, isPacked ? undefined : genesis);
   // Unpacked code executes the blocks whose files are not here.
   if (!needsNone && chosen?.packed === undefined && !(isPacked && backup?.manifest.code.every(isAllowed) === true))
-    return withUnpacked(applicationOfChain(genesis, given), given, allowed);
+    return withUnpacked(applicationOfChain(genesis, given, backup?.folder), given, allowed);
   const found = [...allowed, ...packedIn(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
   const advice = (hash: string): string => {
     const fetch = `Get it from a member (cairn code fetch ${hash} --url URL), and name it or a file beside it with --application`;

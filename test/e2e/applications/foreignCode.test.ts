@@ -1,7 +1,7 @@
 /** No command runs isolated code in Node.js. The project here leaves a trace wherever any of it gets there. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
@@ -155,3 +155,18 @@ test("A chain that begins with source files has trusted code, and the command sa
   expect(err).toContain("first.ts is not packed, so it is trusted code");
   expect(takeTrace()).toBe("modern legacy ");
 });
+
+test("Sources that need Node.js stand in for a chain whose packed file shows that it began with trusted code", async () => {
+  write("node_modules/hasher/index.js", 'exports.hash = require("node:crypto").hash;');
+  write("hashing.ts", `${HEAD}import "hasher"; export default application("hashing", { rows: collection() });`);
+  await cairn("pack hashing.ts --trusted --out hashing.cairn");
+  await cairn("init hashing --application hashing.cairn");
+  await cairn("backup create hashing copy");
+  const verify = "backup verify copy --application ./hashing.ts";
+  renameSync(join(root, "hashing.cairn"), join(root, "hidden"));
+  await cairn(verify);
+  rmSync(join(root, "copy/code"), { recursive: true });
+  expect(await cairn(verify, 2)).toContain("cairn code fetch");
+  renameSync(join(root, "hidden"), join(root, "hashing.cairn"));
+  await cairn(verify);
+}, 300_000);
