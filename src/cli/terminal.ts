@@ -12,8 +12,16 @@ export function print(text: string): void {
   process.stdout.write(`${harmless(text)}\n`);
 }
 
+/** Longest JSON that is indented. Indentation can make it four times as long, and the length of strings has a limit. */
+const INDENTED_LENGTH_MAX = 32 * 1024 * 1024;
+
+export function formatJson(value: unknown): string {
+  const plain = JSON.stringify(value ?? null);
+  return plain.length > INDENTED_LENGTH_MAX ? plain : indentJson(value);
+}
+
 export function printJson(value: unknown): void {
-  print(indentJson(value));
+  print(formatJson(value));
 }
 
 /** Prints a value as JSON after `--json`, and else as text. @returns the exit status 0 */

@@ -1,14 +1,13 @@
 /** The flags that subcommands of `cairn inspect` share, and where an answer goes. */
 import { existsSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
-import { indentJson } from "../../../base/indentedJson.ts";
 import type { Range } from "../../inspect/source/search.ts";
 import { harmless } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { writeNew } from "../../system/wholeFile.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { heightIn, wholeNumber } from "../input.ts";
-import { printError, printResult } from "../terminal.ts";
+import { formatJson, printError, printResult } from "../terminal.ts";
 import type { Source } from "../../inspect/source/source.ts";
 import { isUrlOf } from "./openSource.ts";
 
@@ -75,7 +74,7 @@ export function showResult<T>(
 ): ExitStatus {
   const { json, out } = flags;
   if (out === undefined || out === "-") return printResult(flags, value, textOf);
-  const text = json ? indentJson(value) : stripVTControlCharacters(textOf(value));
+  const text = json ? formatJson(value) : stripVTControlCharacters(textOf(value));
   try {
     writeNew(out, `${harmless(text)}\n`);
   } catch (error) {

@@ -18,7 +18,7 @@ import { parseGenesis, toGenesis } from "../../directory/genesisFile.ts";
 import { transactionContentJson } from "../../http/json/blockJson.ts";
 import { type EntryChange, followEntry } from "../../inspect/entryHistory.ts";
 import { missingHistory } from "../../inspect/source/gaps.ts";
-import { type Range, searchRange } from "../../inspect/source/search.ts";
+import { LIST_LENGTH_MAX, type Range, searchRange } from "../../inspect/source/search.ts";
 import type { Source } from "../../inspect/source/source.ts";
 import { codeOfSource } from "../../inspect/source/sourceCode.ts";
 import { bytesJson } from "../../kv/kvJson.ts";
@@ -151,10 +151,16 @@ async function changesOf(
   };
   const chain = { genesis: toGenesis(genesis.value), application: application.value, firstState, blocks: blocks() };
   const changes: ShownChange[] = [];
-  let more = false;
+  let [length, more] = [0, false];
   const followed = await followEntry(chain, toBinaryString(entry.range.start), (change) => {
     if (change.block.header.height < from) return;
-    if (changes.push(changeJson(change, name)) > limit) more = changes.shift() !== undefined;
+    const shown = changeJson(change, name);
+    changes.push(shown);
+    length += JSON.stringify(shown).length;
+    while (changes.length > limit || (length > LIST_LENGTH_MAX && changes[0]?.height !== shown.height)) {
+      length -= JSON.stringify(changes.shift()).length;
+      more = true;
+    }
   });
   if (process.stderr.isTTY) process.stderr.write("\r\x1b[K");
   if (followed.ok) return ok({ changes: changes.reverse(), more });

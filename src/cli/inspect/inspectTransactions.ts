@@ -146,7 +146,7 @@ export async function showCovered(
     missing !== undefined
       ? colour("yellow", `INCOMPLETE (${blocks}): ${missing}`)
       : more
-        ? `there are older transactions: raise --limit, or continue with --to ${searched.from}`
+        ? `there are older transactions: raise --limit if the list has reached it, or continue with --to ${searched.from}`
         : `complete for ${blocks}`;
   showResult(flags, { ...answer, undecided: uncommitted }, () => `${newer}${textOf()}\n\n${end}`);
   if (missing === undefined) return EXIT.ok;

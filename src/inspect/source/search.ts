@@ -92,12 +92,15 @@ function isBelow(place: string, other: string): boolean {
 export interface Coverage {
   /** True if the answer has everything in the blocks that were asked for. */
   readonly complete: boolean;
-  /** True if the limit has left out older entries. */
+  /** True if the limit or the size of the list has left out older entries. */
   readonly more: boolean;
   /** The part of the history that this node cannot give, and the remedy. */
   readonly missing?: string;
   readonly searched: { readonly from: number; readonly to: number };
 }
+
+/** Characters of JSON after which a list ends. It has to fit the heap, and with escapes into one string. */
+export const LIST_LENGTH_MAX = 128 * 1024 * 1024;
 
 /** Finds the newest transactions within a range of blocks. */
 export async function searchRange(
@@ -106,17 +109,21 @@ export async function searchRange(
   { from, to, limit }: Range,
   onSearch?: OnSearch,
 ): Promise<Coverage & { readonly transactions: readonly Found[] }> {
-  const found: Found[] = [];
+  const transactions: Found[] = [];
+  let [length, more] = [0, false];
   const floor = Math.max(1, from ?? 0);
   let lowest = to + 1;
   for await (const page of pagesOf(source, wanted, to, Math.min(limit + 1, SEARCH_LIMIT), onSearch)) {
-    found.push(...page.transactions.filter(({ height }) => height >= floor));
+    for (const each of page.transactions.filter(({ height }) => height >= floor)) {
+      more = transactions.length === limit || (length > LIST_LENGTH_MAX && each.height !== transactions.at(-1)?.height);
+      if (more) break;
+      transactions.push(each);
+      length += JSON.stringify(each).length;
+    }
     lowest = page.looked?.from ?? lowest;
     // The next page may go on within the lowest block of this one.
-    if (found.length > limit || lowest < floor) break;
+    if (more || lowest < floor) break;
   }
-  const transactions = found.slice(0, limit);
-  const more = found.length > limit;
   const first = lowest > floor ? Math.max(Math.min(lowest, to), await source.firstHeight()) : floor;
   const withoutResult = transactions.find(({ receipt }) => receipt === undefined);
   const missing =
