@@ -33,7 +33,7 @@ test("A dry run shows what an operation would do, and leaves no trace on the nod
   await cairn(`testnet net --producers 1 --base-port ${await reservePorts()} --application assets-1.cairn`);
   const { client, url, api } = await start(join(root, "net/node0"));
   const signer = await newSigner();
-  const [app, me, other] = [client.for("assets", { signer }), signer.publicKey, "ab".repeat(32)];
+  const [app, me, other] = [client.for("assets", { signer }), signer.publicKey, (await newSigner()).publicKey];
   await app.outcome({ give: { id: "lamp", to: me } });
   const before = { operations: api.operations(), height: api.status().head.height };
 
