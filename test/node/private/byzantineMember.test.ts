@@ -202,6 +202,8 @@ afterAll(() => Promise.all(NAMES.map(stop)));
 test("Routes and commands show a member's extreme data, and the node starts again with it", async () => {
   await sendExtremeData();
   await expect.poll(countHeld).toEqual([1, 1, 1, 1]);
+  // The node holds the block in memory before chain.db has it.
+  await vi.waitFor(() => cairn(`inspect a block ${invalid.id}`), WAIT);
   await readEverything();
   await links?.stop();
   await stop("a");

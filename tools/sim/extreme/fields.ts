@@ -45,7 +45,9 @@ export function drawInteger({ dice, distances }: FieldSource, plausible: number)
 export function makePlausible<T>(source: FieldSource, message: Message<T>): T {
   const members = Object.entries(message.fields).map(([name, field]) => {
     const suggested = source.suggest(message.name, name);
-    if (suggested !== undefined) return [name, suggested];
+    const isTooLong =
+      field.type.kind === "bytes" && suggested instanceof Uint8Array && suggested.length > field.type.maxBytes;
+    if (suggested !== undefined && !isTooLong) return [name, suggested];
     if (isOptional(field) && source.dice.chance(0.6)) return [name, undefined];
     const element = makeElement(source, field.type);
     return [name, field.repeated ? [element] : element];
