@@ -38,7 +38,7 @@ export function loadIsolatedSource(
       if (error instanceof Stopped) stopped?.(placedText(error));
     },
   });
-  if (isolated.unfit !== undefined) return err({ code: "NOT_ISOLATED", message: isolated.unfit });
+  if (isolated.unfit !== undefined) return err({ code: "notIsolated", message: isolated.unfit });
   if (!isDebuggedOrCovered()) return ok(isolated);
   const exports = loadForTest(request.file);
   isRepeated = exports.ok;

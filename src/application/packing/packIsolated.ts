@@ -17,8 +17,8 @@ export interface PackRequest {
 }
 
 export interface PackFailure {
-  /** Code that is `NOT_ISOLATED` may work as trusted code. So may code that is `NOT_BUNDLED`, if it stays unpacked. */
-  readonly code: "INVALID" | "NOT_EXPORTED" | "NOT_BUNDLED" | "NOT_ISOLATED";
+  /** Code that is `notIsolated` may work as trusted code. So may code that is `notBundled`, if it stays unpacked. */
+  readonly code: "invalid" | "notExported" | "notBundled" | "notIsolated";
   readonly message: string;
 }
 
@@ -41,7 +41,7 @@ export function packIsolated(request: PackRequest): PackResult {
   });
   const [, , errors, written] = output ?? [];
   if (status !== 0 || !written)
-    return err({ code: "INVALID", message: `it cannot be packed: ${error?.message ?? signal ?? String(errors)}` });
+    return err({ code: "invalid", message: `it cannot be packed: ${error?.message ?? signal ?? String(errors)}` });
   const { result, hashes } = deserialize(written) as PackAnswer;
   noteHashes(hashes);
   return result;
@@ -50,5 +50,5 @@ export function packIsolated(request: PackRequest): PackResult {
 /** @param option the flag or option by which the user asks for trusted code */
 export function explainFailure({ code, message }: PackFailure, option: string): string {
   const remedy = `Fix that, or do without it. Code that needs Node.js runs only with ${option}, and then has all your rights`;
-  return code === "NOT_ISOLATED" || code === "NOT_BUNDLED" ? `${message}\n${remedy}` : message;
+  return code === "notIsolated" || code === "notBundled" ? `${message}\n${remedy}` : message;
 }

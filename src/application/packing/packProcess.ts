@@ -23,12 +23,12 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   const { failure, applications, findOldForm } = examination;
   if (failure !== undefined) return refuseUnloadable(placedText(Object.assign(new Error(), { stack: failure })));
   const chosen = chooseExport(applications, bundle.entry, wanted);
-  if (chosen === undefined) return err({ code: "NOT_EXPORTED", message: NOT_AN_APPLICATION });
+  if (chosen === undefined) return err({ code: "notExported", message: NOT_AN_APPLICATION });
   const { name, version } = chosen;
   const exported = chosen.exported.includes("default") ? "default" : chosen.exported[0];
   const { entry, modules, packages, outside } = bundle;
   const packed = encodePacked(await isolate({ name, version, entry, modules }, exported));
-  if (!packed.ok) return err({ code: "INVALID", message: packed.error });
+  if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
   return ok({ packed: packed.value, exported, packages, outside, oldForm });
 }
@@ -60,7 +60,7 @@ function chooseExport(applications: Examination["applications"], entry: string, 
 }
 
 function refuseUnloadable(why: string): PackResult {
-  return err({ code: "NOT_ISOLATED", message: `the isolated application cannot be loaded: ${printable(why)}` });
+  return err({ code: "notIsolated", message: `the isolated application cannot be loaded: ${printable(why)}` });
 }
 
 const request = JSON.parse(process.argv[2] as string) as PackRequest;
@@ -68,7 +68,7 @@ const result = await pack(request).catch((error: unknown): PackResult =>
   error instanceof Stopped
     ? refuseUnloadable(error.message)
     : err({
-        code: error instanceof BundleError ? "NOT_BUNDLED" : "INVALID",
+        code: error instanceof BundleError ? "notBundled" : "invalid",
         message: explainImportError(error, findProjectFolder(request.file)),
       }),
 );

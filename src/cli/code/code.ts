@@ -69,7 +69,7 @@ function findEntry(module: string | undefined): string {
 
 async function pack(file: string, isIsolated: boolean): Promise<PackedApplication> {
   const explain = (failure: PackFailure): string =>
-    failure.code === "NOT_BUNDLED" ? failure.message : explainFailure(failure, "--trusted");
+    failure.code === "notBundled" ? failure.message : explainFailure(failure, "--trusted");
   const refusal = (why: string | PackFailure): CliError =>
     new CliError(EXIT.usage, `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
   const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
@@ -78,7 +78,7 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
   // A package may need a file that it does not import, or a module of Node.js.
   const loaded = orThrow(loadPacked(made.packed), EXIT.usage);
   if (isIsolated && loaded.unfit !== undefined)
-    throw refusal({ code: "NOT_ISOLATED", message: printable(loaded.unfit) });
+    throw refusal({ code: "notIsolated", message: printable(loaded.unfit) });
   if (made.oldForm !== undefined) refuseOldForm(made.oldForm);
   else printError("warning: the inherited operations and queries exceed the engine's limits in a trial; test them");
   if (isIsolated && loaded.describe?.().collections === undefined)

@@ -62,7 +62,7 @@ function warnOfNode({ name }: Application): void {
 function loadIsolatedCopy({ name, version }: Defined, { file, line }: Site): Application | undefined {
   const loaded = loadIsolatedSource({ file, wanted: { name, version, line } });
   if (loaded.ok) return loaded.value;
-  if (loaded.error.code === "NOT_EXPORTED") return undefined;
+  if (loaded.error.code === "notExported") return undefined;
   throw new Error(`a node cannot load the application: ${explainFailure(loaded.error, "the option trusted: true")}`);
 }
 
