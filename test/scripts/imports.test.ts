@@ -55,7 +55,11 @@ const FORBIDDEN_IMPORTS: readonly (readonly [file: string, source: string, why: 
   ["src/node/x.ts", `import type {} from "../http/server.ts";`, "src/node must not import src/http"],
   ["src/application/isolation/x.ts", `import "../trusted/steps.ts";`, "must not import src/application/trusted"],
   ["src/application/packing/x.ts", `import "../trusted/steps.ts";`, "must not import src/application/trusted"],
-  ["src/application/packing/x.ts", `import "../loading/loadApplication.ts";`, "must not import src/application/loading"],
+  [
+    "src/application/packing/x.ts",
+    `import "../loading/loadApplication.ts";`,
+    "must not import src/application/loading",
+  ],
   ["src/utils/x.ts", `export {};`, "belongs to no layer"],
   ["chain/x.ts", `export const = 1;`, "cannot be parsed"],
 ];

@@ -51,10 +51,15 @@ it("An application that several modules define is found, and the test can go on 
 });
 
 it("Of two exports with one name and version, the engine runs the one that the test has given", async () => {
-  const other = 'export const other = application("odd", {})\n  .query("it", any, it)\n  .operation("it", any, () => globalThis.process ?? 2);';
+  const other =
+    'export const other = application("odd", {})\n  .query("it", any, it)\n  .operation("it", any, () => globalThis.process ?? 2);';
   const folder = write(dir, { "main.js": `${sourceWith("return 1")}\n${other}` });
   const exports = await import(pathToFileURL(join(folder, "main.js")).href);
-  expect(testChain(exports.other as typeof inTest).as().it().result).toBe(2);
+  expect(
+    testChain(exports.other as typeof inTest)
+      .as()
+      .it().result,
+  ).toBe(2);
 });
 
 it("An error from the engine has its class, file and line, and a code that failures() lacks is a mistake", async () => {

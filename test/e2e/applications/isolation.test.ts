@@ -95,7 +95,9 @@ test("testChain gives the results of the engine, warns in a debugger where trust
   const node = project("odd", ODD, { "check.js": CHECK });
   const printed = await node("check.js");
   expect(printed).toMatch(/^1\n1\nTOO_MANY_STEPS[^]*odd.application\.ts:6:/);
-  expect(await node("--inspect=127.0.0.1:0", "check.js", "isolated")).toContain('as trusted code, odd gives {"ok":true,"result":2}, and not {"ok":true,"result":1}');
+  expect(await node("--inspect=127.0.0.1:0", "check.js", "isolated")).toContain(
+    'as trusted code, odd gives {"ok":true,"result":2}, and not {"ok":true,"result":1}',
+  );
   expect(await node("check.js", "trusted")).toContain("differs from one execution to the next");
 });
 
