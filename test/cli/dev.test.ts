@@ -1,4 +1,4 @@
-/** What `cairn dev` must leave alone. `test/installed/changingProject.ts` tests its normal work. */
+/** `cairn dev` leaves others' data alone. `test/installed/changingProject.ts` tests its normal work. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";

@@ -4,7 +4,7 @@
  */
 import { CLAUSE_RULES, ENGINE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 
-/** What is known of a run when a switch is drawn. */
+/** The draw of a switch can depend on these facts about its run. */
 export interface Draft {
   /** True for the runs that resemble the chain of `cairn found` with a hostile member. */
   readonly isConsortium: boolean;
