@@ -1,0 +1,13 @@
+/** The cost of a transaction, in steps: those of isolated code, and fees for the work that every node does around it. */
+import { looksSigned } from "../block/transaction.ts";
+
+/**
+ * Fees in steps. A signature costs about the time of its check. A byte costs more than its CPU time, because each link and each
+ * disk carries it: a node's second is worth 20 MB.
+ */
+export const FEES = { transaction: 400, byte: 4, signature: 8_000 } as const;
+
+/** Fee of an encoded transaction, whatever its result, in steps. */
+export function countFee(bytes: Uint8Array): number {
+  return FEES.transaction + FEES.byte * bytes.length + (looksSigned(bytes, 0, bytes.length) ? FEES.signature : 0);
+}
