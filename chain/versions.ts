@@ -10,7 +10,7 @@ export interface Versions {
 }
 
 /** Newest rules that this program contains. It contains all earlier ones, too; docs/design/protocol.md lists what each brings. */
-export const RULES_VERSION = 6;
+export const RULES_VERSION = 7;
 
 /** First rules by which producers may change the engine. */
 export const ENGINE_RULES = 4;
