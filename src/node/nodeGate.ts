@@ -87,6 +87,10 @@ export class NodeGate implements Gate {
     return this.#gate.members.isAdmitted(key);
   }
 
+  findAdmitters(follower: string): readonly string[] {
+    return this.#gate.members.findAdmitters(follower);
+  }
+
   admissions(): Admission[] {
     return admissionsIn(this.#gate.members.lists);
   }

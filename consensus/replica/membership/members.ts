@@ -69,6 +69,8 @@ export class Members {
   #history: SetHistory = [];
   /** Producers of a change that waits, or whose first block is not irreversible yet. */
   #newcomers: readonly PeerKey[] = [];
+  /** The producers that admit each follower, as of a version. */
+  #admitters = { version: 0, byFollower: new Map<PeerKey, PeerKey[]>() };
   #stage = "";
   #version = 0;
   #keptVersion = 0;
@@ -120,7 +122,19 @@ export class Members {
   /** Whether a node gets links while the chain is private. */
   isAdmitted(key: PeerKey): boolean {
     if (this.#producers.has(key) || this.#newcomers.includes(key)) return true;
-    return !this.#barred.has(key) && this.#decisionsAbout(key).some(({ admitted }) => admitted);
+    return this.findAdmitters(key).length > 0;
+  }
+
+  /** Finds the producers that admit a node. The next key of a rotation admits the old key, so both are one member. */
+  findAdmitters(follower: PeerKey): readonly PeerKey[] {
+    if (this.#admitters.version !== this.#version) {
+      const byFollower = new Map<PeerKey, PeerKey[]>();
+      for (const { producer, decisions } of this.lists)
+        for (const { key, admitted } of decisions)
+          if (!this.#barred.has(key) && admitted) byFollower.set(key, [...(byFollower.get(key) ?? []), producer]);
+      this.#admitters = { version: this.#version, byFollower };
+    }
+    return this.#admitters.byFollower.get(follower) ?? [];
   }
 
   /** Says why a node gets no link, in words for both operators; undefined if it may have a link. */

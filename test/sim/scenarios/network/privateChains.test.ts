@@ -234,3 +234,16 @@ it.each(ENGINE_NAMES)("Under %s a private chain keeps all rules through changes,
     if (result.violation !== undefined) expect.fail(describeFailure(run, result));
   }
 });
+
+it("Every node knows which producers admit a follower, until they revoke it", () => {
+  const { cluster, gates } = open(3, 1);
+  const findAdmitters = (): number[] => {
+    cluster.advance(REDIAL_MS);
+    const keys = gates.of(2).members.findAdmitters(cluster.node(3).key);
+    return keys.map((key) => cluster.simulation.indexOf(key)).toSorted((a, b) => a - b);
+  };
+  for (const producer of [0, 1]) gates.decide(producer, [3], true);
+  expect(findAdmitters()).toEqual([0, 1]);
+  gates.decide(0, [3], false);
+  expect(findAdmitters()).toEqual([1]);
+});
