@@ -3,9 +3,18 @@ import { utf8 } from "../../base/bytes.ts";
 import { SCHEDULED_TIME_MAX, scheduledNonce, timeInNonce } from "../block/scheduledCall.ts";
 import type { ChainLimits } from "../genesis.ts";
 import type { ApplicationRefusal, CallTerms, StateAccess } from "./application.ts";
+import { advancePace, type CallPace } from "./callPace.ts";
 import { BLOCK_STEPS_MAX } from "./isolation.ts";
-import { addCall, callWithKey, queueOf, removeCall, type WaitingCall, waitingCalls } from "./schedule.ts";
-import { bookingOf, freeRoom, hasRoom, SECOND_STEPS, spendRoom, takeRoom } from "./scheduleRoom.ts";
+import {
+  addCall,
+  callWithKey,
+  PERIOD_SECONDS,
+  queueOf,
+  removeCall,
+  type WaitingCall,
+  waitingCalls,
+} from "./schedule.ts";
+import { bookingOf, freeRoom, hasRoom, PERIOD_STEPS, spendRoom, takeRoom } from "./scheduleRoom.ts";
 
 /** Results depend on all of these values. */
 export const SCHEDULE_LIMITS = {
@@ -20,7 +29,7 @@ export const SCHEDULE_LIMITS = {
   /** Steps that a call may take: unless it names them, at least, and at most. Two parties always leave room for the most. */
   steps: 1_000_000,
   stepsMin: 100_000,
-  stepsMax: SECOND_STEPS / 10,
+  stepsMax: PERIOD_STEPS / 10,
   /** Calls without priority in one block, and their steps after which no other may begin. */
   blockCalls: 32,
   blockSteps: BLOCK_STEPS_MAX / 2,
@@ -47,6 +56,10 @@ export interface ScheduleSetting {
   readonly knowsSteps: boolean;
   /** False if producers could disagree on the result of a call. No call is scheduled then, and each due one fails [Q6]. */
   readonly runsCalls: boolean;
+  /** Whether the rules are of version 7 or later. */
+  readonly hasShares: boolean;
+  /** Places that the duplicate window has for the block under such rules. */
+  readonly windowRoom: number;
   /** Number of transactions in the duplicate window, with those of the block so far. */
   readonly windowCount: () => number;
   /** Takes from the budget of the running transaction, and throws beyond it. */
@@ -73,7 +86,8 @@ export class BlockSchedule {
     const { transactionBytes, blockBytes, blockTransactions } = setting.limits;
     const fitting = Math.min(transactionBytes, blockBytes) - ENVELOPE_BYTES;
     this.#payloadBytesMax = Math.min(SCHEDULE_LIMITS.payloadBytes, fitting);
-    const half = Math.min(blockTransactions, blockBytes / (this.#payloadBytesMax + ENVELOPE_BYTES)) / 2;
+    const places = setting.hasShares ? Math.min(blockTransactions, setting.windowRoom) : blockTransactions;
+    const half = Math.min(places, blockBytes / (this.#payloadBytesMax + ENVELOPE_BYTES)) / 2;
     // If half a block holds no call, they get every second block.
     this.#blockCallsMax = Math.min(SCHEDULE_LIMITS.blockCalls, half < 1 ? setting.height % 2 : Math.floor(half));
   }
@@ -81,14 +95,14 @@ export class BlockSchedule {
   /** The only call that may come next; undefined if none may [Q2]. */
   next(): WaitingCall | undefined {
     if (this.#isOver) return undefined;
-    const { state, time, knowsSteps, limits, windowCount } = this.#setting;
+    const { state, time, knowsSteps, limits, windowCount, hasShares } = this.#setting;
     const first = waitingCalls(state, 1).find(({ nonce }) => timeInNonce(nonce) <= time);
     if (first === undefined) return undefined;
     // The producers may have lowered the limits since. No block would hold the call then, so it fails as an empty one.
     const due = utf8(first.payload).length > this.#payloadBytesMax ? { ...first, payload: "{}" } : first;
     if (queueOf(due) === 0) return due;
     // Calls that repeat would otherwise take each place of the window as soon as it is free.
-    if (2 * (windowCount() + 1) > limits.duplicateWindowCount) return undefined;
+    if (!hasShares && 2 * (windowCount() + 1) > limits.duplicateWindowCount) return undefined;
     const { calls, steps } = this.#withoutPriority;
     return calls < this.#blockCallsMax && (steps < SCHEDULE_LIMITS.blockSteps || !knowsSteps) ? due : undefined;
   }
@@ -96,6 +110,8 @@ export class BlockSchedule {
   /** The call that must come before a submitted transaction; undefined if there is none [Q3]. */
   owed(): WaitingCall | undefined {
     const next = this.next();
+    // The leader paces the calls without priority (callPace.ts).
+    if (this.#setting.hasShares) return next && queueOf(next) === 0 ? next : undefined;
     // The steps of the calls so far may have reached their limit in the code that made the block.
     return this.#setting.knowsSteps || this.#withoutPriority.calls === 0 ? next : undefined;
   }
@@ -117,6 +133,15 @@ export class BlockSchedule {
     return this.#running === undefined || this.#setting.runsCalls ? undefined : NOT_ISOLATED;
   }
 
+  /**
+   * The pace of the calls without priority, if the block ended here.
+   * @param othersWait whether submitted transactions are going to follow
+   */
+  findPace(before: CallPace, othersWait: boolean): CallPace {
+    const { hasShares, time } = this.#setting;
+    return hasShares ? advancePace(before, time, this.#withoutPriority.steps, this.#isOver || othersWait) : before;
+  }
+
   ranWithoutPriority(steps: number): void {
     this.#withoutPriority.calls++;
     this.#withoutPriority.steps += steps;
@@ -124,7 +149,7 @@ export class BlockSchedule {
 
   /** Receipts contain these messages, so they have to stay the same in all releases. */
   schedule(key: string, at: number, payload: string, terms: CallTerms = {}): ApplicationRefusal | undefined {
-    const { state, limits, charge, runsCalls } = this.#setting;
+    const { state, limits, charge, runsCalls, hasShares } = this.#setting;
     const { keyBytes, transactionCalls, stepsMin, stepsMax } = SCHEDULE_LIMITS;
     const { steps = SCHEDULE_LIMITS.steps } = terms;
     const party = this.#running?.party ?? terms.party ?? this.#author;
@@ -143,14 +168,15 @@ export class BlockSchedule {
     const replaced = callWithKey(state, key);
     if (replaced !== undefined) freeRoom(state, replaced);
     const booked = bookingOf(steps, bytes + ENVELOPE_BYTES, limits);
-    const places = this.#placesFor({ key, payload, steps, booked, party }, at);
+    const [period, noRoom] = hasShares ? [PERIOD_SECONDS, PERIOD_IS_FULL] : [undefined, SECOND_IS_FULL];
+    const places = this.#placesFor({ key, payload, steps, booked, party, period }, at);
     // The first call of a call only succeeds it. If that needed room, a debtor could end its payments by filling its own share.
     const isSuccessor = this.#running !== undefined && this.#ordinal === 0;
     const unbooked = isSuccessor ? { ...(places.at(-1) as WaitingCall), booked: 0 } : undefined;
     const call = places.find((each) => hasRoom(state, each)) ?? unbooked;
     const kept = call ?? replaced;
     if (kept !== undefined) takeRoom(state, kept);
-    if (call === undefined) return tooMany(this.#running === undefined ? SECOND_IS_FULL : QUEUE_IS_FULL);
+    if (call === undefined) return tooMany(this.#running === undefined ? noRoom : QUEUE_IS_FULL);
     if (replaced !== undefined) removeCall(state, replaced);
     addCall(state, call);
     this.#ordinal++;
@@ -181,6 +207,7 @@ export class BlockSchedule {
 }
 
 const SECOND_IS_FULL = "the scheduler has used its share of that second; choose another second, or fewer steps";
+const PERIOD_IS_FULL = "the scheduler has used its share of those five seconds; choose another time, or fewer steps";
 const QUEUE_IS_FULL = "the scheduler has used its share of the calls without priority";
 
 function isKey(key: string): boolean {

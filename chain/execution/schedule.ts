@@ -20,6 +20,9 @@ import type { Application, StateAccess, StateView } from "./application.ts";
 export const SCHEDULE_PREFIX = "\0cairn/schedule/";
 const COUNTS_KEY = `${SCHEDULE_PREFIX}n`;
 
+/** Length of the periods that each have one room for calls with priority, from rules 7 on [Q5]. */
+export const PERIOD_SECONDS = 5;
+
 /** Calls with priority are in the queue 0, and the others in the queue 1. */
 export type Queue = 0 | 1;
 const QUEUES = [0, 1] as const;
@@ -36,10 +39,12 @@ export interface WaitingCall {
   readonly nonce: Uint8Array;
   /** Most steps that the call may take. */
   readonly steps: number;
-  /** Steps that it has booked in its second: its own, or more under small limits. With 0 it holds no room of any kind [Q5]. */
+  /** Steps that it has booked in its period: its own, or more under small limits. With 0 it holds no room of any kind [Q5]. */
   readonly booked: number;
   /** The party whose room the call takes [Q5]. */
   readonly party: string;
+  /** Length of the period in which it has booked its steps, in seconds. Calls of rules 6 lack it, and have booked in one. */
+  readonly period?: number | undefined;
 }
 
 export function hasSchedule({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
@@ -77,26 +82,31 @@ export function callWithKey(state: StateView, key: string): WaitingCall | undefi
 
 /** Reads an entry of a queue. Under earlier rules, an application with its own keys could write anything there. */
 export function callAt(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
-  const { key, payload, credit, steps, booked, party } = Object(jsonAt(value)) as Partial<WaitingCall>;
+  const { key, payload, credit, steps, booked, party, period } = Object(jsonAt(value)) as Partial<WaitingCall>;
   if (typeof key !== "string" || typeof payload !== "string" || typeof party !== "string") return undefined;
   if (typeof credit !== "number" || typeof steps !== "number" || typeof booked !== "number") return undefined;
   const nonce = fromBinaryString(place.slice(SCHEDULE_PREFIX.length + 1));
   return nonce.length === NONCE_BYTES && payload.startsWith("{")
-    ? { key, payload, credit, nonce, steps, booked, party }
+    ? { key, payload, credit, nonce, steps, booked, party, ...(period === PERIOD_SECONDS && { period }) }
     : undefined;
 }
 
-/** Time of the earliest call, ms; Infinity if none waits. */
-export function nextCallTime(state: StateView): number {
-  return Math.min(...waitingCalls(state, 1).map(({ nonce }) => timeInNonce(nonce)));
+/**
+ * Time of the earliest call, ms; Infinity if none waits.
+ * @param resumeTime time before which no call without priority runs, ms
+ */
+export function nextCallTime(state: StateView, resumeTime = 0): number {
+  const findTime = (call: WaitingCall): number =>
+    Math.max(timeInNonce(call.nonce), queueOf(call) === 0 ? 0 : resumeTime);
+  return Math.min(...waitingCalls(state, 1).map(findTime));
 }
 
 /** Adds a call whose key no other has. */
 export function addCall(state: StateAccess, { nonce, ...call }: WaitingCall): void {
-  const { key, payload, credit, steps, booked, party } = call;
+  const { key, payload, credit, steps, booked, party, period } = call;
   const queue = queueOf(call);
   const place = `${queue}${toBinaryString(nonce)}`;
-  state.put(SCHEDULE_PREFIX + place, utf8(JSON.stringify({ key, payload, credit, steps, booked, party })));
+  state.put(SCHEDULE_PREFIX + place, utf8(JSON.stringify({ key, payload, credit, steps, booked, party, period })));
   state.put(keyOfName(key), utf8(JSON.stringify(place)));
   count(state, queue, 1);
 }

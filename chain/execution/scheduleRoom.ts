@@ -2,7 +2,7 @@
  * The room that scheduled calls take, and its division among those who schedule them [Q5]. A party may hold at most as much of
  * a room as it leaves free. So one party takes at most half, and no list of the parties is needed.
  *
- *     PREFIX r SECOND         steps of the calls with priority that are due in this second
+ *     PREFIX r SECOND         steps of the calls with priority that are due in the period that ends with this second
  *     PREFIX w                number of the calls without priority
  *     ROOM / PARTY            the part that one party has of either
  */
@@ -12,8 +12,8 @@ import type { ChainLimits } from "../genesis.ts";
 import type { StateAccess, StateView } from "./application.ts";
 import { queueOf, SCHEDULE_PREFIX, type WaitingCall } from "./schedule.ts";
 
-/** Steps of the calls with priority that can be due in one second. */
-export const SECOND_STEPS = 100_000_000;
+/** Steps of the calls with priority that can be due in one period. */
+export const PERIOD_STEPS = 100_000_000;
 /** Calls without priority that may wait. They can multiply without any submitted transaction. */
 export const WAITING_WITHOUT_PRIORITY = 100_000;
 
@@ -22,7 +22,7 @@ const SECONDS = `${SCHEDULE_PREFIX}r`;
 const FORGOTTEN_AT_ONCE = 4;
 
 /**
- * Steps that a call books. Small limits make it book more than it takes, so that the calls of a second fit into two blocks, and
+ * Steps that a call books. Small limits make it book more than it takes, so that the calls of a period fit into two blocks, and
  * into half of the duplicate window's rate. Otherwise calls could fall due faster than the chain runs them.
  * @param bytes size of the call in a block
  */
@@ -31,17 +31,18 @@ export function bookingOf(steps: number, bytes: number, limits: ChainLimits): nu
   const perBlock = Math.min(blockTransactions, Math.floor(blockBytes / bytes));
   const perSecond = Math.min(2 * perBlock, Math.floor((500 * duplicateWindowCount) / expiryAheadMs));
   // A larger booking would let one party keep all others out.
-  return Math.max(steps, Math.floor(SECOND_STEPS / Math.max(4, perSecond)));
+  return Math.max(steps, Math.floor(PERIOD_STEPS / Math.max(4, perSecond)));
 }
 
-function secondOf(time: number): string {
-  return SECONDS + String(Math.floor(time / 1_000)).padStart(12, "0");
+/** Key of the last second of the period that has this time. */
+function secondOf(time: number, period = 1): string {
+  return SECONDS + String((Math.floor(time / (1_000 * period)) + 1) * period - 1).padStart(12, "0");
 }
 
 function claimOf(call: WaitingCall) {
   const [all, amount, size] =
     queueOf(call) === 0
-      ? [secondOf(timeInNonce(call.nonce)), call.booked, SECOND_STEPS]
+      ? [secondOf(timeInNonce(call.nonce), call.period), call.booked, PERIOD_STEPS]
       : [`${SCHEDULE_PREFIX}w`, Math.min(1, call.booked), WAITING_WITHOUT_PRIORITY];
   return { all, own: `${all}/${toBinaryString(utf8(call.party))}`, amount, size };
 }
@@ -62,7 +63,7 @@ export function freeRoom(state: StateAccess, call: WaitingCall): void {
   for (const key of [all, own]) add(state, key, -amount);
 }
 
-/** Notes that a call runs. Its steps stay taken until their second is over, or its descendants could take them again. */
+/** Notes that a call runs. Its steps stay taken until their period is over, or its descendants could take them again. */
 export function spendRoom(state: StateAccess, call: WaitingCall, time: number): void {
   if (queueOf(call) === 1) freeRoom(state, call);
   for (const { key } of state.range(SECONDS, secondOf(time), FORGOTTEN_AT_ONCE)) state.delete(key);

@@ -15,7 +15,7 @@ const TRANSACTION = {
   INVALID_SCHEDULE:
     "An operation has scheduled a call with a wrong key, time, name, input or number of steps, or the chain's rules are before version 6.",
   TOO_MANY_SCHEDULED:
-    "The scheduler has used its share of a second or of the calls without priority, or schedules over 1,000 calls at once.",
+    "The scheduler has used its share of five seconds or of the calls without priority, or schedules over 1,000 calls at once.",
   NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",
   NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
   NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
@@ -232,7 +232,7 @@ const INVALID_BLOCKS = {
   BLOCK_TOO_LARGE: "The block has more bytes than the chain allows.",
   BLOCK_FULL: "A transaction follows after the block's steps are used up.",
   DUPLICATE: "A transaction is in the chain already.",
-  DUPLICATE_WINDOW_FULL: "A transaction exceeds the number of unexpired transactions that the chain remembers.",
+  DUPLICATE_WINDOW_FULL: "The block has more transactions than the duplicate window has room for.",
   CALL_LEFT_OUT: "The block leaves out a scheduled call that is due.",
   CALL_NOT_DUE: "The block has a scheduled call that does not come next.",
   NOT_A_PRODUCER: "The signer of the block may not lead.",

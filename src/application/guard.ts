@@ -16,7 +16,7 @@ export interface OperationContext extends Omit<
    * Has the chain run an operation once, in the first block at or after a time, before the submitted transactions of that block.
    * @param key names the call, such as `close/${id}`. It replaces a waiting call with the same key
    * @param at milliseconds since the epoch. A time that has passed means the next block
-   * @param options `steps` is the most that the call may take, a million by default. It takes as much of the room of its second
+   * @param options `steps` is the most that the call may take, a million by default. It takes as much of the room of its period
    */
   readonly schedule: (
     key: string,
@@ -64,7 +64,7 @@ export interface GuardedCall<Input> {
 export interface Principal {
   /** Public key that these operations see as `author`. */
   readonly author: string;
-  /** Name under which their scheduled calls share the room of a second, such as an organisation. Default: the signing key. */
+  /** Name under which their scheduled calls share the room of a period, such as an organisation. Default: the signing key. */
   readonly party?: string;
 }
 

@@ -78,7 +78,7 @@ describe("trusted code", () => {
   });
 });
 
-describe("the room of a second", () => {
+describe("the room of five seconds", () => {
   const FULL = expect.objectContaining({ code: "TOO_MANY_SCHEDULED" }) as Error;
   const open = () => testChain(alarms, { time: T, trusted: true });
   /** Schedules calls until one is refused. @returns their number */
@@ -97,7 +97,7 @@ describe("the room of a second", () => {
   it("Each author gets half of what the others have left, and all together get less than a hundred calls", () => {
     const chain = open();
     expect("abcdefgh".split("").map((author) => fill(chain, author, T + 5_000))).toEqual([50, 25, 12, 6, 3, 2, 1, 0]);
-    expect(fill(chain, "a", T + 6_000)).toBe(50);
+    expect([9_000, 10_000].map((ms) => fill(chain, "a", T + ms))).toEqual([0, 50]);
   });
 
   it("Two authors who fill their shares leave room for the heaviest call of a third", () => {
@@ -113,7 +113,7 @@ describe("the room of a second", () => {
     set("a", T + 1_000);
     set("a", T + 1_001);
     expect(() => set("b", T + 1_002)).toThrow(FULL);
-    set("a", T + 2_000);
+    set("a", T + 5_000);
     set("b", T + 1_002);
     chain.as("ann").unset({ id: "b" });
     set("c", T + 1_003);

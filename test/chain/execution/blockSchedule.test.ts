@@ -27,6 +27,7 @@ interface Given {
   readonly credits?: readonly number[];
   /** Whether the calls without priority have no room left. */
   readonly isFull?: boolean;
+  readonly rules?: number;
   readonly steps?: number;
   readonly payload?: string;
   readonly limits?: Partial<ChainLimits>;
@@ -35,7 +36,7 @@ interface Given {
 }
 
 function open({ credits = [], steps = 1, payload = "{}", limits = {}, application: given, ...rest }: Given) {
-  const { applicationHeight, isFull = false } = rest;
+  const { applicationHeight, isFull = false, rules = RULES_VERSION } = rest;
   const { setting } = makeSetting(testGenesis());
   const { state } = setting;
   state.beginBlock(1);
@@ -60,7 +61,7 @@ function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicatio
         transactionBytes: 100_000,
         ...limits,
       },
-      versions: { rules: RULES_VERSION, application: 1 },
+      versions: { rules, application: 1 },
     },
     { height: 2, time: START_TIME + 10, view: 1, sets, setsBefore: sets },
   );
@@ -85,13 +86,18 @@ it.each([
   ["light calls", { credits: many(0) }, SCHEDULE_LIMITS.blockCalls],
   ["calls that each take all steps", { credits: many(0), steps: CALL_STEPS_MAX }, 1],
   ["a small block", { credits: many(0), limits: { blockTransactions: 10 } }, 5],
-  ["a small duplicate window", { credits: many(0), limits: { duplicateWindowCount: 7 } }, 3],
+  ["a small duplicate window", { credits: many(0), limits: { duplicateWindowCount: 56 } }, 3],
+  ["a small duplicate window under rules 6", { credits: many(0), limits: { duplicateWindowCount: 7 }, rules: 6 }, 3],
   ["blocks of one transaction", { credits: many(0), limits: { blockTransactions: 1 } }, 0],
   ["a chain that requires signatures", { credits: [0, 8], limits: { signaturesRequired: true } }, 2],
 ])("Calls without priority leave room for submitted transactions: %s", (_, given: Given, count) => {
   const { runCalls, submit } = open(given);
   expect(runCalls()).toBe(count);
   expect(submit()).toBe(given.limits?.signaturesRequired ? "AUTHOR_MISSING" : "done");
+});
+
+it("A submitted transaction may pass a due call without priority from rules 7 on", () => {
+  expect([6, 7].map((rules) => open({ credits: [0], rules }).submit())).toEqual(["CALL_LEFT_OUT", "done"]);
 });
 
 it("Calls without priority get every second block if a block holds one transaction", () => {

@@ -13,6 +13,7 @@ import { State } from "../../../chain/state/state.ts";
 import { StateReadError } from "../../../chain/state/tree/stateLeaves.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { fromUtf8, toHex, utf8 } from "../../../base/bytes.ts";
+import { RULES_VERSION, SHARE_RULES } from "../../../chain/versions.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
 import {
   failureReceipt,
@@ -34,8 +35,12 @@ const SETS = singleSet(testGenesis().configuration);
 const TIME = START_TIME + 10;
 const AHEAD = 60_000;
 
-function open(limits: Partial<ChainLimits> = {}): { execution: BlockExecution; setting: ExecutionSetting } {
-  const { setting } = makeSetting(testGenesis({ expiryAheadMs: AHEAD, ...limits }));
+function open(
+  limits: Partial<ChainLimits> = {},
+  rules = RULES_VERSION,
+): { execution: BlockExecution; setting: ExecutionSetting } {
+  const genesis = testGenesis({ expiryAheadMs: AHEAD, ...limits });
+  const { setting } = makeSetting({ ...genesis, versions: { rules, application: 1 } });
   return {
     setting,
     execution: new BlockExecution(setting, { height: 1, time: TIME, view: 1, sets: SETS, setsBefore: SETS }),
@@ -130,7 +135,7 @@ describe("a transaction in a block", () => {
 
 describe("the limit of the duplicate window", () => {
   it("The limit counts the transactions of the last expiryAheadMs, including those of the same block", () => {
-    const { execution, setting } = open({ duplicateWindowCount: 3 });
+    const { execution, setting } = open({ duplicateWindowCount: 3 }, SHARE_RULES - 1);
     const next = (n: number): Uint8Array => makeTransaction("put k 1", n, TIME + AHEAD);
     expect([1, 2].map((n) => codeOf(execution, next(n)))).toEqual(["ok", "ok"]);
     execution.finish(KEYS[0] as string);

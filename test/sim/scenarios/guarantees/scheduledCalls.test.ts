@@ -5,7 +5,14 @@ import { scheduledNonce, scheduledTimeOf } from "../../../../chain/block/schedul
 import { elementAt } from "../../../../chain/block/byteList.ts";
 import { decodeTransaction, encodeTransaction } from "../../../../chain/block/transaction.ts";
 import type { Application } from "../../../../chain/execution/application.ts";
-import { addCall, transactionOf, type WaitingCall, waitingCalls } from "../../../../chain/execution/schedule.ts";
+import {
+  addCall,
+  PERIOD_SECONDS,
+  SCHEDULE_PREFIX,
+  transactionOf,
+  type WaitingCall,
+  waitingCalls,
+} from "../../../../chain/execution/schedule.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { withStepLimit } from "../../../../src/application/trusted/sandbox.ts";
 import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
@@ -14,6 +21,7 @@ import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { simulate } from "../../../../tools/sim/testing.ts";
 import type { TestedApplication } from "../../../../tools/sim/world/application.ts";
 import { alarms } from "../../../application/alarms.ts";
+import { metered } from "../../../fixtures/toyApplication.ts";
 import { START_TIME_MS } from "../../../../tools/sim/world/clocks.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
@@ -84,6 +92,8 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
 
   it("Calls that multiply for ever keep out neither transactions nor other calls", () => {
     const cluster = Cluster.open(4, { engine, tested });
+    // Unsigned transactions are one party, so the other call needs the room of the next period.
+    cluster.advance(START_TIME_MS + 1_000 * (PERIOD_SECONDS - 2) - timeOf(cluster, 0));
     commit(cluster, 0, { set: { id: "s", at: 0, call: "split" } });
     cluster.advance(3_000);
     // A block has room for 32 of them, so hundreds are due at once.
@@ -116,6 +126,55 @@ it("All due calls run before a waiting transaction, even if they need several bl
   });
   expect(blocks.length).toBeGreaterThan(5);
   assertStates(cluster.simulation);
+});
+
+describe.each(["raft", "bft"] as const)("a backlog of the heaviest calls without priority under %s", (engine) => {
+  function open(calls: number) {
+    const application = (): Application => ({
+      ...metered(asIsolated, (payload) => (fromUtf8(payload)?.includes("ring") ? 10_000_000 : 50_000)),
+      initialize(_, state) {
+        for (let ordinal = 0; ordinal < calls; ordinal++) {
+          const nonce = scheduledNonce(START_TIME_MS + 2_000, { height: 0, index: 0, ordinal });
+          const payload = `{"ring":{"id":"${ordinal}"}}`;
+          addCall(state, { key: `${ordinal}`, payload, credit: 0, nonce, steps: 10_000_000, booked: 0, party: "" });
+        }
+      },
+    });
+    const cluster = Cluster.open(4, { engine, costs: true, tested: { ...tested, application } });
+    cluster.advance(START_TIME_MS + 2_000 - timeOf(cluster, 0));
+    return { cluster, countRun: () => [...viewOf(cluster, 0).rung.keys()].length };
+  }
+
+  it("A member keeps more than half of its rate, and the calls go on", () => {
+    const [alone, beside] = [0, 50].map((calls) => {
+      const { cluster, countRun } = open(calls);
+      let writes = 0;
+      for (const end = timeOf(cluster, 0) + 6_000; timeOf(cluster, 0) < end; writes++)
+        commit(cluster, 1, { count: { n: 1 } });
+      return { writes, calls: countRun() };
+    });
+    expect(beside.writes).toBeGreaterThan(alone.writes / 2);
+    expect(beside.calls).toBeGreaterThanOrEqual(4);
+  });
+
+  it("The calls run at full speed while nobody submits anything", () => {
+    const { cluster, countRun } = open(10);
+    cluster.advance(6_000);
+    expect(countRun()).toBe(10);
+  });
+});
+
+it("Calls that were booked under rules 6 run after the upgrade, and free the room that they have taken", () => {
+  const cluster = Cluster.open(1, { changes: "proposed", tested: { ...tested, rules: 6 } });
+  const [at, steps] = [START_TIME_MS + 10_000, 10_000_000];
+  const calls = Array.from({ length: 10 }, (_, n) => ({ set: { id: `${n}`, at: at + 200 * n, steps } }));
+  commit(cluster, 0, [...calls, { set: { id: "late", at: at + 60_000 } }]);
+  cluster.upgrade(0, { rules: 7 });
+  commit(cluster, 0, { unset: { id: "late" } });
+  cluster.until("all calls have run", () => [...viewOf(cluster, 0).rung.keys()].length === 10, 15_000);
+  const records = stateOf(cluster, 0).range(`${SCHEDULE_PREFIX}r`, `${SCHEDULE_PREFIX}s`, 9);
+  // Only the second of the last calls is left, with its one party.
+  expect(records).toHaveLength(2);
 });
 
 describe("a Byzantine leader", () => {

@@ -1,0 +1,26 @@
+/**
+ * The places that the duplicate window has for one block. An eighth of the window is free for bursts, and the rest comes at a
+ * steady rate. So the window never fills, and each leader has room to divide among the members.
+ */
+
+const BURST_PART = 1 / 8;
+/** A block after a pause gets the room of at most one of so many parts of the window's time. */
+const PARTS = 60;
+
+/** The amount that a steady rate yields between two times, ms. Rounding loses nothing, however short the intervals are. */
+export function countAccrued(amount: number, periodMs: number, from: number, to: number): number {
+  const countUntil = (time: number): bigint => (BigInt(amount) * BigInt(Math.floor(time))) / BigInt(periodMs);
+  return Number(countUntil(to) - countUntil(from));
+}
+
+/** Most transactions that a block may have, in a window of `size` places of which earlier blocks have `taken` some. */
+export function countWindowRoom(
+  { size, taken, lengthMs }: Readonly<Record<"size" | "taken" | "lengthMs", number>>,
+  { time, parentTime }: Readonly<Record<"time" | "parentTime", number>>,
+): number {
+  const burst = Math.ceil(size * BURST_PART);
+  const partMs = Math.ceil(lengthMs / PARTS);
+  const from = parentTime > time - partMs ? parentTime : time - partMs;
+  // The oldest block of a window may have used the room of a part before it.
+  return Math.max(burst - taken, countAccrued(size - burst, lengthMs + partMs, from, time));
+}
