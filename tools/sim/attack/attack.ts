@@ -52,7 +52,7 @@ export interface AttackResult {
 const PRODUCERS = 4;
 
 /** Data centres of one continent, with lines of a gigabit and clocks that are set by the network. */
-const TIMELY: FaultProfile = {
+export const TIMELY: FaultProfile = {
   ...NO_FAULTS,
   name: "attack",
   latency: { ...NO_FAULTS.latency, lowMs: 15, highMs: 35 },

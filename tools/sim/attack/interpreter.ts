@@ -13,7 +13,7 @@ import type { Step } from "./program.ts";
 const PASS_MS = 100;
 
 export function interpret(attacker: Attacker, program: readonly Step[]): void {
-  const { node, toolkit, byzantine } = attacker;
+  const { node } = attacker;
   const possible = program.filter(({ move }) => node.isProducer || MOVES[move].needs === "nothing");
   const steps = possible.filter(({ move }) => MOVES[move].lasts !== true);
   const make = ({ move, amount, audience }: Step): void =>
@@ -34,14 +34,24 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
   const begin = (): void => attacker.later(0, goOn.bind(undefined, ++beginnings, 0));
 
   const makesBlocks = steps.some(({ move }) => MOVES[move].needs === "turn");
+  watchTurns(attacker, makesBlocks, begin);
+  for (const step of possible) if (MOVES[step.move].lasts === true) make(step);
+  begin();
+}
+
+/**
+ * Calls `onTurn` whenever the attacker may open a view.
+ * @param makesBlocks true: the caller makes the blocks, and those of the replica are hidden
+ */
+export function watchTurns(attacker: Attacker, makesBlocks: boolean, onTurn: (turn: Turn) => void): void {
+  const { node, toolkit, byzantine } = attacker;
   const openings = makesBlocks ? new Openings(toolkit) : undefined;
   const take = (turn: Turn | undefined): void => {
     if (turn === undefined || turn.view <= (attacker.turn?.view ?? 0)) return;
     attacker.turn = turn;
-    begin();
+    onTurn(turn);
   };
   if (makesBlocks) byzantine.add(silentLeader(toolkit));
-  for (const step of possible) if (MOVES[step.move].lasts === true) make(step);
   byzantine.add({
     stepped(input, effects) {
       take(openings?.heard(input, attacker.turn?.view ?? 0));
@@ -52,7 +62,6 @@ export function interpret(attacker: Attacker, program: readonly Step[]): void {
   const { head } = toolkit.ledger;
   if (head.block.header.producer === node.key)
     attacker.turn = { view: head.view, top: head, below: [], entry: undefined };
-  begin();
 }
 
 /**

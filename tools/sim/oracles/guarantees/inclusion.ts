@@ -15,6 +15,8 @@ interface Waiting {
 export class InclusionOracle {
   /** Longest time that a transaction has taken, ms. */
   longestMs = 0;
+  /** Number of transactions that have become irreversible. */
+  count = 0;
   readonly #nowMs: () => number;
   /** Transactions that are not irreversible yet, by id, the oldest first. */
   readonly #waiting = new Map<string, Waiting>();
@@ -50,7 +52,7 @@ export class InclusionOracle {
   #included(id: string): void {
     this.#measure(id);
     const done = this.#waiting.get(id)?.done;
-    this.#waiting.delete(id);
+    if (this.#waiting.delete(id)) this.count++;
     done?.();
   }
 

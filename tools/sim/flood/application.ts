@@ -1,0 +1,54 @@
+/** The application of a run with a flood. A payload names its own cost, and changes nothing. */
+import { err, ok } from "../../../base/result.ts";
+import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
+import { OPERATION_STEPS } from "../world/costs.ts";
+
+export interface Work {
+  /** Steps of the check, and of the execution. */
+  readonly check: number;
+  readonly execute: number;
+  readonly bytes?: number;
+  readonly failsIn?: "check" | "execute";
+}
+
+export const RECEIPT = Uint8Array.of(1);
+
+/** A payload has a byte for its outcome, and then both numbers of steps. */
+const OUTCOME = { success: 1, check: 2, execute: 3 };
+const OFFSET = { check: 1, execute: 5, end: 9 };
+
+/** Returns the work of so many ordinary operations. */
+export function countWork(operations: number): Work {
+  return { check: operations * OPERATION_STEPS.check, execute: operations * OPERATION_STEPS.execute };
+}
+
+export function encodeWork({ check, execute, bytes = OFFSET.end, failsIn }: Work): Uint8Array {
+  const view = new DataView(new ArrayBuffer(bytes));
+  view.setUint8(0, OUTCOME[failsIn ?? "success"]);
+  view.setUint32(OFFSET.check, check);
+  view.setUint32(OFFSET.execute, execute);
+  return new Uint8Array(view.buffer);
+}
+
+export function createWorkApplication(): Application {
+  let steps = 0;
+  /** @returns whether the phase succeeds */
+  const run = (phase: "check" | "execute", payload: Uint8Array): boolean => {
+    steps += new DataView(payload.buffer, payload.byteOffset).getUint32(OFFSET[phase]);
+    return payload[0] !== OUTCOME[phase];
+  };
+  const check = (payload: Uint8Array) =>
+    run("check", payload) ? ok(undefined) : err({ code: "NOT_ADMITTED", message: "the payload says so" });
+  return {
+    name: "work",
+    version: 1,
+    initialize: () => undefined,
+    usedSteps: () => steps,
+    check,
+    screen: check,
+    execute(payload) {
+      if (run("execute", payload)) return RECEIPT;
+      throw new TransactionFailed("FAILED", "the payload says so");
+    },
+  };
+}

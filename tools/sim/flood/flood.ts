@@ -1,0 +1,106 @@
+/**
+ * A run in which one member of four floods a private chain under BFT, with default settings and a timely network. The other
+ * three must keep their shares, and be able to remove it.
+ */
+import { HARD_LIMITS } from "../../../chain/constants.ts";
+import { INCLUSION_MS } from "../../../consensus/bft/guarantees.ts";
+import { TIMELY } from "../attack/attack.ts";
+import { assertLinksKept } from "../oracles/guarantees/damage.ts";
+import { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
+import { assertRate } from "../oracles/guarantees/throughput.ts";
+import { NO_WORKLOAD } from "../profile.ts";
+import { runToResult, type SimulationResult } from "../run.ts";
+import { type Coroutine, Simulation } from "../simulation.ts";
+import { RuleBroken } from "../violation.ts";
+import { createWorkApplication } from "./application.ts";
+import { Flooder } from "./flooder.ts";
+import { beginLoad, publishRemoval } from "./members.ts";
+import { FLOOD, type FloodPlan } from "./plan.ts";
+
+/** The measurements of a run, as far as it has come. */
+interface Figures {
+  /** Transactions a second of the honest members, before the flood and during it. */
+  calmRate?: number;
+  rate?: number;
+  /** Longest time until one of them was irreversible, ms. */
+  longestMs?: number;
+  removalMs?: number;
+}
+
+export interface FloodResult extends SimulationResult {
+  readonly flood: FloodPlan & Figures;
+}
+
+const PRODUCERS = 4;
+/** Times for the start of the nodes, for the rate without a flood, and for the rate with it, ms. */
+const START_MS = 2_000;
+const CALM_MS = 4_500;
+const FLOOD_MS = 30_000;
+/** A removal needs two commits in a row, after the proposal has reached the producer that submits it. */
+const REMOVAL_MS = 3 * INCLUSION_MS;
+
+/** Runs a flood. The result follows from its plan alone. */
+export function runFlood(plan: FloodPlan, print?: (line: string) => void): FloodResult {
+  const latency = { ...TIMELY.latency, lowMs: plan.latencyMs / 2, highMs: plan.latencyMs };
+  const simulation = new Simulation({
+    seed: plan.seed,
+    engine: "bft",
+    producers: PRODUCERS,
+    followers: plan.ways.includes("followers") ? 2 : 0,
+    private: true,
+    costs: true,
+    gossip: true,
+    changes: "proposed",
+    faults: { ...TIMELY, name: FLOOD, latency },
+    workload: NO_WORKLOAD,
+    application: createWorkApplication,
+    limits: HARD_LIMITS,
+    ...(print && { print }),
+  });
+  const inclusion = new InclusionOracle(() => simulation.nowMs);
+  const figures: Figures = {};
+  const result = runToResult(simulation, () => simulation.run(runPhases(simulation, plan, inclusion, figures)));
+  return { ...result, flood: { ...plan, ...figures, longestMs: Math.round(inclusion.longestMs) } };
+}
+
+function* runPhases(
+  simulation: Simulation,
+  plan: FloodPlan,
+  inclusion: InclusionOracle,
+  figures: Figures,
+): Coroutine<void> {
+  const { nodes, dice, gates } = simulation;
+  const flooding = simulation.node(dice.below(PRODUCERS));
+  const honest = nodes.filter((node) => node.isProducer && node !== flooding);
+  const indices = honest.map(({ index }) => index);
+  const followers = nodes.slice(PRODUCERS).map(({ index }) => index);
+  function* measureRate(ms: number): Coroutine<number> {
+    const before = inclusion.count;
+    yield* simulation.advancing(ms);
+    return (1_000 * (inclusion.count - before)) / ms;
+  }
+  gates?.decide(flooding.index, followers, true);
+  simulation.startAll();
+  yield* simulation.advancing(START_MS);
+  simulation.listeners.push({
+    stepped(node, _, effects) {
+      if (!honest.includes(node)) return;
+      inclusion.stepped(effects);
+      if (figures.rate === undefined) assertLinksKept(simulation, node, effects);
+    },
+  });
+  for (const node of honest) beginLoad(simulation, node, plan.load, inclusion);
+  figures.calmRate = yield* measureRate(CALM_MS);
+
+  simulation.note(`node ${flooding.index} floods: ${JSON.stringify(plan)}`);
+  const { counts } = new Flooder(simulation, plan, flooding);
+  figures.rate = yield* measureRate(FLOOD_MS);
+  assertRate(figures.calmRate, figures.rate, indices);
+  if ((plan.ways.length > 0 && counts.offered === 0) || (plan.turns !== "honest" && counts.wastedTurns === 0))
+    throw new RuleBroken("conduct", "the planned flood takes place", JSON.stringify(counts), [flooding.index]);
+
+  publishRemoval(simulation, dice.pick(honest), flooding);
+  const isRemoved = (): boolean =>
+    honest.every(({ replica }) => !replica.ledger.irreversible.setsAfter.members.includes(flooding.key));
+  figures.removalMs = yield* simulation.awaiting("the others remove a member that floods", isRemoved, REMOVAL_MS);
+}

@@ -1,0 +1,128 @@
+/** The member that floods: its transactions, and the ways by which they reach the others. */
+import { toHex } from "../../../base/bytes.ts";
+import { encodeList } from "../../../chain/block/byteList.ts";
+import { transactionId } from "../../../chain/block/transaction.ts";
+import { PRODUCERS_MAX } from "../../../chain/constants.ts";
+import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import { approvalDigest, encodeProducerChange } from "../../../chain/producers/producerChange.ts";
+import { encodeTransactionForward } from "../../../consensus/messages.ts";
+import { encodeEnvelope } from "../../../net/transport/envelope.ts";
+import { Attacker } from "../attack/attacker.ts";
+import { HABITS } from "../attack/habits.ts";
+import { ProposalFlood } from "../byzantine/proposalFlood.ts";
+import type { Simulation } from "../simulation.ts";
+import { Dice } from "../world/dice.ts";
+import type { SimulatedNode } from "../world/simulatedNode.ts";
+import { countWork, encodeWork } from "./application.ts";
+import { draftRemoval } from "./members.ts";
+import type { FloodPlan } from "./plan.ts";
+import { wasteTurns } from "./turns.ts";
+
+/** Interval of the batches, ms. A heavy batch has twice as much work. */
+const BATCH_MS = 250;
+const LARGE_BYTES = 200_000;
+/** Transactions in a batch, for the kinds whose cost is not in their steps. */
+const BATCH_COUNTS: Partial<Record<FloodPlan["kind"], number>> = { large: 1, badlySigned: 50, proposals: 4 };
+/** The flooder signs as any author in this range. */
+const AUTHORS = [100, 120] as const;
+
+export class Flooder {
+  /** Transactions that a node has got from the flooder, and turns that it has wasted. */
+  readonly counts = { offered: 0, wastedTurns: 0 };
+  readonly #simulation: Simulation;
+  readonly #plan: FloodPlan;
+  readonly #node: SimulatedNode;
+  readonly #victims: readonly SimulatedNode[];
+  readonly #followers: readonly SimulatedNode[];
+  readonly #dice: Dice;
+  readonly #payload: Uint8Array;
+
+  /** Begins the flood. A member that only submits keeps an unmodified node, which all oracles judge. */
+  constructor(simulation: Simulation, plan: FloodPlan, node: SimulatedNode) {
+    this.#simulation = simulation;
+    this.#plan = plan;
+    this.#node = node;
+    this.#victims = simulation.nodes.filter((each) => each.isProducer && each !== node);
+    this.#followers = simulation.nodes.filter((each) => !each.isProducer);
+    this.#dice = Dice.stream(plan.seed, "flooder");
+    this.#payload = this.#makePayload();
+    this.#flood();
+    if (plan.turns === "honest" && !plan.withholdsVotes && plan.ways.every((way) => way === "submitted")) return;
+    const attacker = new Attacker(simulation, node);
+    // A fast machine takes more submissions. Otherwise it would only help the others.
+    node.executesAtOnce = plan.ways.includes("submitted");
+    for (const follower of this.#followers) simulation.corrupt(follower);
+    if (plan.withholdsVotes)
+      for (const habit of [HABITS.holdVotes, HABITS.holdViewChanges]) habit.make(attacker, 0, attacker.toolkit.others);
+    if (plan.turns !== "honest") wasteTurns(attacker, plan.turns, () => this.counts.wastedTurns++);
+    if (plan.kind === "proposals") new ProposalFlood(simulation, node, this.#dice).isLarge = true;
+  }
+
+  #flood(): void {
+    const { queue } = this.#simulation;
+    const sendBatches = (): void => {
+      for (const way of this.#plan.ways) this.#send(way);
+      this.#flood();
+    };
+    queue.schedule(queue.now + 1_000 * BATCH_MS, sendBatches, this.#node);
+  }
+
+  #send(way: FloodPlan["ways"][number]): void {
+    const { workload, network, keys } = this.#simulation;
+    if (way === "submitted") return void workload.submit(this.#node, this.#makeBatch());
+    for (const victim of this.#victims) {
+      const sender = way === "followers" ? this.#dice.pick(this.#followers) : this.#node;
+      if (!network.isLinked(sender.index, victim.index)) continue;
+      const others = this.#victims.filter((each) => each !== victim).map(({ key }) => key);
+      const source =
+        way === "relayed" ? this.#dice.pick([...others, keys.makeKey(`${this.#dice.seed()}`)]) : sender.key;
+      const payload = encodeTransactionForward(encodeList(this.#makeBatch()));
+      const envelope = { source, destinations: [victim.key], ttl: 4, broadcast: false };
+      sender.say(victim.index, "bulk", encodeEnvelope(envelope, payload));
+    }
+  }
+
+  #makeBatch(): Uint8Array[] {
+    const { workload, oracles } = this.#simulation;
+    const { kind, work } = this.#plan;
+    const length = BATCH_COUNTS[kind] ?? Math.ceil((2 * BATCH_MS * STEPS_A_MS) / (work.check + work.execute));
+    this.counts.offered += length;
+    return Array.from({ length }, (_, index) => {
+      const lifeMs = kind === "expiring" ? this.#dice.pick([0, 50, 300]) : undefined;
+      const bytes = workload.sign(this.#node, this.#payload, this.#dice.integer(...AUTHORS), lifeMs);
+      // The oracles do not learn of a transaction with a false signature, so no block may have it.
+      if (kind === "badlySigned" && index === length - 1) return bytes.fill(0, -8);
+      oracles.transactions.submitted(toHex(transactionId(bytes)));
+      return bytes;
+    });
+  }
+
+  #makePayload(): Uint8Array {
+    const { kind, work } = this.#plan;
+    switch (kind) {
+      case "heavy":
+      case "expiring":
+        return encodeWork(work);
+      case "failing":
+        return encodeWork({ ...work, failsIn: "execute" });
+      case "refused":
+        return encodeWork({ ...work, failsIn: "check" });
+      case "large":
+        return encodeWork({ ...countWork(1), bytes: LARGE_BYTES });
+      case "badlySigned":
+        return encodeWork(countWork(1));
+      case "proposals":
+        return this.#makeProposal();
+    }
+  }
+
+  /** Makes a change with as many valid signatures as fit, none of which counts. */
+  #makeProposal(): Uint8Array {
+    const { keys, genesis } = this.#simulation;
+    const proposal = draftRemoval(this.#simulation, this.#dice.pick(this.#victims));
+    const digest = approvalDigest(genesis.chainId, proposal);
+    const signers = Array.from({ length: PRODUCERS_MAX }, (_, index) => keys.makeKey(`approver ${index}`));
+    const approvals = signers.map((producer) => ({ producer, signature: keys.sign(producer, digest) }));
+    return encodeProducerChange({ proposal, approvals });
+  }
+}

@@ -1,0 +1,61 @@
+/** The honest members of a run with a flood: their clients, and their decision to remove the flooder. */
+import { toHex } from "../../../base/bytes.ts";
+import { elementAt } from "../../../chain/block/byteList.ts";
+import { transactionId } from "../../../chain/block/transaction.ts";
+import { approvalDigest, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
+import { bearsApprovals } from "../../../chain/producers/transactionClaims.ts";
+import { opened, withApprovals } from "../../../consensus/replica/gossip/signedProposal.ts";
+import type { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
+import type { Simulation } from "../simulation.ts";
+import type { SimulatedNode } from "../world/simulatedNode.ts";
+import { countWork, encodeWork } from "./application.ts";
+import type { FloodPlan } from "./plan.ts";
+
+const PROPOSAL_LIFE_MS = 3_600_000;
+
+/** Keeps transactions under way at a member's node, for the rest of the run. */
+export function beginLoad(
+  { queue, workload }: Simulation,
+  node: SimulatedNode,
+  { underWay, operations }: FloodPlan["load"],
+  inclusion: InclusionOracle,
+): void {
+  const payload = encodeWork(countWork(operations));
+  const due: Uint8Array[] = [];
+  const write = (): void => {
+    const bytes = workload.sign(node, payload, node.index);
+    inclusion.submitting(node.index, toHex(transactionId(bytes)), bytes.length, write);
+    if (due.push(bytes) === 1) queue.schedule(queue.now, () => workload.submit(node, due.splice(0)), node);
+  };
+  for (let i = 0; i < underWay; i++) write();
+}
+
+export function draftRemoval({ genesis: { configuration } }: Simulation, removed: SimulatedNode): ProducerProposal {
+  const staying = configuration.producers.filter((key) => key !== removed.key);
+  return {
+    base: configuration.hash,
+    changesBefore: 0,
+    producers: staying.map((key) => ({ key, name: "", address: "" })),
+  };
+}
+
+/** Publishes the removal of a producer at a node, with the approvals of all others. */
+export function publishRemoval(simulation: Simulation, node: SimulatedNode, removed: SimulatedNode): void {
+  const { keys, genesis, queue } = simulation;
+  const proposal = draftRemoval(simulation, removed);
+  const signer = { publicKey: node.key, sign: (digest: Uint8Array) => keys.sign(node.key, digest) };
+  const times = { openedAt: node.clockMs, expiresAt: node.clockMs + PROPOSAL_LIFE_MS };
+  const digest = approvalDigest(genesis.chainId, proposal);
+  const approvals = proposal.producers.map(({ key }) => ({ producer: key, signature: keys.sign(key, digest) }));
+  const signed = withApprovals(opened(genesis.chainId, proposal, times, signer), approvals);
+  queue.schedule(queue.now, () => node.publish(signed), node);
+  // Nodes submit approved proposals themselves.
+  simulation.listeners.push({
+    committed({ transactions }) {
+      const all = Array.from({ length: transactions.count }, (_, index) => elementAt(transactions, index));
+      for (const bytes of all)
+        if (bearsApprovals(bytes, 0, bytes.length))
+          simulation.oracles.transactions.submitted(toHex(transactionId(bytes)));
+    },
+  });
+}

@@ -1,0 +1,52 @@
+/** Draws what the members do in a run with a flood. */
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { Dice } from "../world/dice.ts";
+import { countWork, type Work } from "./application.ts";
+
+/** Name of these runs in `--faults`. */
+export const FLOOD = "flood";
+
+const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned", "proposals"] as const;
+/**
+ * The flooder submits at its own node, forwards other transactions to each producer, lets its followers do that, or names
+ * false sources.
+ */
+const WAYS = ["submitted", "forwarded", "followers", "relayed"] as const;
+/**
+ * As a leader, the flooder makes no blocks, or empty ones, or slow ones. These come at once, or late in the turn, or late and
+ * hidden from its successor, or they are full of signatures.
+ */
+const TURNS = ["honest", "silent", "empty", "slow", "late", "hidden", "signatures"] as const;
+
+export interface FloodPlan {
+  readonly seed: number;
+  /** Longest latency of a link, ms. */
+  readonly latencyMs: number;
+  /** Each honest member keeps so many transactions under way, of so many operations each. */
+  readonly load: { readonly underWay: number; readonly operations: number };
+  readonly kind: (typeof KINDS)[number];
+  /** Cost of one transaction of the flood, unless its kind is cheap to execute. */
+  readonly work: Work;
+  readonly ways: readonly (typeof WAYS)[number][];
+  readonly turns: (typeof TURNS)[number];
+  readonly withholdsVotes: boolean;
+}
+
+const WORKS = [countWork(30), countWork(100), countWork(1_000), { check: CALL_STEPS_MAX, execute: CALL_STEPS_MAX }];
+
+export function drawFlood(seed: number): FloodPlan {
+  const dice = Dice.stream(seed, "flood");
+  const kind = dice.pick([...KINDS, "heavy"] as const);
+  // A node checks the signatures of submissions before its replica gets them.
+  const ways = dice.shuffled(WAYS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
+  return {
+    seed,
+    latencyMs: dice.pick([25, 35]),
+    load: { underWay: dice.pick([1, 2, 4]), operations: dice.pick([10, 20]) },
+    kind,
+    work: dice.pick(WORKS),
+    ways: ways.slice(0, dice.pick([1, 1, 2, WAYS.length])),
+    turns: dice.pick([...TURNS, "honest", "honest"] as const),
+    withholdsVotes: dice.chance(0.3),
+  };
+}
