@@ -9,11 +9,42 @@ import type { Core } from "../core.ts";
  *   member can harm another's follower by admitting it, too.
  */
 export function findPayer(
-  { ledger, start }: Pick<Core, "ledger" | "start">,
+  core: Pick<Core, "ledger" | "start">,
   peer: PeerKey,
-  countDebt: (payer: string) => number = () => 0,
+  countDebt?: (payer: string) => number,
 ): string {
-  if (ledger.isVoter(peer)) return peer;
-  const [first = UNPROVEN, ...others] = start.findAdmitters?.(peer) ?? [];
-  return others.reduce((least, each) => (countDebt(each) < countDebt(least) ? each : least), first);
+  return choosePayer(listMembers(core, peer), countDebt);
+}
+
+/** Source of a relayed message for whose origin the relay cannot vouch. No node has this key. */
+export const NO_SOURCE: PeerKey = "0".repeat(64);
+
+/** Finds who pays for a message. Under BFT, a neighbour's word about the source counts only within its own member. */
+export function findSourcePayer(
+  core: Pick<Core, "ledger" | "start" | "kit">,
+  source: PeerKey,
+  neighbour: PeerKey,
+  countDebt?: (payer: string) => number,
+): string {
+  if (source === neighbour || core.kit().trustsProducers) return findPayer(core, source, countDebt);
+  const vouching = listMembers(core, neighbour);
+  return choosePayer(
+    listMembers(core, source).filter((member) => vouching.includes(member)),
+    countDebt,
+  );
+}
+
+/** Chooses the source under which this node relays transactions, so that its own member pays only for what comes from within. */
+export function nameSource(core: Pick<Core, "ledger" | "start" | "kit">, source: PeerKey, neighbour: PeerKey): PeerKey {
+  if (core.kit().trustsProducers) return source;
+  const [own, vouching] = [listMembers(core, core.start.self), listMembers(core, neighbour)];
+  return listMembers(core, source).some((each) => own.includes(each) && !vouching.includes(each)) ? NO_SOURCE : source;
+}
+
+function listMembers({ ledger, start }: Pick<Core, "ledger" | "start">, peer: PeerKey): readonly PeerKey[] {
+  return ledger.isVoter(peer) ? [peer] : (start.findAdmitters?.(peer) ?? []);
+}
+
+function choosePayer(members: readonly PeerKey[], countDebt: (payer: string) => number = () => 0): string {
+  return members.reduce((least, each) => (countDebt(each) < countDebt(least) ? each : least), members[0] ?? UNPROVEN);
 }

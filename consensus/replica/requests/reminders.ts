@@ -14,10 +14,12 @@ import { REMIND_AFTER } from "../../bft/turn.ts";
 import { FORWARD_BYTES } from "../../constants.ts";
 import type { Engine } from "../../engine.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
+import { UNPROVEN } from "../../mempool/shares.ts";
 import { encodeTransactionForward } from "../../messages.ts";
 import type { Sync } from "../../sync/sync.ts";
 import type { CatchUp } from "../catchUp/catchUp.ts";
 import type { Core } from "../core.ts";
+import { NO_SOURCE } from "../peers/payers.ts";
 
 /** Size above which a reminder is not repeated before the next one for overdue transactions. */
 const LARGE_BYTES = FORWARD_BYTES / 16;
@@ -89,22 +91,20 @@ export class Reminders {
     this.#wasLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BYTES;
     for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
       if (batch === undefined) continue;
-      const { payload } = batch;
-      // A follower names the node from which it has the transactions, so that they do not wait in its own queue.
-      const source = (isProducer ? undefined : batch.source) ?? start.self;
-      const onward = producers.filter((key) => key !== source);
-      this.#transport.forward({ source, payload, onward, ttl: HOPS_MAX }, "bulk");
-      if (!isBatch) continue;
-      // The source may have lost them in a crash, and it relays no frame that bears its own name.
-      for (const peer of this.#sync.connections().keys())
-        if (!producers.includes(peer) || peer === source) this.#transport.toNeighbour(peer, "bulk", payload);
+      const { payload, source = start.self } = batch;
+      const followers = isBatch ? [...this.#sync.connections().keys()].filter((key) => !producers.includes(key)) : [];
+      const all = [...producers, ...followers];
+      this.#transport.forward({ source, payload, onward: all.filter((key) => key !== source), ttl: HOPS_MAX }, "bulk");
+      // The source may have lost them in a crash, and it takes no frame that bears its own name.
+      if (all.includes(source))
+        this.#transport.forward({ source: NO_SOURCE, payload, onward: [source], ttl: HOPS_MAX }, "bulk");
     }
   }
 }
 
 interface Batch {
   readonly payload: Uint8Array;
-  /** Source of the first transaction. */
+  /** The node in whose name the transactions go, so that this node's member does not pay for others; undefined: this node. */
   readonly source: string | undefined;
 }
 
@@ -119,7 +119,8 @@ function batchOf(entries: Iterable<PoolEntry>, arrivedBy: number, maxBytes: numb
     batch.push(entry);
   }
   const [first] = batch;
-  return (
-    first && { source: first.source, payload: encodeTransactionForward(encodeList(batch.map((each) => each.bytes))) }
-  );
+  if (first === undefined) return undefined;
+  const isProven = batch.every(({ source, payer }) => source === first.source && payer !== UNPROVEN);
+  const source = first.source === undefined || isProven ? first.source : NO_SOURCE;
+  return { source, payload: encodeTransactionForward(encodeList(batch.map((each) => each.bytes))) };
 }

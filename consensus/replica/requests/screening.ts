@@ -3,63 +3,87 @@
  * (docs/design/protocol.md, section 4, "Transactions"). A refusal depends on the state, so the node that has forwarded such a
  * transaction may be honest, and is not blamed.
  */
-import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
+import { decodeTransaction } from "../../../chain/block/transaction.ts";
+import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
+import { SLOW_STEPS } from "../../mempool/shares.ts";
 import type { Core } from "../core.ts";
 import { judgePayload } from "./transactionCheck.ts";
-import { WASTED_STEPS_A_MS, type Workload } from "./workload.ts";
 
 /** Time after which a transaction is checked again on the same head, since a check may read the time, ms. */
 const CHECK_AGAIN_MS = 100;
 /** Most waiting transactions that are set aside in one step. */
 const REFUSALS_A_STEP = 250;
+/** Part of its time that a node spends on checking waiting transactions, and the time for which it may do so in advance, ms. */
+const REVIEW_SHARE = 1 / 50;
+const REVIEW_RESERVE_MS = 1_000;
+
+/** Steps that the application has taken so far. */
+export function countSteps({ start }: Pick<Core, "start">): number {
+  return start.application.usedSteps?.() ?? 0;
+}
+
+/**
+ * Asks the application about a waiting transaction.
+ * @param time of the next block. An expired transaction is not checked: its submitter waits for the block that proves the expiry.
+ * @param stepsMax steps after which the check is stopped without a verdict
+ */
+export function screenEntry(
+  core: Core,
+  entry: PoolEntry,
+  time: number,
+  stepsMax?: number,
+): "admitted" | "refused" | "expired" | "stopped" {
+  if (entry.expiresAt < time) return "expired";
+  const [decoded, stepsBefore] = [decodeTransaction(entry.bytes), countSteps(core)];
+  if (decoded.ok && !judgePayload(core, decoded.value, stepsMax).ok)
+    return stepsMax !== undefined && countSteps(core) - stepsBefore >= stepsMax ? "stopped" : "refused";
+  entry.needsCheck = false;
+  return "admitted";
+}
 
 export class Screening {
   readonly #core: Core;
-  readonly #workload: Workload;
-  /** The last check that admitted each transaction: the id of the head, the time in ms, and the steps of isolated code. */
-  readonly #admittedAt = new WeakMap<
-    PoolEntry,
-    { readonly id: string; readonly now: number; readonly steps: number }
-  >();
+  /** The last check that did not refuse a transaction: the id of the head, and the time in ms. */
+  #last: { readonly entry: PoolEntry; readonly id: string; readonly now: number } | undefined;
+  /** Time at which the checks so far are within {@link REVIEW_SHARE}, ms. */
+  #paidAt = 0;
 
-  constructor(core: Core, workload: Workload) {
+  constructor(core: Core) {
     this.#core = core;
-    this.#workload = workload;
-  }
-
-  refuses(transaction: Transaction): boolean {
-    return this.#core.start.application.screen !== undefined && !judgePayload(this.#core, transaction).ok;
   }
 
   /**
-   * Sets aside waiting transactions that the application has come to refuse. The leader drops them, and under BFT it must
-   * not be suspected for that. One admitted transaction is enough work for a block, so only the first is checked again.
-   * @returns whether any transaction was set aside
+   * Sets aside waiting transactions that the application refuses. The leader drops them, so under BFT they must not count as
+   * work. One admitted transaction is enough work for a block, so only the first is checked.
+   * @returns the transactions that were set aside
    */
-  review(): boolean {
-    const { mempool, start, ledger } = this.#core;
-    if (mempool.pendingCount === 0 || start.application.screen === undefined) return false;
+  review(): PoolEntry[] {
+    const { mempool, start, ledger, stepTime } = this.#core;
+    const refused: PoolEntry[] = [];
+    if (mempool.pendingCount === 0 || start.application.screen === undefined) return refused;
     // A check reads the executed blocks above the head, too. If they never become the head, nothing takes its refusal back.
-    if (!ledger.isIdle) return false;
-    const isLong = this.#workload.beginBatch();
-    for (let count = 0; count < REFUSALS_A_STEP && !isLong(); count++) {
+    if (!ledger.isIdle) return refused;
+    do {
       const first = mempool.firstPending;
-      if (first === undefined || this.#isStillAdmitted(first)) return count > 0;
+      if (first === undefined || !this.#isRefused(first)) break;
       mempool.refuse(first);
-    }
-    return true;
+      refused.push(first);
+    } while (refused.length < REFUSALS_A_STEP && !stepTime.isLong());
+    return refused;
   }
 
-  #isStillAdmitted(entry: PoolEntry): boolean {
-    const { id } = this.#core.ledger.head;
-    const [last, now] = [this.#admittedAt.get(entry), this.#core.now()];
-    if (last?.id === id && now < last.now + CHECK_AGAIN_MS) return true;
-    // A slow check would otherwise run again as soon as it has ended.
-    if (last !== undefined && last.steps > 0 && now < last.now + last.steps / WASTED_STEPS_A_MS) return true;
-    const [decoded, stepsBefore] = [decodeTransaction(entry.bytes), this.#workload.steps];
-    if (decoded.ok && this.refuses(decoded.value)) return false;
-    this.#admittedAt.set(entry, { id, now, steps: this.#workload.steps - stepsBefore });
-    return true;
+  #isRefused(entry: PoolEntry): boolean {
+    const core = this.#core;
+    const [last, now, { id }] = [this.#last, core.now(), core.ledger.head];
+    if (last?.entry === entry && last.id === id && now < last.now + CHECK_AGAIN_MS) return false;
+    if (this.#paidAt > now + REVIEW_RESERVE_MS) return false;
+    const stepsBefore = countSteps(core);
+    const isRefused = screenEntry(core, entry, core.time(), SLOW_STEPS) === "refused";
+    // A submitted transaction is refused only once, so this work is bounded by what the node has accepted.
+    if (isRefused && entry.source === undefined) return true;
+    this.#paidAt = Math.max(this.#paidAt, now) + (countSteps(core) - stepsBefore) / STEPS_A_MS / REVIEW_SHARE;
+    this.#last = isRefused ? undefined : { entry, id, now };
+    return isRefused;
   }
 }

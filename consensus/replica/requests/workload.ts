@@ -1,93 +1,171 @@
 /**
- * Bounds the work that waits for an isolated application, and the work of checking transactions. The mempool's own limits are
- * in bytes and entries, and it could hold more than the chain executes before they expire. Other applications take no steps,
- * so nothing here limits them.
+ * Decides how much a node accepts from its own submitters: what the chain can finish well before it expires, by the rate that the
+ * node measures. Only their own transactions count, so that another member's flood cannot lock them out. Costs are in steps.
  */
+import { elementAt } from "../../../chain/block/byteList.ts";
+import type { Transaction } from "../../../chain/block/transaction.ts";
+import { countFee } from "../../../chain/execution/cost.ts";
 import { BLOCK_STEPS_MAX, STEPS_A_MS } from "../../../chain/execution/isolation.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
-import type { PoolEntry } from "../../mempool/mempool.ts";
+import { INCLUSION_MS } from "../../bft/guarantees.ts";
+import type { LocalOutcome, PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
 
-/** Expected steps of the transactions that this node's submitters have under way: two full blocks. */
-export const WAITING_STEPS_MAX = 2 * BLOCK_STEPS_MAX;
-/** Number of transactions that may be under way, however many steps they take. */
-const WAITING_MIN = 16;
-/** Steps that a transaction is expected to take before the first block, and the number of transactions in the average. */
-const FIRST_AVERAGE = 100_000;
-const AVERAGED = 256;
 /** Steps of checks after which the rest of a batch is left, so that votes get their turn. */
 export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
-/** Steps of checks after which a forwarded batch ends. If the leader left a part, the next batch would overtake it. */
-export const FORWARD_STEPS_MAX = BATCH_STEPS_MAX / 10;
-/** Steps a millisecond for repeated checks, and for each neighbour's refused transactions: about a twentieth of a core. */
-export const WASTED_STEPS_A_MS = STEPS_A_MS / 20;
-/** Time for which a neighbour may waste steps in advance, ms. */
-const WASTE_RESERVE_MS = 1_000;
 
-const SET_ASIDE: ReadonlySet<PoolEntry["state"]> = new Set(["refused", "doomed", "leftOut"]);
+/** Part of its life that a transaction is expected to wait at most. A member's rate can fall to a sixth when others get busy. */
+const LIFE_SHARE = 1 / 8;
+/** Part of a node's speed that isolated code is expected to get, until the chain has shown more. */
+const ISOLATED_SHARE = 1 / 6;
+/** Cost that may wait however slow the chain is: some dozens of ordinary operations. */
+const ROOM_MIN = 2_000_000;
+/** Steps for each byte of a payload, until some are measured, and the number of bytes in the average. */
+const FIRST_STEPS_A_BYTE = 1_500;
+const AVERAGED_BYTES = 1_000;
+/** Time in which a measurement fades to 1/e, ms. */
+const FADE_MS = 10_000;
+/** Weight of the nominal speed beside the measured one, and time that any block takes without its transactions, ms. */
+const NOMINAL_MS = 20;
+const BLOCK_OVERHEAD_MS = 2;
+/** Shortest time to retry, ms. */
+const RETRY_MIN_MS = 50;
+
+/** Sums of an author's waiting transactions. */
+interface Author {
+  readonly key: string;
+  fees: number;
+  payloadBytes: number;
+  stepsAByte: number;
+}
 
 export class Workload {
-  readonly #core: Pick<Core, "start" | "mempool" | "now">;
-  readonly #waiting = new Set<PoolEntry>();
-  readonly #checkSteps = new WeakMap<PoolEntry, number>();
-  #averageSteps = FIRST_AVERAGE;
-  /** Time at which each neighbour has paid for the steps that it wasted, ms. Under BFT each of its queues pays by itself. */
-  readonly #paidAt = new Map<string, number>();
+  readonly #core: Pick<Core, "start" | "now" | "time">;
+  readonly #waiting = new Map<PoolEntry, { readonly author: Author; readonly payloadBytes: number }>();
+  readonly #authors = new Map<string, Author>();
+  #waitingCost = 0;
+  #stepsAByte: number;
+  /** Cost of checks and blocks over the time that they took here. */
+  readonly #speed = new Rate();
+  /** Cost of the submitters' finished transactions over the time in which some were under way. */
+  readonly #finished = new Rate();
+  #countedAt = 0;
+  #executedMs = 0;
+  /** True from a late transaction to a prompt one. The chain is slower than this node then, so only its own rate counts. */
+  #isCongested = false;
 
-  constructor(core: Pick<Core, "start" | "mempool" | "now">) {
+  constructor(core: Pick<Core, "start" | "now" | "time">) {
     this.#core = core;
+    this.#stepsAByte = core.start.application.usedSteps === undefined ? 0 : FIRST_STEPS_A_BYTE;
   }
 
-  /** Steps that the application has taken so far. */
-  get steps(): number {
-    return this.#core.start.application.usedSteps?.() ?? 0;
+  /** Estimates the time until a transaction would be accepted, ms; 0 if it is. */
+  findRetryMs({ author = "", payload, expiresAt }: Transaction, fee: number): number {
+    if (this.#waitingCost < ROOM_MIN) return 0;
+    const rate = this.#rate;
+    const room = Math.max(ROOM_MIN, rate * Math.min(INCLUSION_MS, LIFE_SHARE * (expiresAt - this.#core.time())));
+    if (this.#waitingCost < room) return 0;
+    // Leaders let an author with little waiting pass the others.
+    const known = this.#authors.get(author);
+    const own = known === undefined ? fee + payload.length * this.#stepsAByte : countCost(known);
+    if (2 * own * this.#authors.size < room || (known === undefined && this.#authors.size === 1)) return 0;
+    return Math.ceil(Math.max(RETRY_MIN_MS, Math.min(INCLUSION_MS, (this.#waitingCost - 0.75 * room) / rate)));
   }
 
-  /** Returns a function that says whether the checks since this call have used up the steps of a batch. */
-  beginBatch(): () => boolean {
-    const end = this.steps + BATCH_STEPS_MAX;
-    return () => this.steps >= end;
+  /** Cost that the chain finishes for this node's submitters in a millisecond. */
+  get #rate(): number {
+    const finished = this.#finished.cost / Math.max(NOMINAL_MS, this.#finished.ms);
+    if (this.#isCongested) return finished;
+    const speed = (this.#speed.cost + NOMINAL_MS * STEPS_A_MS) / (this.#speed.ms + NOMINAL_MS);
+    return Math.max(finished, this.#stepsAByte === 0 ? speed : ISOLATED_SHARE * speed);
   }
 
-  /** Only this node's own submissions count, so that a member's flood cannot lock them out. */
-  get isFull(): boolean {
-    const { size } = this.#waiting;
-    return size >= WAITING_MIN && size * this.#averageSteps >= WAITING_STEPS_MAX;
+  add(entry: PoolEntry, { author: key = "", payload }: Transaction): void {
+    if (this.#waiting.size === 0) this.#countedAt = this.#core.now();
+    let author = this.#authors.get(key);
+    if (author === undefined)
+      this.#authors.set(key, (author = { key, fees: 0, payloadBytes: 0, stepsAByte: this.#stepsAByte }));
+    this.#waiting.set(entry, { author, payloadBytes: payload.length });
+    const fee = countFee(entry.bytes);
+    author.fees += fee;
+    author.payloadBytes += payload.length;
+    this.#waitingCost += fee + payload.length * author.stepsAByte;
   }
 
-  submitted(entry: PoolEntry, checkSteps: number): void {
-    if (this.#core.start.application.usedSteps === undefined) return;
-    this.#waiting.add(entry);
-    this.#checkSteps.set(entry, checkSteps);
+  /**
+   * Stops counting a transaction. @returns whether it was counted
+   * @param steps those of its execution, which correct the estimates
+   */
+  remove(entry: PoolEntry, steps?: number): boolean {
+    const waiting = this.#waiting.get(entry);
+    if (waiting === undefined) return false;
+    const { author, payloadBytes } = waiting;
+    this.#waiting.delete(entry);
+    this.#waitingCost -= countCost(author);
+    author.fees -= countFee(entry.bytes);
+    author.payloadBytes -= payloadBytes;
+    if (steps !== undefined) {
+      author.stepsAByte = averageSteps(author.stepsAByte, steps, payloadBytes);
+      this.#stepsAByte = averageSteps(this.#stepsAByte, steps, payloadBytes);
+    }
+    this.#waitingCost += countCost(author);
+    if (author.fees === 0) this.#authors.delete(author.key);
+    return true;
   }
 
-  /** Steps that the check of a submitted transaction has taken. */
-  checkStepsOf(entry: PoolEntry): number {
-    return this.#checkSteps.get(entry) ?? 0;
+  /** Checks tell the speed of a node that has not executed a block yet. */
+  onChecked(steps: number, ms: number): void {
+    if (steps > 0) this.#speed.add(steps, ms, this.#core.now());
   }
 
-  executed({ block, execution }: Pick<BlockNode, "block" | "execution">): void {
-    const [{ count }, steps] = [block.transactions, execution?.steps ?? 0];
-    if (steps > 0) this.#averageSteps = (AVERAGED * this.#averageSteps + steps) / (AVERAGED + count);
+  /** Counts time that went into the next block. */
+  onExecuting(ms: number): void {
+    this.#executedMs += ms;
   }
 
-  /** Forgets the transactions that have left the mempool or only wait for their expiry, and the neighbours that have paid. */
-  tidy(): void {
-    const { mempool } = this.#core;
-    for (const entry of this.#waiting)
-      if (mempool.get(entry.id) !== entry || SET_ASIDE.has(entry.state)) this.#waiting.delete(entry);
-    for (const [peer, at] of this.#paidAt) if (at <= this.#core.now()) this.#paidAt.delete(peer);
+  onBlockApplied({ block: { transactions }, execution }: Pick<BlockNode, "block" | "execution">): void {
+    let cost = execution?.steps ?? 0;
+    for (let i = 0; i < transactions.count; i++) cost += countFee(elementAt(transactions, i));
+    if (cost > 0) this.#speed.add(cost, Math.max(0, this.#executedMs - BLOCK_OVERHEAD_MS), this.#core.now());
+    this.#executedMs = 0;
   }
 
-  /** Notes the steps of a check that has refused a neighbour's transaction. No block bounds that work. */
-  wasted(neighbour: string, steps: number): void {
-    if (steps === 0) return;
-    const from = Math.max(this.#paidAt.get(neighbour) ?? 0, this.#core.now());
-    this.#paidAt.set(neighbour, from + steps / WASTED_STEPS_A_MS);
+  onIrreversible({ execution }: Pick<BlockNode, "execution">, outcomes: readonly LocalOutcome[]): void {
+    if (this.#waiting.size === 0) return;
+    const now = this.#core.now();
+    let [cost, waitedMs] = [0, -1];
+    for (const { entry, status } of outcomes) {
+      const steps = entry.place && execution?.transactionSteps?.[entry.place.index];
+      if (!this.remove(entry, steps) || status === "expired") continue;
+      cost += countFee(entry.bytes) + (steps ?? 0);
+      waitedMs = Math.max(waitedMs, now - entry.arrivedAt);
+    }
+    this.#finished.add(cost, now - this.#countedAt, now);
+    this.#countedAt = now;
+    if (waitedMs > INCLUSION_MS) this.#isCongested = true;
+    if (this.#waiting.size === 0 || (waitedMs >= 0 && waitedMs < INCLUSION_MS / 10)) this.#isCongested = false;
   }
+}
 
-  /** Whether a neighbour's transactions are dropped unchecked. An honest one sends them again. */
-  isWasteful(neighbour: string): boolean {
-    return (this.#paidAt.get(neighbour) ?? 0) > this.#core.now() + WASTE_RESERVE_MS;
+function countCost({ fees, payloadBytes, stepsAByte }: Author): number {
+  return fees + payloadBytes * stepsAByte;
+}
+
+/** The average is a whole number, so that sums of costs stay exact. */
+function averageSteps(stepsAByte: number, steps: number, bytes: number): number {
+  return Math.ceil((AVERAGED_BYTES * stepsAByte + steps) / (AVERAGED_BYTES + bytes));
+}
+
+/** Sums of cost and time, in which old samples fade. */
+class Rate {
+  cost = 0;
+  ms = 0;
+  #at = 0;
+
+  add(cost: number, ms: number, now: number): void {
+    const kept = FADE_MS / (FADE_MS + now - this.#at);
+    this.cost = kept * this.cost + cost;
+    this.ms = kept * this.ms + ms;
+    this.#at = now;
   }
 }

@@ -136,8 +136,8 @@ class Isolated {
         this.#prepare(state, [inForce, rules, ...(place ? [place.height, place.time] : [])]),
       check: (payload, read, inForce) => this.#check("check", payload, [inForce], read),
       ...(outline.screens && {
-        screen: (payload, read, { version: inForce, height, time, author }) =>
-          this.#check("screen", payload, [inForce, height, time, author], read),
+        screen: (payload, read, { version: inForce, height, time, author, stepsMax }) =>
+          this.#check("screen", payload, [inForce, height, time, author], read, stepsMax),
       }),
       trim: (payload, inForce) => {
         const trimmed = this.#trim(payload, inForce);
@@ -215,9 +215,15 @@ class Isolated {
     }
   }
 
-  #check(kind: "check" | "screen", payload: Uint8Array, facts: readonly unknown[], read: StateView): Checked {
+  #check(
+    kind: "check" | "screen",
+    payload: Uint8Array,
+    facts: readonly unknown[],
+    read: StateView,
+    steps?: number,
+  ): Checked {
     return refusing(() => {
-      const checked = readAnswer("checked", this.#call(kind, submittedText(payload), facts, { read }));
+      const checked = readAnswer("checked", this.#call(kind, submittedText(payload), facts, { read }, steps));
       return checked.ok ? ok(checked.value) : checked;
     });
   }

@@ -175,6 +175,20 @@ describe("the limit of steps in a block", () => {
     expect(codesUnder("a".repeat(64))).toEqual(["ok", "ok", "ok", "BLOCK_FULL"]);
   });
 
+  it("A transaction that the leader stops leaves no trace, and one below that limit counts as usual", () => {
+    const [slow, quick] = [makeTransaction("put slow 1", 1), makeTransaction("put k 1", 2)];
+    const execute = (transactions: Uint8Array[], stepsMax?: number) => {
+      const { setting } = makeSetting(testGenesis());
+      const application = metered(setting.application, (payload) => payload.length);
+      const place = { height: 1, time: TIME, view: 1, sets: SETS, setsBefore: SETS };
+      const execution = new BlockExecution({ ...setting, application }, place);
+      const codes = transactions.map((each) => execution.apply(each, transactionId(each), 0, stepsMax).error?.code);
+      return { codes, outcome: execution.finish(KEYS[0]), ids: setting.duplicates.size };
+    };
+    const codes = ["stopped", undefined, "DUPLICATE"];
+    expect(execute([slow, quick, quick], 8)).toEqual({ ...execute([quick]), codes });
+  });
+
   it("Isolated code prepares only the first block of a chain or a version", () => {
     const prepared = ([height, before]: readonly number[]): boolean => {
       const { setting } = makeSetting(testGenesis());

@@ -25,7 +25,17 @@ const TRANSACTIONS = Array.from({ length: 16 }, (_, n) =>
 
 function entryOf(bytes: Uint8Array, expiresAt: number, source?: string): PoolEntry {
   const idBytes = transactionId(bytes);
-  return { id: toHex(idBytes), idBytes, bytes, expiresAt, source, state: "pending", place: undefined };
+  return {
+    id: toHex(idBytes),
+    idBytes,
+    bytes,
+    expiresAt,
+    source,
+    payer: "member",
+    flow: "",
+    state: "pending",
+    place: undefined,
+  };
 }
 function entry(n: number, source?: string): PoolEntry {
   return entryOf(TRANSACTIONS[n] as Uint8Array, START_TIME + 5 + 4 * (n % 8), source);

@@ -1,70 +1,192 @@
-/** Under BFT each neighbour has a queue of its own in the mempool, so that a flood delays only its sender. */
-import { expect, it } from "vitest";
+/** The order in which a leader takes transactions, and the room that each member has in the mempool. */
+import { describe, expect, it } from "vitest";
+import { QUANTUM_MS } from "../../../consensus/mempool/memberQueue.ts";
 import { Mempool } from "../../../consensus/mempool/mempool.ts";
-import { queueOf } from "../../../consensus/mempool/pendingQueues.ts";
+import { BURST_MS, RESPITE_MS, UNPROVEN } from "../../../consensus/mempool/shares.ts";
 
-function open() {
-  const pool = new Mempool({ maxBytes: 1_000_000, maxCount: 40 });
-  const add = (via: string | undefined, n: number, size = 10): boolean => {
-    if (via !== undefined && !pool.makeRoomFor(size, via)) return false;
+/** Reads `MEMBER` or `MEMBER/FLOW`. The member `own` submits locally. */
+function readOrigin(sender: string) {
+  const [payer, flow = ""] = sender.split("/");
+  return { source: payer === "own" ? undefined : payer, payer, flow };
+}
+
+function open(maxCount = 40) {
+  const pool = new Mempool({ maxBytes: 1_000_000, maxCount });
+  const add = (sender: string, n: number, { size = 10, ms = 1, ...more } = {}): boolean => {
+    const origin = readOrigin(sender);
+    if (!(origin.source ? pool.makeRoomFor(size, origin) : pool.hasRoomForAuthor(size, origin))) return false;
     const bytes = new Uint8Array(size);
-    pool.add({ id: `${via ?? "own"}${n}`, bytes, expiresAt: 9, source: via, via, state: "pending" }, 0);
+    pool.add({ id: sender + n, sender, bytes, ms, expiresAt: 9, ...origin, state: "pending", ...more }, 0);
     return true;
   };
-  const take = (count: number): string[] => Array.from({ length: count }, () => pool.take().id);
+  const take = (count: number): string[] =>
+    Array.from({ length: count }, () => {
+      const entry = pool.take();
+      pool.shares.charge(entry, { ms: entry.ms, kind: "quick" }, 1);
+      return entry.id;
+    });
   return { pool, add, take };
 }
 
-it("The queues take turns, and each keeps its order", () => {
-  const { pool, add, take } = open();
-  for (const n of [1, 2, 3]) add("a", n);
-  for (const n of [1, 2]) add("b", n);
-  add(undefined, 1);
-  const order = ["a1", "b1", "own1", "a2", "b2", "a3"];
-  expect([...pool.work(0, false)].map(({ id }) => id)).toEqual(order.filter((id) => id !== "own1"));
-  expect(take(6)).toEqual(order);
-  pool.putAllBack(0);
-  expect(take(6)).toEqual(order);
+describe("Order", () => {
+  it("Members take turns by the cost of their transactions, not by their number", () => {
+    const { add, take } = open();
+    for (const n of [1, 2]) add("heavy", n, { ms: 3.5 });
+    for (const n of [1, 2, 3, 4, 5]) add("light", n);
+    expect(take(7)).toEqual(["heavy1", "light1", "light2", "light3", "light4", "heavy2", "light5"]);
+  });
+
+  it("The authors of a member keep their order of arrival, also after an abandoned block", () => {
+    const { pool, add, take } = open();
+    const order = ["a/x", "a/x", "a/y", "a/x", "a/z", "a/y"].map((sender, n) => (add(sender, n), sender + n));
+    expect(take(4)).toEqual(order.slice(0, 4));
+    pool.putAllBack(0);
+    expect(take(6)).toEqual(order);
+  });
+
+  it("An administrator waits only a quantum behind a retry loop", () => {
+    const { add, take } = open(10_000);
+    for (let n = 0; n < 1_000; n++) add("a/loop", n);
+    add("a/admin", 0);
+    expect(take(100).indexOf("a/admin0")).toBe(QUANTUM_MS);
+  });
+
+  it("An approved proposal goes first, even from a member in debt, but a member's copies of it do not", () => {
+    const { add, take } = open();
+    add("a", 0, { ms: 10_000 });
+    take(1);
+    add("a", 1);
+    add("b", 1);
+    for (const n of [2, 3]) add("a", n, { isApproved: true });
+    expect(take(2)).toEqual(["a2", "b1"]);
+  });
+
+  it("A refused transaction is pending again when a block is undone, because that block's state may have refused it", () => {
+    const { pool, add, take } = open();
+    add("own", 1);
+    pool.refuse(pool.get("own1"));
+    pool.blockUndone({ block: { transactionIds: [] } }, 0);
+    expect([take(1), [...pool.refused]]).toEqual([["own1"], []]);
+  });
 });
 
-it("All followers and relayed transactions share one turn, however many queues they have", () => {
-  const { pool, add } = open();
-  const shared = [queueOf("a", "follower"), queueOf("b", "follower"), queueOf("p", "relayed")];
-  for (const n of [1, 2]) for (const via of [...shared, queueOf("p", "producer"), undefined]) add(via, n);
-  const [a, b, relayed] = shared;
-  const order = [a, "p", undefined, b, "p", undefined, relayed, a, b, relayed];
-  expect(order.map(() => pool.take().via)).toEqual(order);
+describe("A leader's time", () => {
+  const SLOW_MS = 125;
+  /**
+   * Leads for a minute. A flood always has transactions of its duration waiting. A trickle always has one in flight.
+   * @returns each sender's percentage of the time
+   */
+  function lead(floods: Record<string, number>, trickles: readonly string[] = [], forMs = 60_000, prepare?) {
+    const { pool, add } = open();
+    const { shares } = pool;
+    const used = Object.fromEntries(Object.keys(floods).map((sender) => [sender, 0]));
+    for (const payer of trickles) shares.charge({ payer, flow: "" }, { ms: 0, kind: "quick" }, 1);
+    for (const [sender, ms] of Object.entries(floods)) add(sender, 0, { ms });
+    prepare?.(shares);
+    for (let now = 0; now < forMs;) {
+      shares.passTime(now, true);
+      const { entry, mayBeSlow } = pool.grantTurn() ?? {};
+      const kind = entry?.ms < SLOW_MS ? "quick" : mayBeSlow ? "slow" : "stopped";
+      const ms = entry === undefined ? 1 : kind === "stopped" ? SLOW_MS : entry.ms;
+      now += ms;
+      if (entry === undefined) continue;
+      shares.charge(entry, { ms, kind }, 1);
+      if (kind !== "stopped") used[entry.sender] += ms;
+    }
+    return Object.values(used).map((ms) => Math.round((100 * ms) / forMs));
+  }
+  const near = (...percentages) =>
+    percentages.map((each) => expect.toSatisfy((found) => Math.abs(found - each) <= 3, `near ${each}`));
+
+  describe.each([2, 100, 1_000])("with transactions of %i ms", (ms) => {
+    it("A member that is alone gets all of it", () => expect(lead({ a: ms })).toEqual([100]));
+
+    it("A flood gets a sixth while three others have transactions in flight, and half beside one", () => {
+      expect([...lead({ a: ms }, ["b", "c", "d"]), ...lead({ a: ms }, ["b"])]).toEqual(near(17, 50));
+    });
+
+    it("Beside three busy members, a flood gets at most a quarter", () => {
+      expect(lead({ a: ms, b: 2, c: 2, d: 2 })).toEqual(near(22, 27, 27, 27));
+    });
+
+    it("A member cannot free its flood by a second one that it does not answer for", () => {
+      expect(lead({ a: ms, [UNPROVEN]: ms }, ["b", "c", "d"]).every((each) => each <= 19)).toBe(true);
+    });
+  });
+
+  it("One member's trickle does not hold back three busy ones", () => {
+    expect(lead({ a: 2, b: 2, c: 2 }, ["d"])).toEqual(near(33, 33, 33));
+  });
+
+  it("Members whose blocks are irreversible hold back nobody", () => {
+    expect(lead({ a: 2 }, ["b", "c"], 5_000, (shares) => shares.onIrreversible(1, ["b", "c"]))).toEqual([100]);
+  });
+
+  it("The debt for one author's slow transactions does not stop the member's other authors", () => {
+    const owe = (shares) => shares.noteSlow(readOrigin("a/import"), 100_000, 4);
+    expect(lead({ "a/import": 1_000, "a/clerk": 2 }, ["b"], 10_000, owe)).toEqual([0, ...near(27)]);
+  });
+
+  it("No slow transaction begins at the start of a turn, and after a stall only those of the leader's member do", () => {
+    const stall = (own) => (shares) => shares.onStall(2_000, 0, own);
+    expect(lead({ a: 1_000 }, ["b"], RESPITE_MS)).toEqual([0]);
+    expect(lead({ a: 1_000 }, ["b"], 2_000, stall("b"))).toEqual([0]);
+    expect(lead({ a: 1_000 }, ["b"], 1_250, stall("a"))).toEqual([80]);
+  });
 });
 
-it.each([
-  ["count", 10],
-  ["size", 100_000],
-])("A neighbour that has filled the pool by %s makes room for another one, and gets none itself", (_, size) => {
-  const { pool, add, take } = open();
-  let n = 0;
-  while (add("flood", n, size)) n++;
-  expect([add("honest", 1, size), add("flood", n, size), pool.count]).toEqual([true, false, n]);
-  expect(take(2)).toContain("honest1");
+describe("Room", () => {
+  it.each([
+    ["count", 10, "flood", "honest"],
+    ["size", 100_000, "flood", "honest"],
+    ["count", 10, "a/flood", "a/honest"],
+  ])(
+    "A flood that fills the pool by %s (%i bytes, %s) makes room for others, and gets none",
+    (_, size, flood, honest) => {
+      const { pool, add } = open();
+      let n = 0;
+      while (add(flood, n, { size })) n++;
+      expect([add(honest, 1, { size }), add(flood, n, { size }), pool.count]).toEqual([true, false, n]);
+    },
+  );
+
+  it("Many followers get no more room than their member", () => {
+    const { add } = open();
+    for (let n = 0; add(`flood/${n}`, n);) n++;
+    expect([1, 2, 3, 4, 5, 6, 7, 8].every((n) => add("honest", n))).toBe(true);
+  });
+
+  it("Local transactions never make room for forwarded ones", () => {
+    const { pool, add } = open();
+    for (let n = 0; n < 35; n++) add("own", n);
+    expect([add("a", 1), pool.count]).toEqual([false, 35]);
+  });
+
+  it("One local author cannot take the last quarter of the pool", () => {
+    const { pool, add } = open();
+    for (let n = 0; add("own/loop", n);) n++;
+    expect([pool.count, add("own/admin", 0)]).toEqual([30, true]);
+  });
 });
 
-it("Local transactions never make room for forwarded ones", () => {
-  const { pool, add } = open();
-  for (let n = 0; n < 35; n++) add(undefined, n);
-  expect([add("a", 1), pool.count]).toEqual([false, 35]);
-});
+describe("A transaction that comes again", () => {
+  it.each(["honest", "own"])("moves from behind a flood to the queue of %s", (sender) => {
+    const { pool, add, take } = open();
+    for (let n = 0; n < 20; n++) add("flood", n);
+    pool.cameAgain(pool.get("flood19"), readOrigin(sender));
+    pool.cameAgain(pool.get("flood19"), readOrigin("flood"));
+    expect(take(2)).toEqual(["flood0", "flood19"]);
+  });
 
-it.each(["honest", undefined])("A transaction behind a flood moves to the queue of %s when it comes again", (via) => {
-  const { pool, add, take } = open();
-  for (let n = 0; n < 20; n++) add("flood", n);
-  pool.cameAgain(pool.get("flood19"), via);
-  pool.cameAgain(pool.get("flood19"), "flood");
-  expect(take(2)).toEqual(["flood0", "flood19"]);
-});
-
-it("A refused transaction is pending again when a block is undone, because that block's state may have refused it", () => {
-  const { pool, add, take } = open();
-  add(undefined, 1);
-  pool.refuse(pool.get("own1"));
-  pool.blockUndone({ block: { transactionIds: [] } }, 0);
-  expect([take(1), [...pool.refused]]).toEqual([["own1"], []]);
+  it("leaves a member in debt, but not as a relayed copy of that member's own", () => {
+    const { pool, add, take } = open();
+    add("flood", 0, { ms: BURST_MS });
+    take(1);
+    add("flood", 1);
+    const entry = pool.get("flood1");
+    pool.cameAgain(entry, { source: "flood", payer: UNPROVEN, flow: "relay" });
+    expect(entry.payer).toBe("flood");
+    pool.cameAgain(entry, readOrigin("honest"));
+    expect(entry.payer).toBe("honest");
+  });
 });

@@ -126,20 +126,8 @@ class ExtremeMember implements Behaviour {
       const decoded = decodeTransaction(bytes);
       if (!decoded.ok || mempool.get(id) !== undefined || !mempool.hasRoomFor(bytes.length, "local")) continue;
       const { expiresAt } = decoded.value;
-      mempool.add(
-        {
-          id,
-          idBytes,
-          bytes,
-          expiresAt,
-          payer: "extreme",
-          source: key,
-          arrivedAt: 0,
-          state: "pending",
-          place: undefined,
-        },
-        0,
-      );
+      const origin = { source: key, payer: key, flow: "" };
+      mempool.add({ id, idBytes, bytes, expiresAt, ...origin, arrivedAt: 0, state: "pending", place: undefined }, 0);
     }
   }
 }

@@ -12,7 +12,8 @@ import { decodePayload, type Payload } from "../../../../consensus/messages.ts";
 import { BlockProducer } from "../../../../consensus/replica/blocks/blockProducer.ts";
 import { EXECUTION_SLICE_TRANSACTIONS } from "../../../../consensus/replica/constants.ts";
 import { FORWARD_BUDGET_BYTES, Submissions } from "../../../../consensus/replica/requests/submissions.ts";
-import { BATCH_STEPS_MAX, WAITING_STEPS_MAX } from "../../../../consensus/replica/requests/workload.ts";
+import { pushNextTransaction } from "../../../../consensus/replica/blocks/nextTransaction.ts";
+import { BATCH_STEPS_MAX } from "../../../../consensus/replica/requests/workload.ts";
 import { StepTime } from "../../../../consensus/replica/stepTime.ts";
 import type { TransactionOutcome } from "../../../../consensus/replica/types.ts";
 import { elementAt } from "../../../../chain/block/byteList.ts";
@@ -53,7 +54,8 @@ function makeNode(
   const world = { now: START_TIME, reachable: true };
   const engine = { state: { view: 1, leader: LEADER }, bft: isBft ? { nextProducer: LEADER } : undefined };
   const core = {
-    start: { self: SELF, genesis, application },
+    start: { self: SELF, genesis, application, settings: CONSENSUS_DEFAULTS },
+    stepTime: new StepTime(() => world.now),
     kit: () => ({ trustsProducers: !isBft }),
     ledger,
     mempool,
@@ -680,61 +682,62 @@ describe("Transactions of an isolated application", () => {
   const accepted = (answers: readonly { status: string }[]): number =>
     answers.filter(({ status }) => status === "accepted").length;
 
-  it("A node refuses submissions beyond the steps that may wait, until a block has taken some", () => {
+  it("A node refuses submissions beyond the work that may wait, until a block has taken some", () => {
     const { submissions, apply, commit, core } = meteredNode();
-    const transactions = costing(1, 1_010);
+    const transactions = costing(1, 7_000);
     const answers = submissions.submit(transactions);
-    expect([accepted(answers), answers.at(-1)?.status]).toEqual([WAITING_STEPS_MAX / 100_000, "full"]);
+    const retryAfterMs = submissions.findRetryMs(transactions.at(-1));
+    expect(answers.at(-1)).toMatchObject({ status: "full", retryAfterMs });
+    expect(submissions.findRetryMs(transactions[0])).toBe(0);
     // The refused ones were not even checked.
-    expect(core.start.application.usedSteps()).toBe(1_000);
+    expect(core.start.application.usedSteps()).toBe(accepted(answers));
     commit(apply(transactions.slice(0, 5)));
-    expect(accepted(submissions.submit(transactions.slice(1_000)))).toBe(5);
+    expect(accepted(submissions.submit(transactions.slice(-5)))).toBe(5);
   });
 
   it("Transactions that the application has come to refuse leave room for others", () => {
     const { submissions, mempool, core } = meteredNode();
-    submissions.submit(costing(1, 1_000));
+    submissions.submit(costing(1, 4_000));
     const { application } = core.start;
     const { screen } = application;
     application.screen = () => ({ ok: false, error: { code: "SOLD", message: "" } });
     while (mempool.pendingCount > 0) submissions.forward();
     application.screen = screen;
-    expect(accepted(submissions.submit(costing(1, 1_000, 1_000)))).toBe(1_000);
-  });
-
-  it("Fewer transactions may wait after a block of expensive ones", () => {
-    const { submissions } = meteredNode();
-    const block = { transactions: encodeList([]), transactionIds: new Uint8Array(0) };
-    submissions.blockApplied({ block, execution: { steps: 256 * 900_000 } });
-    expect(accepted(submissions.submit(costing(1, 200)))).toBe(100);
+    expect(accepted(submissions.submit(costing(1, 4_000, 4_000)))).toBe(4_000);
   });
 
   it("Neither the transactions of other nodes nor a full node keep a change of the producers out", () => {
     const { submissions, genesis } = meteredNode();
-    submissions.receiveForward(OTHER, encodeList(costing(1, 2_000, 5_000)));
-    expect(accepted(submissions.submit(costing(1, 1_001)))).toBe(1_000);
+    submissions.receiveForward(OTHER, encodeList(costing(1, 2_000, 9_000)));
+    const fill = (node) => accepted(node.submit(costing(1, 7_000)));
+    expect(fill(submissions)).toBe(fill(meteredNode().submissions));
     const proposal = { base: genesis.configuration.hash, changesBefore: 0, producers: [] };
     const payload = encodeProducerChange({ proposal, approvals: [] });
     const change = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: START_TIME + 1_000 });
     expect(submissions.submit([change])).toMatchObject([{ status: "invalid" }]);
   });
 
-  it("The checks of one batch end after a limit of steps, whether it is submitted or forwarded", () => {
-    const { submissions, mempool } = meteredNode();
-    expect(accepted(submissions.submit(costing(BATCH_STEPS_MAX / 2, 10)))).toBe(2);
-    submissions.receiveForward(OTHER, encodeList(costing(BATCH_STEPS_MAX / 2, 10, 100)));
-    expect(mempool.count).toBe(4);
+  it("The checks of a submitted batch end after a limit of steps", () => {
+    expect(accepted(meteredNode().submissions.submit(costing(BATCH_STEPS_MAX / 2, 10)))).toBe(2);
   });
 
-  it("The leader takes all that a node forwards at once, in order, however many steps the checks take together", () => {
-    const [node, leader] = [meteredNode(), meteredNode()];
-    const transactions = costing(BATCH_STEPS_MAX / 20, 40);
-    for (const each of transactions) node.submissions.submit([each]);
-    node.submissions.forward();
-    const byId = new Map(transactions.map((each) => [toHex(transactionId(each)), each]));
-    for (const frame of node.forwarded())
-      leader.submissions.receiveForward(OTHER, encodeList(frame.map((id) => byId.get(id))));
-    expect(transactions.map(() => leader.mempool.take()?.id)).toEqual([...byId.keys()]);
+  it("Forwarded transactions are checked in their turn, expired ones never, and refused ones cost their payer", () => {
+    const { submissions, core, mempool, ledger } = meteredNode();
+    const expired = makeTransaction("put k 100", 7, START_TIME);
+    submissions.receiveForward(OTHER, encodeList([expired, ...costing(1, 1)]));
+    submissions.receiveForward(LEADER, encodeList(costing(10, 1, 0, "refuse")));
+    expect([mempool.count, core.start.application.usedSteps()]).toEqual([3, 0]);
+    ledger.startBlock({ view: 1, time: START_TIME + 1, producer: SELF, irreversibleHeight: 0, closing: false });
+    while (pushNextTransaction(core, ledger.blockBuilder) !== "full");
+    expect([ledger.blockBuilder.count, core.start.application.usedSteps()]).toEqual([1, 11]);
+    expect(mempool.shares.countDebt(LEADER)).toBeGreaterThan(0);
+  });
+
+  it("A submitter learns that the application refuses a transaction which waits here unchecked", () => {
+    const { submissions } = meteredNode();
+    const refused = costing(1, 1, 0, "refuse");
+    submissions.receiveForward(OTHER, encodeList(refused));
+    expect(submissions.submit(refused)).toMatchObject([{ status: "invalid" }]);
   });
 
   it("A waiting transaction with a slow check is checked again only after a long time", () => {
@@ -745,7 +748,7 @@ describe("Transactions of an isolated application", () => {
       submissions.forward();
       return core.start.application.usedSteps() / 20_000_000;
     };
-    expect([0, 500, 4_000, 500].map(checksAfter)).toEqual([2, 2, 2, 3]);
+    expect([0, 500, 10_500, 500].map(checksAfter)).toEqual([2, 2, 2, 3]);
   });
 
   it("A BFT leader owes a producer a block for a refused transaction only while it leads", () => {
@@ -757,26 +760,5 @@ describe("Transactions of an isolated application", () => {
     engine.state.status = "candidate";
     submissions.forward();
     expect(mempool.hasWork(START_TIME)).toBe(false);
-  });
-
-  it("A neighbour whose refused transactions took many steps is ignored for a while, and others are not", () => {
-    const { submissions, mempool, world } = meteredNode();
-    const forward = (from: string, n: number) => submissions.receiveForward(from, encodeList(costing(1, 1, n)));
-    submissions.receiveForward(OTHER, encodeList(costing(100_000_000, 1, 0, "refuse")));
-    forward(OTHER, 1);
-    forward(LEADER, 2);
-    expect(mempool.count).toBe(1);
-    world.now += 24_000;
-    forward(OTHER, 1);
-    expect(mempool.count).toBe(2);
-  });
-
-  it("Refused transactions that a neighbour only relays do not get its own ones ignored", () => {
-    const { submissions, mempool } = meteredNode();
-    submissions.receiveForward(LEADER, encodeList(costing(100_000_000, 1, 0, "refuse")), OTHER);
-    submissions.receiveForward(LEADER, encodeList(costing(1, 1, 1)), OTHER);
-    expect(mempool.count).toBe(0);
-    submissions.receiveForward(OTHER, encodeList(costing(1, 1, 2)));
-    expect(mempool.count).toBe(1);
   });
 });

@@ -1,0 +1,51 @@
+/** A binary heap from which any item can be deleted. */
+
+export interface HeapItem {
+  /** The item with the lowest rank is the first. A rank must not change while its item is in a heap. */
+  rank: number;
+  /** Place in the heap, which only the heap sets. */
+  index: number;
+}
+
+export class Heap<T extends HeapItem> {
+  readonly #items: T[] = [];
+
+  get first(): T | undefined {
+    return this.#items[0];
+  }
+
+  /** All items, in no useful order. */
+  get items(): readonly T[] {
+    return this.#items;
+  }
+
+  add(item: T): void {
+    this.#settle(item, this.#items.push(item) - 1);
+  }
+
+  /** Deletes an item if this heap has it. */
+  delete(item: T): void {
+    if (this.#items[item.index] !== item) return;
+    const last = this.#items.pop() as T;
+    if (last !== item) this.#settle(last, item.index);
+  }
+
+  /** Moves an item from a free place up or down to where its rank belongs. */
+  #settle(item: T, from: number): void {
+    const items = this.#items;
+    let at = from;
+    while (at > 0 && (items[(at - 1) >> 1] as T).rank > item.rank) at = this.#move((at - 1) >> 1, at);
+    for (let child = 2 * at + 1; child < items.length; child = 2 * at + 1) {
+      if (child + 1 < items.length && (items[child + 1] as T).rank < (items[child] as T).rank) child++;
+      if ((items[child] as T).rank >= item.rank) break;
+      at = this.#move(child, at);
+    }
+    items[(item.index = at)] = item;
+  }
+
+  /** @returns the place that has become free */
+  #move(from: number, to: number): number {
+    (this.#items[to] = this.#items[from] as T).index = to;
+    return from;
+  }
+}

@@ -1,0 +1,89 @@
+/** Moves the transaction whose turn it is from the mempool into the unfinished block, and charges its payer whatever the result. */
+import type { BlockBuilder } from "../../../chain/blockBuilder.ts";
+import { countFee } from "../../../chain/execution/cost.ts";
+import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import { termsOf } from "../../../chain/producers/terms.ts";
+import type { PoolEntry } from "../../mempool/mempool.ts";
+import { SLOW_STEPS, UNPROVEN, type Work } from "../../mempool/shares.ts";
+import { STEP_MS } from "../constants.ts";
+import type { Core } from "../core.ts";
+import { countSteps, screenEntry } from "../requests/screening.ts";
+import type { TransactionPlace } from "../types.ts";
+
+/** Factor for the work of {@link UNPROVEN} on a private chain. Any member can use that account besides its own. */
+const UNPROVEN_WEIGHT = 3;
+
+/**
+ * - `passed`: the transaction is not in the block, and another may follow.
+ * - `full`, `crowded`: nothing more goes into this block; the latter because its time has no room.
+ * - `aborted`: an exception has ended the block.
+ */
+type NotPushed = "passed" | "full" | "crowded" | "aborted";
+
+/** @returns the transaction that has entered the block, or why none has */
+export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry | NotPushed {
+  const { mempool, ledger, stepTime } = core;
+  const grant = mempool.grantTurn();
+  if (grant === undefined) return "full";
+  const { entry } = grant;
+  const stepsMax = grant.mayBeSlow || core.start.application.usedSteps === undefined ? undefined : SLOW_STEPS;
+  const [began, stepsBefore] = [stepTime.lastedMs, countSteps(core)];
+  const isSlow = (): boolean => stepsMax === undefined && countSteps(core) - stepsBefore >= SLOW_STEPS;
+  if (entry.needsCheck === true) {
+    const verdict = screenEntry(core, entry, block.template.time, stepsMax);
+    const ms = stepTime.lastedMs - began;
+    if (verdict === "refused") {
+      charge(core, entry, ms, isSlow() ? "slow" : "quick");
+      mempool.refuse(entry);
+      return "passed";
+    }
+    if (verdict === "stopped" || isSlow()) {
+      charge(core, entry, ms, isSlow() ? "slowCheck" : "stopped");
+      return "passed";
+    }
+  }
+  if (mempool.take(entry) === undefined) return "full";
+  const checked = stepTime.lastedMs;
+  const pushed = ledger.pushTransaction(entry.bytes, entry.idBytes, stepsMax);
+  const ended = stepTime.lastedMs;
+  const kind = isSlow() ? "slow" : "quick";
+  if (pushed?.ok === true) {
+    // Execution that outlasts a step holds up the votes of each other producer, too.
+    charge(core, entry, ended - began + Math.max(0, ended - checked - STEP_MS), kind, block.parent.height + 1);
+    return entry;
+  }
+  const code = pushed?.error.code;
+  const result = setAside(core, entry, code);
+  if (result === "passed" || result === "aborted") charge(core, entry, ended - began, code === "stopped" ? code : kind);
+  return result;
+}
+
+/** @param code why the block has refused the transaction; undefined after an exception */
+function setAside({ mempool, ledger, now }: Core, entry: PoolEntry, code: string | undefined): NotPushed {
+  switch (code) {
+    case "stopped":
+    case "BLOCK_FULL":
+    case "DUPLICATE_WINDOW_FULL":
+      mempool.putBack(entry, now());
+      return code === "stopped" ? "passed" : code === "BLOCK_FULL" ? "full" : "crowded";
+    case "EXPIRES_TOO_LATE":
+      // It expires too late for the time of this block, but perhaps not for a later one.
+      mempool.postpone(entry);
+      return "passed";
+    case "DUPLICATE":
+      // The transaction came in while its block was not on the executed branch for a moment.
+      mempool.markIncluded(entry, ledger.findTransaction(entry.idBytes) as TransactionPlace);
+      return "passed";
+    default:
+      // No block can hold the transaction any more. Its submitter is told when that is proven.
+      mempool.doom(entry);
+      return code === undefined ? "aborted" : "passed";
+  }
+}
+
+function charge(core: Core, entry: PoolEntry, ms: number, kind: Work["kind"], height?: number): void {
+  const { mempool, ledger, start } = core;
+  const isWeighted = entry.payer === UNPROVEN && termsOf(ledger.head.setsAfter.current, start.genesis.terms).private;
+  const work = { ms: ms + countFee(entry.bytes) / STEPS_A_MS, kind, weight: isWeighted ? UNPROVEN_WEIGHT : 1 };
+  mempool.shares.charge(entry, work, height);
+}
