@@ -27,11 +27,14 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   if (grant === undefined) return "full";
   const { entry } = grant;
   const stepsMax = grant.mayBeSlow || core.start.application.usedSteps === undefined ? undefined : SLOW_STEPS;
-  const [began, stepsBefore] = [stepTime.lastedMs, countSteps(core)];
+  const began = stepTime.lastedMs;
+  let stepsBefore = countSteps(core);
+  let checked = began;
   const isSlow = (): boolean => stepsMax === undefined && countSteps(core) - stepsBefore >= SLOW_STEPS;
   if (entry.needsCheck === true) {
     const verdict = screenEntry(core, entry, block.template.time, stepsMax);
-    const ms = stepTime.lastedMs - began;
+    checked = stepTime.lastedMs;
+    const ms = checked - began;
     if (verdict === "refused") {
       charge(core, entry, ms, isSlow() ? "slow" : "quick");
       mempool.refuse(entry);
@@ -41,9 +44,9 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
       charge(core, entry, ms, isSlow() ? "slowCheck" : "stopped");
       return "passed";
     }
+    stepsBefore = countSteps(core);
   }
   if (mempool.take(entry) === undefined) return "full";
-  const checked = stepTime.lastedMs;
   const pushed = ledger.pushTransaction(entry.bytes, entry.idBytes, stepsMax);
   const ended = stepTime.lastedMs;
   const kind = isSlow() ? "slow" : "quick";
