@@ -24,6 +24,11 @@ export class Unflushed {
     return this.#waiting.length > 0;
   }
 
+  /** All blocks here, oldest first. */
+  get all(): readonly BlockNode[] {
+    return [...(this.#flushing ?? []), ...this.#waiting];
+  }
+
   /** The block at a height, if it is here. */
   at(height: number): BlockNode | undefined {
     const flushing = this.#flushing ?? [];

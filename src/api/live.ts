@@ -19,6 +19,7 @@ export const liveBody = z.strictObject({
     )
     .min(1)
     .max(LIVE_QUERIES_A_STREAM),
+  once: z.boolean().optional().describe("ends after the first answers, and does not count as live queries"),
 });
 
 export const liveRoute = route({
@@ -32,6 +33,7 @@ export const liveRoute = route({
   summary: "Answers of queries as server-sent events, at first and whenever they change",
   description:
     "The data of an event is the answer of /v1/query/{name}, or the height and the error, with the index of its query. " +
+    "Changed answers come together and are of one height: all but the last have more: true. " +
     "Answers come from the irreversible state. A slow reader gets only the newest ones. A node that may lack newer " +
     "blocks sends the field stale. To change the queries, open another stream. If a stream is refused or ends, poll.",
   bodyBytes: QUERY_BODY_BYTES,

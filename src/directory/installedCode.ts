@@ -4,6 +4,7 @@
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application, ApplicationDescription, ApplicationRefusal } from "../../chain/execution/application.ts";
+import { findIsolate, ISOLATE } from "../application/isolation/isolatedApplication.ts";
 import { loadPacked } from "../application/loading/loadApplication.ts";
 import type { Packed } from "../application/loading/packedFile.ts";
 import type { CodeSource } from "./codeSources.ts";
@@ -200,6 +201,7 @@ export class InstalledCode {
       unfit: { get: () => now().unfit },
       json: { get: () => now().json },
       usedSteps: { get: () => now().usedSteps },
+      [ISOLATE]: { get: () => findIsolate(now()) },
       prepare: bound("prepare"),
       check: hinted("check"),
       ask: hinted("ask"),

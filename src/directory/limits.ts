@@ -106,6 +106,8 @@ export const KV_LIMIT = 1_000;
 export const SEARCH_LIMIT = 100;
 /** Size at which a list ends before its `limit`. The response says where the next page begins. */
 export const LIST_BYTES = 8 * MIB;
+/** Most threads for long queries and dry runs of isolated code. A node uses one fewer than its cores, and at least one. */
+export const READER_THREADS = scaledToMemory(8);
 /** Total memory of responses that clients have not read yet. */
 export const ANSWERS_TOTAL_BYTES = scaledToMemory(128 * MIB);
 /** Responses up to this size do not count in the total, because they fit into a socket's buffer. @internal */

@@ -13,7 +13,8 @@ import type { ProvableState } from "../../chain/ledger.ts";
 import { setsAt, type SetsFrom } from "../../chain/producers/producerSets.ts";
 import { Leaves } from "../../chain/state/tree/stateLeaves.ts";
 import { executeAgain, restore, RestoreError } from "../../consensus/replica/restore.ts";
-import { leavesBytes, stateReader } from "../node/disk/restoreFromDisk.ts";
+import { leavesBytes } from "../node/disk/restoreFromDisk.ts";
+import { stateReader } from "../storage/derived/stateDatabase.ts";
 import { keptTree } from "../node/disk/treeFile.ts";
 import type { StateReader } from "../storage/derived/stateDatabase.ts";
 

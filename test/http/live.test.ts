@@ -1,5 +1,6 @@
 /** Live queries of a real node: when they run, what is sent, and the limits. */
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { z } from "zod";
@@ -16,6 +17,10 @@ const byId = z.object({ id: z.string() });
 const BOARD = application("board", { rows: collection<number>() })
   .operation("set", byId.extend({ value: z.number() }), ({ id, value }, state) => state.rows.set(id, value))
   .query("row", byId, ({ id }, state) => (runs.push(id), state.rows.get(id)))
+  .query("slow", byId, ({ id }, state) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
+    return state.rows.get(id);
+  })
   .query("needed", byId, ({ id }, state) => state.rows.get(id) ?? fail("NO_ROW", "there is none"))
   .query("text", z.object({ length: z.number() }), ({ length }) => "x".repeat(length))
   .query("height", z.object({}), (_, __, { height }) => height)
@@ -138,6 +143,46 @@ test("At the limit a visitor is refused and polls, while holders of a token and 
   const { height } = await set("x", 7);
   await soon(() => told).toEqual([undefined, 7]);
   for await (const block of client.stream({ from: height })) if (block.height === height) break;
+});
+
+test.each([
+  ["streams", 100],
+  ["polls", 1],
+])("A client that %s sees quick and slow queries of one state while blocks come", async (_, liveQueries) => {
+  const url = await serverWith({ liveQueries });
+  await open([row("other")], url);
+  const { live } = new CairnClient(url).for(BOARD);
+  const shown: unknown[] = [-1, -2, -3];
+  const rendered = new Set<string>();
+  const show = (index: number) => (value: unknown) => {
+    shown[index] = value;
+    queueMicrotask(() => rendered.add(shown.join()));
+  };
+  const input = { id: "busy" };
+  await set("busy", 0);
+  ends.push(live.row(input, show(0)), live.slow(input, show(1)), live.needed(input, show(2)));
+  for (let value = 1; rendered.size < 3; value++) await Promise.all([set("busy", value), sleep(10)]);
+  expect([...rendered].filter((text) => !/^(\d+),\1,\1$/.test(text))).toEqual([]);
+});
+
+test("A poll gets each answer once, and ends", async () => {
+  const { height } = await set("polled", 1);
+  const body = JSON.stringify({ queries: [row("polled"), { name: "height" }], once: true });
+  const init = { method: "POST", headers: { "content-type": "application/json" }, body };
+  expect((await (await fetch(`${node.url}/v1/live`, init)).text()).match(/\{.*/g)).toEqual([
+    `{"index":0,"height":${height},"more":true,"result":1}`,
+    `{"index":1,"height":${height},"result":${height}}`,
+  ]);
+});
+
+test("A stream holds back an answer that another stream has got while its own slow query is outdated", async () => {
+  await set("shared", 0);
+  const quick = await open([row("shared")]);
+  const both = await open([row("shared"), { name: "slow", input: { id: "shared" } }]);
+  for (let value = 1; both.events().length < 8; value++) await set("shared", value);
+  const listResults = (index: number) => both.results().flatMap((each) => (each[0] === index ? [each[1]] : []));
+  expect(listResults(0)).toEqual(listResults(1));
+  expect(quick.events()).not.toEqual([]);
 });
 
 test("A query whose answer exceeds the memory of live queries ends its own stream only", async () => {

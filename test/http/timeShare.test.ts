@@ -2,6 +2,7 @@
 import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers/promises";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { ThreadShare } from "../../src/http/guards/threadShare.ts";
 import { TimeShare } from "../../src/http/guards/timeShare.ts";
 import { appOf, FakeNode, JSON_HEADERS, testGenesis } from "./fakeNode.ts";
 
@@ -68,7 +69,21 @@ test("Ever new clients do not keep out one that has had time before", async () =
   expect(happened.filter((name) => !name.startsWith("pause")).indexOf("second")).toBeLessThan(10);
 });
 
-/** A node whose queries and dry runs take 500 ms. */
+test("Long calls fill all threads and no more, and pass the backlog of another client", async () => {
+  const share = new ThreadShare(2);
+  const ends: (() => void)[] = [];
+  const run = (client: string) =>
+    void share.run(client, () => new Promise<void>((end) => (happened.push(client), ends.push(end))));
+  for (const client of "aaaab") run(client);
+  expect(happened.join("")).toBe("aa");
+  for (const end of ends) {
+    now += 500;
+    await timers.setImmediate(end());
+  }
+  expect(happened.join("")).toBe("aabaa");
+});
+
+/** A node whose queries and dry runs of trusted code take 500 ms. */
 function slowNode(firstThrows: boolean) {
   const run = () => {
     work("run", 500)();

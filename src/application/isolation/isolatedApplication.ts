@@ -71,6 +71,42 @@ export interface IsolationOptions {
   readonly isFounding?: boolean;
 }
 
+/** A line of `console`, or the place at which the engine has stopped a call. */
+export type Output = string | Pick<Stopped, "code" | "message" | "stack">;
+
+/** Makes the options that collect the output of calls, for {@link Isolate.emit}. */
+export function recordOutput(output: Output[]): IsolationOptions {
+  return {
+    print: (line) => output.push(line),
+    onError: (error) => {
+      if (error instanceof Stopped) output.push({ code: error.code, message: error.message, stack: error.stack ?? "" });
+    },
+  };
+}
+
+/** The means to move a reader's call of an isolated application to another thread. */
+export interface Isolate {
+  readonly code: IsolatedCode;
+  readonly tracesStops: boolean;
+  /**
+   * Runs work that calls the application. Undefined, and nothing is printed, if the calls together take more steps, or the
+   * work reads more bytes than that.
+   */
+  tryWithin<T>(steps: number, state: StateView, work: (state: StateView) => T): T | undefined;
+  /** Prints what a call has recorded. */
+  emit(output: readonly Output[]): void;
+}
+
+/** The member of an application that holds its {@link Isolate}. */
+export const ISOLATE = Symbol("isolate");
+
+export function findIsolate(application: Application): Isolate | undefined {
+  return (application as { readonly [ISOLATE]?: Isolate })[ISOLATE];
+}
+
+/** Ends the work of {@link Isolate.tryWithin} when it has read too much. */
+const TOO_LONG = new NodeFault("the call is too long for this thread");
+
 /**
  * Code that cannot be loaded fails on every node alike. It is `unfit`, and fails each transaction, so that the chain goes on
  * and its producers can approve other code. Throws a NodeFault.
@@ -105,20 +141,63 @@ export function isolatedApplication(isolated: IsolatedCode, options: IsolationOp
   }
 }
 
-class Isolated {
+class Isolated implements Isolate {
   readonly #isolated: IsolatedCode;
-  readonly #options: IsolationOptions;
+  #options: IsolationOptions;
   readonly #descriptions = new Map<number, ApplicationDescription>();
   #watcher: OperationWatcher | undefined;
   #usedSteps = 0;
   #foundingMachine: Machine | undefined;
+  /** Number of used steps at which the work of {@link tryWithin} ends. */
+  #trialEnd = Number.POSITIVE_INFINITY;
 
   constructor(isolated: IsolatedCode, options: IsolationOptions) {
     this.#isolated = isolated;
     this.#options = options;
   }
 
-  application(): Application {
+  get code(): IsolatedCode {
+    const { name, version, code, changesProducers, entry, modules } = this.#isolated;
+    return { name, version, code, changesProducers, entry, modules };
+  }
+
+  get tracesStops(): boolean {
+    return this.#options.tracesStops === true;
+  }
+
+  tryWithin<T>(steps: number, state: StateView, work: (state: StateView) => T): T | undefined {
+    const [options, output] = [this.#options, [] as Output[]];
+    let bytes = 0;
+    // A dry run shows the values that it replaces, which takes no steps.
+    const get: StateView["get"] = (key) => {
+      const value = state.get(key);
+      if ((bytes += value?.length ?? 0) > steps) throw TOO_LONG;
+      return value;
+    };
+    const isTooLong = (): boolean => bytes > steps || this.#usedSteps >= this.#trialEnd;
+    this.#options = { ...options, ...recordOutput(output) };
+    this.#trialEnd = this.#usedSteps + steps;
+    try {
+      const result = work({ get, range: (...bounds) => state.range(...bounds) });
+      return isTooLong() ? undefined : result;
+    } catch (error) {
+      if (isTooLong()) return undefined;
+      throw error;
+    } finally {
+      this.#options = options;
+      if (!isTooLong()) this.emit(output);
+      this.#trialEnd = Number.POSITIVE_INFINITY;
+    }
+  }
+
+  emit(output: readonly Output[]): void {
+    for (const each of output) {
+      if (typeof each === "string") this.#options.print?.(each);
+      else this.#options.onError?.(Object.assign(new Stopped(each.code, each.message), each));
+    }
+  }
+
+  application(): Application & { readonly [ISOLATE]: Isolate } {
     const { name, version, code } = this.#isolated;
     const outline = readAnswer("outline", this.#call("outline", "", [], {}));
     if (outline.name !== name || outline.version !== version)
@@ -127,6 +206,7 @@ class Isolated {
       name,
       version,
       code,
+      [ISOLATE]: this,
       usedSteps: () => this.#usedSteps,
       initialize: (initialState, state, inForce) => {
         const input = JSON.stringify({ initialState });
@@ -157,8 +237,10 @@ class Isolated {
 
   #call(kind: string, input: string, facts: readonly unknown[], reach: Reach, steps = CALL_STEPS_MAX): string {
     const machine = this.#options.isFounding === true ? this.#forFounding() : machineOf(this.#isolated);
+    // A description is kept, so it must not depend on the steps that a trial has left.
+    const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialEnd - this.#usedSteps));
     try {
-      return this.#callIn(machine, [kind, input, JSON.stringify(facts)], this.#hostOf(machine, reach), steps);
+      return this.#callIn(machine, [kind, input, JSON.stringify(facts)], this.#hostOf(machine, reach), allowed);
     } finally {
       machine.reset();
     }

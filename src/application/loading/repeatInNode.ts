@@ -5,6 +5,7 @@
 import inspector from "node:inspector";
 import { fromUtf8 } from "../../../base/bytes.ts";
 import type { Application, ExecutionContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { ISOLATE } from "../isolation/isolatedApplication.ts";
 import { STOP_CODES, Stopped } from "../isolation/stops.ts";
 import { Tape } from "./tape.ts";
 
@@ -53,10 +54,12 @@ class Pair {
     this.#report = report;
   }
 
-  application(): Application {
+  application(): Application & { readonly [ISOLATE]: undefined } {
     const isolated = this.#isolated;
     return {
       ...isolated,
+      // The debugger sees only this thread.
+      [ISOLATE]: undefined,
       initialize: (initialState, state, version, rules) =>
         this.#both(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
       prepare: (...given) => this.#prepare(...given),

@@ -1,6 +1,7 @@
 /**
  * Live queries that share one stream. When they change, the stream is opened again. They poll while no node gives a stream: it
- * is at its limit, stale, behind or of release 0.3.0, or the browser has no connection to spare.
+ * is at its limit, stale, behind or of release 0.3.0, or the browser has no connection to spare. Answers of one state are
+ * handed over together, so that a page never renders between them.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import { ClientError } from "../errors.ts";
@@ -30,8 +31,10 @@ export interface Member {
   readonly json: string;
   /** Time between two requests while it polls. */
   readonly pollMs: number;
-  /** Takes an answer or an error from a stream. Returns false if that is older than its own, or of another chain. */
-  take(answer: QueryAnswer, error: ClientError | undefined): boolean;
+  /** False if an answer is older than its own, or of another chain. */
+  accepts(answer: QueryAnswer): boolean;
+  /** Takes an answer or an error from a stream. */
+  take(answer: QueryAnswer, error: ClientError | undefined): void;
   /** Asks once. Never rejects. */
   poll(): Promise<void>;
 }
@@ -117,20 +120,36 @@ class LiveGroup {
   /** Polls until a time at which no request is under way, whose answer could otherwise overtake that of a stream. */
   async #poll(streamAt: number): Promise<void> {
     const { platform } = this.#caller;
+    let togetherAt = 0;
     for (let isFirst = true; !this.#ended.signal.aborted; isFirst = false) {
       const now = platform.now();
       const isHidden = this.#page?.hidden === true;
       const isOver = !isFirst && !isHidden && now >= streamAt;
-      if (isOver && ![...this.#members.values()].includes(Number.POSITIVE_INFINITY)) return;
+      const isAsking = [...this.#members.values()].includes(Number.POSITIVE_INFINITY);
+      if (isOver && !isAsking) return;
       this.#paused = new AbortController();
       let pauseMs = isHidden ? HIDDEN_MS : POLL_MS;
+      const due: Member[] = [];
       for (const [member, askedAt] of isOver ? [] : this.#members) {
         const waitMs = askedAt + (isHidden ? HIDDEN_MS : member.pollMs) - now;
-        if (waitMs <= 0) void this.#ask(member);
+        if (waitMs <= 0) due.push(member);
         else pauseMs = Math.min(pauseMs, waitMs);
       }
+      if (due.length > 0 && this.#members.size > 1 && !isAsking && now >= togetherAt) {
+        if (await this.#askTogether()) continue;
+        togetherAt = platform.now() + POLL_MS;
+      }
+      for (const member of due) if (this.#members.has(member)) void this.#ask(member);
       await platform.sleep(pauseMs, this.#paused.signal);
     }
+  }
+
+  /** Polls all queries with one request. Resolves with false if no node answers so, as those of release 0.4.0 do not. */
+  async #askTogether(): Promise<boolean> {
+    const asked = [...this.#members.keys()];
+    if (!(await this.#stream(true))) return false;
+    for (const member of asked) if (this.#members.has(member)) this.#members.set(member, this.#caller.platform.now());
+    return true;
   }
 
   async #ask(member: Member): Promise<void> {
@@ -140,8 +159,11 @@ class LiveGroup {
     this.#paused.abort();
   }
 
-  /** Reads from one node after another. Resolves with true if a stream has lasted until the queries changed. */
-  async #stream(): Promise<boolean> {
+  /**
+   * Reads from one node after another. Resolves with true if a stream has lasted until the queries changed.
+   * @param isOnce whether only the first answers are wanted
+   */
+  async #stream(isOnce = false): Promise<boolean> {
     const caller = this.#caller;
     const { nodes } = caller;
     const tried = new Set<NodeEntry>();
@@ -152,7 +174,8 @@ class LiveGroup {
     ) {
       tried.add(node);
       const members = [...this.#members.keys()];
-      const request = { path: "/v1/live", body: `{"queries":[${members.map(({ json }) => json).join()}]}` };
+      const queries = members.map(({ json }) => json).join();
+      const request = { path: "/v1/live", body: `{"queries":[${queries}]${isOnce ? ',"once":true' : ""}}` };
       const opened = await EventConnection.open(
         node,
         request,
@@ -165,7 +188,7 @@ class LiveGroup {
       if (this.#ended.signal.aborted) return true;
       if (!(opened instanceof EventConnection)) continue;
       try {
-        if (!opened.isStale && (await this.#read(opened, node, members))) return true;
+        if (!opened.isStale && (await this.#read(opened, node, members, isOnce))) return true;
       } finally {
         opened.close();
       }
@@ -174,15 +197,21 @@ class LiveGroup {
   }
 
   /** Resolves with false if the node does not serve the queries any more. */
-  async #read(connection: EventConnection, node: NodeEntry, members: readonly Member[]): Promise<boolean> {
+  async #read(
+    connection: EventConnection,
+    node: NodeEntry,
+    members: readonly Member[],
+    isOnce: boolean,
+  ): Promise<boolean> {
     const { nodes, platform } = this.#caller;
     const { signal: changed } = this.#changed;
     const unanswered = new Set(members);
+    const together = new Map<Member, Parameters<Member["take"]>>();
     // Queries that change all the time would get no answer if each change ended the stream at once.
-    const settledAt = platform.now() + POLL_MS;
+    const settledAt = isOnce ? Number.POSITIVE_INFINITY : platform.now() + POLL_MS;
     for (let heardAt = platform.now(); !this.#ended.signal.aborted;) {
       const isSettled = unanswered.size === 0 || platform.now() >= settledAt;
-      if (isSettled && changed.aborted) break;
+      if (isSettled && (isOnce || changed.aborted)) break;
       const arrival = await (isSettled ? connection.next(SILENT_MS, changed) : connection.next(POLL_MS));
       if (arrival.kind === "end") return false;
       if (arrival.kind === "event" || arrival.hadBytes) heardAt = platform.now();
@@ -197,8 +226,14 @@ class LiveGroup {
       const error = errorIn(body["error"], node);
       const answer = answerIn(error === undefined ? body : { ...body, result: undefined }, connection.chainId);
       const member = members[body["index"]];
-      if (answer === undefined || member?.take(answer, error) !== true) return false;
-      unanswered.delete(member);
+      if (answer === undefined || member?.accepts(answer) !== true) return false;
+      together.set(member, [answer, error]);
+      if (body["more"] === true) continue;
+      for (const [each, taken] of together) {
+        each.take(...taken);
+        unanswered.delete(each);
+      }
+      together.clear();
     }
     return true;
   }

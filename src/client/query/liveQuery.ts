@@ -78,14 +78,15 @@ export class LiveQuery implements Member {
     }
   }
 
-  take(answer: QueryAnswer, error: ClientError | undefined): boolean {
-    const before = this.#newest;
-    if (before === undefined ? answer.height < this.#caller.writtenHeight : !isNotOlder(answer, before)) return false;
+  accepts(answer: QueryAnswer): boolean {
+    return this.#newest === undefined ? answer.height >= this.#caller.writtenHeight : isNotOlder(answer, this.#newest);
+  }
+
+  take(answer: QueryAnswer, error: ClientError | undefined): void {
     this.#newest = answer;
     this.#silentSince = undefined;
     if (error === undefined) this.#tellAnswer(answer, undefined);
     else this.#tellError(error);
-    return true;
   }
 
   async poll(): Promise<void> {

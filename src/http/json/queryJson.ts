@@ -1,9 +1,9 @@
 /** The JSON of a query's result or error, for single and for live queries. */
-import type { QueryRefusal } from "../../node/api.ts";
+import type { QueryRefusal } from "../../node/queries/readerCall.ts";
 
 /** Members of an answer. */
-export function resultText(result: unknown): string {
-  return `"result":${JSON.stringify(result) ?? 'null,"isUndefined":true'}`;
+export function resultText(json: string | undefined): string {
+  return `"result":${json ?? 'null,"isUndefined":true'}`;
 }
 
 export function refusalOf({ code, message, applicationCode }: QueryRefusal) {

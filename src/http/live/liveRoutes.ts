@@ -29,10 +29,13 @@ export function addLiveRoutes(
       const [issue] = error.issues;
       throw httpError("INVALID_REQUEST", `${issue?.path.join(".") || "the body"}: ${issue?.message}`);
     }
-    const events = live.open(data.queries, reply);
-    // Live queries have bounds of their own, and leave those of other requests alone.
-    bodies.keep(reply.raw, 0);
-    requests.exempt(reply.raw);
-    return reply.type(EVENT_STREAM).headers({ connection: "close", "x-accel-buffering": "no" }).send(events);
+    const events = live.open(data.queries, reply, data.once === true);
+    // Live queries have bounds of their own, and leave those of other requests alone. A poll is a request like others.
+    if (data.once !== true) {
+      bodies.keep(reply.raw, 0);
+      requests.exempt(reply.raw);
+      void reply.header("connection", "close");
+    }
+    return reply.type(EVENT_STREAM).header("x-accel-buffering", "no").send(events);
   });
 }

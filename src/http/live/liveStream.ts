@@ -11,20 +11,19 @@ import type { SharedQuery } from "./sharedQuery.ts";
 export const JOINED_BYTES = 16 * 1024;
 
 export class LiveStream {
-  readonly queries: readonly SharedQuery[];
   readonly body: Readable;
   readonly #reply: FastifyReply;
   readonly #answers: Answers;
-  /** Version of each query's answer that the reader has got. */
-  readonly #sent: number[];
+  readonly #isOnce: boolean;
+  /** Digest of each query's answer that the reader has got. */
+  #sent: readonly string[] = [];
   #stale: string | undefined;
   #sentAt = performance.now();
   #hasRoom = true;
   #hasEnded = false;
 
-  constructor(queries: readonly SharedQuery[], reply: FastifyReply, answers: Answers) {
-    this.queries = queries;
-    this.#sent = queries.map(() => 0);
+  constructor(reply: FastifyReply, answers: Answers, isOnce: boolean) {
+    this.#isOnce = isOnce;
     this.#reply = reply;
     this.#answers = answers;
     const read = (): void => {
@@ -36,24 +35,33 @@ export class LiveStream {
     this.body.push(": open\n\n");
   }
 
-  /** Sends the answers that have changed, the node's staleness, or a keep-alive. */
-  send(stale: string | undefined, now: number): void {
-    if (!this.#hasRoom || this.#hasEnded) return;
+  /** Whether the reader wants only the first answers, and has been sent them. */
+  get isComplete(): boolean {
+    return this.#isOnce && this.#sent.length > 0;
+  }
+
+  /**
+   * Sends the answers that have changed, the node's staleness, or a keep-alive. Answers wait until all are current.
+   * @returns whether anything was sent
+   */
+  send(queries: readonly SharedQuery[], stale: string | undefined, now: number): boolean {
+    if (!this.#hasRoom || this.#hasEnded) return false;
     const pieces: Buffer[] = [];
-    const indexes: number[] = [];
     if (stale !== undefined && (stale !== this.#stale || this.#isQuiet(now)))
       pieces.push(Buffer.from(`stale: ${stale}\n\n`));
-    for (const [index, query] of this.queries.entries()) {
-      // A first answer waits until it is current, since the reader may have just written.
-      if (query.version === this.#sent[index] || (query.isDue && this.#sent[index] === 0)) continue;
+    const isNew = ({ digest }: SharedQuery, index: number): boolean => digest !== this.#sent[index];
+    const last = queries.some(({ isDue }) => isDue) ? -1 : queries.findLastIndex(isNew);
+    for (const [index, query] of queries.entries()) {
+      if (index > last || !isNew(query, index)) continue;
       const time = query.now === undefined ? "" : `"now":${query.now},`;
-      pieces.push(Buffer.from(`data: {"index":${index},"height":${query.height},${time}`), query.answer);
-      indexes.push(index);
+      const more = index < last ? '"more":true,' : "";
+      pieces.push(Buffer.from(`data: {"index":${index},"height":${query.height},${more}${time}`), query.answer);
     }
     if (pieces.length === 0 && this.#isQuiet(now)) pieces.push(Buffer.from(": keep-alive\n\n"));
-    if (pieces.length > 0 && !this.#push(pieces, now)) return;
+    if (pieces.length > 0 && !this.#push(pieces, now)) return false;
     this.#stale = stale;
-    for (const index of indexes) this.#sent[index] = (this.queries[index] as SharedQuery).version;
+    if (last >= 0) this.#sent = queries.map(({ digest }) => digest);
+    return pieces.length > 0;
   }
 
   #isQuiet(now: number): boolean {

@@ -1,13 +1,12 @@
 /** A live query with its newest answer, which all streams that have this query share. */
+import { sha256Hex } from "../../../base/hash.ts";
 import { LIST_BYTES, LIVE_REFRESH_MS, LIVE_REFRESH_MIN_MS } from "../../directory/limits.ts";
-import type { NodeApi } from "../../node/api.ts";
+import type { QueryCall, ReaderOutcome } from "../../node/queries/readerCall.ts";
 import { ReadSet } from "../../node/reads/readSet.ts";
 import { refusalOf, resultText, tooLong } from "../json/queryJson.ts";
 
 /** Time after which a query that has failed runs again, because the cause may be outside the state. */
 const RETRY_MS = 5_000;
-/** A query rests this many times as long as it ran, so that a slow one leaves time for the others. */
-const REST_FACTOR = 4;
 /** Memory of a query besides its texts. */
 const QUERY_BYTES = 512;
 
@@ -34,8 +33,8 @@ export class SharedQuery {
   streams = 0;
   /** JSON members with the result or the error, and the end of the event. It is replaced only if it differs. */
   answer: Buffer = Buffer.alloc(0);
-  /** Number of different answers so far. */
-  version = 0;
+  /** Hash of the answer, by which a stream knows what it has sent. */
+  digest = "";
   /** Newest height for which the answer is known to hold. */
   height = 0;
   /** The present time as the query has read it. */
@@ -43,46 +42,47 @@ export class SharedQuery {
   /** True while the answer may be outdated. */
   isDue = true;
   bytes: number;
+  /** Time before which its streams should not make it run again. */
+  restsUntil = 0;
   #reads = new ReadSet();
   #dueAt = Number.POSITIVE_INFINITY;
-  #restsUntil = 0;
 
   constructor(key: string) {
     this.key = key;
     this.bytes = QUERY_BYTES + key.length;
   }
 
-  /** Takes note of changes. @returns whether the query has to run now */
-  notice({ height, keys }: Changes, now: number): boolean {
+  get call(): QueryCall {
+    const [name, input] = JSON.parse(this.key) as [string, unknown];
+    return { name, input, isLive: true };
+  }
+
+  /** Takes note of changes. */
+  notice({ height, keys }: Changes, now: number): void {
     const hasBlock = height > this.height;
     this.isDue ||=
       keys === undefined ||
       now >= this.#dueAt ||
       (hasBlock && (this.#reads.hasReadBlock || this.#reads.hasAnyOf(keys)));
     if (!this.isDue && hasBlock) this.height = height;
-    return this.isDue && now >= this.#restsUntil;
   }
 
-  /** Throws if the node starts again. @param height of the irreversible block */
-  run(api: Pick<NodeApi, "ask">, height: number): void {
-    const [name, input, refreshMs] = JSON.parse(this.key) as [string, unknown, number];
-    const began = performance.now();
-    this.#reads = new ReadSet();
-    this.now = undefined;
-    const asked = api.ask(name, input, "irreversible", (now) => (this.now = now), this.#reads);
+  /** Takes the outcome of a run. @param began time at which the run began */
+  update({ json: asked, now, reads }: ReaderOutcome, height: number, began: number): void {
+    const [name, , refreshMs] = JSON.parse(this.key) as [string, unknown, number];
+    this.#reads = new ReadSet(reads);
+    this.now = now;
     const result = asked.ok ? resultText(asked.value) : "";
     const failure = asked.ok ? (result.length > LIST_BYTES ? tooLong(name) : undefined) : refusalOf(asked.error);
     const answer = Buffer.from(`${failure === undefined ? result : `"error":${JSON.stringify(failure)}`}}\n\n`);
     if (!answer.equals(this.answer)) {
       // A small buffer would keep the whole pool alive from which it is cut.
       this.answer = Buffer.allocUnsafeSlow(answer.length).fill(answer);
-      this.version++;
+      this.digest = sha256Hex(answer);
     }
     this.bytes = QUERY_BYTES + this.key.length + answer.length + this.#reads.finish();
-    const ended = performance.now();
     const lastsMs = this.now === undefined ? (asked.ok ? Number.POSITIVE_INFINITY : RETRY_MS) : refreshMs;
     this.#dueAt = began + lastsMs;
-    this.#restsUntil = ended + REST_FACTOR * (ended - began);
     this.height = height;
     this.isDue = false;
   }

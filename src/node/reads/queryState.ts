@@ -1,4 +1,4 @@
-/** The state as a query sees it. Queries run between two steps of the node, so what they read has a bound. */
+/** The state as a query sees it. Anybody who may read can ask, so what a query reads has a bound. */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { isEntryKey } from "../../application/indexes.ts";
 

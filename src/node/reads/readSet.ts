@@ -14,10 +14,26 @@ const RANGES_MAX = 256;
 /** Memory of a range besides its keys. */
 const RANGE_BYTES = 128;
 
+/** A read set as plain data. */
+export interface Reads {
+  readonly ranges: KeyRange[];
+  readonly hasReadBlock: boolean;
+}
+
 export class ReadSet {
-  #ranges: KeyRange[] = [];
+  #ranges: KeyRange[];
   /** True if the query has read the height or the time of the newest block. */
-  hasReadBlock = false;
+  hasReadBlock: boolean;
+
+  constructor(reads?: Reads) {
+    this.#ranges = reads?.ranges ?? [];
+    this.hasReadBlock = reads?.hasReadBlock ?? false;
+  }
+
+  toData(): Reads {
+    this.finish();
+    return { ranges: this.#ranges, hasReadBlock: this.hasReadBlock };
+  }
 
   /** A state that notes here what is read from it, including the keys that it does not have. */
   watching(state: StateView): StateView {

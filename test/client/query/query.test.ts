@@ -188,6 +188,30 @@ test("Live queries share one stream, and a signal stops them", async () => {
   expect([a.streams.size, told]).toEqual([0, []]);
 });
 
+test("Answers of one state are dropped if the stream breaks between them", async () => {
+  const { a, told, watch, pass } = network();
+  watch();
+  watch();
+  await pass(500);
+  for (const stream of a.streams.keys())
+    stream.enqueue(Buffer.from('data: {"index":0,"height":2,"more":true,"result":2}\n\n'));
+  await pass(500);
+  a.stop();
+  await pass(500);
+  expect(told).toEqual([1, 1]);
+});
+
+test("Live queries poll one by one at a node that cannot answer them together", async () => {
+  const { a, told, watch, pass } = network();
+  a.refusal = () => failure(400, "INVALID_REQUEST");
+  watch();
+  watch();
+  await pass(500);
+  a.grow();
+  await pass(1_000);
+  expect(told).toEqual([1, 1, 2, 2]);
+});
+
 test("A live query never replaces its answer by that of a node that is behind", async () => {
   const { a, b, told, watch, pass } = network(["a", "b"]);
   a.height = 5;

@@ -1,0 +1,65 @@
+/** Jobs of several clients. The client that has had the least time is next (fair queuing). */
+
+interface Client<Job> {
+  readonly jobs: Job[];
+  running: number;
+  /** Time that it has had, on the scale of the fair share, ms. */
+  usedMs: number;
+}
+
+export class FairQueue<Job> {
+  /** Clients that have jobs, or have had more than their share. The budget of requests bounds their work. */
+  readonly #clients = new Map<unknown, Client<Job>>();
+  /** Time that a client which always has jobs has had so far if all get the same, ms. */
+  #shareMs = 0;
+  #active = 0;
+
+  /** Whether no job waits or runs. */
+  get isIdle(): boolean {
+    return this.#active === 0;
+  }
+
+  add(key: unknown, job: Job): void {
+    const client = this.#clients.get(key) ?? { jobs: [], running: 0, usedMs: 0 };
+    this.#clients.set(key, client);
+    if (!isActive(client)) {
+      client.usedMs = Math.max(client.usedMs, this.#shareMs);
+      this.#active++;
+    }
+    client.jobs.push(job);
+  }
+
+  /** Takes the next job. If it ends with work left, it keeps its place. */
+  take(): { readonly job: Job; end(tookMs: number, hasMore?: boolean): void } | undefined {
+    const client = this.#findNext();
+    if (client === undefined) return undefined;
+    const job = client.jobs.shift() as Job;
+    client.running++;
+    const end = (tookMs: number, hasMore = false): void => {
+      client.usedMs += tookMs;
+      this.#shareMs += tookMs / this.#active;
+      client.running--;
+      if (hasMore) client.jobs.unshift(job);
+      if (!isActive(client)) this.#active--;
+    };
+    return { job, end };
+  }
+
+  /** Forgets the time that clients have had, if none has a job. */
+  forget(): void {
+    if (this.isIdle) this.#clients.clear();
+  }
+
+  #findNext(): Client<Job> | undefined {
+    let next: Client<Job> | undefined;
+    for (const [key, client] of this.#clients) {
+      if (client.jobs.length > 0 && (next === undefined || client.usedMs < next.usedMs)) next = client;
+      if (!isActive(client) && client.usedMs <= this.#shareMs) this.#clients.delete(key);
+    }
+    return next;
+  }
+}
+
+function isActive({ jobs, running }: Client<unknown>): boolean {
+  return jobs.length + running > 0;
+}

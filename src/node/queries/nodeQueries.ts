@@ -1,0 +1,139 @@
+/** Runs the queries and dry runs of a node on pinned states: short ones in line, and long ones of isolated code in threads. */
+import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
+import { applicationUnder } from "../../../chain/execution/code.ts";
+import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import type { Ledger } from "../../../chain/ledger.ts";
+import { versionsInForce } from "../../../chain/producers/producerChange.ts";
+import { findIsolate, type Isolate } from "../../application/isolation/isolatedApplication.ts";
+import { firstVersions } from "../../directory/genesisFile.ts";
+import type { NodeApi, PinnedState } from "../api.ts";
+import type { OperationStatistics } from "../health/operationStatistics.ts";
+import { dryRun } from "../reads/dryRun.ts";
+import type { StartOptions } from "../startTypes.ts";
+import { type PlacedCall, type ReaderCall, type ReaderOutcome, runCall, runQuery } from "./readerCall.ts";
+import { ReaderThreads } from "./readerThreads.ts";
+import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./statePins.ts";
+
+/** Steps of isolated code after which a call leaves the consensus thread, and begins again in another. */
+const IN_LINE_STEPS = 10 * STEPS_A_MS;
+/** Most long queries that are remembered, and the length of each. */
+const LONG_QUERIES_MAX = 1_000;
+const LONG_QUERY_LENGTH = 1_000;
+
+interface QueryHost {
+  readonly application: Application;
+  readonly ledger: Ledger;
+  readonly database: StateView;
+  readonly operations: OperationStatistics;
+  /** Time of the chain, ms. */
+  now(): number;
+}
+
+export class NodeQueries {
+  readonly pins: StatePins;
+  readonly #host: QueryHost;
+  readonly #threads: ReaderThreads;
+  readonly #chain;
+  /** Queries whose last run was long. They are not tried in line. */
+  readonly #long = new Set<string>();
+  #isStopped = false;
+
+  constructor({ dir, log, genesis }: StartOptions, host: QueryHost) {
+    const { engine, limits, terms, continues } = genesis;
+    // A chain that continues another one has heights after those of that chain.
+    const applicationHeight = continues?.applicationHeight ?? 0;
+    this.#chain = { engine, limits, terms, versions: firstVersions(genesis), applicationHeight };
+    this.#host = host;
+    this.pins = new StatePins(host.ledger, host.database);
+    this.#threads = new ReaderThreads(dir, log);
+  }
+
+  readonly pinState: NodeApi["pinState"] = (at): PinnedState => {
+    if (this.#isStopped) throw new ReadInterrupted("the node stops");
+    const pin = this.pins.pin(at);
+    return {
+      height: pin.node.height,
+      runInLine: (call) => this.#runInLine(call, pin),
+      runInThread: (call) => this.#runInThread(call, pin),
+      release: () => pin.release(),
+    };
+  };
+
+  readonly ask: NodeApi["ask"] = (name, input, at, onNow, reads) => {
+    const { node, state } = this.#view(at);
+    const call = { query: { name, input }, context: this.#makeContext(node, state) };
+    return runQuery(this.#host.application, state, call, onNow, reads);
+  };
+
+  readonly dryRun: NodeApi["dryRun"] = (request, at) => {
+    const { application, operations } = this.#host;
+    const { node, state } = this.#view(at);
+    return operations.without(() => dryRun({ ...this.#makeSetting(node), application, state }, request));
+  };
+
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    for (const pin of this.pins.open) pin.release();
+    return this.#threads.stop();
+  }
+
+  #view(at: "irreversible" | "head") {
+    const { ledger } = this.#host;
+    const node = at === "head" ? ledger.tip : ledger.irreversible;
+    return { node, state: ledger.viewAfter(node.height) };
+  }
+
+  #runInLine(call: ReaderCall, pin: StatePin): ReaderOutcome | undefined {
+    const isolate = this.#findIsolate(call, pin);
+    if (isolate === undefined) return this.#run(call, pin.node, pin.view());
+    if (this.#long.size > 0 && this.#long.has(describeQuery(call))) return undefined;
+    return isolate.tryWithin(IN_LINE_STEPS, pin.view(), (state) => this.#run(call, pin.node, state));
+  }
+
+  async #runInThread(call: ReaderCall, pin: StatePin): Promise<ReaderOutcome> {
+    const isolate = this.#findIsolate(call, pin);
+    // Trusted code has come into force since the call was tried.
+    if (isolate === undefined) return this.#run(call, pin.node, pin.view());
+    const { outcome, output, steps } = await this.#threads.run(isolate, this.#place(call, pin.node, pin.view()), pin);
+    isolate.emit(output);
+    const query = describeQuery(call);
+    if (this.#long.size === LONG_QUERIES_MAX) this.#long.clear();
+    if (steps > IN_LINE_STEPS && query !== "" && query.length <= LONG_QUERY_LENGTH) this.#long.add(query);
+    else this.#long.delete(query);
+    return outcome;
+  }
+
+  #run(call: ReaderCall, node: PinnedBlock, state: StateView): ReaderOutcome {
+    const { application, operations } = this.#host;
+    return operations.without(() => runCall(application, state, this.#place(call, node, state)));
+  }
+
+  /** A query runs the code in force, and a dry run that of its block. */
+  #findIsolate(call: ReaderCall, { node }: StatePin): Isolate | undefined {
+    if ("name" in call) return findIsolate(this.#host.application);
+    const found = applicationUnder(this.#host.application, node.sets, this.#chain);
+    return found.ok ? findIsolate(found.value) : undefined;
+  }
+
+  #place(call: ReaderCall, node: PinnedBlock, state: StateView): PlacedCall {
+    if ("name" in call) return { query: call, context: this.#makeContext(node, state) };
+    return { request: call, setting: this.#makeSetting(node) };
+  }
+
+  #makeContext({ height, sets, block }: PinnedBlock, state: StateView): QueryContext {
+    const { versions, applicationHeight } = this.#chain;
+    const { rules, application: version } = versionsInForce(sets, versions, state);
+    const { time } = block.header;
+    return { height: applicationHeight + height, time, now: Math.max(time, this.#host.now()), version, rules };
+  }
+
+  #makeSetting({ height, view, sets, block }: PinnedBlock) {
+    const time = Math.max(block.header.time + 1, this.#host.now());
+    return { ...this.#chain, next: { height: height + 1, time, view, sets } };
+  }
+}
+
+/** @returns an empty text for a dry run */
+function describeQuery(call: ReaderCall): string {
+  return "name" in call ? JSON.stringify([call.name, call.input]) : "";
+}

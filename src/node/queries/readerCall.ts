@@ -1,0 +1,89 @@
+/** Runs a query or a dry run. Calls, settings and outcomes are plain data, so every thread uses this same code. */
+import { err, ok, type Result } from "../../../base/result.ts";
+import type { Application, ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
+import { dryRun, type DryRunRequest, type DryRunSetting } from "../reads/dryRun.ts";
+import { boundedForQuery } from "../reads/queryState.ts";
+import { type Reads, ReadSet } from "../reads/readSet.ts";
+
+export interface QueryCall {
+  readonly name: string;
+  readonly input: unknown;
+  /** Whether the outcome says what the query has read. */
+  readonly isLive?: boolean;
+}
+
+export type ReaderCall = QueryCall | DryRunRequest;
+
+/** A call with the facts about the block on whose state it runs. */
+export type PlacedCall =
+  | { readonly query: QueryCall; readonly context: QueryContext }
+  | { readonly request: DryRunRequest; readonly setting: Omit<DryRunSetting, "application" | "state"> };
+
+export interface QueryRefusal extends ApplicationRefusal {
+  /** The code that the query gave to `fail`. */
+  readonly applicationCode?: string;
+}
+
+export interface ReaderOutcome {
+  /** JSON of the result; undefined if the result is. */
+  readonly json: Result<string | undefined, QueryRefusal>;
+  /** The present time, if the query has read it. */
+  readonly now?: number | undefined;
+  readonly reads?: Reads | undefined;
+}
+
+export function runCall(application: Application, state: StateView, call: PlacedCall): ReaderOutcome {
+  if ("request" in call) return { json: toJson(dryRun({ ...call.setting, application, state }, call.request)) };
+  let now: number | undefined;
+  const reads = call.query.isLive === true ? new ReadSet() : undefined;
+  const json = toJson(runQuery(application, state, call, (read) => (now = read), reads));
+  return { json, now, reads: reads?.toData() };
+}
+
+export function toJson(result: Result<unknown, QueryRefusal>): ReaderOutcome["json"] {
+  return result.ok ? ok(JSON.stringify(result.value)) : result;
+}
+
+/**
+ * @param onNow gets the present time if the application reads it
+ * @param reads gets what else the application reads
+ */
+export function runQuery(
+  application: Application,
+  state: StateView,
+  { query: { name, input }, context }: Extract<PlacedCall, { query: unknown }>,
+  onNow?: (now: number) => void,
+  reads?: ReadSet,
+): Result<unknown, QueryRefusal> {
+  if (application.ask === undefined)
+    return err({ code: "UNKNOWN_QUERY", message: `the application ${application.name} has no queries` });
+  const readBlock = (value: number): number => {
+    if (reads !== undefined) reads.hasReadBlock = true;
+    return value;
+  };
+  const watched = {
+    get height(): number {
+      return readBlock(context.height);
+    },
+    get time(): number {
+      return readBlock(context.time);
+    },
+    get now(): number {
+      onNow?.(context.now);
+      return context.now;
+    },
+    version: context.version,
+    rules: context.rules,
+  };
+  try {
+    return application.ask(name, input, boundedForQuery(reads?.watching(state) ?? state), watched);
+  } catch (error) {
+    // An exception concerns this question alone.
+    const { name: kind, message, code } = Object(error) as Readonly<Record<string, unknown>>;
+    return err({
+      code: typeof code === "string" && /^[A-Z_]+$/.test(code) ? code : "QUERY_FAILED",
+      message: `${name}: ${typeof message === "string" ? message : "it failed"}`,
+      ...(kind === "TransactionFailed" && typeof code === "string" && { applicationCode: code }),
+    });
+  }
+}

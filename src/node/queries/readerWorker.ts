@@ -1,0 +1,52 @@
+/** A thread that runs readers' calls of isolated code, one at a time, on its own connection to state.db. */
+import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
+import type { Application } from "../../../chain/execution/application.ts";
+import {
+  isolatedApplication,
+  type IsolatedCode,
+  type Output,
+  recordOutput,
+} from "../../application/isolation/isolatedApplication.ts";
+import { stateFile, StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
+import { markOpen } from "../../storage/fileCheck.ts";
+import { type PlacedCall, type ReaderOutcome, runCall } from "./readerCall.ts";
+import { overlayValues } from "./savedValues.ts";
+
+export interface ReaderTask {
+  readonly call: PlacedCall;
+  /** Undefined: the code of the task before. */
+  readonly code: IsolatedCode | undefined;
+  readonly tracesStops: boolean;
+  /** Brings the saved values of the pinned state. */
+  readonly values: MessagePort;
+}
+
+export interface ReaderReport {
+  readonly outcome: ReaderOutcome;
+  readonly output: readonly Output[];
+  readonly steps: number;
+}
+
+const port = parentPort as MessagePort;
+const dir = workerData as string;
+// The node has the file open, so it must not be read directly (see `fileCheck`).
+markOpen(stateFile(dir));
+const database = StateReader.open(dir);
+const output: Output[] = [];
+let application: Application;
+
+function runTask({ call, code, tracesStops, values }: ReaderTask): ReaderReport {
+  if (code !== undefined) application = isolatedApplication(code, { tracesStops, ...recordOutput(output) });
+  const state = overlayValues(stateReader(database), () => receiveMessageOnPort(values)?.message as ArrayBuffer);
+  const countSteps = application.usedSteps as () => number;
+  const before = countSteps();
+  const outcome = runCall(application, state, call);
+  values.close();
+  return { outcome, output: output.splice(0), steps: countSteps() - before };
+}
+
+port.on("message", (task: ReaderTask | "end") => {
+  if (task !== "end") return port.postMessage(runTask(task));
+  database.close();
+  port.close();
+});

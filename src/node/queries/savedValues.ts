@@ -1,0 +1,58 @@
+/** The values by which a pinned state differs from state.db, in a form that another thread can be sent. */
+import type { StateView } from "../../../chain/execution/application.ts";
+import { skipChainKey } from "../../../chain/ledger.ts";
+import { State, type StateChange } from "../../../chain/state/state.ts";
+import { Packer, Unpacker } from "../../storage/packing.ts";
+
+const LENGTH_BYTES = 4;
+
+export function countPackedBytes({ key, value }: StateChange): number {
+  return 2 * LENGTH_BYTES + key.length + (value?.length ?? 0);
+}
+
+export function packValues(values: readonly StateChange[]): ArrayBuffer {
+  const packer = new Packer(values.reduce((sum, each) => sum + countPackedBytes(each), 0));
+  for (const { key, value } of values) {
+    packer.putLength(key.length);
+    packer.putBinaryString(key);
+    if (value === null) packer.putNone();
+    else {
+      packer.putLength(value.length);
+      packer.putBytes(value);
+    }
+  }
+  return packer.finish();
+}
+
+/**
+ * Lays saved values over a database that goes on changing. A value is saved before the database changes it. So a read is
+ * exact if no further values have arrived by its end, and is repeated otherwise.
+ * @param receive gives the next packed values; undefined if there are none yet
+ */
+export function overlayValues(database: StateView, receive: () => ArrayBuffer | undefined): StateView {
+  const state = new State(database, 0);
+  state.beginBlock(1);
+  const applyReceived = (): boolean => {
+    let hasReceived = false;
+    for (let packed = receive(); packed !== undefined; packed = receive()) {
+      hasReceived = true;
+      for (const values = new Unpacker(packed); !values.isAtEnd;) {
+        const key = values.bytes(values.length()).toString("latin1");
+        const length = values.optionalLength();
+        if (length === undefined) state.delete(key);
+        else state.put(key, values.bytes(length));
+      }
+    }
+    return hasReceived;
+  };
+  const readExactly = <T>(read: () => T): T => {
+    for (;;) {
+      const found = read();
+      if (!applyReceived()) return found;
+    }
+  };
+  return {
+    get: (key) => readExactly(() => state.get(key)),
+    range: (start, ...rest) => readExactly(() => state.range(skipChainKey(start), ...rest)),
+  };
+}

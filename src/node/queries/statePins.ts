@@ -1,0 +1,147 @@
+/**
+ * Keeps the state after one block readable while the chain goes on. A pin reads the ledger for as long as that has its
+ * state. Otherwise it reads state.db, and saves each value that differs there: at first those that wait for a flush, then
+ * those that a flush is about to replace. So no pin delays a flush, or holds a transaction that would let SQLite's log grow.
+ */
+import type { StateView } from "../../../chain/execution/application.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { Ledger } from "../../../chain/ledger.ts";
+import type { StateChange } from "../../../chain/state/state.ts";
+import { scaledToMemory } from "../../system/processLimits.ts";
+import { countPackedBytes, overlayValues, packValues } from "./savedValues.ts";
+
+/** Most values that a pin saves at once, which blocks the consensus thread, and the memory of all that it saves. */
+const LIMITS = { keysAtOnce: 20_000, bytes: scaledToMemory(64 * 1024 * 1024) };
+/** Memory of a saved value besides its bytes. */
+const ENTRY_BYTES = 128;
+
+/** A reader's call has no outcome, for a reason that has nothing to do with it. The call may be repeated on a new pin. */
+export class ReadInterrupted extends Error {
+  override readonly name = "ReadInterrupted";
+}
+
+/** A whole node would keep all its descendants in memory. */
+export type PinnedBlock = Pick<BlockNode, "height" | "view" | "sets" | "block">;
+
+type Read = StateView["get"];
+
+export class StatePins {
+  readonly ledger: Ledger;
+  readonly database: StateView;
+  readonly limits: typeof LIMITS;
+  readonly open = new Set<StatePin>();
+
+  constructor(ledger: Ledger, database: StateView, limits = LIMITS) {
+    this.ledger = ledger;
+    this.database = database;
+    this.limits = limits;
+  }
+
+  /** A pin of the head outlasts the next step only if {@link StatePin.subscribe} is called before. */
+  pin(at: "irreversible" | "head"): StatePin {
+    const pin = new StatePin(this, at === "head" ? this.ledger.tip : this.ledger.irreversible);
+    this.open.add(pin);
+    return pin;
+  }
+
+  /** To be called before the database gets these changes. */
+  onFlush({ height, changes }: { readonly height: number; readonly changes: readonly StateChange[] }): void {
+    if (this.open.size === 0) return;
+    const keys = changes.map(({ key }) => key);
+    const values = new Map<string, Uint8Array | undefined>();
+    const readOnce: Read = (key) => (values.has(key) ? values : values.set(key, this.database.get(key))).get(key);
+    for (const pin of this.open) {
+      try {
+        pin.onFlush(height, keys, readOnce);
+      } catch (error) {
+        pin.release(error as Error);
+      }
+    }
+  }
+}
+
+export class StatePin {
+  readonly node: PinnedBlock;
+  readonly #pins: StatePins;
+  readonly #isIrreversible: boolean;
+  /** Keys of the saved values; undefined while the ledger is read. */
+  #keys: Set<string> | undefined;
+  readonly #saved: ArrayBuffer[] = [];
+  #bytes = 0;
+  #overlay: StateView | undefined;
+  #onSaved: ((values: ArrayBuffer) => void) | undefined;
+  #failure: Error | undefined;
+
+  constructor(pins: StatePins, node: BlockNode) {
+    this.#pins = pins;
+    this.node = { height: node.height, view: node.view, sets: node.sets, block: node.block };
+    this.#isIrreversible = node === pins.ledger.irreversible;
+  }
+
+  /** The state, for use until the next step. Throws ReadInterrupted. */
+  view(): StateView {
+    this.assertHeld();
+    if (this.#keys === undefined) return this.#pins.ledger.viewAfter(this.node.height);
+    let next = 0;
+    return (this.#overlay ??= overlayValues(this.#pins.database, () => this.#saved[next] && this.#saved[next++]));
+  }
+
+  /** Gives a listener, in the place of the last one, all values that are saved and will be. Throws ReadInterrupted. */
+  subscribe(onSaved: (values: ArrayBuffer) => void): void {
+    this.#leaveLedger();
+    for (const values of this.#saved) onSaved(values);
+    this.#onSaved = onSaved;
+  }
+
+  /** Throws ReadInterrupted unless all reads so far were of the pinned state. */
+  assertHeld(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (!this.#pins.open.has(this)) throw new ReadInterrupted("its state has been released");
+    if (this.#keys === undefined && !this.#isIrreversible && this.node.block !== this.#pins.ledger.tip.block)
+      throw new ReadInterrupted("the head has moved");
+  }
+
+  /** @param failure is thrown at later reads */
+  release(failure?: Error): void {
+    this.#pins.open.delete(this);
+    this.#failure ??= failure;
+  }
+
+  onFlush(height: number, keys: readonly string[], read: Read): void {
+    if (this.#keys === undefined && height <= this.node.height) return;
+    this.#leaveLedger();
+    this.#save(keys, read);
+  }
+
+  #leaveLedger(): void {
+    const state = this.view();
+    if (this.#keys === undefined)
+      this.#save(this.#pins.ledger.listUnflushedKeys(this.node.height), (key) => state.get(key));
+  }
+
+  #save(keys: Iterable<string>, read: Read): void {
+    const { keysAtOnce, bytes } = this.#pins.limits;
+    const known = (this.#keys ??= new Set());
+    const fresh: string[] = [];
+    for (const key of keys) {
+      if (!known.has(key) && fresh.push(key) > keysAtOnce) this.#overflow();
+      known.add(key);
+    }
+    if (fresh.length === 0) return;
+    const values = packValues(
+      fresh.map((key) => {
+        const saved = { key, value: read(key) ?? null };
+        if ((this.#bytes += ENTRY_BYTES + countPackedBytes(saved)) > bytes) this.#overflow();
+        return saved;
+      }),
+    );
+    this.#saved.push(values);
+    this.#onSaved?.(values);
+  }
+
+  #overflow(): never {
+    const failure = new ReadInterrupted("too much of the state is changing");
+    this.release(failure);
+    throw failure;
+  }
+}
