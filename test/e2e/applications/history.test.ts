@@ -5,6 +5,7 @@ import Database from "better-sqlite3";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { newSigner } from "../../../src/client/index.ts";
 import { LightClient } from "../../../src/client/light/index.ts";
+import type { NodeApi } from "../../../src/node/api.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -26,6 +27,13 @@ const cairn = (line: string) => node(CAIRN, ...line.split(" "));
 async function provenVersions(dir: string, url: string): Promise<readonly unknown[]> {
   const light = await LightClient.open(JSON.parse(readFileSync(join(root, dir, "genesis.json"), "utf8")), [url]);
   return (await light.entries("assets_history", { after: ["lamp", 0], limit: 5 })).entries;
+}
+
+/** Checks that a thread for long queries has the same code and state as the consensus thread. */
+async function expectSameInThread(api: NodeApi): Promise<void> {
+  const [state, call] = [api.pinState("irreversible"), { name: "ownerAt", input: { id: "lamp", time: Date.now() } }];
+  expect(await state.runInThread(call)).toEqual({ json: { ...state.runInLine(call)?.json, ok: true } });
+  state.release();
 }
 
 test("A dry run shows what an operation would do, and leaves no trace on the node", async () => {
@@ -75,9 +83,11 @@ test.each([
     const signer = await newSigner();
     const [app, me] = [nodes[0].client.for("assets", { signer }), signer.publicKey];
     const first = await app.outcome({ give: { id: "lamp", to: me } });
+    await expectSameInThread(nodes[0].api);
     await cairn(`producers propose ${net}/node0 ${net}/node1 --application ${net}2.cairn --yes`);
     await vi.waitUntil(() => app.history("assets", "lamp").then(({ count }) => count === 2), 60_000);
     const last = await app.outcome({ give: { id: "lamp", to: "bob" } });
+    await expectSameInThread(nodes[0].api);
 
     const { versions } = await app.history("assets", "lamp");
     const migration = versions[1];
@@ -122,6 +132,7 @@ test.each([
     );
     const copy = await start(join(root, net, "copy"));
     expect((await copy.client.for("assets").history("assets", "lamp")).versions).toEqual(versions);
+    await expectSameInThread(copy.api);
     await copy.stop();
 
     await cairn(`recover ${net}/node1 --lost node0 --producer node1 --out ${net}/recovered --confirm`);

@@ -122,9 +122,19 @@ test("A dry run that takes few steps but shows large values leaves the consensus
   const ids = Array.from({ length: 17 }, (_, id) => ({ id }));
   await Promise.all(ids.map((write) => post("transactions?wait=irreversible", { write })));
   const before = threads.length;
-  await post("dry-run", ids.map(({ id }) => ({ erase: { id: id + 100 } })));
+  await post(
+    "dry-run",
+    ids.map(({ id }) => ({ erase: { id: id + 100 } })),
+  );
   expect(threads).toHaveLength(before);
-  expect((await post("dry-run", ids.map((erase) => ({ erase }))))["changes"]).toHaveLength(17);
+  expect(
+    (
+      await post(
+        "dry-run",
+        ids.map((erase) => ({ erase })),
+      )
+    )["changes"],
+  ).toHaveLength(17);
   expect(threads).toHaveLength(before + 1);
 });
 
