@@ -18,18 +18,21 @@ export const BLOCK_MS = 100;
 export const BLOCK_MAX_MS = 500;
 
 /**
- * Messages of one peer and lane that may wait for a check of their signatures. A stream's budget is 8 MiB, so honest
+ * Messages of one flow that may wait for a check of their signatures. A stream's budget is 8 MiB, so honest
  * peers stay below.
  */
 export const GATE_BOUNDS = { maxWaiting: 65_536, maxBytes: 32 * 1024 * 1024 };
 
-/**
- * Signatures of one peer and lane that may be checked at the same time: at first, and after as many valid ones. The
- * first number is low, so that a handshake, with its three key agreements, costs a forger more than the checks that
- * it causes.
- */
-export const CHECKS_AT_FIRST = 1;
-export const CHECKS_MAX = 4_096;
+/** Signatures that are paid for and checked together, and those of one flow in check at which its next batch waits. */
+export const CHECKS_A_BATCH = 128;
+export const CHECKS_MAX = 1_024;
+
+/** Memory for the unread frames of one flow. A paused lane can still deliver its window of up to 16 MiB. */
+export const BACKLOG_BYTES = { own: 20 * 1024 * 1024, relayed: 7 * 1024 * 1024 } as const;
+/** The same for all flows of a link. A faulty member can fill eight of an honest relay, and room is left for the others. */
+export const LINK_BACKLOG_BYTES = 64 * 1024 * 1024;
+/** Pause between two steps for waiting flows, ms. So all floods together leave half of the time, even on an idle chain. */
+export const BACKLOG_EVERY_MS = STEP_MS;
 
 /** Linearizable reads of this node that may wait. Further ones are refused at once. */
 export const READS_MAX = 10_000;
@@ -98,14 +101,6 @@ export const FLOOD_FAULT_EVERY_MS = 10;
 export const SCORE_HALF_LIFE_MS = 30_000;
 /** Peers whose score is kept: some hundred times as many as have a link. */
 export const SCORED_PEERS_MAX = 4_096;
-
-/**
- * Requests of one peer that are answered per second, and at once. A node that catches up asks for 256 blocks within
- * two seconds, a node with many readers asks 500 times per second. A slowed peer still gets on.
- */
-export const REQUESTS_A_SECOND = 1_000;
-export const REQUESTS_AT_ONCE = 2_000;
-export const SLOWED_REQUESTS_A_SECOND = 20;
 
 /**
  * Interval at which all evidence is sent to the neighbours again, ms. A neighbour may have missed it because it did not know

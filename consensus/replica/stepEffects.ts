@@ -29,6 +29,9 @@ export type AfterPersist =
   | { readonly kind: "irreversible"; readonly node: BlockNode };
 
 export class StepEffects {
+  /** Frames since the start, and their bytes. */
+  sentFrames = 0;
+  sentBytes = 0;
   readonly #now: () => number;
   #effects: Effect[] = [];
   #sends: { to: PeerKey; lane: Lane; parts: readonly Uint8Array[]; durable: boolean }[] = [];
@@ -99,6 +102,7 @@ export class StepEffects {
   }
 
   add(effect: Effect): void {
+    if (effect.kind === "send") this.#countSent(effect.parts);
     this.#effects.push(effect);
   }
 
@@ -127,7 +131,13 @@ export class StepEffects {
   }
 
   send(to: PeerKey, lane: Lane, parts: readonly Uint8Array[], durable: boolean): void {
+    this.#countSent(parts);
     this.#sends.push({ to, lane, parts, durable });
+  }
+
+  #countSent(parts: readonly Uint8Array[]): void {
+    this.sentFrames++;
+    for (const { length } of parts) this.sentBytes += length;
   }
 
   persistBlock(block: StoredBlock): void {
@@ -323,7 +333,7 @@ export class StepEffects {
 
   /** Ends the step in which the replica has halted. Nothing of it is written or sent. */
   finishHalted(): Effect[] {
-    return this.#effects.splice(0).filter(({ kind }) => kind === "halt" || kind === "log");
+    return this.#effects.splice(0).filter(({ kind }) => kind === "halt" || kind === "log" || kind === "pauseLane");
   }
 
   /** Ends a later step of a halted replica, in which only gossip goes on. What the halt has left unwritten stays so. */

@@ -142,6 +142,11 @@ export class LinkLayer {
     for (const session of this.#sessionsOf(peer)) session.end(reason, detail);
   }
 
+  /** Grants a peer no more room on a lane of its present link, or grants it again. */
+  pauseLane(peer: PeerKey, lane: Lane, isPaused: boolean): void {
+    for (const session of this.#sessionsOf(peer)) session.pauseLane(lane, isPaused);
+  }
+
   /**
    * Keeps a link to this address: dials now, and again whenever the link is down. Throws `BAD_ADDRESS`,
    * `TOO_MANY_TARGETS`.
@@ -377,6 +382,7 @@ export class LinkLayer {
     ready: (session) => this.#judge(session),
     message: (session, lane, payload) => this.#events.message(session.peer, lane, payload),
     drained: (session, lane, bytes) => this.#events.drained(session.peer, lane, bytes),
+    worked: (session, ms, bytes) => this.#events.worked?.(session.peer, ms, bytes),
     ended: (session, wasUp, reason, detail, by) => this.#ended(session, wasUp, reason, detail, by),
   };
 

@@ -126,6 +126,17 @@ interface Windowed {
 /** State of a yamux stream that both sides know. Earlier updates carry the flags that open the stream. */
 const ESTABLISHED = 3;
 
+const paused = new WeakSet<Stream>();
+
+/**
+ * Withholds the window updates of a stream, or sends them again. The library's own pause would also buffer the rest of the
+ * window, in as many pieces as the peer likes.
+ */
+export function pauseWindow(stream: Stream, isPaused: boolean): void {
+  if (isPaused) paused.add(stream);
+  else if (paused.delete(stream) && stream.status === "open") (stream as unknown as Windowed).sendWindowUpdate();
+}
+
 /**
  * Sends fewer window updates in yamux. The library returns the bytes of each data frame as soon as they are read, with
  * a frame that costs a system call and a packet (@libp2p/yamux 8.0), so a vote would cost two packets. Other yamux
@@ -136,6 +147,7 @@ export function updateAtHalf(stream: Stream): void {
   const update = windowed.sendWindowUpdate?.bind(stream);
   if (update === undefined || !(windowed.recvWindow > 0)) throw new Error("yamux keeps its windows in another way");
   windowed.sendWindowUpdate = () => {
+    if (paused.has(stream)) return;
     if (windowed.state === ESTABLISHED && 2 * windowed.recvWindowCapacity > windowed.recvWindow) return;
     update();
   };

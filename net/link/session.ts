@@ -19,6 +19,7 @@ import { CreditGrants, CreditWindow } from "./credit.ts";
 import { FRAME, FrameReader } from "./frame.ts";
 import type { Fault, FrameType } from "./frame.ts";
 import { encodeClose, encodeInit, GATE_FEATURE, isVeiled, readClose, readInit, veiled } from "./init.ts";
+import { pauseWindow } from "./muxer.ts";
 import { Outbox } from "./outbox.ts";
 import { Pinger } from "./pinger.ts";
 import type { Gate, GateConnection } from "../gate.ts";
@@ -36,6 +37,7 @@ export interface SessionEvents {
   ready(session: Session): void;
   message(session: Session, lane: Lane, payload: Uint8Array): void;
   drained(session: Session, lane: Lane, bytes: number): void;
+  worked(session: Session, ms: number, bytes: number): void;
   /** The session has ended. Called once; no message follows. */
   ended(session: Session, wasUp: boolean, reason: CloseReason, detail: string, by: EndedBy): void;
 }
@@ -64,6 +66,8 @@ interface LaneState {
 
 /** Maximum number of bytes written at once. This takes a few milliseconds; then sockets are read again. */
 const PUMP_BYTES = 512 * 1024;
+/** Time for control frames that is worth a report, ms. */
+const WORK_REPORTED_MS = 2;
 
 export class Session {
   readonly peer: PeerKey;
@@ -92,6 +96,8 @@ export class Session {
   readonly #handshakeTimer: NodeJS.Timeout;
   #lingerTimer: NodeJS.Timeout | undefined;
   #pumpScheduled = false;
+  /** Time and size of the control frames that were not reported yet. */
+  #work = { ms: 0, bytes: 0 };
 
   constructor({ connection, peer, init, limits, supersedes, gate, events }: SessionOptions) {
     this.connection = connection;
@@ -153,7 +159,12 @@ export class Session {
       stream,
       reader: new FrameReader(
         (type, payloadBytes) => this.#check(lane, type, payloadBytes),
-        (type, payload) => this.#frame(lane, state, type, payload),
+        (type, payload) => {
+          if (type === FRAME.data) return this.#frame(lane, state, type, payload);
+          const begunAt = performance.now();
+          this.#frame(lane, state, type, payload);
+          this.#countWork(performance.now() - begunAt, payload.length);
+        },
       ),
       outbox: new Outbox(this.#limits.queueBytes[lane], (payload) => this.#supersedes?.(lane, payload)),
       window: lane === "urgent" ? undefined : new CreditWindow(this.#limits.credit),
@@ -203,6 +214,11 @@ export class Session {
     if (lane === "urgent") this.#pinger.spoke();
     this.#schedulePump();
     return true;
+  }
+
+  pauseLane(lane: Lane, isPaused: boolean): void {
+    const stream = this.#lanes[lane]?.stream;
+    if (stream !== undefined && this.#isUp() && this.connection.status === "open") pauseWindow(stream, isPaused);
   }
 
   /** Whether the peer gives a sign of life within `timeoutMs`. */
@@ -337,6 +353,15 @@ export class Session {
       case FRAME.close:
         this.#closeReceived(payload);
     }
+  }
+
+  #countWork(ms: number, bytes: number): void {
+    const work = this.#work;
+    work.ms += ms;
+    work.bytes += bytes;
+    if (work.ms < WORK_REPORTED_MS || !this.#isUp()) return;
+    this.#work = { ms: 0, bytes: 0 };
+    this.#events.worked(this, work.ms, work.bytes);
   }
 
   #isUp(): boolean {

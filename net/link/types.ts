@@ -120,6 +120,8 @@ export interface LinkEvents {
   message(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
   /** `bytes` of payload were sent from the queue. */
   drained(peer: PeerKey, lane: Lane, bytes: number): void;
+  /** Control frames of a peer, with `bytes` of payload, have taken this time. */
+  worked?(peer: PeerKey, ms: number, bytes: number): void;
   /** A handshake failed, because of this side, the other side or the network. */
   refused(peer: PeerKey | undefined, reason: CloseReason, detail: string, by: EndedBy): void;
 }

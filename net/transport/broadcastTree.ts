@@ -19,8 +19,6 @@ export interface BroadcastTreeHost {
   /** Sends a complete broadcast to a neighbour. */
   send(to: PeerKey, lane: Lane, payload: Uint8Array): void;
   sendAnnouncement(to: PeerKey, ids: readonly string[]): void;
-  /** Whether a request that costs this node more than its sender is answered now. */
-  admits(from: PeerKey): boolean;
 }
 
 /** Time that an announcement waits for others, ms. Meanwhile the message is on its way over active links. */
@@ -106,7 +104,7 @@ export class BroadcastTree {
     else if (message.kind === "announcement") for (const id of message.ids) this.#announced(from, id);
     else {
       links.grafted(from);
-      if (message.id !== undefined && this.#host.admits(from)) this.#sendKept(from, message.id);
+      if (message.id !== undefined) this.#sendKept(from, message.id);
       // Messages that were to be announced are sent completely now.
       for (const id of this.#toAnnounce.get(from) ?? []) if (id !== message.id) this.#sendKept(from, id);
       this.#toAnnounce.delete(from);

@@ -49,6 +49,11 @@ export const ROUTE_REQUESTS_MAX = 3;
 
 /** Maximum number of links that a message may cross. */
 export const HOPS_MAX = 64;
+/**
+ * Highest ttl of a message that has failed a relay's reverse path check: it did not come from the direction of its source. Later
+ * nodes queue such messages apart, so that a forged source delays no message of the true one.
+ */
+export const DOUBTED_TTL = 48;
 
 /** Maximum number of return paths to nodes that are not producers, for answers to readers and submitters. */
 export const RETURN_PATHS_MAX = 4_096;

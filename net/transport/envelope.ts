@@ -1,8 +1,12 @@
 /** Frame of the transport: a short header, and the payload, which is not copied (`proto/transport.proto`). */
+import { toHex } from "../../base/bytes.ts";
 import { bool, type Decoded, hash, message, repeated, uint } from "../../base/codec.ts";
+import { HASH_BYTES } from "../../base/hash.ts";
 
 const DESTINATIONS_MAX = 400;
 const HEADER_LENGTH_BYTES = 2;
+/** The source is the first field, after its tag and length. */
+const SOURCE_OFFSET = HEADER_LENGTH_BYTES + 2;
 
 export const envelopeMessage = message("Envelope", {
   source: hash(1),
@@ -33,6 +37,11 @@ export function envelopeBytes(frame: Uint8Array): number | undefined {
   if (frame.length < HEADER_LENGTH_BYTES) return undefined;
   const end = HEADER_LENGTH_BYTES + new DataView(frame.buffer, frame.byteOffset).getUint16(0);
   return end < frame.length ? end : undefined;
+}
+
+/** Whether a frame names this source, if it decodes at all. */
+export function hasSource(frame: Uint8Array, source: string): boolean {
+  return toHex(frame.subarray(SOURCE_OFFSET, SOURCE_OFFSET + HASH_BYTES)) === source;
 }
 
 export function decodeEnvelope(frame: Uint8Array): { envelope: Envelope; payload: Uint8Array } | undefined {

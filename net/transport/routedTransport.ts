@@ -4,7 +4,7 @@
  */
 import type { Lane, PeerKey } from "../types.ts";
 import { BroadcastTree } from "./broadcastTree.ts";
-import { HOPS_MAX, LINK_COST_MAX_MS, RETURN_PATH_EXPIRY_MS, RETURN_PATHS_MAX } from "./constants.ts";
+import { DOUBTED_TTL, HOPS_MAX, LINK_COST_MAX_MS, RETURN_PATH_EXPIRY_MS, RETURN_PATHS_MAX } from "./constants.ts";
 import { decodeEnvelope, envelopePrefix } from "./envelope.ts";
 import { LinkStates } from "./linkStates.ts";
 import type { RoutingMessage, SignedSeqno } from "./routeMessages.ts";
@@ -18,8 +18,6 @@ export interface TransportHost extends RoutingHost {
   readonly linkChanged: (peer: PeerKey) => void;
   /** Whether a broadcast starts where blocks start. Other broadcasts never cause a prune. */
   readonly shapesTree: (payload: Uint8Array) => boolean;
-  /** Whether a neighbour may make another request whose answer is larger than the request. */
-  readonly admits: (from: PeerKey) => boolean;
   /** Whether the messages of a node must get past a relay that attracts routes and drops what it gets. */
   readonly needsDetours: (source: PeerKey) => boolean;
 }
@@ -67,7 +65,6 @@ export class RoutedTransport implements Transport {
       shapes: host.shapesTree,
       send: (to, lane, payload) => host.send(to, lane, [this.#broadcast, payload], { durable: false }),
       sendAnnouncement: (to, ids) => tell(to, encodeAnnouncement(ids)),
-      admits: (from) => host.admits(from),
     });
     this.#routing = new Routing(host, tell);
   }
@@ -198,7 +195,9 @@ export class RoutedTransport implements Transport {
     if (source === self) return "taken";
     if (source !== from && !this.#host.isDestination(source)) this.#returnPaths.heard(source, from, this.#host.now());
     const onward = ttl > 1 ? [...new Set(destinations)].filter((key) => key !== self) : NOBODY;
-    return { source, payload, broadcast: false, isMine: destinations.includes(self), onward, ttl: ttl - 1 };
+    const isDoubted = source !== from && (this.#nextHop(source) ?? from) !== from;
+    const left = Math.min(ttl - 1, isDoubted ? DOUBTED_TTL : HOPS_MAX);
+    return { source, payload, broadcast: false, isMine: destinations.includes(self), onward, ttl: left };
   }
 
   producersChanged(): void {

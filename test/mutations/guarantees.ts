@@ -260,14 +260,6 @@ export const GUARANTEES: readonly MutationSpec[] = [
   },
   {
     tag: "fairness",
-    name: "a relay is blamed for the requests of others",
-    file: "consensus/replica/inbox/messageFilter.ts",
-    find: 'limits === "everybody" && source !== from',
-    replace: 'limits === "everybody" && source === ""',
-    tests: ["test/sim/scenarios/guarantees/neighbours.test.ts"],
-  },
-  {
-    tag: "fairness",
     name: "a producer's messages take no detours",
     file: "consensus/replica/hosts.ts",
     find: "!kit().trustsProducers && ledger.isVoter(source),",

@@ -12,8 +12,6 @@ import { encodeGossip, type GossipOf } from "./messages.ts";
 export const CODE_FILES_MAX = 16;
 /** Time after which another neighbour is asked if one does not answer, ms. */
 const ANSWER_MS = 15_000;
-/** Shortest time between two files that one neighbour gets, ms. */
-const SERVED_EVERY_MS = 2_000;
 
 /** Packed applications on a node's disk, by their hashes. */
 export interface CodeStore {
@@ -42,8 +40,6 @@ export class CodeExchange {
   #asked: { readonly peer: PeerKey; readonly code: string; readonly at: number } | undefined;
   /** Pairs of hash and neighbour that are left in this round. */
   #round: { readonly peer: PeerKey; readonly code: string }[] = [];
-  /** Outlives the link, so that a new link earns no further file. */
-  readonly #servedAt = new Map<PeerKey, number>();
 
   constructor(host: CodeHost) {
     this.#host = host;
@@ -67,7 +63,6 @@ export class CodeExchange {
   /** Asks for a missing file, unless an answer is awaited. */
   tick(): void {
     const now = this.#host.now();
-    for (const [peer, at] of this.#servedAt) if (now >= at + SERVED_EVERY_MS) this.#servedAt.delete(peer);
     const asked = this.#asked;
     if (asked !== undefined && now < asked.at + ANSWER_MS) return;
     // A silent neighbour is not asked for the other files of this round.
@@ -79,8 +74,7 @@ export class CodeExchange {
   }
 
   requested(from: PeerKey, { code }: GossipOf<"codeRequest">): void {
-    const file = this.#servedAt.has(from) ? undefined : this.#offered(code);
-    if (file !== undefined) this.#servedAt.set(from, this.#host.now());
+    const file = this.#offered(code);
     this.#host.send(from, encodeGossip({ kind: "codeResponse", code, file: file ?? EMPTY_BYTES }));
   }
 

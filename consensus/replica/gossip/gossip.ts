@@ -136,8 +136,8 @@ export class Gossip {
     for (const protocol of Object.values(this.#protocols)) protocol.tick?.();
   }
 
-  /** Takes a message that the table of access lets in. @param bytes size of its frame */
-  receive(from: PeerKey, message: GossipMessage, bytes: number): void {
+  /** Takes a message that the table of access lets in. */
+  receive(from: PeerKey, message: GossipMessage): void {
     switch (message.kind) {
       case "report":
         return this.reports.receive(from, message);
@@ -148,7 +148,7 @@ export class Gossip {
       case "position":
         return this.proposals.positionTold(from, message.position);
       case "proposal":
-        return this.proposals.receive(from, message.signed, bytes);
+        return this.proposals.receive(from, message.signed);
       default:
         return message satisfies never;
     }

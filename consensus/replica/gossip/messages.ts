@@ -37,7 +37,7 @@ const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
 /** Maximum size of a frame with a report. */
 const REPORT_BYTES = 4 * 1024;
 /** Maximum size of a frame with a position. */
-export const POSITION_BYTES = 256;
+const POSITION_BYTES = 256;
 /** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
 export const PROPOSAL_MAX_CHARACTERS = 100_000;
 /** Second byte of the frames about code. */

@@ -131,15 +131,10 @@ export class OpenProposals {
     this.#exchange.positionTold(from, position);
   }
 
-  /** Whether a proposal of this neighbour is worth decoding at this moment. */
-  reads(from: PeerKey): boolean {
-    return this.#exchange.reads(from);
-  }
-
-  /** Takes a proposal of a neighbour. @param bytes size of its frame */
-  receive(from: PeerKey, signed: SignedProposal, bytes: number): void {
+  /** Takes a proposal of a neighbour. */
+  receive(from: PeerKey, signed: SignedProposal): void {
     const before = this.#board;
-    this.#exchange.receive(from, signed, bytes, (): Held | "forged" | undefined => {
+    this.#exchange.receive(from, signed, (): Held | "forged" | undefined => {
       const took = taken(this.#board, signed, this.#host.chain(), this.#host.verify);
       if (took.ok) {
         this.#change(took.value.board);

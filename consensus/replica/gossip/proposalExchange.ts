@@ -7,10 +7,11 @@ import type { GossipHost } from "./host.ts";
 import { encodeGossip, type SignedProposal } from "./messages.ts";
 import type { Board, Held } from "./proposalBoard.ts";
 
-/** Bytes after which a neighbour gets no more proposals until the next tick. Votes use the same lane. */
+/**
+ * Bytes after which a neighbour gets no more proposals until the next tick. Votes use the same lane, and this node's account
+ * at the neighbour pays for the proposals of all producers.
+ */
 const BYTES_PER_TICK = 64 * 1024;
-/** Bytes after which no more proposals of a neighbour are read until the next tick. It is then asked for all of them again. */
-const READ_BYTES_PER_TICK = 2 * BYTES_PER_TICK;
 /** Time from a change until everything is sent again, because a full lane drops frames, ms. It doubles up to the maximum. */
 const REPEAT_MS = 5_000;
 const REPEAT_MAX_MS = 600_000;
@@ -27,11 +28,8 @@ interface Neighbour {
   /** Ids of the proposals that were sent on this link, in the same order. */
   readonly sent: Set<string>;
   sentBytes: number;
-  readBytes: number;
   repeatAt: number;
   repeatMs: number;
-  /** True if a frame was left unread since the last tick. */
-  hasLost?: boolean;
   /** True after a forged proposal. Nothing more is read on this link, so a forger costs one check. */
   isMuted?: boolean;
 }
@@ -53,7 +51,6 @@ export class ProposalExchange {
       served: new Set(),
       sent: new Set(),
       sentBytes: 0,
-      readBytes: 0,
       ...repeats,
     });
   }
@@ -66,17 +63,14 @@ export class ProposalExchange {
   tick(): void {
     const now = this.#host.now();
     for (const neighbour of this.#neighbours.values()) {
-      const repeats = now >= neighbour.repeatAt;
-      if (repeats) {
+      if (now >= neighbour.repeatAt) {
         neighbour.repeatMs = Math.min(REPEAT_MAX_MS, 2 * neighbour.repeatMs);
         neighbour.repeatAt = now + neighbour.repeatMs;
         neighbour.has.clear();
+        // A neighbour that is told the position sends everything again.
+        neighbour.told = undefined;
       }
-      // A neighbour that is told the position sends everything again.
-      if (repeats || neighbour.hasLost === true) neighbour.told = undefined;
-      neighbour.hasLost = false;
       neighbour.sentBytes = 0;
-      neighbour.readBytes = 0;
     }
   }
 
@@ -132,24 +126,13 @@ export class ProposalExchange {
     neighbour.has.clear();
   }
 
-  /** Whether a proposal of this neighbour is read at this moment. If its bytes are used up, it is asked again later. */
-  reads(from: PeerKey): boolean {
-    const neighbour = this.#neighbours.get(from);
-    if (neighbour === undefined || neighbour.isMuted === true) return false;
-    const hasRoom = neighbour.readBytes < READ_BYTES_PER_TICK;
-    neighbour.hasLost ||= !hasRoom;
-    return hasRoom;
-  }
-
   /**
    * Reads a proposal of a neighbour.
-   * @param bytes size of its frame
    * @param take takes the proposal, and returns it as it is held then
    */
-  receive(from: PeerKey, signed: SignedProposal, bytes: number, take: () => Held | "forged" | undefined): void {
+  receive(from: PeerKey, signed: SignedProposal, take: () => Held | "forged" | undefined): void {
     const neighbour = this.#neighbours.get(from);
-    if (neighbour === undefined || !this.reads(from)) return;
-    neighbour.readBytes += bytes;
+    if (neighbour === undefined || neighbour.isMuted === true) return;
     const held = take();
     if (held === "forged") neighbour.isMuted = true;
     else if (held !== undefined) {

@@ -19,7 +19,7 @@ import {
 import { rootClaims } from "../../snapshotProof.ts";
 import { openOffer, PIECE } from "../../sync/bulk/snapshotMessages.ts";
 import type { MessageKind } from "./access.ts";
-import { forwardClaims, rangeClaims, type VoteDigests } from "./claims.ts";
+import { forwardClaims, rangeClaims, type VerifiedTransactions, type VoteDigests } from "./claims.ts";
 import type { FaultClass } from "../peers/faults.ts";
 import type { Parts } from "../parts.ts";
 
@@ -32,6 +32,10 @@ export interface Validated {
   readonly takeForged?: (source: PeerKey) => void;
   /** Whether the content of a message that was let in unchecked is still known. */
   readonly isStillKnown?: () => boolean;
+  /** Whether this node still waits for this answer, which then costs its sender nothing. */
+  readonly isAwaited?: () => boolean;
+  /** Ids of the forwarded transactions whose signatures are in `claims`. */
+  readonly signedIds?: ReadonlySet<string> | undefined;
   /** Set if the signatures come again in certificates. */
   readonly isCertified?: boolean;
   /** The message, if it came on the chain lane. */
@@ -69,6 +73,7 @@ export type Handlers = {
 /** Checks that handlers share with the messages of the chain lane. */
 interface Checks {
   readonly digests: VoteDigests;
+  readonly transactions: Pick<VerifiedTransactions<unknown>, "has">;
   unverified(claims: readonly SignatureClaim[]): SignatureClaim[];
   certificate(from: PeerKey, bytes: Uint8Array): Validated | Refused;
 }
@@ -128,9 +133,9 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       return { claims: evidence.value.claims, take: (source) => parts.evidence.received(evidence.value, source) };
     },
     transactionForward({ transactions }, { from }) {
-      const claims = (): SignatureClaim[] => forwardClaims(chainId, transactions, isKnown);
+      const findClaims = () => forwardClaims(chainId, transactions, isKnown, checks.transactions);
       const take = (source: PeerKey): void => parts.submissions.receiveForward(source, transactions, from);
-      return { claims: claims(), isStillKnown: () => claims().length === 0, take };
+      return { ...findClaims(), isStillKnown: () => findClaims().claims.length === 0, take };
     },
     readIndex: ({ number }) => ({ claims: [], take: (source) => reads.receiveIndex(source, number) }),
     // A leader signs its answer and names the node that it is for, so the answer may come by any way.
@@ -151,7 +156,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
         if (chain.ends.length > 0 && !kit().trustsProducers) publish(source, chain.newest.bytes);
         catchUp.shown(source, chain);
       };
-      return { claims: checks.unverified(claimsOf(certificates)), take };
+      return { claims: checks.unverified(claimsOf(certificates)), take, isAwaited: () => catchUp.isProofDue(source) };
     },
     rangeRequest: (request) => ({ claims: [], take: (source) => catchUp.requested(source, request) }),
     // Ranges that this node did not ask for are refused, because anybody could cause checks by the hundred.
@@ -160,6 +165,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       if (!catchUp.isRangeDue(source, proof)) return { fault: "unrequested", detail: `a range from ${proof.from}` };
       return {
         claims: rangeClaims(chainId, response),
+        isAwaited: () => catchUp.isRangeDue(source, proof),
         take: () => catchUp.arrived(source, response),
         // The neighbour may be honest: releases up to 0.3.0 store spoiled copies and serve them.
         takeForged: () => catchUp.arrived(source, { ...response, hasSpoiled: true }),
@@ -178,7 +184,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
         return { fault: "unrequested", detail: `piece ${piece.piece}` };
       const take = (): void =>
         difference.isDue(piece) ? difference.received(piece) : joining.pieceArrived(source, piece);
-      if (piece.piece !== PIECE.offer) return { claims: [], take };
+      if (piece.piece !== PIECE.offer) return { claims: [], take, isAwaited: () => joining.isPieceDue(source, piece) };
       const request = { height: piece.height, piece: piece.piece };
       if (piece.content.length === 0) return { claims: [], take: () => joining.offered(source, request, undefined) };
       const opened = openOffer(piece.content, { ...kit(), chainId, rootHeight: ledger.committed.height });

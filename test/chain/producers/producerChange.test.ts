@@ -159,6 +159,7 @@ describe("approvals", () => {
     const digest = approvalDigest(CHAIN_ID, PROPOSAL);
     const claims = THREE.map((producer) => ({ key: producer, digest, signature: fakeSignature(producer) }));
     expect(approvalClaims(CHAIN_ID, payload, 1)).toEqual(claims);
+    expect(approvalClaims(CHAIN_ID, payloadOf([...THREE, ...THREE]), 1)).toEqual(claims);
     expect(transactionClaims(CHAIN_ID, plain)).toEqual(claims);
     const author = KEYS[0] as string;
     const signed = encodeTransaction({ payload, nonce, expiresAt: 1, author, signature: fakeSignature("a") });

@@ -26,6 +26,21 @@ describe("a link", () => {
     expect(b.links.peers()).toMatchObject([{ key: a.links.key, direction: "inbound" }]);
   });
 
+  test("A paused lane delivers only its window while other lanes go on, and loses nothing", async () => {
+    const [a, b] = await linkedPair({ seed: 1 }, { seed: 2 });
+    const count = (lane: string): number => b.seen.of("message").filter((each) => each.lane === lane).length;
+    b.links.pauseLane(a.links.key, "urgent", true);
+    for (let i = 0; i < 20; i++) a.links.send(b.links.key, "urgent", [new Uint8Array(100_000)]);
+    for (let sent = 1; sent <= 50; sent++) {
+      a.links.send(b.links.key, "bulk", [new Uint8Array(1)]);
+      while (count("bulk") < sent) await b.seen.change();
+    }
+    expect(count("urgent")).toBeLessThan(10);
+    b.links.pauseLane(a.links.key, "urgent", false);
+    while (count("urgent") < 20) await b.seen.change();
+    expect(downsOf(a, b)).toEqual([]);
+  });
+
   test("Messages of all sizes arrive in order on every lane, in both directions", async () => {
     const [a, b] = await linkedPair({ seed: 1 }, { seed: 2 });
     const sizes = { urgent: [0, 1, 200, 256 * 1024], chain: [0, 70_000, 6 << 20], bulk: [5, 1 << 20, 3] };

@@ -26,15 +26,12 @@ let transport: RoutedTransport;
 let producers: readonly PeerKey[];
 /** A producer that votes no more. */
 let former: PeerKey | undefined;
-/** Neighbours that exceed their rate limit. */
-let paced: readonly PeerKey[];
 /** The node whose messages take detours. */
 let detoured: PeerKey | undefined;
 beforeEach(() => {
   detoured = undefined;
   sent = [];
   now = 1_000;
-  paced = [];
   producers = [SELF, A, B, D];
   former = undefined;
   transport = new RoutedTransport({
@@ -46,7 +43,6 @@ beforeEach(() => {
     lost: () => undefined,
     linkChanged: () => undefined,
     shapesTree: () => true,
-    admits: (from) => !paced.includes(from),
     needsDetours: (source) => source === detoured,
     send: (to, lane, parts, { durable }) => {
       const opened = decodeEnvelope(concatBytes(...parts));
@@ -290,12 +286,11 @@ describe("broadcasts (docs/design/network.md, Broadcast)", () => {
     expect(transport.receive(C, broadcastFrom(C, own))).toBe("duplicate");
   });
 
-  it("A neighbour can request a broadcast again, within its rate limit", () => {
+  it("A neighbour can request a broadcast again", () => {
     transport.broadcast("urgent", PAYLOAD);
     sent.length = 0;
-    paced = [B];
     const graft = encodeGraft(sha256Hex(PAYLOAD));
-    for (const peer of [A, B]) expect(transport.receive(peer, unicastFrom(peer, [SELF], graft))).toBe("taken");
+    expect(transport.receive(A, unicastFrom(A, [SELF], graft))).toBe("taken");
     expect(sent).toMatchObject([{ to: A, payload: PAYLOAD }]);
   });
 

@@ -143,7 +143,6 @@ export class TreeNetwork {
       },
       linkChanged: () => undefined,
       shapesTree: (payload) => !new TextDecoder().decode(payload).startsWith(PRESENCE),
-      admits: () => true,
       needsDetours: () => false,
       isDestination: () => false,
       isVoter: () => false,

@@ -65,8 +65,8 @@ test("A file that was not asked for is dropped, and counts against its sender", 
   expect([files.me, faults]).toEqual([{}, ["peer unrequested"]]);
 });
 
-test("A neighbour gets one file in two seconds, and none that nothing names", () => {
+test("A neighbour gets no file that nothing names", () => {
   const { nodes, sent } = linked({ me: { [CODE]: FILE, [CODES[1]]: FILES[1] } });
-  for (const code of [CODES[1], CODE, CODE]) nodes.me.requested("silent", { kind: "codeRequest", code });
-  expect(sent).toEqual(["me>silent", "me>silent file", "me>silent"]);
+  for (const code of [CODES[1], CODE]) nodes.me.requested("silent", { kind: "codeRequest", code });
+  expect(sent).toEqual(["me>silent", "me>silent file"]);
 });

@@ -27,11 +27,3 @@ test("A producer's older proposals cross a link although the neighbour asks for 
   }
   expect(sent.filter(Boolean)).toEqual(["c", "b", "a"]);
 });
-
-test("A neighbour's proposals are not read beyond its bytes, until the next tick", () => {
-  const { exchange } = linked();
-  exchange.receive("peer", held("a", 1).signed, 200_000, () => undefined);
-  expect(exchange.reads("peer")).toBe(false);
-  exchange.tick();
-  expect(exchange.reads("peer")).toBe(true);
-});

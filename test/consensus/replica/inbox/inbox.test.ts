@@ -30,12 +30,14 @@ import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import type { Lane, PeerKey } from "../../../../net/types.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeAddressRecords, makeAddressRecord } from "../../../../net/transport/addressMessages.ts";
-import { encodeRouteRequest, encodeRouteUpdates, encodeSeqno } from "../../../../net/transport/routeMessages.ts";
+import { encodeRouteUpdates, encodeSeqno } from "../../../../net/transport/routeMessages.ts";
 import { RoutedTransport } from "../../../../net/transport/routedTransport.ts";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../../../base/bytes.ts";
 import { err } from "../../../../base/result.ts";
 import type { FaultClass } from "../../../../consensus/replica/peers/faults.ts";
 import { GATE_BOUNDS } from "../../../../consensus/replica/constants.ts";
+import { STEPS_A_MS } from "../../../../chain/execution/isolation.ts";
+import { WORK_FEES, WorkAccounts } from "../../../../consensus/replica/peers/workAccounts.ts";
 import { Inbox } from "../../../../consensus/replica/inbox/inbox.ts";
 import {
   fakeSignature,
@@ -73,9 +75,6 @@ class Node {
   isProofDue = true;
   certifiedHeight = 0;
   addressesAt = 0;
-  /** Do all peers keep to their rates? */
-  isPaced = true;
-  requestsPaid = 0;
   duplicates = 0;
   readonly faults: [PeerKey, FaultClass][] = [];
   /** Blocks whose attachments could not be checked when they came. */
@@ -98,6 +97,7 @@ class Node {
   readonly ledger = {
     oldest: { height: 0 },
     committed: { height: 0 },
+    head: { setsAfter: { members: [SELF, A, B] } },
     isProducer: (key) => genesis.configuration.producers.includes(key),
     get: (id) => (this.inLedger.has(id) ? {} : undefined),
     findProducerSets: () => undefined,
@@ -107,6 +107,8 @@ class Node {
   };
   readonly effects = {
     isDiskBehind: false,
+    sentFrames: 0,
+    sentBytes: 0,
     add: ({ batch, claims }) => void this.batches.push({ batch, claims }),
     disconnect: (peer, reason) => void this.disconnected.push([peer, reason]),
   };
@@ -127,14 +129,26 @@ class Node {
     lost: () => undefined,
     linkChanged: () => undefined,
     shapesTree: () => true,
-    admits: () => true,
     needsDetours: () => false,
     send: (to, _, parts) => {
       const decoded = decodeEnvelope(concatBytes(...parts));
       if (decoded !== undefined) this.forwarded.push({ to, ...decoded.envelope, payload: decoded.payload });
     },
   });
+  #now = 0;
+  /** A minute passes at each look at the clock, so no account is ever empty. */
+  readonly accounts = new WorkAccounts(
+    {
+      ledger: this.ledger,
+      effects: this.effects,
+      start: {},
+      stepTime: { lastedMs: 0 },
+      now: () => (this.#now += 60_000),
+    },
+    () => false,
+  );
   readonly inbox = new Inbox({
+    accounts: this.accounts,
     start: { self: SELF, genesis },
     kit: () => this.kit,
     ledger: this.ledger,
@@ -148,10 +162,6 @@ class Node {
       fault: (peer, what) => void this.faults.push([peer, what]),
       news: () => undefined,
       duplicate: () => void this.duplicates++,
-      allows: (_, __, requests) => {
-        this.requestsPaid += requests;
-        return this.isPaced;
-      },
     },
     admission: {
       isKnown: (id) => this.known.has(id),
@@ -621,7 +631,7 @@ describe("Ranges of blocks in the inbox", () => {
   it("In a range the signature of every block is checked", () => {
     const node = new Node();
     node.unicast(STRANGER, range());
-    expect([node.signers, node.kinds]).toEqual([[first.block.header.producer], []]);
+    expect([node.signers, node.kinds]).toEqual([[first, second].map(({ block }) => block.header.producer), []]);
     node.check();
     expect(node.kinds).toEqual(["rangeResponse"]);
   });
@@ -667,10 +677,8 @@ describe("Proofs of chains in the inbox", () => {
   it("A request for a proof counts as many requests as a proof has certificates at most", () => {
     const node = new Node();
     node.unicast(STRANGER, encodeProofRequest(7));
-    node.isPaced = false;
-    node.unicast(STRANGER, encodeProofRequest(8));
     expect(node.delivered).toMatchObject([{ from: STRANGER, content: { kind: "proofRequest", above: 7 } }]);
-    expect(node.requestsPaid).toBe(2 * PROOF_STEPS_MAX);
+    expect(node.accounts.usage[0].ms).toBeCloseTo((PROOF_STEPS_MAX * WORK_FEES.request) / STEPS_A_MS, 1);
   });
 
   const proof = (...certificates: Uint8Array[]): Uint8Array =>
@@ -871,16 +879,6 @@ describe("Routes in the inbox", () => {
     expect(node.kinds).toEqual(["routing"]);
     node.unicast(A, update, "urgent");
     expect([node.batches, node.kinds]).toEqual([[], ["routing", "routing"]]);
-  });
-
-  it("Requests for all routes are held to a rate, because the answer is much larger", () => {
-    const node = new Node();
-    node.unicast(A, encodeRouteRequest(undefined), "urgent");
-    node.isPaced = false;
-    for (const asked of [undefined, B]) node.unicast(A, encodeRouteRequest(asked), "urgent");
-    expect(node.delivered.map(({ content }) => content)).toEqual(
-      [undefined, B].map((asked) => ({ kind: "routing", message: { kind: "routeRequest", producer: asked } })),
-    );
   });
 
   it("A route whose sequence number its producer did not sign counts against the sender", () => {

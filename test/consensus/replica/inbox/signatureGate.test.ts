@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { SignatureClaim } from "../../../../chain/block/signing.ts";
-import { CHECKS_AT_FIRST } from "../../../../consensus/replica/constants.ts";
+import { CHECKS_A_BATCH, CHECKS_MAX } from "../../../../consensus/replica/constants.ts";
 import { SignatureGate } from "../../../../consensus/replica/inbox/signatureGate.ts";
 
 const CLAIM: SignatureClaim = { key: "", digest: new Uint8Array(0), signature: new Uint8Array(0) };
@@ -14,7 +14,7 @@ describe("Messages that wait for their signatures", () => {
     const step = fc.record({
       kind: fc.constantFrom("submit", "submit", "checked", "drop"),
       queue: fc.nat(1),
-      claims: fc.constantFrom(0, 1, 3, 8),
+      claims: fc.constantFrom(0, 1, 3, 3 * CHECKS_A_BATCH),
       n: fc.nat(9),
       valid: fc.boolean(),
     });
@@ -22,14 +22,18 @@ describe("Messages that wait for their signatures", () => {
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         /** Batches under way, and which message they are of. */
         let open: { batch: number; item: number }[] = [];
-        const gate = new SignatureGate<number>({ maxWaiting: MAX, maxBytes: MAX_BYTES }, (batch, claims) =>
-          open.push({ batch, item: Number(claims[0]?.key) }),
+        const gate = new SignatureGate<string, number>(
+          { maxWaiting: MAX, maxBytes: MAX_BYTES },
+          {
+            mayCheck: () => true,
+            check: (batch, _, item) => open.push({ batch, item }),
+          },
         );
         const queues = QUEUES.map(() => [] as { item: number; unchecked: number; valid: boolean }[]);
         steps.forEach(({ kind, queue, claims, n, valid }, item) => {
           const model = queues[queue] as (typeof queues)[0];
           if (kind === "submit") {
-            const claimed = Array.from({ length: claims }, () => ({ ...CLAIM, key: `${item}` }));
+            const claimed = Array.from({ length: claims }, () => CLAIM);
             const answer = gate.submit(QUEUES[queue] as string, item, 1, claimed);
             if (claims === 0 && model.length === 0) return expect(answer).toBe("pass");
             if (model.length === MAX) return expect(answer).toBe("full");
@@ -85,35 +89,37 @@ describe("Messages that wait for their signatures", () => {
     expect(gate.checked(next, true)).toEqual([]);
   });
 
-  it("Each valid signature allows a queue one more check, and an invalid one resets the number", () => {
-    const { gate, batches } = makeGate({ maxWaiting: 1_000, maxBytes: 1_000 });
-    const inCheck = (): number => batches.reduce((sum, { claims }) => sum + claims, 0);
-    for (let i = 0; i < 100; i++) gate.submit("a", "x", 1, [CLAIM]);
-    expect(inCheck()).toBe(CHECKS_AT_FIRST);
-    for (const { batch } of batches.splice(0)) gate.checked(batch, true);
-    expect(inCheck()).toBe(2 * CHECKS_AT_FIRST);
-    for (const { batch } of batches.splice(0)) gate.checked(batch, false);
-    expect(inCheck()).toBe(CHECKS_AT_FIRST);
+  it("A queue stands still while its checks are not allowed, and goes on when it is resumed", () => {
+    let allowed = 1;
+    const { gate, batches } = makeGate(() => batches.length < allowed);
+    gate.submit(
+      "a",
+      "many",
+      1,
+      Array.from({ length: CHECKS_A_BATCH + 1 }, () => CLAIM),
+    );
+    expect([gate.checked(1, true), gate.resume("a")]).toEqual([[], false]);
+    allowed++;
+    expect([gate.resume("a"), gate.checked(2, true)]).toEqual([true, [{ item: "many", valid: true }]]);
   });
 
   it("A message with many signatures is checked in portions, up to the first invalid one", () => {
     const { gate, batches } = makeGate();
-    const claims = Array.from({ length: 10 * CHECKS_AT_FIRST }, () => CLAIM);
-    gate.submit("a", "many", 1, claims);
-    expect(batches).toMatchObject([{ claims: CHECKS_AT_FIRST }]);
-    expect(gate.checked(1, true)).toEqual([]);
-    expect(batches.at(-1)).toMatchObject({ claims: 2 * CHECKS_AT_FIRST });
-    expect(gate.checked(2, false)).toEqual([{ item: "many", valid: false }]);
-    expect(batches).toHaveLength(2);
+    gate.submit(
+      "a",
+      "many",
+      1,
+      Array.from({ length: 10 * CHECKS_MAX }, () => CLAIM),
+    );
+    expect(batches.flatMap(({ batch }) => gate.checked(batch, batch > 1))).toEqual([{ item: "many", valid: false }]);
+    expect(batches).toHaveLength(CHECKS_MAX / CHECKS_A_BATCH);
   });
 });
 
 /** A gate, and the batches that it has had checked. */
-function makeGate(bounds = { maxWaiting: MAX, maxBytes: MAX_BYTES }): {
-  gate: SignatureGate<string>;
-  batches: { batch: number; claims: number }[];
-} {
-  const batches: { batch: number; claims: number }[] = [];
-  const gate = new SignatureGate<string>(bounds, (batch, claims) => batches.push({ batch, claims: claims.length }));
+function makeGate(mayCheck = (): boolean => true) {
+  const batches: { batch: number }[] = [];
+  const bounds = { maxWaiting: MAX, maxBytes: MAX_BYTES };
+  const gate = new SignatureGate<string, string>(bounds, { mayCheck, check: (batch) => batches.push({ batch }) });
   return { gate, batches };
 }

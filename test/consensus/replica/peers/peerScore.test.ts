@@ -4,11 +4,9 @@ import { FAULT_CLASSES, FAULT_WEIGHTS, type FaultClass } from "../../../../conse
 import {
   DUPLICATES_BEYOND_REASON,
   FAULT_REPORT_EVERY_MS,
-  REQUESTS_AT_ONCE,
   SCORE_BOUND,
   SCORE_HALF_LIFE_MS,
   SCORED_PEERS_MAX,
-  SLOWED_REQUESTS_A_SECOND,
 } from "../../../../consensus/replica/constants.ts";
 
 const [PRODUCER, PEER, OTHER] = ["producer", "peer", "other"] as const;
@@ -31,10 +29,6 @@ class Node {
   }
   fault(peer: string, what: FaultClass, times = 1): void {
     for (let i = 0; i < times; i++) this.peerScore.fault(peer, what, "why");
-  }
-  /** Sends many requests at once. @returns the number of those that are answered */
-  admitted(peer: string, requests: number): number {
-    return Array.from({ length: requests }, () => this.peerScore.allows(peer, false)).filter(Boolean).length;
   }
 }
 
@@ -94,47 +88,12 @@ describe("Scores of peers", () => {
     expect(node.peerScore.scored).toBe(SCORED_PEERS_MAX);
   });
 
-  it("A burst of requests is served, and a flood costs its sender the link", () => {
-    const node = new Node();
-    expect([node.admitted(PEER, REQUESTS_AT_ONCE), node.disconnected]).toEqual([REQUESTS_AT_ONCE, []]);
-    for (; node.now < 2_100 && node.disconnected.length === 0; node.now++) node.admitted(PEER, 2);
-    expect(node.disconnected).toEqual([[PEER, "misbehaviour"]]);
-    expect([node.admitted(OTHER, 10), node.peerScore.score(OTHER)]).toEqual([10, 0]);
-  });
-
   it("A backlog that a blocked lane delivers at once neither slows nor disconnects its sender", () => {
     const node = new Node();
-    expect(node.admitted(PEER, 10 * REQUESTS_AT_ONCE)).toBe(REQUESTS_AT_ONCE);
     for (let i = 0; i < 20 * DUPLICATES_BEYOND_REASON; i++) node.peerScore.duplicate(PEER);
     node.fault(PEER, "unrequested", 1_000);
     node.fault(PEER, "hellos", 10_000);
     expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([false, []]);
-  });
-
-  it("A request that costs as much as several ones counts as so many", () => {
-    const node = new Node();
-    let allowed = 0;
-    while (node.peerScore.allows(PEER, false, 16)) allowed++;
-    expect(allowed).toBe(Math.floor(REQUESTS_AT_ONCE / 16));
-  });
-
-  it("A slowed peer that asks at an ordinary rate commits no fault, and is forgiven", () => {
-    const node = new Node();
-    node.fault(PEER, "refusedMessage", 6);
-    expect(node.peerScore.isSlowed(PEER)).toBe(true);
-    for (let seconds = 0; seconds < SCORE_HALF_LIFE_MS / 1_000; seconds++) {
-      node.now += 1_000;
-      node.admitted(PEER, 2 * SLOWED_REQUESTS_A_SECOND);
-    }
-    expect([node.peerScore.isSlowed(PEER), node.disconnected]).toEqual([false, []]);
-  });
-
-  it("A slowed peer gets fewer requests per second answered", () => {
-    const node = new Node();
-    node.fault(PRODUCER, "invalidBlock");
-    node.admitted(PRODUCER, REQUESTS_AT_ONCE);
-    node.now += 1_000;
-    expect(node.admitted(PRODUCER, 1_000)).toBe(SLOWED_REQUESTS_A_SECOND);
   });
 
   it("Duplicates are a fault when there are many more than news explains", () => {

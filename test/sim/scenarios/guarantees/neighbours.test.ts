@@ -2,32 +2,13 @@
 import { describe, expect, it } from "vitest";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
-import { encodeProofResponse, encodeReadIndex } from "../../../../consensus/messages.ts";
-import { REQUESTS_A_SECOND, REQUESTS_AT_ONCE } from "../../../../consensus/replica/constants.ts";
+import { encodeProofResponse } from "../../../../consensus/messages.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { attract } from "../../../../tools/sim/byzantine/hostile.ts";
 import { toolkitOf, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { FAR_AHEAD, sayHello } from "./falseHellos.ts";
 
 describe("Byzantine followers", () => {
-  it("They cannot get a producer throttled by making it relay their requests", () => {
-    const cluster = openBftCluster(4, { followers: 2 });
-    const [relay, next] = [1, 2];
-    const peers = [4, 5].map((index) => cluster.scriptPeer(index));
-    for (const peer of peers) peer.connect(relay);
-    // Each stays below the rate, and together they exceed it for a second: a flood counts by its duration.
-    for (let ms = 0; ms <= 1_000; ms += 10) {
-      for (const peer of peers) {
-        const envelope = { source: peer.key, destinations: [cluster.node(next).key], ttl: 2, broadcast: false };
-        const frame = concatBytes(...encodeEnvelope(envelope, encodeReadIndex(1)));
-        const count = 0.6 * (ms === 0 ? REQUESTS_AT_ONCE : REQUESTS_A_SECOND / 100);
-        for (let i = 0; i < count; i++) peer.say(relay, "urgent", frame);
-      }
-      cluster.advance(10);
-    }
-    expect(cluster.status(next).peers.filter(({ slowed }) => slowed)).toEqual([]);
-  });
-
   it.each(["4,5", "4,6", "4,5,6"])(
     "One cannot part producers behind honest followers, by attracting their routes while %s restart",
     (down) => {

@@ -131,7 +131,7 @@ describe("a follower that is far behind", () => {
     cluster.until("it has caught up", () => cluster.height(1) >= small + large, slack * transferMs);
   });
 
-  it("It catches up soon although its only peer throttles it, and so drops requests", () => {
+  it("It catches up soon although its only peer has slowed it for a fault", () => {
     const cluster = Cluster.open(1, { followers: 1, syncLimits: { ...LIMITS, rangeBlocks: 2, pullRanges: 1 } });
     cluster.crash(1);
     while (cluster.height(0) < 140) cluster.commit(0);

@@ -1,0 +1,112 @@
+/**
+ * Frames wait here, unread and in order, while their flow cannot pay for them. Meanwhile the link grants the sender no more room
+ * on that lane. The link goes on for relayed frames, because their sender may be honest.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import { DOUBTED_TTL } from "../../../net/transport/constants.ts";
+import { decodeEnvelope, envelopeBytes, hasSource } from "../../../net/transport/envelope.ts";
+import type { Lane } from "../../../net/types.ts";
+import { isReadIndexReply } from "../../messages.ts";
+import { BACKLOG_BYTES, LINK_BACKLOG_BYTES } from "../constants.ts";
+import { featureOf } from "../gossip/messages.ts";
+import type { Parts } from "../parts.ts";
+import { type Flow, FLOWS, isWaiting } from "../peers/workAccounts.ts";
+
+/** Memory of a waiting frame beside its bytes. */
+const FRAME_OVERHEAD_BYTES = 256;
+
+/** A queue of two stacks, because `shift` takes linear time on a long array. */
+interface Queue {
+  incoming: Uint8Array[];
+  outgoing: Uint8Array[];
+  bytes: number;
+}
+
+/** Finds the flow of a frame without reading its payload. */
+export function classifyFrame(
+  { accounts, ledger, start, sync }: Parts,
+  from: PeerKey,
+  lane: Lane,
+  frame: Uint8Array,
+): Flow {
+  if (lane === "chain") return accounts.findFlow(from, lane);
+  if (featureOf(lane, frame) !== undefined) return accounts.findFlow(from, lane === "urgent" ? "gossip" : lane);
+  const kind = lane === "urgent" ? "relayedUrgent" : "relayedBulk";
+  // Anybody can make a producer send this reply, by asking in the name of another node.
+  if (isReadIndexReply(frame[envelopeBytes(frame) ?? 0])) return accounts.findFlow(from, kind);
+  if (hasSource(frame, from)) return accounts.findFlow(from, lane);
+  const { source = from, ttl = 0 } = decodeEnvelope(frame)?.envelope ?? {};
+  if (ttl <= DOUBTED_TTL || source === start.self || sync.connections().has(source))
+    return accounts.findFlow(from, kind);
+  // A producer and its followers are two origins, so that a follower does not delay the votes.
+  const origin = ledger.isVoter(source) ? source : `followers of ${start.findAdmitters?.(source).join() ?? ""}`;
+  return accounts.findFlow(from, kind, origin);
+}
+
+export class Backlog {
+  readonly #parts: Pick<Parts, "accounts" | "effects">;
+  readonly #queues = new Map<Flow, Queue>();
+  readonly #linkBytes = new Map<PeerKey, number>();
+  readonly #paused = new Set<Flow>();
+
+  constructor(parts: Pick<Parts, "accounts" | "effects">) {
+    this.#parts = parts;
+  }
+
+  get bytes(): number {
+    let sum = 0;
+    for (const { bytes } of this.#queues.values()) sum += bytes;
+    return sum;
+  }
+
+  has(flow: Flow): boolean {
+    return this.#queues.has(flow);
+  }
+
+  /** @returns false if the flow has no room for the frame */
+  push(flow: Flow, frame: Uint8Array): boolean {
+    const queue = this.#queues.get(flow) ?? { incoming: [], outgoing: [], bytes: 0 };
+    const bytes = frame.length + FRAME_OVERHEAD_BYTES;
+    if (queue.bytes + bytes > BACKLOG_BYTES[FLOWS[flow.kind].isRelayed ? "relayed" : "own"]) return false;
+    if ((this.#linkBytes.get(flow.peer) ?? 0) + bytes > LINK_BACKLOG_BYTES) return false;
+    // A view would keep a larger buffer in memory.
+    queue.incoming.push(frame.length < frame.buffer.byteLength ? new Uint8Array(frame) : frame);
+    this.#addBytes(flow, queue, bytes);
+    this.#queues.set(flow, queue);
+    return true;
+  }
+
+  shift(flow: Flow): Uint8Array | undefined {
+    const queue = this.#queues.get(flow);
+    if (queue === undefined) return undefined;
+    if (queue.outgoing.length === 0) [queue.incoming, queue.outgoing] = [[], queue.incoming.reverse()];
+    const frame = queue.outgoing.pop() as Uint8Array;
+    this.#addBytes(flow, queue, -frame.length - FRAME_OVERHEAD_BYTES);
+    if (queue.bytes === 0) this.#queues.delete(flow);
+    return frame;
+  }
+
+  /** Pauses the lane of a flow that waits, and resumes it when none of its flows does. */
+  updateLane(flow: Flow): void {
+    const { lane, isRelayed } = FLOWS[flow.kind];
+    if (isRelayed || isWaiting(flow) === this.#paused.has(flow)) return;
+    if (!this.#paused.delete(flow)) this.#paused.add(flow);
+    const { accounts, effects } = this.#parts;
+    const { peer } = flow;
+    const isPaused = accounts.listFlows(peer).some((each) => FLOWS[each.kind].lane === lane && this.#paused.has(each));
+    effects.add({ kind: "pauseLane", peer, lane, isPaused });
+  }
+
+  peerDown(peer: PeerKey): void {
+    this.#linkBytes.delete(peer);
+    for (const flow of this.#parts.accounts.listFlows(peer)) {
+      this.#queues.delete(flow);
+      this.#paused.delete(flow);
+    }
+  }
+
+  #addBytes({ peer }: Flow, queue: Queue, bytes: number): void {
+    queue.bytes += bytes;
+    this.#linkBytes.set(peer, (this.#linkBytes.get(peer) ?? 0) + bytes);
+  }
+}

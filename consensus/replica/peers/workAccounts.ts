@@ -1,0 +1,311 @@
+/**
+ * One account for each payer, which pays for the work outside blocks that its nodes cause here (docs/design/network.md, "Work
+ * accounts"). Accounts are token buckets in steps. While one is empty its flows wait, and then go on by fair queueing.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import { type Block, blockBytes } from "../../../chain/block/block.ts";
+import { FEES } from "../../../chain/execution/cost.ts";
+import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
+import { UNPROVEN } from "../../mempool/shares.ts";
+import type { Core } from "../core.ts";
+import type { PeerWork } from "../types.ts";
+import { findPayer } from "./payers.ts";
+
+/** Fees in steps, for work that is not measured: the link's for a frame and a byte in either direction, and a read of the disk. */
+export const WORK_FEES = { frame: 800, byte: 0.25, request: 8_000 } as const;
+
+/** Shares of this node's time with which an account fills on a busy and on an idle chain, and with which a reserve fills. */
+export const WORK_SHARES = { busy: 0.06, idle: 0.4, reserve: 0.01 } as const;
+/** Content of a full account, and of a full reserve, in steps. */
+export const ACCOUNT_STEPS = 200 * STEPS_A_MS;
+export const RESERVE_STEPS = 100 * STEPS_A_MS;
+/** Time for which a chain counts as busy after a block with transactions, ms. */
+const BUSY_MS = 5_000;
+/** Steps for each byte of a block that pay for forwarding its transactions, for a second copy, or for serving it. */
+const BLOCK_BYTE_INCOME = 2;
+/** Steps for reading, checking and counting a vote. */
+const VOTE_STEPS = 1.25 * FEES.signature;
+/** Longest measured time that counts, ms, and the bytes that allow one more. A longer time is a standstill of the process. */
+const MEASURED_MAX_MS = 20;
+const MEASURED_BYTES_A_MS = 1_024;
+/** Weight of a slowed peer's work in the fair queue. */
+const SLOWED_WEIGHT = 16;
+
+/** The flows of a link. Others decide how much an honest peer relays, so relayed frames have flows of their own. */
+export const FLOWS = {
+  urgent: { lane: "urgent", isRelayed: false },
+  chain: { lane: "chain", isRelayed: false },
+  bulk: { lane: "bulk", isRelayed: false },
+  gossip: { lane: "urgent", isRelayed: false },
+  relayedUrgent: { lane: "urgent", isRelayed: true },
+  relayedBulk: { lane: "bulk", isRelayed: true },
+} as const;
+type FlowKind = keyof typeof FLOWS;
+
+/** Frames of one peer that keep their order. */
+export interface Flow {
+  readonly peer: PeerKey;
+  readonly kind: FlowKind;
+  account: Account;
+  /** Pays before the account does, so that a flood of other flows does not delay this one. */
+  reserve: Bucket | undefined;
+  /** Virtual time of fair queueing, in steps. */
+  position: number;
+}
+
+interface Account {
+  readonly bucket: Bucket;
+  readonly reserves: Map<string, Bucket>;
+  readonly waiting: Set<Flow>;
+  /** Position of the flow that has had the last turn. */
+  position: number;
+  /** Steps since the start. */
+  steps: number;
+}
+
+/** A token bucket that can be overdrawn. All buckets of a kind share one sum of income, so none needs a refill. */
+class Bucket {
+  readonly #capacity: number;
+  readonly #income: { readonly steps: number };
+  /** Sum of the income at which this bucket is full. */
+  #fullAt = 0;
+
+  constructor(capacity: number, income: { readonly steps: number }) {
+    this.#capacity = capacity;
+    this.#income = income;
+  }
+
+  get debt(): number {
+    return Math.max(0, this.#fullAt - this.#income.steps);
+  }
+  get balance(): number {
+    return this.#capacity - this.debt;
+  }
+
+  charge(steps: number): void {
+    this.#fullAt = this.#income.steps + this.debt + steps;
+  }
+}
+
+export class WorkAccounts {
+  readonly #core: Core;
+  readonly #isSlowed: (peer: PeerKey) => boolean;
+  /** Accounts outlive links, so a new link clears no debt. */
+  readonly #accounts = new Map<string, Account>();
+  readonly #flows = new Map<PeerKey, Map<string, Flow>>();
+  readonly #income = { account: { steps: 0 }, reserve: { steps: 0 }, votes: { steps: 0 }, relayed: { steps: 0 } };
+  #incomeAt: number;
+  #busyUntil = Number.NEGATIVE_INFINITY;
+  /** Accounts with waiting flows, the next one first. */
+  readonly #backlogged = new Set<Account>();
+  #turn: Flow | undefined;
+
+  constructor(core: Core, isSlowed: (peer: PeerKey) => boolean) {
+    this.#core = core;
+    this.#isSlowed = isSlowed;
+    this.#incomeAt = core.now();
+  }
+
+  get size(): number {
+    return this.#accounts.size;
+  }
+  get hasWaiting(): boolean {
+    return this.#backlogged.size > 0;
+  }
+  get usage(): PeerWork[] {
+    return [...this.#accounts].map(([payer, { steps, waiting }]) => ({
+      payer,
+      ms: steps / STEPS_A_MS,
+      isThrottled: waiting.size > 0,
+    }));
+  }
+
+  /**
+   * Finds a flow of a peer, and decides who pays for it from here on.
+   * @param origin the member from which relayed frames come; empty if that is in doubt
+   */
+  findFlow(peer: PeerKey, kind: FlowKind, origin = ""): Flow {
+    const flows = this.#flows.get(peer) ?? new Map<string, Flow>();
+    const known = flows.get(kind + origin);
+    if (known !== undefined && isWaiting(known)) return known;
+    const payer = findPayer(this.#core, peer, this.#countDebt);
+    const member = this.#findAccount(payer);
+    const account = FLOWS[kind].isRelayed ? this.#findAccount(UNPROVEN) : member;
+    const flow = known ?? { peer, kind, account, reserve: undefined, position: 0 };
+    if (known === undefined) this.#flows.set(peer, flows.set(kind + origin, flow));
+    if (flow.account !== account) flow.position = 0;
+    flow.account = account;
+    flow.reserve = this.#findReserve(member, kind, origin, payer === peer);
+    return flow;
+  }
+
+  listFlows(peer: PeerKey): Flow[] {
+    return [...(this.#flows.get(peer)?.values() ?? [])];
+  }
+
+  /** Whether work may be done for a flow at once. If not, the flow waits for {@link giveTurn}. */
+  request(flow: Flow): boolean {
+    this.#addIncome();
+    const { account } = flow;
+    if (flow === this.#turn || hasReserve(flow) || (account.waiting.size === 0 && account.bucket.balance > 0)) {
+      this.#turn = undefined;
+      return true;
+    }
+    this.enqueue(flow);
+    return false;
+  }
+
+  enqueue(flow: Flow): void {
+    const { account } = flow;
+    // A flow saves nothing up while it is quiet, and its work in a time without a queue counts only in part.
+    if (!isWaiting(flow))
+      flow.position = Math.min(Math.max(flow.position, account.position), account.position + ACCOUNT_STEPS);
+    account.waiting.add(flow);
+    this.#backlogged.add(account);
+  }
+
+  /**
+   * Lets the next waiting flow that can pay do one piece of work.
+   * @returns false if there is none
+   */
+  giveTurn(work: (flow: Flow) => void): boolean {
+    this.#addIncome();
+    for (const account of this.#backlogged) {
+      const isSolvent = account.bucket.balance > 0;
+      let next: Flow | undefined;
+      for (const flow of account.waiting)
+        if ((isSolvent || hasReserve(flow)) && (next === undefined || flow.position < next.position)) next = flow;
+      if (next === undefined) continue;
+      if (isSolvent) account.position = Math.max(account.position, next.position);
+      this.#dequeue(next);
+      this.#turn = next;
+      work(next);
+      this.#turn = undefined;
+      return true;
+    }
+    return false;
+  }
+
+  charge(flow: Flow, steps: number): void {
+    this.#addIncome();
+    const { account, reserve } = flow;
+    account.steps += steps;
+    // An overdrawn reserve owes its debt itself, or its flow could keep the account empty for all others.
+    if (reserve !== undefined && reserve.balance > 0) return reserve.charge(steps);
+    account.bucket.charge(steps);
+    flow.position += this.#isSlowed(flow.peer) ? SLOWED_WEIGHT * steps : steps;
+  }
+
+  /** Returns the cost of work that a block has needed anyway. */
+  refund({ account, reserve }: Flow, steps: number): void {
+    const toReserve = Math.min(steps, reserve?.debt ?? 0);
+    reserve?.charge(-toReserve);
+    account.bucket.charge(toReserve - steps);
+  }
+
+  /**
+   * Does some work, and passes on its cost in steps: its time, and the fees of the frames that it sends.
+   * @param bytes size of the work's input
+   */
+  measure<T>(bytes: number, work: () => T, pay: (steps: number) => void): T {
+    const { stepTime, effects } = this.#core;
+    const { sentFrames, sentBytes } = effects;
+    const { lastedMs } = stepTime;
+    const result = work();
+    const sent = effects.sentBytes - sentBytes;
+    const fees = WORK_FEES.frame * (effects.sentFrames - sentFrames) + WORK_FEES.byte * sent;
+    pay(fees + countTimeSteps(stepTime.lastedMs - lastedMs, bytes + sent));
+    return result;
+  }
+
+  /** Does some work at the cost of a flow. */
+  bill<T>(flow: Flow, work: () => T, bytes = 0): T {
+    return this.measure(bytes, work, (steps) => this.charge(flow, steps));
+  }
+
+  /** Adds the income that pays for the honest messages around a block, however fast the chain is. */
+  onBlockApplied(block: Block): void {
+    this.#addIncome();
+    const { count } = block.transactions;
+    if (count > 0) this.#busyUntil = this.#core.now() + BUSY_MS;
+    this.#income.account.steps += FEES.transaction * count + BLOCK_BYTE_INCOME * blockBytes(block);
+    // Each producer votes twice, and a certificate has a vote of each.
+    this.#income.votes.steps += (2 + this.#producers) * VOTE_STEPS;
+    this.#income.relayed.steps += 2 * VOTE_STEPS;
+  }
+
+  get #producers(): number {
+    return this.#core.ledger.head.setsAfter.members.length;
+  }
+
+  /** Forgets the flows of a link. */
+  closeFlows(peer: PeerKey): void {
+    for (const flow of this.listFlows(peer)) this.#dequeue(flow);
+    this.#flows.delete(peer);
+  }
+
+  /** Forgets the accounts of former members. */
+  onProducersChanged(): void {
+    for (const payer of this.#accounts.keys())
+      if (payer !== UNPROVEN && !this.#core.ledger.isVoter(payer)) this.#accounts.delete(payer);
+  }
+
+  #dequeue(flow: Flow): void {
+    const { account } = flow;
+    account.waiting.delete(flow);
+    this.#backlogged.delete(account);
+    if (account.waiting.size > 0) this.#backlogged.add(account);
+  }
+
+  readonly #countDebt = (payer: string): number => this.#accounts.get(payer)?.bucket.debt ?? 0;
+
+  #findAccount(payer: string): Account {
+    const known = this.#accounts.get(payer);
+    if (known !== undefined) return known;
+    const bucket = new Bucket(ACCOUNT_STEPS, this.#income.account);
+    const account: Account = { bucket, reserves: new Map(), waiting: new Set(), position: 0, steps: 0 };
+    this.#accounts.set(payer, account);
+    return account;
+  }
+
+  /**
+   * A producer has a reserve for each flow of its own, and a member a small one for each origin that its nodes relay. All other
+   * urgent frames of its nodes share one.
+   */
+  #findReserve({ reserves }: Account, kind: FlowKind, origin: string, isProducer: boolean): Bucket | undefined {
+    const isShared = origin === "" && (!isProducer || FLOWS[kind].isRelayed);
+    const hasVotes = kind === "urgent" || kind === "relayedUrgent";
+    if (isShared && !hasVotes) return undefined;
+    const name = isShared ? "shared" : kind + origin;
+    if (!reserves.has(name)) {
+      const { votes, reserve, relayed } = this.#income;
+      if (origin === "") reserves.set(name, new Bucket(RESERVE_STEPS, hasVotes ? votes : reserve));
+      else reserves.set(name, new Bucket(RESERVE_STEPS / this.#producers, relayed));
+    }
+    return reserves.get(name);
+  }
+
+  #addIncome(): void {
+    const now = this.#core.now();
+    const steps = (now - this.#incomeAt) * STEPS_A_MS;
+    if (steps === 0) return;
+    this.#incomeAt = now;
+    this.#income.account.steps += steps * (now < this.#busyUntil ? WORK_SHARES.busy : WORK_SHARES.idle);
+    this.#income.reserve.steps += steps * WORK_SHARES.reserve;
+    this.#income.votes.steps += steps * WORK_SHARES.reserve;
+    this.#income.relayed.steps += (steps * WORK_SHARES.reserve) / this.#producers;
+  }
+}
+
+/** Converts the measured time of work on some bytes to steps. */
+export function countTimeSteps(ms: number, bytes: number): number {
+  return STEPS_A_MS * Math.min(ms, MEASURED_MAX_MS + bytes / MEASURED_BYTES_A_MS);
+}
+
+export function isWaiting(flow: Flow): boolean {
+  return flow.account.waiting.has(flow);
+}
+
+function hasReserve({ reserve }: Flow): boolean {
+  return reserve !== undefined && reserve.balance > 0;
+}

@@ -1,0 +1,194 @@
+/** A member's work outside blocks is bounded, and honest nodes do not pay for it (docs/design/network.md, "Work accounts"). */
+import { describe, expect, it } from "vitest";
+import { concatBytes, utf8 } from "../../../../base/bytes.ts";
+import { encodeList } from "../../../../chain/block/byteList.ts";
+import { unsignedOf } from "../../../../chain/block/transaction.ts";
+import { NONCE_BYTES } from "../../../../chain/constants.ts";
+import { encodeBlockRequest, encodeReadIndex, encodeSigned, encodeTransactionForward } from "../../../../consensus/messages.ts";
+import { HOPS_MAX } from "../../../../net/transport/constants.ts";
+import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { encodeRouteRequest } from "../../../../net/transport/routeMessages.ts";
+import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
+import { Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+/** Signature checks that take a tenth of a second. */
+const TENTH_CHECKS = 1_000;
+let count = 0;
+
+function signTransactions(cluster: Cluster, length: number, expiresAt = 1, signer = 0): Uint8Array[] {
+  const { keys, genesis } = cluster.simulation;
+  return Array.from({ length }, () => {
+    const payload = encodeKvPayload([{ kind: "put", key: utf8("key"), value: utf8(`${count++}`) }]);
+    const content = { payload, nonce: new Uint8Array(NONCE_BYTES), expiresAt };
+    const { digest, encode } = unsignedOf(genesis.chainId, content, cluster.node(0).key);
+    return encode(keys.sign(cluster.node(signer).key, digest));
+  });
+}
+
+const encodeForward = (transactions: Uint8Array[]): Uint8Array => encodeTransactionForward(encodeList(transactions));
+
+function address(cluster: Cluster, source: number, to: readonly number[], payload: Uint8Array): Uint8Array {
+  const destinations = to.map((index) => cluster.node(index).key);
+  const envelope = { source: cluster.node(source).key, destinations, ttl: HOPS_MAX, broadcast: false };
+  return concatBytes(...encodeEnvelope(envelope, payload));
+}
+
+/** Counts the signatures that a node checks, and notes the peers whose lanes it pauses. */
+function watch({ simulation }: Cluster, index: number) {
+  const seen = { checks: 0, paused: new Set<number>(), resumed: new Set<number>() };
+  simulation.listeners.push({
+    stepped: (node, _, effects) => {
+      if (node.index !== index) return;
+      seen.checks += node.checksInStep;
+      for (const effect of effects)
+        if (effect.kind === "checkSignatures") seen.checks += effect.claims.length;
+        else if (effect.kind === "pauseLane")
+          seen[effect.isPaused ? "paused" : "resumed"].add(simulation.indexOf(effect.peer));
+    },
+  });
+  return seen;
+}
+
+/** Floods and writes five times a second. Each write must be irreversible before the next one. */
+function writeDuring(cluster: Cluster, at: number, seconds: number, flood: () => void): void {
+  for (let round = 0; round < 5 * seconds; round++) {
+    flood();
+    const id = cluster.write(at, "honest");
+    cluster.advance(200);
+    expect(cluster.placeOf(id)).toBeDefined();
+  }
+}
+
+describe("A flood", () => {
+  it.each([
+    ["valid", 0],
+    ["false", 1],
+  ])("A producer's worthless transactions with %s signatures take under a tenth of a node's time", (_, signer) => {
+    const cluster = openBftCluster(4);
+    const from = cluster.node(3).key;
+    cluster.simulation.oracles.distrust(from);
+    const flood = (): void => {
+      const frame = address(cluster, 3, [0], encodeForward(signTransactions(cluster, 1_000, 1, signer)));
+      cluster.node(0).step({ kind: "received", from, lane: "bulk", frame });
+    };
+    writeDuring(cluster, 1, 1, flood);
+    const seen = watch(cluster, 0);
+    writeDuring(cluster, 1, 2, flood);
+    expect(seen.checks).toBeLessThan(2 * TENTH_CHECKS);
+  });
+
+  it("Followers share their producer's account, and delay neither its votes nor its transactions", () => {
+    const followers = [4, 5, 6, 7];
+    const cluster = openBftCluster(4, { followers: followers.length, private: true, changes: "proposed" });
+    cluster.simulation.gates?.decide(3, followers, true);
+    const peers = followers.map((index) => cluster.scriptPeer(index));
+    for (const peer of peers) peer.connect(0);
+    const flood = (): void => {
+      for (const peer of peers) peer.unicast(0, "bulk", encodeForward(signTransactions(cluster, 200)));
+    };
+    const seen = watch(cluster, 0);
+    writeDuring(cluster, 3, 1, flood);
+    seen.checks = 0;
+    writeDuring(cluster, 3, 2, flood);
+    expect(seen.checks).toBeLessThan(2 * TENTH_CHECKS);
+    expect(seen.paused).toEqual(new Set(followers));
+    const throttled = cluster.status(0).peerWork.filter(({ isThrottled }) => isThrottled);
+    expect(throttled).toMatchObject([{ payer: cluster.node(3).key }]);
+  });
+
+  it("Requests wait for their account, and all are answered in the end", () => {
+    const cluster = Cluster.open(1, { followers: 1 });
+    const peer = cluster.scriptPeer(1);
+    const seen = watch(cluster, 0);
+    peer.connect(0);
+    for (let i = 0; i < 4_000; i++) peer.unicast(0, "urgent", encodeRouteRequest(undefined));
+    expect([peer.heard.length < 3_000, seen.paused, seen.resumed.size]).toEqual([true, new Set([1]), 0]);
+    cluster.advance(1_000);
+    expect([peer.heard.length >= 4_000, seen.resumed]).toEqual([true, new Set([1])]);
+  });
+
+  it("The blocks that a peer asks for cost it their bytes", () => {
+    const cluster = Cluster.open(1, { followers: 1 });
+    const peer = cluster.scriptPeer(1);
+    const { workload } = cluster.simulation;
+    workload.submit(cluster.node(0), [workload.ofSize(cluster.node(0), 60_000)]);
+    cluster.advance(100);
+    peer.connect(0);
+    for (let i = 0; i < 100; i++) peer.say(0, "chain", encodeBlockRequest(cluster.head(0).id));
+    expect(cluster.status(0).peerWork[0]?.ms).toBeGreaterThan(25);
+  });
+
+  it("A link's own work pauses its lane, and a new link clears no debt", () => {
+    const cluster = Cluster.open(1, { followers: 1 });
+    const peer = cluster.scriptPeer(1);
+    const seen = watch(cluster, 0);
+    for (let i = 0; i < 15; i++) {
+      peer.connect(0);
+      cluster.node(0).step({ kind: "linkWork", peer: peer.key, ms: 20, bytes: 0 });
+      peer.disconnect(0);
+    }
+    expect(seen.paused).toEqual(new Set([1]));
+  });
+
+  it("A producer does not pay for what a follower makes it relay or answer", () => {
+    const cluster = openBftCluster(4, { followers: 1 });
+    const peer = cluster.scriptPeer(4);
+    peer.connect(1);
+    writeDuring(cluster, 1, 1, () => {
+      peer.say(1, "bulk", address(cluster, 4, [2], encodeForward(signTransactions(cluster, 300))));
+      for (let i = 0; i < 300; i++) peer.pass(2, 1, "urgent", encodeReadIndex(1 + count++));
+    });
+    const cost = new Map(cluster.status(2).peerWork.map(({ payer, ms }) => [payer, ms]));
+    expect(cost.get("unproven")).toBeGreaterThan(150);
+    expect(cost.get(cluster.node(1).key)).toBeLessThan(20);
+  });
+
+  it("Replays in the names of producers behind followers do not delay their true messages", () => {
+    const wired = (a: number, b: number): boolean => Math.min(a, b) >= 4 || Math.abs(a - b) === 4;
+    const cluster = openBftCluster(4, { followers: 5, wired });
+    const { keys, genesis } = cluster.simulation;
+    const peer = cluster.scriptPeer(8);
+    const replays = [0, 1].map((source) => {
+      const { key } = cluster.node(source);
+      const summary = { kind: "summary", content: { view: 0, irreversibleHeight: 0 } } as const;
+      peer.connect(source + 4);
+      return address(
+        cluster,
+        source,
+        [2, 3],
+        encodeSigned(genesis.chainId, key, summary, (digest) => keys.sign(key, digest)),
+      );
+    });
+    writeDuring(cluster, 0, 2, () => {
+      for (let i = 0; i < 1_000; i++)
+        for (const [source, frame] of replays.entries()) peer.say(source + 4, "urgent", frame);
+    });
+    expect(cluster.status(6).sizes["backlogBytes"]).toBeGreaterThan(0);
+  });
+
+  it("A transaction that comes again and again is checked once", () => {
+    const cluster = Cluster.open(1, { followers: 1 });
+    const peer = cluster.scriptPeer(1);
+    peer.connect(0);
+    const once = signTransactions(cluster, 1);
+    for (let i = 0; i < 3; i++) {
+      peer.unicast(0, "bulk", encodeForward([...once, ...once]));
+      cluster.advance(10);
+    }
+    expect(peer.takeCost().signatureChecks).toBe(1);
+  });
+});
+
+it("A busy member's transactions go through a relay in order, far faster than its account fills", () => {
+  const cluster = Cluster.open(1, { followers: 3, wired: (a, b) => Math.abs(a - b) === 1 });
+  cluster.advance(2_000);
+  const node = cluster.node(2);
+  const ids = cluster.simulation.workload.submit(
+    node,
+    signTransactions(cluster, 8 * TENTH_CHECKS, node.timeMs + 20_000),
+  );
+  cluster.advance(1_000);
+  const places = ids.flatMap((id) => cluster.placeOf(id) ?? []);
+  expect([places.length, cluster.height(3)]).toEqual([ids.length, cluster.height(0)]);
+  expect(places).toEqual(places.toSorted((a, b) => a.height - b.height || a.index - b.index));
+});
