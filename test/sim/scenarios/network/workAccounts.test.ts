@@ -4,10 +4,15 @@ import { concatBytes, utf8 } from "../../../../base/bytes.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import { unsignedOf } from "../../../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../../../chain/constants.ts";
-import { encodeBlockRequest, encodeReadIndex, encodeSigned, encodeTransactionForward } from "../../../../consensus/messages.ts";
+import {
+  encodeBlockRequest,
+  encodeProofRequest,
+  encodeReadIndex,
+  encodeSigned,
+  encodeTransactionForward,
+} from "../../../../consensus/messages.ts";
 import { HOPS_MAX } from "../../../../net/transport/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
-import { encodeRouteRequest } from "../../../../net/transport/routeMessages.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
 import { Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
 
@@ -100,11 +105,13 @@ describe("A flood", () => {
     const cluster = Cluster.open(1, { followers: 1 });
     const peer = cluster.scriptPeer(1);
     const seen = watch(cluster, 0);
+    cluster.commit(0);
     peer.connect(0);
-    for (let i = 0; i < 4_000; i++) peer.unicast(0, "urgent", encodeRouteRequest(undefined));
-    expect([peer.heard.length < 3_000, seen.paused, seen.resumed.size]).toEqual([true, new Set([1]), 0]);
-    cluster.advance(1_000);
-    expect([peer.heard.length >= 4_000, seen.resumed]).toEqual([true, new Set([1])]);
+    const countAnswers = (): number => peer.heard.filter(({ lane }) => lane === "bulk").length;
+    for (let i = 0; i < 200; i++) peer.unicast(0, "bulk", encodeProofRequest(0));
+    expect([countAnswers() < 150, seen.paused, seen.resumed.size]).toEqual([true, new Set([1]), 0]);
+    cluster.advance(3_000);
+    expect([countAnswers(), seen.resumed]).toEqual([200, new Set([1])]);
   });
 
   it("The blocks that a peer asks for cost it their bytes", () => {

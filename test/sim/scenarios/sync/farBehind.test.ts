@@ -219,7 +219,8 @@ describe("a follower that is far behind", () => {
   ])(
     "It gets no stream of the blocks that it pulls, and waits only as long as it must if %s",
     (_, down, least, most) => {
-      const { cluster, watched } = farBehind(20, {}, [FOLLOWER]);
+      // One range has all blocks. Between two ranges, a node this close to the head may open its streams.
+      const { cluster, watched } = farBehind(LIMITS.rangeBlocks, {}, [FOLLOWER]);
       for (const each of down.slice(1)) cluster.crash(each);
       cluster.advance(3_000);
       watched.streamed = 0;
