@@ -1,4 +1,5 @@
 /** A binary heap from which any item can be deleted. */
+import { invariant } from "./invariant.ts";
 
 export interface HeapItem {
   /** The item with the lowest rank is the first. A rank must not change while its item is in a heap. */
@@ -20,14 +21,16 @@ export class Heap<T extends HeapItem> {
   }
 
   add(item: T): void {
+    invariant(this.#items[item.index] !== item, "an item is in a heap once");
     this.#settle(item, this.#items.push(item) - 1);
   }
 
-  /** Deletes an item if this heap has it. */
-  delete(item: T): void {
-    if (this.#items[item.index] !== item) return;
+  /** @returns whether this heap had the item */
+  delete(item: T): boolean {
+    if (this.#items[item.index] !== item) return false;
     const last = this.#items.pop() as T;
     if (last !== item) this.#settle(last, item.index);
+    return true;
   }
 
   /** Moves an item from a free place up or down to where its rank belongs. */

@@ -8,6 +8,6 @@ import { looksSigned } from "../block/transaction.ts";
 export const FEES = { transaction: 400, byte: 4, signature: 8_000 } as const;
 
 /** Fee of an encoded transaction, whatever its result, in steps. */
-export function countFee(bytes: Uint8Array): number {
-  return FEES.transaction + FEES.byte * bytes.length + (looksSigned(bytes, 0, bytes.length) ? FEES.signature : 0);
+export function countFee(bytes: Uint8Array, start = 0, end = bytes.length): number {
+  return FEES.transaction + FEES.byte * (end - start) + (looksSigned(bytes, start, end) ? FEES.signature : 0);
 }

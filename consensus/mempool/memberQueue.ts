@@ -4,7 +4,6 @@
  * has used a quantum of time goes to the back of the line.
  */
 import { Heap, type HeapItem } from "../../base/heap.ts";
-import { invariant } from "../../base/invariant.ts";
 
 /** Work after which a flow lets all others go first, ms. */
 export const QUANTUM_MS = 25;
@@ -13,16 +12,12 @@ export interface Queued {
   readonly bytes: Uint8Array;
   readonly flow: string;
   /** Number of the arrival. It is set once, so a transaction that comes back from a block gets its old place. */
-  order?: number;
-}
-
-interface Slot<T> extends HeapItem {
-  readonly entry: T;
+  rank?: number | undefined;
 }
 
 interface Flow<T> extends HeapItem {
   readonly name: string;
-  readonly slots: Heap<Slot<T>>;
+  readonly entries: Heap<T & HeapItem>;
   bytes: number;
   debtMs: number;
   /** Number that the flow drew when it last went to the back of the line. */
@@ -38,11 +33,11 @@ export interface QueueSize {
 
 export class MemberQueue<T extends Queued> implements QueueSize {
   readonly #drawTicket: () => number;
-  readonly #slots = new Map<T, Slot<T>>();
   /** Flows with transactions, and those that still owe a quantum. Each is in one of the two lines. */
   readonly #flows = new Map<string, Flow<T>>();
   readonly #quickLine = new Heap<Flow<T>>();
   readonly #slowLine = new Heap<Flow<T>>();
+  #count = 0;
   #bytes = 0;
   #quickCount = 0;
 
@@ -52,7 +47,7 @@ export class MemberQueue<T extends Queued> implements QueueSize {
   }
 
   get count(): number {
-    return this.#slots.size;
+    return this.#count;
   }
   get bytes(): number {
     return this.#bytes;
@@ -63,25 +58,20 @@ export class MemberQueue<T extends Queued> implements QueueSize {
   }
 
   add(entry: T): void {
-    invariant(!this.#slots.has(entry), "a transaction waits in its queue once");
-    const slot = { entry, rank: (entry.order ??= this.#drawTicket()), index: 0 };
     const flow = this.#leaveLine(entry.flow);
-    this.#slots.set(entry, slot);
-    flow.slots.add(slot);
+    entry.rank ??= this.#drawTicket();
+    flow.entries.add(entry as T & HeapItem);
     flow.bytes += entry.bytes.length;
     this.#joinLine(flow);
   }
 
   /** @returns whether the transaction was in the queue */
   delete(entry: T): boolean {
-    const slot = this.#slots.get(entry);
-    if (slot === undefined) return false;
     const flow = this.#leaveLine(entry.flow);
-    this.#slots.delete(entry);
-    flow.slots.delete(slot);
-    flow.bytes -= entry.bytes.length;
+    const wasThere = flow.entries.delete(entry as T & HeapItem);
+    if (wasThere) flow.bytes -= entry.bytes.length;
     this.#joinLine(flow);
-    return true;
+    return wasThere;
   }
 
   /** Finds the transaction whose turn it is. Flows that it passes pay a quantum of their debt. */
@@ -90,7 +80,7 @@ export class MemberQueue<T extends Queued> implements QueueSize {
       const quick = this.#quickLine.first;
       const slow = allowsSlow ? this.#slowLine.first : undefined;
       const flow = slow !== undefined && (quick === undefined || slow.rank < quick.rank) ? slow : quick;
-      if (flow === undefined || flow.debtMs < QUANTUM_MS) return flow?.slots.first?.entry;
+      if (flow === undefined || flow.debtMs < QUANTUM_MS) return flow?.entries.first;
       this.#leaveLine(flow.name);
       flow.debtMs -= QUANTUM_MS;
       flow.ticket = this.#drawTicket();
@@ -107,39 +97,41 @@ export class MemberQueue<T extends Queued> implements QueueSize {
 
   measureFlow(name: string): QueueSize {
     const flow = this.#flows.get(name);
-    return { count: flow?.slots.items.length ?? 0, bytes: flow?.bytes ?? 0 };
+    return { count: flow?.entries.items.length ?? 0, bytes: flow?.bytes ?? 0 };
   }
 
   /** The first transaction of each flow. */
   *listHeads(): Generator<T> {
-    for (const { slots } of this.#flows.values()) if (slots.first !== undefined) yield slots.first.entry;
+    for (const { entries } of this.#flows.values()) if (entries.first !== undefined) yield entries.first;
   }
 
   /** All transactions: first the head of each flow, so that no flow can hide another, and then the rest. */
   *listAll(): Generator<T> {
     yield* this.listHeads();
-    for (const [entry, { index }] of this.#slots) if (index > 0) yield entry;
+    for (const { entries } of this.#flows.values()) yield* entries.items.slice(1).sort((a, b) => a.rank - b.rank);
   }
 
   /** Takes a flow out of its line and out of the sums, so that it can be changed. */
   #leaveLine(name: string): Flow<T> {
     let flow = this.#flows.get(name);
     if (flow === undefined) {
-      flow = { name, slots: new Heap(), bytes: 0, debtMs: 0, ticket: 0, isSlow: false, rank: 0, index: 0 };
+      flow = { name, entries: new Heap(), bytes: 0, debtMs: 0, ticket: 0, isSlow: false, rank: 0, index: 0 };
       this.#flows.set(name, flow);
     }
     (flow.isSlow ? this.#slowLine : this.#quickLine).delete(flow);
+    this.#count -= flow.entries.items.length;
     this.#bytes -= flow.bytes;
-    if (!flow.isSlow) this.#quickCount -= flow.slots.items.length;
+    if (!flow.isSlow) this.#quickCount -= flow.entries.items.length;
     return flow;
   }
 
   #joinLine(flow: Flow<T>): void {
-    const { first } = flow.slots;
+    const { first } = flow.entries;
     if (first === undefined && flow.debtMs < QUANTUM_MS) return void this.#flows.delete(flow.name);
     flow.rank = Math.max(flow.ticket, first?.rank ?? 0);
     (flow.isSlow ? this.#slowLine : this.#quickLine).add(flow);
+    this.#count += flow.entries.items.length;
     this.#bytes += flow.bytes;
-    if (!flow.isSlow) this.#quickCount += flow.slots.items.length;
+    if (!flow.isSlow) this.#quickCount += flow.entries.items.length;
   }
 }

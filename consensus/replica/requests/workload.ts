@@ -2,7 +2,6 @@
  * Decides how much a node accepts from its own submitters: what the chain can finish well before it expires, by the rate that the
  * node measures. Only their own transactions count, so that another member's flood cannot lock them out. Costs are in steps.
  */
-import { elementAt } from "../../../chain/block/byteList.ts";
 import type { Transaction } from "../../../chain/block/transaction.ts";
 import { countFee } from "../../../chain/execution/cost.ts";
 import { BLOCK_STEPS_MAX, STEPS_A_MS } from "../../../chain/execution/isolation.ts";
@@ -125,7 +124,8 @@ export class Workload {
 
   onBlockApplied({ block: { transactions }, execution }: Pick<BlockNode, "block" | "execution">): void {
     let cost = execution?.steps ?? 0;
-    for (let i = 0; i < transactions.count; i++) cost += countFee(elementAt(transactions, i));
+    const { buffer, offsets, count } = transactions;
+    for (let i = 0; i < count; i++) cost += countFee(buffer, offsets[2 * i], offsets[2 * i + 1]);
     if (cost > 0) this.#speed.add(cost, Math.max(0, this.#executedMs - BLOCK_OVERHEAD_MS), this.#core.now());
     this.#executedMs = 0;
   }
