@@ -11,6 +11,7 @@
  * in a body, but not for that one. A copy in which it is wrong is *spoiled*: the block may be valid, and another copy good.
  */
 import { sha256Hex } from "../base/hash.ts";
+import { readBill, voucherClaim } from "./block/bill.ts";
 import { type Block, blockClaim } from "./block/block.ts";
 import { elementAt } from "./block/byteList.ts";
 import { headerMessage } from "./block/header.ts";
@@ -31,11 +32,11 @@ export function brokenRule(
   return validateHeader(block, parent, setting) ?? engineRule(block, parent, chain);
 }
 
-/** A signature of a block. `transaction` is the index of the transaction that bears it; absent for the producer's. */
-export type BlockClaim = SignatureClaim & { readonly transaction?: number };
+/** A signature of a block. `transaction` is the index of the transaction that bears it; absent for the others. */
+export type BlockClaim = SignatureClaim & { readonly transaction?: number; readonly isVoucher?: true };
 
 /**
- * Signatures of the block's producer and in its transactions.
+ * Signatures of the block's producer, of its vouchers and in its transactions.
  * @param rules version of the rules that judge the block; undefined: it is not known yet
  * @param isChecked tells by its index whether a transaction's signatures are known to hold
  */
@@ -46,6 +47,8 @@ export function blockClaims(
   isChecked?: (transaction: number) => boolean,
 ): BlockClaim[] {
   const claims: BlockClaim[] = [blockClaim(chainId, block)];
+  for (const { voucher } of readBill(block.bill).vouchers)
+    claims.push({ ...voucherClaim(chainId, voucher), isVoucher: true });
   const { buffer, offsets, count } = block.transactions;
   for (let i = 0; i < count; i++) {
     if (!bearsSignatures(buffer, offsets[2 * i] as number, offsets[2 * i + 1] as number) || isChecked?.(i)) continue;

@@ -47,6 +47,9 @@ export const TEXT_SIGNATURE_RULES = 6;
 /** First rules by which no member can take more than a share by scheduled calls, or by filling the duplicate window. */
 export const SHARE_RULES = 7;
 
+/** First rules by which the producers can cap a member. */
+export const CAP_RULES = 7;
+
 /** Greatest version that producers can decide on. It prevents a jump to a version that no program will ever have. */
 export const VERSION_MAX = 1_000_000;
 

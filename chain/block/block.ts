@@ -37,19 +37,21 @@ export interface Block {
   /** Data of the consensus engine, which the chain does not look into. The header contains the hashes. */
   readonly entry?: Uint8Array;
   readonly proof?: Uint8Array;
+  /** Who pays for the transactions (bill.ts). The header contains the hash. */
+  readonly bill?: Uint8Array;
 }
 
-type BodyParts = Pick<Block, "transactions" | "nextConfiguration" | "entry" | "proof">;
+type BodyParts = Pick<Block, "transactions" | "nextConfiguration" | "entry" | "proof" | "bill">;
 
 /** The part of a body behind its transactions. */
-export type Attachments = Pick<Block, "nextConfiguration" | "entry" | "proof">;
+export type Attachments = Pick<Block, "nextConfiguration" | "entry" | "proof" | "bill">;
 
 export type BlockError =
   | DecodeError
   | {
       readonly code: "BODY_DOES_NOT_MATCH";
       readonly id: string;
-      readonly field: "transactionRoot" | "nextConfiguration" | "entryHash" | "proofHash";
+      readonly field: "transactionRoot" | "nextConfiguration" | "entryHash" | "proofHash" | "billHash";
     };
 
 const HEADER_TAG = 0x0a;
@@ -58,6 +60,7 @@ const BODY_TAG = 0x1a;
 const CONFIGURATION_TAG = 0x12;
 const ENTRY_TAG = 0x1a;
 const PROOF_TAG = 0x22;
+const BILL_TAG = 0x2a;
 
 /** Maximum size of an encoded block, whatever the genesis allows. */
 export const BLOCK_MAX_BYTES = HARD_LIMITS.blockBytes + BLOCK_OVERHEAD_BYTES;
@@ -113,7 +116,7 @@ export function assembleBlock(
   if (header.value.view > VIEW_MAX) return err(undecodable("view out of range"));
   const parts = decodeBody(body);
   if (!parts.ok) return parts;
-  const { transactions, nextConfiguration, entry, proof } = parts.value;
+  const { transactions, nextConfiguration, entry, proof, bill } = parts.value;
   const transactionIds = leafHashesOf(body, transactions.offsets);
   const id = sha256Hex(headerBytes);
   if (toHex(rootOfLeafHashes(transactionIds)) !== header.value.transactionRoot) {
@@ -123,6 +126,7 @@ export function assembleBlock(
     return err({ code: "BODY_DOES_NOT_MATCH", id, field: "nextConfiguration" });
   if (hashOf(entry) !== header.value.entryHash) return err({ code: "BODY_DOES_NOT_MATCH", id, field: "entryHash" });
   if (hashOf(proof) !== header.value.proofHash) return err({ code: "BODY_DOES_NOT_MATCH", id, field: "proofHash" });
+  if (hashOf(bill) !== header.value.billHash) return err({ code: "BODY_DOES_NOT_MATCH", id, field: "billHash" });
   return ok({
     id,
     header: header.value,
@@ -134,6 +138,7 @@ export function assembleBlock(
     ...(nextConfiguration && { nextConfiguration }),
     ...(entry && { entry }),
     ...(proof && { proof }),
+    ...(bill && { bill }),
   });
 }
 
@@ -201,11 +206,12 @@ export function hashOf(attachment: Uint8Array | undefined): string | undefined {
   return attachment && sha256Hex(attachment);
 }
 
-function encodedAttachments({ nextConfiguration, entry, proof }: Attachments): (readonly [number, Uint8Array])[] {
+function encodedAttachments({ nextConfiguration, entry, proof, bill }: Attachments): (readonly [number, Uint8Array])[] {
   const encoded: (readonly [number, Uint8Array])[] = [];
   if (nextConfiguration !== undefined) encoded.push([CONFIGURATION_TAG, encodeConfiguration(nextConfiguration)]);
   if (entry !== undefined) encoded.push([ENTRY_TAG, entry]);
   if (proof !== undefined) encoded.push([PROOF_TAG, proof]);
+  if (bill !== undefined) encoded.push([BILL_TAG, bill]);
   return encoded;
 }
 
@@ -220,8 +226,9 @@ function decodeBody(body: Uint8Array): Result<BodyParts, DecodeError> {
   const set = scanLengthDelimited(body, end, CONFIGURATION_TAG);
   const entry = scanLengthDelimited(body, set?.end ?? end, ENTRY_TAG);
   const proof = scanLengthDelimited(body, entry?.end ?? set?.end ?? end, PROOF_TAG);
-  if ((proof?.end ?? entry?.end ?? set?.end ?? end) !== body.length)
-    return err(undecodable("unknown field in the body"));
+  const billStart = proof?.end ?? entry?.end ?? set?.end ?? end;
+  const bill = scanLengthDelimited(body, billStart, BILL_TAG);
+  if ((bill?.end ?? billStart) !== body.length) return err(undecodable("unknown field in the body"));
   if (body.length - end > ATTACHMENTS_MAX_BYTES) return err(undecodable("attachments too long"));
   const nextConfiguration = set && decodeConfiguration(body.subarray(set.start, set.end));
   if (set !== undefined && nextConfiguration === undefined) return err(undecodable("no producer set"));
@@ -230,6 +237,7 @@ function decodeBody(body: Uint8Array): Result<BodyParts, DecodeError> {
     ...(nextConfiguration && { nextConfiguration }),
     ...(entry && { entry: body.subarray(entry.start, entry.end) }),
     ...(proof && { proof: body.subarray(proof.start, proof.end) }),
+    ...(bill && { bill: body.subarray(bill.start, bill.end) }),
   });
 }
 

@@ -38,6 +38,8 @@ export const headerMessage = message("Header", {
    */
   entryHash: optional(hash(14)),
   proofHash: optional(hash(15)),
+  /** Hash of the bill in the body, only on a chain with caps. */
+  billHash: optional(hash(16)),
 });
 export type Header = Decoded<typeof headerMessage>;
 

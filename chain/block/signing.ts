@@ -34,6 +34,7 @@ export const SIGNED_KINDS = [
   "snapshotRoot",
   "followerDecision",
   "nodeReport",
+  "voucher",
 ] as const;
 export type SignedKind = (typeof SIGNED_KINDS)[number];
 

@@ -60,6 +60,8 @@ export interface ScheduleSetting {
   readonly hasShares: boolean;
   /** Places that the duplicate window has for the block under such rules. */
   readonly windowRoom: number;
+  /** Time for which the account of each cap is exhausted, ms. */
+  readonly capWaitsMs: ReadonlyMap<number, number> | undefined;
   /** Number of transactions in the duplicate window, with those of the block so far. */
   readonly windowCount: () => number;
   /** Takes from the budget of the running transaction, and throws beyond it. */
@@ -80,6 +82,8 @@ export class BlockSchedule {
   #running: WaitingCall | undefined;
   #author = "";
   #ordinal = 0;
+  /** Account of the cap that pays for the running transaction. */
+  #account: number | undefined;
 
   constructor(setting: ScheduleSetting) {
     this.#setting = setting;
@@ -117,7 +121,8 @@ export class BlockSchedule {
   }
 
   /** Notes a transaction of the block before it runs. A call leaves the schedule, whatever its result will be. */
-  take(index: number, call: WaitingCall | undefined): void {
+  take(index: number, call: WaitingCall | undefined, account: number | undefined): void {
+    this.#account = account;
     this.#index = index;
     this.#running = call;
     this.#isOver ||= call === undefined;
@@ -169,7 +174,7 @@ export class BlockSchedule {
     if (replaced !== undefined) freeRoom(state, replaced);
     const booked = bookingOf(steps, bytes + ENVELOPE_BYTES, limits);
     const [period, noRoom] = hasShares ? [PERIOD_SECONDS, PERIOD_IS_FULL] : [undefined, SECOND_IS_FULL];
-    const places = this.#placesFor({ key, payload, steps, booked, party, period }, at);
+    const places = this.#placesFor({ key, payload, steps, booked, party, period, account: this.#account }, at);
     // The first call of a call only succeeds it. If that needed room, a debtor could end its payments by filling its own share.
     const isSuccessor = this.#running !== undefined && this.#ordinal === 0;
     const unbooked = isSuccessor ? { ...(places.at(-1) as WaitingCall), booked: 0 } : undefined;
@@ -185,9 +190,12 @@ export class BlockSchedule {
 
   /** The places that a new call can take, the best first. A call of a call does without priority, since nobody could try again. */
   #placesFor(call: Omit<WaitingCall, "credit" | "nonce">, at: number): WaitingCall[] {
-    const { height, time } = this.#setting;
+    const { height, time, capWaitsMs } = this.#setting;
+    // Calls that repeat would otherwise go on beyond the cap for ever [M3].
+    const capWaitMs = call.account === undefined ? 0 : (capWaitsMs?.get(call.account) ?? 0);
+    const pauseMs = Math.max(SCHEDULE_LIMITS.pauseMs, Math.min(capWaitMs, SCHEDULED_TIME_MAX - time));
     const placed = (credit: number): WaitingCall => {
-      const dueAt = Math.max(Math.ceil(at), time + (credit === 0 ? SCHEDULE_LIMITS.pauseMs : 1));
+      const dueAt = Math.max(Math.ceil(at), time + (credit === 0 ? pauseMs : 1));
       return { ...call, credit, nonce: scheduledNonce(dueAt, { height, index: this.#index, ordinal: this.#ordinal }) };
     };
     if (this.#running === undefined) return [placed(SCHEDULE_LIMITS.credit)];

@@ -45,6 +45,8 @@ export interface WaitingCall {
   readonly party: string;
   /** Length of the period in which it has booked its steps, in seconds. Calls of rules 6 lack it, and have booked in one. */
   readonly period?: number | undefined;
+  /** Account of the cap to which the call is charged, if its first transaction had one [M3]. */
+  readonly account?: number | undefined;
 }
 
 export function hasSchedule({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
@@ -82,12 +84,22 @@ export function callWithKey(state: StateView, key: string): WaitingCall | undefi
 
 /** Reads an entry of a queue. Under earlier rules, an application with its own keys could write anything there. */
 export function callAt(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
-  const { key, payload, credit, steps, booked, party, period } = Object(jsonAt(value)) as Partial<WaitingCall>;
+  const { key, payload, credit, steps, booked, party, period, account } = Object(jsonAt(value)) as Partial<WaitingCall>;
   if (typeof key !== "string" || typeof payload !== "string" || typeof party !== "string") return undefined;
   if (typeof credit !== "number" || typeof steps !== "number" || typeof booked !== "number") return undefined;
   const nonce = fromBinaryString(place.slice(SCHEDULE_PREFIX.length + 1));
   return nonce.length === NONCE_BYTES && payload.startsWith("{")
-    ? { key, payload, credit, nonce, steps, booked, party, ...(period === PERIOD_SECONDS && { period }) }
+    ? {
+        key,
+        payload,
+        credit,
+        nonce,
+        steps,
+        booked,
+        party,
+        ...(period === PERIOD_SECONDS && { period }),
+        ...(typeof account === "number" && { account }),
+      }
     : undefined;
 }
 
@@ -103,10 +115,13 @@ export function nextCallTime(state: StateView, resumeTime = 0): number {
 
 /** Adds a call whose key no other has. */
 export function addCall(state: StateAccess, { nonce, ...call }: WaitingCall): void {
-  const { key, payload, credit, steps, booked, party, period } = call;
+  const { key, payload, credit, steps, booked, party, period, account } = call;
   const queue = queueOf(call);
   const place = `${queue}${toBinaryString(nonce)}`;
-  state.put(SCHEDULE_PREFIX + place, utf8(JSON.stringify({ key, payload, credit, steps, booked, party, period })));
+  state.put(
+    SCHEDULE_PREFIX + place,
+    utf8(JSON.stringify({ key, payload, credit, steps, booked, party, period, account })),
+  );
   state.put(keyOfName(key), utf8(JSON.stringify(place)));
   count(state, queue, 1);
 }

@@ -1,4 +1,5 @@
 /** The difference between two texts of clauses, as data. */
+import { type Cap, encodeCap, readCaps } from "./caps.ts";
 import { CLAUSE, type Clauses, clausesIn, governanceKeyOf, subjectsOf } from "./clauses.ts";
 import type { ProducerEntry } from "./producerChange.ts";
 import type { Terms } from "./terms.ts";
@@ -9,13 +10,15 @@ export interface ClauseDifference {
   readonly governanceKeys?: readonly (Shift & { readonly producer: ProducerEntry })[];
   /** Values are spelled as in clauses. null: the value of the genesis, which the reader does not know. */
   readonly limits?: readonly (Shift & { readonly name: string })[];
+  /** null: the producer has none. */
+  readonly caps?: readonly (Shift<Cap> & { readonly producer: ProducerEntry })[];
   readonly barred?: readonly string[];
   readonly unbarred?: readonly string[];
 }
 
-interface Shift {
-  readonly from: string | null;
-  readonly to: string | null;
+interface Shift<T = string> {
+  readonly from: T | null;
+  readonly to: T | null;
 }
 
 interface Side {
@@ -25,15 +28,22 @@ interface Side {
   readonly limits?: object | undefined;
 }
 
-/** @param newKeys producers that get another node key, and are expected to keep their governance key */
+/** @param newKeys producers that get another node key, and are expected to keep their governance key and cap */
 export function clauseDifference(
   before: Side,
   after: Side,
   newKeys: readonly Record<"from" | "to", ProducerEntry>[],
 ): ClauseDifference {
   const [was, is] = [clausesIn(before.terms.clauses), clausesIn(after.terms.clauses)];
+  const findFormer = (producer: ProducerEntry): ProducerEntry =>
+    newKeys.find(({ to }) => to.key === producer.key)?.from ?? producer;
+  const [capsBefore, capsAfter] = [readCaps(before.terms.clauses), readCaps(after.terms.clauses)];
+  const caps = after.producers.flatMap((producer) => {
+    const [from, to] = [capsBefore.get(findFormer(producer).key) ?? null, capsAfter.get(producer.key) ?? null];
+    return (from && encodeCap(from)) === (to && encodeCap(to)) ? [] : { producer, from, to };
+  });
   const governanceKeys = after.producers.flatMap((producer) => {
-    const former = newKeys.find(({ to }) => to.key === producer.key)?.from ?? producer;
+    const former = findFormer(producer);
     const isKnown = before.producers.some(({ key }) => key === former.key);
     const from = (isKnown ? governanceKeyOf(was, former.key) : undefined) ?? null;
     const to = governanceKeyOf(is, producer.key) ?? null;
@@ -47,6 +57,6 @@ export function clauseDifference(
     .filter(({ from, to }) => from !== to);
   const barredOnlyIn = (one: Clauses, other: Clauses): string[] =>
     subjectsOf(one, CLAUSE.barred).flatMap(([key]) => (other.has(CLAUSE.barred + key) ? [] : key));
-  const all = { governanceKeys, limits, barred: barredOnlyIn(is, was), unbarred: barredOnlyIn(was, is) };
+  const all = { governanceKeys, limits, caps, barred: barredOnlyIn(is, was), unbarred: barredOnlyIn(was, is) };
   return Object.fromEntries(Object.entries(all).filter(([, list]) => list.length > 0));
 }

@@ -2,6 +2,7 @@
 import { lengthDelimitedBytes } from "../block/scan.ts";
 import { LIMIT_RANGES } from "../constants.ts";
 import { type ChainLimits, PRODUCER_APPROVALS } from "../genesis.ts";
+import { decodeCap, readCaps } from "./caps.ts";
 import {
   CLAUSE,
   clausesIn,
@@ -37,6 +38,7 @@ const CLAUSE_KINDS: Readonly<
   Record<string, (subject: string, value: string, first: ChainLimits) => string | false | undefined>
 > = {
   [CLAUSE.barred]: (key, value) => !(isKey(key) && value === "") && "must name a key",
+  [CLAUSE.cap]: (_, value) => decodeCap(value) === undefined && "must have a cap ACCOUNT,STEPS,BYTES",
   [CLAUSE.governanceKey]: (key, value) => !(isKey(key) && isKey(value)) && "must name two keys",
   [CLAUSE.keptLongerMs]: (_, value) => !isCount(value) && "must be a number",
   [CLAUSE.limit]: limitFault,
@@ -78,6 +80,11 @@ export function clausesFault(text: string, producers: readonly string[], first: 
   }
   const barred = producers.find((key) => clauses.has(CLAUSE.barred + key));
   if (barred !== undefined) return `the producer ${barred} would be barred`;
+  const caps = readCaps(text);
+  // A proposal that replaces a capped key must say what becomes of the cap.
+  const outsider = [...caps.keys()].find((key) => !producers.includes(key));
+  if (outsider !== undefined) return `${outsider} would have a cap without being a producer`;
+  if (new Set([...caps.values()].map(({ account }) => account)).size < caps.size) return "two caps have one account";
   const governanceKeys = subjectsOf(clauses, CLAUSE.governanceKey).map(([, key]) => key);
   const deciders = producers.map((key) => deciderOf(clauses, key));
   const shared =

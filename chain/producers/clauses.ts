@@ -12,6 +12,8 @@ export type Clauses = ReadonlyMap<string, string>;
 export const CLAUSE = {
   /** A node key that gets no links on a private chain. The value is empty. */
   barred: "barred/",
+  /** The cap of the producer with this node key (`caps.ts`). */
+  cap: "cap/",
   /** The governance key of the producer with this node key. */
   governanceKey: "governanceKey/",
   /** See {@link keptLongerMs}. The chain sets this clause itself. */

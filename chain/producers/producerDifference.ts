@@ -3,6 +3,7 @@
  * here, for proposals and for the history of a chain.
  */
 import type { ChainLimits } from "../genesis.ts";
+import { describeCap } from "./caps.ts";
 import { type ClauseDifference, clauseDifference } from "./clauseDifference.ts";
 import { ENGINE_NAMES, type EngineName } from "./engineName.ts";
 import type { ProducerEntry, ProducerProposal } from "./producerChange.ts";
@@ -157,6 +158,10 @@ export function differenceLines(difference: ProducerDifference): [label: string,
     lines.push(["limit", `${quoted(name)}: ${limitText(from)} -> ${limitText(to)}`]);
     if (name === "expiryAheadMs" && Number(to) > Number(from)) lines.push(["warning", LONGER_WINDOW]);
   }
+  for (const { producer, from, to } of difference.caps ?? []) {
+    const reset = from && to && from.account !== to.account ? ", and its use so far is forgotten" : "";
+    lines.push(["cap", `${producerText(producer)}: ${describeCap(from)} -> ${describeCap(to)}${reset}`]);
+  }
   for (const key of difference.barred ?? []) lines.push(["barred", `${quoted(key)} gets no links, whoever admits it`]);
   for (const key of difference.unbarred ?? [])
     lines.push(["unbarred", `${quoted(key)} gets links again while a producer admits it`]);
@@ -190,6 +195,7 @@ export function differenceSummary(difference: ProducerDifference): string {
     ...(difference.private ? [difference.private.to ? "private chain" : "open chain"] : []),
     ...(difference.governanceKeys ?? []).map(({ producer }) => `governance key of ${shortName(producer)}`),
     ...(difference.limits ?? []).map(({ name, to }) => `${quoted(name)} ${limitText(to)}`),
+    ...(difference.caps ?? []).map(({ producer }) => `cap of ${shortName(producer)}`),
     ...(difference.barred ?? []).map((key) => `${quoted(key.slice(0, 12))} is barred`),
     ...(difference.unbarred ?? []).map((key) => `${quoted(key.slice(0, 12))} is unbarred`),
     ...edited.map(({ from }) => `another name or address for ${shortName(from)}`),

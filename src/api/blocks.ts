@@ -47,6 +47,7 @@ const headerSchema = z.object({
   closing: z.boolean(),
   entryHash: hex.optional(),
   proofHash: hex.optional(),
+  billHash: hex.optional(),
 });
 
 const blockSchema = z.object({
@@ -69,6 +70,7 @@ const blockSchema = z.object({
     .enum(ENGINE_NAMES)
     .optional()
     .describe("consensus engine of that set; absent: the engine of the genesis, which was never changed"),
+  bill: base64url.optional().describe("on a chain with caps: who pays for the transactions, message Bill"),
   proof: base64url
     .optional()
     .describe(

@@ -112,6 +112,12 @@ export const ERRORS = {
     example: "the genesis requires signatures",
     details: { id: ID },
   },
+  CAP_REACHED: {
+    status: 400,
+    meaning: "The node's member has used its cap, which does not recover before the transaction expires.",
+    example: "this node's member has used its cap of 200000000 bytes a day; try again in 95 s",
+    details: { id: ID },
+  },
   CHANGE_UNDECODABLE: {
     status: 400,
     meaning: "The change of the producers is malformed.",

@@ -5,7 +5,7 @@ import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { ENGINE_NAMES } from "../../chain/producers/engineName.ts";
 import { PROPOSAL_BODY_BYTES } from "../directory/limits.ts";
 import { route } from "./route.ts";
-import { type AnswerOf, count, height, hex, ID, KEY, PEER_KEY, producerEntry, time, TIME } from "./schemas.ts";
+import { type AnswerOf, cap, count, height, hex, ID, KEY, PEER_KEY, producerEntry, time, TIME } from "./schemas.ts";
 import { PROPOSAL_MAX_CHARACTERS } from "../../consensus/replica/gossip/messages.ts";
 
 export type SignedProposal = AnswerOf<typeof signedProposalSchema>;
@@ -64,6 +64,10 @@ export const differenceSchema = z.object({
     .array(shift(z.string().nullable()).extend({ name: z.string() }))
     .optional()
     .describe("null: the value of the genesis"),
+  caps: z
+    .array(shift(cap.nullable()).extend({ producer: producerEntry }))
+    .optional()
+    .describe("null: the producer has none"),
   barred: z.array(z.string()).optional().describe("node keys that get no links any more"),
   unbarred: z.array(z.string()).optional(),
   tolerates: shift(z.object({ producers: count, crashed: count, lying: count })).describe("producers that can fail"),

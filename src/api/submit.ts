@@ -100,6 +100,7 @@ export const submitRoute = route({
     "NOT_ADMITTED",
     "SIGNATURE_INVALID",
     "AUTHOR_MISSING",
+    "CAP_REACHED",
     "CHANGE_UNDECODABLE",
     "BASE_REPLACED",
     "CHANGE_UNDER_WAY",

@@ -17,7 +17,6 @@ export interface Wanted extends SetChanges, ClauseChanges {
   readonly application?: string;
   readonly upgrade?: boolean;
   readonly engine?: EngineName;
-  readonly open?: boolean;
   readonly cancelWaiting?: boolean;
   readonly force?: boolean;
 }
@@ -31,10 +30,11 @@ export function namesChange(wanted: Wanted): boolean {
 }
 
 function namesMoreThanUpgrade(wanted: Wanted): boolean {
-  const { add, remove, replace, rename, move, limit, governanceKey, bar, unbar, engine } = wanted;
+  const { add, remove, replace, rename, move, limit, governanceKey, bar, unbar, capRate, capBytes, engine } = wanted;
   return (
-    [add, remove, replace, rename, move, limit, governanceKey, bar, unbar].some((list = []) => list.length > 0) ||
-    (engine ?? wanted.private ?? wanted.open ?? wanted.application) !== undefined
+    [add, remove, replace, rename, move, limit, governanceKey, bar, unbar, capRate, capBytes].some(
+      (list = []) => list.length > 0,
+    ) || (engine ?? wanted.private ?? wanted.open ?? wanted.application) !== undefined
   );
 }
 

@@ -1,5 +1,6 @@
-/** The clauses that result from wanted changes of limits, governance keys and barred nodes. */
+/** The clauses that result from wanted changes of limits, caps, governance keys and barred nodes. */
 import { isUsableKey } from "../../chain/block/ed25519.ts";
+import { encodeCap } from "../../chain/producers/caps.ts";
 import { clausesFault } from "../../chain/producers/clauseRules.ts";
 import {
   CLAUSE,
@@ -16,9 +17,10 @@ import { publicKeyIn } from "../directory/signing/publicKey.ts";
 import { parseDuration } from "../system/duration.ts";
 import { Failure } from "../system/failure.ts";
 import { asHex, printable } from "../system/shownText.ts";
+import { type CapChanges, proposeCaps } from "./proposedCaps.ts";
 import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
 
-export interface ClauseChanges {
+export interface ClauseChanges extends CapChanges {
   /** `NAME=VALUE`. */
   readonly limit?: readonly string[];
   /** `PRODUCER=KEY` with a public key or a key file, or `PRODUCER=none`. */
@@ -26,7 +28,6 @@ export interface ClauseChanges {
   /** Node keys. */
   readonly bar?: readonly string[];
   readonly unbar?: readonly string[];
-  readonly private?: boolean;
 }
 
 /**
@@ -46,6 +47,8 @@ export function proposedClauses(
   for (const [producer] of subjectsOf(clauses, CLAUSE.governanceKey)) clauses.delete(CLAUSE.governanceKey + producer);
   for (const { key, governanceKey } of governed)
     if (governanceKey !== undefined) clauses.set(CLAUSE.governanceKey + key, governanceKey);
+  for (const [producer] of subjectsOf(clauses, CLAUSE.cap)) clauses.delete(CLAUSE.cap + producer);
+  for (const [producer, cap] of proposeCaps(now, set, changes)) clauses.set(CLAUSE.cap + producer, encodeCap(cap));
   for (const text of changes.limit ?? []) {
     const [name, given] = assignmentIn(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
     const value = limitValue(name, given);

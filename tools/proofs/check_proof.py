@@ -224,7 +224,8 @@ def number(values):
     return values[0] if values else 0
 
 
-HEADER = {n: "number" for n in (1, 3, 5, 10)} | {n: "bytes" for n in (2, 4, 6, 7, 8, 9, 11, 12, 14, 15)} | {13: "bool"}
+HEADER = {n: "number" for n in (1, 3, 5, 10)} | {n: "bytes" for n in (2, 4, 6, 7, 8, 9, 11, 12, 14, 15, 16)}
+HEADER[13] = "bool"
 
 
 class Header:
@@ -238,12 +239,12 @@ class Header:
         self.history_root, self.producer = only(fields[9], 32), only(fields[4], 32)
         self.state_hash = only(fields[8], 32)
         self.data, self.time, self.irreversible_height = data, number(fields[5]), number(fields[10])
-        self.entry_hash, self.proof_hash = (fields[n][0] if fields[n] else None for n in (14, 15))
+        self.entry_hash, self.proof_hash, self.bill_hash = (fields[n][0] if fields[n] else None for n in (14, 15, 16))
         # Keys that have signed, if this is the header of a certificate.
         self.signers = []
         self.closing = number(fields[13]) == 1
         self.next_configuration = fields[12][0] if fields[12] else None
-        for optional in (12, 14, 15):
+        for optional in (12, 14, 15, 16):
             demand(all(len(each) == 32 for each in fields[optional]) and len(fields[optional]) <= 1, "a hash")
 
 
@@ -1061,7 +1062,7 @@ def root_of(transactions):
 
 def header_rules(header):
     names = """height parent view producer time transactionRoot receiptRoot stateHash historyRoot irreversibleHeight
-    configuration nextConfiguration closing entryHash proofHash""".split()
+    configuration nextConfiguration closing entryHash proofHash billHash""".split()
     values = {name: getattr(header, re.sub("[A-Z]", lambda upper: "_" + upper[0].lower(), name)) for name in names}
     return Has({name: value.hex() if isinstance(value, bytes) else value for name, value in values.items()})
 

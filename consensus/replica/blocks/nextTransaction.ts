@@ -8,6 +8,7 @@ import { SLOW_STEPS, UNPROVEN, type Work } from "../../mempool/shares.ts";
 import { STEP_MS } from "../constants.ts";
 import type { Core } from "../core.ts";
 import { countSteps, screenEntry } from "../requests/screening.ts";
+import { chooseVoucher } from "../requests/vouchers.ts";
 import type { TransactionPlace } from "../types.ts";
 
 /** Factor for the work of {@link UNPROVEN} on a private chain. Any member can use that account besides its own. */
@@ -47,7 +48,7 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
     stepsBefore = countSteps(core);
   }
   if (mempool.take(entry) === undefined) return "full";
-  const pushed = ledger.pushTransaction(entry.bytes, entry.idBytes, stepsMax);
+  const pushed = ledger.pushTransaction(entry.bytes, entry.idBytes, stepsMax, chooseVoucher(entry));
   const ended = stepTime.lastedMs;
   const kind = isSlow() ? "slow" : "quick";
   if (pushed?.ok === true) {
@@ -72,6 +73,10 @@ function setAside({ mempool, ledger, now }: Core, entry: PoolEntry, code: string
     case "EXPIRES_TOO_LATE":
       // It expires too late for the time of this block, but perhaps not for a later one.
       mempool.postpone(entry);
+      return "passed";
+    case "NOT_VOUCHED":
+    case "CAP_REACHED":
+      mempool.hold(entry);
       return "passed";
     case "DUPLICATE":
       // The transaction came in while its block was not on the executed branch for a moment.

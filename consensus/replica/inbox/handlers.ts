@@ -2,6 +2,8 @@
  * One handler for each kind of message in an envelope. It says whether the message is worth taking, which signatures have to
  * be checked first, and what happens then.
  */
+import { voucherClaim } from "../../../chain/block/bill.ts";
+import { CAP_RULES } from "../../../chain/versions.ts";
 import { toHex } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { Block } from "../../../chain/block/block.ts";
@@ -132,10 +134,14 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       if (!parts.evidence.isNews(evidence.value)) return "drop";
       return { claims: evidence.value.claims, take: (source) => parts.evidence.received(evidence.value, source) };
     },
-    transactionForward({ transactions }, { from }) {
+    transactionForward({ transactions, vouchers = [] }, { from }) {
+      // A node of earlier rules would blame this one for relaying vouchers.
+      if (vouchers.length > 0 && parts.ledger.nextVersions.rules < CAP_RULES) return "drop";
       const findClaims = () => forwardClaims(chainId, transactions, isKnown, checks.transactions);
-      const take = (source: PeerKey): void => parts.submissions.receiveForward(source, transactions, from);
-      return { ...findClaims(), isStillKnown: () => findClaims().claims.length === 0, take };
+      const take = (source: PeerKey): void => parts.submissions.receiveForward(source, transactions, from, vouchers);
+      const found = findClaims();
+      for (const voucher of vouchers) found.claims.push(voucherClaim(chainId, voucher));
+      return { ...found, isStillKnown: () => findClaims().claims.length === 0, take };
     },
     readIndex: ({ number }) => ({ claims: [], take: (source) => reads.receiveIndex(source, number) }),
     // A leader signs its answer and names the node that it is for, so the answer may come by any way.

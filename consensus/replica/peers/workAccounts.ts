@@ -3,11 +3,13 @@
  * accounts"). Accounts are token buckets in steps. While one is empty its flows wait, and then go on by fair queueing.
  */
 import type { PeerKey } from "../../../base/key.ts";
+import { VOUCHER_IDS_MAX } from "../../../chain/block/bill.ts";
 import { type Block, blockBytes } from "../../../chain/block/block.ts";
 import { FEES } from "../../../chain/execution/cost.ts";
 import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
 import { UNPROVEN } from "../../mempool/shares.ts";
 import type { Core } from "../core.ts";
+import { hasCaps } from "../requests/vouchers.ts";
 import type { PeerWork } from "../types.ts";
 import { findPayer } from "./payers.ts";
 
@@ -229,6 +231,7 @@ export class WorkAccounts {
     const { count } = block.transactions;
     if (count > 0) this.#busyUntil = this.#core.now() + BUSY_MS;
     this.#income.account.steps += FEES.transaction * count + BLOCK_BYTE_INCOME * blockBytes(block);
+    if (hasCaps(this.#core)) this.#income.account.steps += (count * FEES.signature) / VOUCHER_IDS_MAX;
     // Each producer votes twice, and a certificate has a vote of each.
     this.#income.votes.steps += (2 + this.#producers) * VOTE_STEPS;
     this.#income.relayed.steps += 2 * VOTE_STEPS;

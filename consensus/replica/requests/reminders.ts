@@ -6,7 +6,6 @@
  * One transaction is enough for that, and a batch after each block would fill a slow link. Only a follower's overdue
  * transactions go as a batch, and also to the followers next to it, because its routes may lead through a Byzantine node.
  */
-import { encodeList } from "../../../chain/block/byteList.ts";
 import { membersAround } from "../../../chain/producers/producerSets.ts";
 import { HOPS_MAX } from "../../../net/transport/constants.ts";
 import type { Transport } from "../../../net/transport/types.ts";
@@ -15,10 +14,10 @@ import { FORWARD_BYTES } from "../../constants.ts";
 import type { Engine } from "../../engine.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import { UNPROVEN } from "../../mempool/shares.ts";
-import { encodeTransactionForward } from "../../messages.ts";
 import type { Sync } from "../../sync/sync.ts";
 import type { CatchUp } from "../catchUp/catchUp.ts";
 import type { Core } from "../core.ts";
+import { encodeForward } from "./vouchers.ts";
 import { NO_SOURCE } from "../peers/payers.ts";
 
 /** Size above which a reminder is not repeated before the next one for overdue transactions. */
@@ -86,7 +85,7 @@ export class Reminders {
     const isProducer = producers.includes(start.self);
     const isBatch = isOverdue && !isProducer;
     const due = (isOwn: boolean): Batch | undefined =>
-      batchOf(mempool.work(ledger.head.block.header.time, isOwn), arrivedBy, isBatch ? FORWARD_BYTES : 0);
+      batchOf(this.#core, mempool.work(ledger.head.block.header.time, isOwn), arrivedBy, isBatch ? FORWARD_BYTES : 0);
     const [own, relayed] = [due(true), due(false)];
     this.#wasLarge = (own?.payload.length ?? 0) + (relayed?.payload.length ?? 0) > LARGE_BYTES;
     for (const batch of isProducer ? [own ?? relayed] : [own, relayed]) {
@@ -109,7 +108,7 @@ interface Batch {
 }
 
 /** The first entries that had arrived by a certain time: as many as fit `maxBytes`, and at least one. */
-function batchOf(entries: Iterable<PoolEntry>, arrivedBy: number, maxBytes: number): Batch | undefined {
+function batchOf(core: Core, entries: Iterable<PoolEntry>, arrivedBy: number, maxBytes: number): Batch | undefined {
   const batch: PoolEntry[] = [];
   let bytes = 0;
   for (const entry of entries) {
@@ -122,5 +121,5 @@ function batchOf(entries: Iterable<PoolEntry>, arrivedBy: number, maxBytes: numb
   if (first === undefined) return undefined;
   const isProven = batch.every(({ source, payer }) => source === first.source && payer !== UNPROVEN);
   const source = first.source === undefined || isProven ? first.source : NO_SOURCE;
-  return { source, payload: encodeTransactionForward(encodeList(batch.map((each) => each.bytes))) };
+  return { source, payload: encodeForward(core, batch) };
 }

@@ -3,6 +3,7 @@
  * node measures. Only their own transactions count, so that another member's flood cannot lock them out. Costs are in steps.
  */
 import type { Transaction } from "../../../chain/block/transaction.ts";
+import type { Cost } from "../../../chain/execution/capAccounts.ts";
 import { countFee } from "../../../chain/execution/cost.ts";
 import { BLOCK_STEPS_MAX, STEPS_A_MS } from "../../../chain/execution/isolation.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
@@ -43,6 +44,7 @@ export class Workload {
   readonly #waiting = new Map<PoolEntry, { readonly author: Author; readonly payloadBytes: number }>();
   readonly #authors = new Map<string, Author>();
   #waitingCost = 0;
+  #waitingBytes = 0;
   #stepsAByte: number;
   /** Cost of checks and blocks over the time that they took here. */
   readonly #speed = new Rate();
@@ -71,6 +73,11 @@ export class Workload {
     return Math.ceil(Math.max(RETRY_MIN_MS, Math.min(INCLUSION_MS, (this.#waitingCost - 0.75 * room) / rate)));
   }
 
+  /** Estimates what the waiting transactions take of a cap. Receipts and state get about as many bytes as they have. */
+  get waiting(): Cost {
+    return { steps: this.#waitingCost, bytes: 2 * this.#waitingBytes };
+  }
+
   /** Cost that the chain finishes for this node's submitters in a millisecond. */
   get #rate(): number {
     const finished = this.#finished.cost / Math.max(NOMINAL_MS, this.#finished.ms);
@@ -86,6 +93,7 @@ export class Workload {
       this.#authors.set(key, (author = { key, fees: 0, payloadBytes: 0, stepsAByte: this.#stepsAByte }));
     this.#waiting.set(entry, { author, payloadBytes: payload.length });
     const fee = countFee(entry.bytes);
+    this.#waitingBytes += entry.bytes.length;
     author.fees += fee;
     author.payloadBytes += payload.length;
     this.#waitingCost += fee + payload.length * author.stepsAByte;
@@ -100,6 +108,7 @@ export class Workload {
     if (waiting === undefined) return false;
     const { author, payloadBytes } = waiting;
     this.#waiting.delete(entry);
+    this.#waitingBytes -= entry.bytes.length;
     this.#waitingCost -= countCost(author);
     author.fees -= countFee(entry.bytes);
     author.payloadBytes -= payloadBytes;

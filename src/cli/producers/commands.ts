@@ -38,6 +38,16 @@ export function addCommands(program: Command, runs: Runs): void {
       collect,
     )
     .option("--limit <name=value>", "change a limit of the chain, as in cairn found; may be repeated", collect)
+    .option(
+      "--cap-rate <producer=steps>",
+      "cap a member's steps a second, such as 5M, or none; may be repeated",
+      collect,
+    )
+    .option(
+      "--cap-bytes <producer=bytes>",
+      "cap the bytes that a member adds in a day, such as 200M, or none; may be repeated",
+      collect,
+    )
     .option("--bar <key>", "refuse links to this node key, whoever admits it; may be repeated", collect)
     .option("--unbar <key>", "let a barred node key be admitted again; may be repeated", collect)
     .option("--upgrade", "upgrade to the newest versions of the rules and the application that the node has")
@@ -124,6 +134,7 @@ Examples:
   cairn producers propose node0 --replace node2=KEY,node5,10.0.0.6:26600 --expires 2d
   cairn producers propose node0 node1 node2 --remove node3       in one step, if the keys are on one machine
   cairn producers propose node0 --limit signaturesRequired=true --move node2=10.0.0.9:26600
+  cairn producers propose node0 --cap-rate node2=5M --cap-bytes node2=200M
   cairn producers propose node0 --upgrade                        once all nodes run the new release
   cairn producers propose node0 --application tickets-2.cairn    new code, which the nodes pass on to the approvers
   cairn producers propose node0 --engine bft --add KEY,node3,10.0.0.4:26600

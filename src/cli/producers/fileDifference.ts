@@ -123,7 +123,8 @@ export function wholeProposalText(proposal: ProducerProposal): string {
     code !== undefined && `code ${code} of the application`,
     engine !== undefined && `the engine is ${engine}`,
     proposal.private !== undefined && `the chain is ${proposal.private ? "private" : "open"}`,
-    proposal.clauses !== undefined && `governance keys, limits and barred nodes; all others end:\n${proposal.clauses}`,
+    proposal.clauses !== undefined &&
+      `governance keys, limits, caps and barred nodes; all others end:\n${proposal.clauses}`,
     force === true && "forced: the change begins before all new producers can vote",
     expiresAt !== undefined && `expires at ${timeText(expiresAt)}`,
     "",

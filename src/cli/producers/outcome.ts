@@ -136,8 +136,8 @@ async function awaitEffect(
 /** Says what holds from a block on. @param isSkipped whether the chain skips the new version of the application */
 function effectLines(difference: ProducerDifference, from: number, isSkipped: boolean): string[] {
   const { joins, leaves, newKeys, reordered, engine, rules, application, code } = difference;
-  const { edited, governanceKeys, limits, barred, unbarred } = difference;
-  const hasNewTerms = edited.length > 0 || (governanceKeys ?? limits ?? barred ?? unbarred) !== undefined;
+  const { edited, governanceKeys, limits, caps, barred, unbarred } = difference;
+  const hasNewTerms = edited.length > 0 || (governanceKeys ?? limits ?? caps ?? barred ?? unbarred) !== undefined;
   const isNewSet = joins.length + leaves.length + newKeys.length > 0 || (reordered ?? engine) !== undefined;
   return [
     isNewSet && `new set active from block ${from}${engine ? `, under ${engine.to}` : ""}`,

@@ -1,5 +1,6 @@
 /** The chain's settings that the producers decide by proposal: engine, versions and access. */
 import type { Producers } from "../../api/node.ts";
+import { describeCap, describeRest } from "../../../chain/producers/caps.ts";
 import { CLAUSE, clausesIn, governanceKeyOf, subjectsOf } from "../../../chain/producers/clauses.ts";
 import type { Status } from "../answers.ts";
 import { blockLink, type Child, definitionList, element, nameText } from "../dom.ts";
@@ -35,8 +36,8 @@ export function settingsList(set: Producers, { node, consensus }: Status): HTMLE
   return definitionList(facts);
 }
 
-/** Governance keys, changed limits and barred nodes, as far as the chain has any. */
-function clauseFacts({ producers, terms }: Producers): (readonly [string, Child])[] {
+/** Governance keys, changed limits, caps and barred nodes, as far as the chain has any. */
+function clauseFacts({ producers, terms, caps = [] }: Producers): (readonly [string, Child])[] {
   const clauses = clausesIn(terms?.clauses);
   const line = (...children: readonly Child[]): HTMLElement => element("div", "", ...children);
   const deciders = producers.map(({ key, name }) => {
@@ -47,6 +48,9 @@ function clauseFacts({ producers, terms }: Producers): (readonly [string, Child]
   const lists = {
     "governance keys": subjectsOf(clauses, CLAUSE.governanceKey).length === 0 ? [] : deciders,
     "changed limits": subjectsOf(clauses, CLAUSE.limit).map(([name, value]) => line(`${name}: ${value}`)),
+    caps: caps.map((cap) =>
+      line(nameText(cap.name || cap.key.slice(0, 12)), `: ${describeCap(cap)}; ${describeRest(cap)}`),
+    ),
     "barred nodes": subjectsOf(clauses, CLAUSE.barred).map(([key]) => line(element("code", "", key))),
   };
   return Object.entries(lists).flatMap(([label, lines]) =>

@@ -24,6 +24,7 @@ export interface Content {
   readonly nextConfiguration?: Configuration;
   readonly entry?: Uint8Array;
   readonly proof?: Uint8Array;
+  readonly bill?: Uint8Array;
 }
 
 /**
@@ -37,9 +38,9 @@ export function forge(
   content: Content = {},
 ): Base {
   const { transactions = [], ...attachments } = content;
-  const { nextConfiguration, entry, proof } = attachments;
+  const { nextConfiguration, entry, proof, bill } = attachments;
   const list = encodeList(transactions);
-  const { entryHash: _, proofHash: __, nextConfiguration: ___, ...above } = parent.block.header;
+  const { entryHash: _, proofHash: __, nextConfiguration: ___, billHash: ____, ...above } = parent.block.header;
   const [entryHash, proofHash] = [hashOf(entry), hashOf(proof)];
   const { headerBytes, signature } = signHeader(toolkit.chainId, toolkit, {
     ...above,
@@ -53,6 +54,7 @@ export function forge(
     closing: false,
     ...(entryHash !== undefined && { entryHash }),
     ...(proofHash !== undefined && { proofHash }),
+    ...(bill && { billHash: hashOf(bill) as string }),
     ...(nextConfiguration && { nextConfiguration: nextConfiguration.hash }),
     ...fields,
   });

@@ -1,4 +1,5 @@
 /** Draws correctly signed blocks with an extreme header or body. */
+import { billMessage } from "../../../chain/block/bill.ts";
 import { type Header, headerMessage } from "../../../chain/block/header.ts";
 import { VIEW_MAX } from "../../../chain/constants.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
@@ -46,7 +47,14 @@ function drawFields(source: MemberSource, header: Header): Omit<Header, "transac
     ? { ...header, time: drawInteger(source, header.time) }
     : drawExtreme(source, headerMessage, header);
   // A block decodes only with the hashes of its body.
-  const { transactionRoot: _, nextConfiguration: __, entryHash: ___, proofHash: ____, ...free } = drawn;
+  const {
+    transactionRoot: _,
+    nextConfiguration: __,
+    entryHash: ___,
+    proofHash: ____,
+    billHash: _____,
+    ...free
+  } = drawn;
   return { ...free, view: Math.min(free.view, VIEW_MAX) };
 }
 
@@ -55,6 +63,7 @@ function drawContent(source: MemberSource, time: number): Content {
   const draw = dice.pick<() => Content>([
     () => ({ transactions: Array.from({ length: dice.pick([1, 3]) }, () => drawTransaction(source, time)) }),
     () => ({ entry: entryMessage.encode(drawExtreme(source, entryMessage)) }),
+    () => ({ bill: billMessage.encode(drawExtreme(source, billMessage)) }),
     () => ({ proof: drawCertificate(source) }),
     () => {
       const nextConfiguration = configurationOf(drawExtreme(source, configurationMessage));

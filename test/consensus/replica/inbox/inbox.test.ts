@@ -97,7 +97,7 @@ class Node {
   readonly ledger = {
     oldest: { height: 0 },
     committed: { height: 0 },
-    head: { setsAfter: { members: [SELF, A, B] } },
+    head: { setsAfter: { current: {}, members: [SELF, A, B] } },
     isProducer: (key) => genesis.configuration.producers.includes(key),
     get: (id) => (this.inLedger.has(id) ? {} : undefined),
     findProducerSets: () => undefined,

@@ -1,0 +1,60 @@
+/**
+ * The bill of a block says which members pay for its transactions, and how much of their caps they have used. Only a chain with
+ * caps has bills. They are no part of the state, because code that stands in for earlier code counts other steps.
+ */
+import { type Decoded, fixedBytes, hash, message, nested, repeated, uint } from "../../base/codec.ts";
+import { hexBytes } from "../../base/bytes.ts";
+import { HARD_LIMITS, PRODUCERS_MAX, SIGNATURE_BYTES } from "../constants.ts";
+import { type SignatureClaim, signingDigest } from "./signing.ts";
+
+/** Most transactions of a voucher. A block holds all their ids, even if it has only one of them. */
+export const VOUCHER_IDS_MAX = 16;
+/** Most vouchers of a block. They take at most 42 KiB of its attachments. */
+export const BILL_VOUCHERS_MAX = 64;
+
+/** A node's signed word that it brings these transactions. */
+export const voucherMessage = message("Voucher", {
+  signer: hash(1),
+  ids: repeated(hash(2), VOUCHER_IDS_MAX),
+  signature: fixedBytes(3, SIGNATURE_BYTES),
+});
+export type Voucher = Decoded<typeof voucherMessage>;
+
+/** The end of a frame with forwarded transactions. */
+export const voucherListMessage = message("VoucherList", {
+  vouchers: repeated(nested(2, voucherMessage), HARD_LIMITS.blockTransactions),
+});
+
+/** Takes the place of the voucher of a forwarded transaction that has none. */
+export const NO_VOUCHER: Voucher = { signer: "", ids: [], signature: new Uint8Array(0) };
+
+export const redeemedVoucherMessage = message("RedeemedVoucher", {
+  voucher: nested(1, voucherMessage),
+  /** Bit i is set if the signer pays for the i-th id in this block. */
+  paid: uint(2),
+});
+
+/** The part of a cap that is used at the time of a block. */
+export const capUseMessage = message("CapUse", { account: uint(1), steps: uint(2), bytes: uint(3) });
+
+export const billMessage = message("Bill", {
+  vouchers: repeated(nested(1, redeemedVoucherMessage), BILL_VOUCHERS_MAX),
+  uses: repeated(nested(2, capUseMessage), PRODUCERS_MAX),
+});
+export type Bill = Decoded<typeof billMessage>;
+
+const EMPTY_BILL: Bill = { vouchers: [], uses: [] };
+
+/** Decodes a block's bill. Invalid bytes count as an empty one, and no execution gives their hash. */
+export function readBill(encoded: Uint8Array | undefined): Bill {
+  const decoded = encoded && billMessage.decode(encoded);
+  return decoded?.ok === true ? decoded.value : EMPTY_BILL;
+}
+
+export function voucherDigest(chainId: string, ids: readonly string[]): Uint8Array {
+  return signingDigest("voucher", chainId, hexBytes(ids.join("")));
+}
+
+export function voucherClaim(chainId: string, { signer, ids, signature }: Voucher): SignatureClaim {
+  return { key: signer, digest: voucherDigest(chainId, ids), signature };
+}

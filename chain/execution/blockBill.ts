@@ -1,0 +1,83 @@
+/** The rules for caps within one block: who pays for a transaction, and whether it may begin [M1] [M2]. */
+import { BILL_VOUCHERS_MAX, billMessage, readBill, type Voucher } from "../block/bill.ts";
+import type { Block } from "../block/block.ts";
+import { type Caps, findCaps } from "../producers/caps.ts";
+import { isMember, type ProducerSets } from "../producers/producerSets.ts";
+import { type CapAccount, type Cost, openAccounts } from "./capAccounts.ts";
+
+export interface Billing {
+  readonly producer: string;
+  readonly parent: Block;
+  /** The block itself, unless it is being built. */
+  readonly block?: Block;
+}
+
+export interface BillRefusal {
+  readonly code: "NOT_VOUCHED" | "CAP_REACHED" | "BLOCK_FULL";
+  readonly detail: string;
+}
+
+export class BlockBill {
+  readonly #producer: string;
+  readonly #sets: ProducerSets;
+  readonly #caps: Caps;
+  readonly #accounts: ReadonlyMap<number, CapAccount>;
+  /** Time for which each account was exhausted when the block began, ms. It depends on no steps of this block. */
+  readonly waitsMs: ReadonlyMap<number, number>;
+  /** The vouchers that a received block names, by the ids for which they pay. */
+  readonly #named = new Map<string, Voucher>();
+  /** The vouchers that the transactions so far need, with the bits of their ids. */
+  readonly #redeemed = new Map<Voucher, number>();
+
+  constructor({ producer, parent, block }: Billing, sets: ProducerSets, time: number) {
+    this.#producer = producer;
+    this.#sets = sets;
+    this.#caps = findCaps(sets);
+    this.#accounts = openAccounts(this.#caps, parent, time);
+    this.waitsMs = new Map([...this.#accounts].map(([number, account]) => [number, account.findWaitMs()]));
+    for (const { voucher, paid } of readBill(block?.bill).vouchers)
+      for (const [bit, id] of voucher.ids.entries()) if (paid & (1 << bit)) this.#named.set(id, voucher);
+  }
+
+  /** Why a submitted transaction may not begin; undefined if it may. */
+  findRefusal(id: string, voucher = this.#named.get(id)): BillRefusal | undefined {
+    if (voucher !== undefined && !(isMember(this.#sets, voucher.signer) && voucher.ids.includes(id)))
+      return { code: "NOT_VOUCHED", detail: "no producer has signed its voucher" };
+    const payer = voucher?.signer ?? this.#producer;
+    const cap = this.#caps.get(payer);
+    if (cap !== undefined && this.#accounts.get(cap.account)?.findWaitMs() !== 0)
+      return { code: "CAP_REACHED", detail: `producer ${payer} has used its cap` };
+    if (this.#isNeeded(voucher) && !this.#redeemed.has(voucher) && this.#redeemed.size === BILL_VOUCHERS_MAX)
+      return { code: "BLOCK_FULL", detail: `the block has ${BILL_VOUCHERS_MAX} vouchers` };
+    return undefined;
+  }
+
+  /** Notes the voucher of a submitted transaction that has run. */
+  redeem(id: string, voucher = this.#named.get(id)): void {
+    if (this.#isNeeded(voucher))
+      this.#redeemed.set(voucher, (this.#redeemed.get(voucher) ?? 0) | (1 << voucher.ids.indexOf(id)));
+  }
+
+  /** The account that pays for a submitted transaction; undefined if its payer has no cap. */
+  findAccount(id: string, voucher = this.#named.get(id)): number | undefined {
+    return this.#caps.get(voucher?.signer ?? this.#producer)?.account;
+  }
+
+  /** Between two members without caps, it does not matter who pays. */
+  #isNeeded(voucher: Voucher | undefined): voucher is Voucher {
+    return voucher !== undefined && this.#caps.get(voucher.signer) !== this.#caps.get(this.#producer);
+  }
+
+  charge(account: number, cost: Cost): void {
+    this.#accounts.get(account)?.charge(cost);
+  }
+
+  /** Encodes the bill; undefined if it is empty. */
+  encode(): Uint8Array | undefined {
+    const vouchers = [...this.#redeemed].map(([voucher, paid]) => ({ voucher, paid }));
+    const uses = [...this.#accounts].flatMap(([account, { used }]) =>
+      used.steps + used.bytes === 0 ? [] : { account, ...used },
+    );
+    return vouchers.length + uses.length === 0 ? undefined : billMessage.encode({ vouchers, uses });
+  }
+}

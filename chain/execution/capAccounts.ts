@@ -1,0 +1,59 @@
+/** The use of each cap, as two leaky buckets that drain with the chain's time: one of steps, and one of bytes [M2]. */
+import { readBill } from "../block/bill.ts";
+import type { Block } from "../block/block.ts";
+import type { Cap, Caps } from "../producers/caps.ts";
+import { countAccrued } from "./windowRoom.ts";
+
+export interface Cost {
+  readonly steps: number;
+  readonly bytes: number;
+}
+
+/** A bucket holds the amount of one period. */
+const BUCKETS = [
+  { unit: "steps", limit: "stepsPerSecond", periodMs: 1_000 },
+  { unit: "bytes", limit: "bytesPerDay", periodMs: 86_400_000 },
+] as const;
+
+export const NO_COST: Cost = { steps: 0, bytes: 0 };
+
+export class CapAccount {
+  readonly cap: Cap;
+  readonly used = { ...NO_COST };
+
+  constructor(cap: Cap) {
+    this.cap = cap;
+  }
+
+  charge(cost: Cost): void {
+    for (const { unit, limit } of BUCKETS) if (this.cap[limit] !== null) this.used[unit] += cost[unit];
+  }
+
+  /**
+   * Time until a transaction may begin, ms; Infinity under a cap of zero.
+   * @param before the cost of the transactions that come before it
+   */
+  findWaitMs(before = NO_COST): number {
+    let waitMs = 0;
+    for (const { unit, limit, periodMs } of BUCKETS) {
+      const size = this.cap[limit];
+      if (size === null) continue;
+      waitMs = Math.max(waitMs, Math.ceil(((this.used[unit] + before[unit] + 1 - size) * periodMs) / size));
+    }
+    return waitMs;
+  }
+}
+
+/** The accounts by their numbers, at a time after a block, ms. */
+export function openAccounts(caps: Caps, { header, bill }: Block, time: number): Map<number, CapAccount> {
+  const accounts = new Map([...caps.values()].map((cap) => [cap.account, new CapAccount(cap)]));
+  for (const use of readBill(bill).uses) {
+    const account = accounts.get(use.account);
+    if (account === undefined) continue;
+    for (const { unit, limit, periodMs } of BUCKETS) {
+      const drained = countAccrued(account.cap[limit] ?? 0, periodMs, header.time, Math.max(header.time, time));
+      account.used[unit] = Math.max(0, use[unit] - drained);
+    }
+  }
+  return accounts;
+}

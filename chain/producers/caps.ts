@@ -1,0 +1,72 @@
+/** Caps: the clauses that limit what a member may put into the chain (docs/design/protocol.md, section 4, "Caps"). */
+import { CLAUSE, clausesIn, subjectsOf } from "./clauses.ts";
+import type { ProducerSets } from "./producerSets.ts";
+
+/** A member's cap. A null leaves that resource unlimited. */
+export interface Cap {
+  /** Number under which blocks count the member's use. It stays when the member's key changes. */
+  readonly account: number;
+  readonly stepsPerSecond: number | null;
+  readonly bytesPerDay: number | null;
+}
+
+/** Caps by the keys of their producers. */
+export type Caps = ReadonlyMap<string, Cap>;
+
+/** Highest number in a cap. Sums of it stay safe integers. */
+export const CAP_MAX = 10 ** 15;
+
+export function encodeCap({ account, stepsPerSecond, bytesPerDay }: Cap): string {
+  return [account, stepsPerSecond, bytesPerDay].join(",");
+}
+
+/** Decodes the value of a clause; undefined if it is no cap. */
+export function decodeCap(text: string): Cap | undefined {
+  const numbers = text.split(",").map((each) => (each === "" ? null : Number(each)));
+  if (numbers.some((each) => each !== null && !(Number.isInteger(each) && each >= 0 && each <= CAP_MAX)))
+    return undefined;
+  const [account = null, stepsPerSecond = null, bytesPerDay = null] = numbers;
+  if (account === null || (stepsPerSecond ?? bytesPerDay) === null) return undefined;
+  const cap = { account, stepsPerSecond, bytesPerDay };
+  return encodeCap(cap) === text ? cap : undefined;
+}
+
+export function readCaps(clauses: string | undefined): Map<string, Cap> {
+  const caps = new Map<string, Cap>();
+  for (const [key, text] of subjectsOf(clausesIn(clauses), CLAUSE.cap)) {
+    const cap = decodeCap(text);
+    if (cap !== undefined) caps.set(key, cap);
+  }
+  return caps;
+}
+
+const CAPS = new WeakMap<ProducerSets, Caps>();
+
+/** The caps for the blocks that these sets commit. While a key is being replaced, both keys have its cap. */
+export function findCaps(sets: ProducerSets): Caps {
+  const known = CAPS.get(sets);
+  if (known !== undefined) return known;
+  const caps = readCaps(sets.current.clauses);
+  const byAccount = new Map([...caps.values()].map((cap) => [cap.account, cap]));
+  for (const [key, { account }] of readCaps(sets.next?.configuration.clauses)) {
+    const cap = byAccount.get(account);
+    if (cap !== undefined && !caps.has(key)) caps.set(key, cap);
+  }
+  CAPS.set(sets, caps);
+  return caps;
+}
+
+export function describeCap(cap: Omit<Cap, "account"> | null): string {
+  if (cap === null) return "none";
+  return listAmounts({ "steps a second": cap.stepsPerSecond, "bytes a day": cap.bytesPerDay });
+}
+
+export function describeRest({ stepsLeft, bytesLeft }: Record<"stepsLeft" | "bytesLeft", number | null>): string {
+  return `${listAmounts({ steps: stepsLeft, bytes: bytesLeft })} are left`;
+}
+
+function listAmounts(byUnit: Readonly<Record<string, number | null>>): string {
+  return Object.entries(byUnit)
+    .flatMap(([unit, amount]) => (amount === null ? [] : `${amount} ${unit}`))
+    .join(" and ");
+}

@@ -1,0 +1,150 @@
+/**
+ * Keeps transactions that no block may hold for their cap from counting as work, so that they cause neither empty blocks nor
+ * view changes. Submitted ones are refused or held. Forwarded ones are dropped, and their node sends them again.
+ */
+import type { Voucher } from "../../../chain/block/bill.ts";
+import type { Transaction } from "../../../chain/block/transaction.ts";
+import { type CapAccount, type Cost, NO_COST, openAccounts } from "../../../chain/execution/capAccounts.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import { describeCap, findCaps } from "../../../chain/producers/caps.ts";
+import { isProducerChange } from "../../../chain/producers/producerChange.ts";
+import { isMember } from "../../../chain/producers/producerSets.ts";
+import type { PoolEntry } from "../../mempool/mempool.ts";
+import type { Core } from "../core.ts";
+import type { SubmitAnswer } from "../types.ts";
+import { hasCaps, listSponsors } from "./vouchers.ts";
+
+/** Time for which a cap recovers before transactions try again, ms. Otherwise all would travel for each one that fits. */
+const RECOVERY_MS = 250;
+
+/** Least time between two batches, ms. A voucher for each transaction would cost the leader more than a member's work account has. */
+const BATCH_MS = 4;
+
+export class CapGate {
+  readonly #core: Core;
+  /** The accounts that were opened last. */
+  #opened: { readonly head: string; readonly time: number; readonly accounts: Map<number, CapAccount> } | undefined;
+  /** Capped producers whose vouchers may be in the mempool. */
+  readonly #signers = new Set<string>();
+  #releaseAt = Number.POSITIVE_INFINITY;
+  /** Time of the next batch, ms, and whether transactions wait for it. */
+  #batchAt = 0;
+  #isBatchAwaited = false;
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  get deadline(): number {
+    const waits = this.#isBatchAwaited && this.#batchAt > this.#core.now();
+    return waits ? Math.min(this.#releaseAt, this.#batchAt) : this.#releaseAt;
+  }
+
+  /** Asks to forward a batch. @returns false if it has to wait for more transactions */
+  requestBatch(): boolean {
+    const now = this.#core.now();
+    this.#isBatchAwaited = now < this.#batchAt;
+    if (!this.#isBatchAwaited && hasCaps(this.#core)) this.#batchAt = now + BATCH_MS;
+    return !this.#isBatchAwaited;
+  }
+
+  /**
+   * Refuses a submission for which the cap of this node's member has no room; undefined if it has.
+   * @param waiting estimated cost of the submissions under way
+   */
+  findRefusal(id: string, { payload, expiresAt }: Transaction, waiting: Cost): SubmitAnswer | undefined {
+    const time = this.#core.time();
+    if (!hasCaps(this.#core) || isProducerChange(payload) || expiresAt < time) return undefined;
+    const account = this.#findOwnAccount(time, waiting);
+    if (account === undefined || account.findWaitMs(waiting) === 0) return undefined;
+    const retryAfterMs = account.findWaitMs() + RECOVERY_MS;
+    const remedy = Number.isFinite(retryAfterMs)
+      ? `try again in ${Math.ceil(retryAfterMs / 1_000)} s`
+      : "only a proposal of the producers can raise it";
+    const detail = `this node's member has used its cap of ${describeCap(account.cap)}; ${remedy}`;
+    return time + retryAfterMs < expiresAt
+      ? { status: "full", id, retryAfterMs, detail }
+      : { status: "invalid", id, code: "CAP_REACHED", detail };
+  }
+
+  /** Whether this node submits a follower's transaction at present. */
+  sponsors(follower: string, transaction: Transaction): boolean {
+    const isOwn = listSponsors(this.#core, follower).includes(this.#core.start.self);
+    return isOwn && this.findRefusal("", transaction, NO_COST) === undefined;
+  }
+
+  /** Whether a block of this node could bill a forwarded transaction to the signer of its voucher. */
+  isPayable(voucher: Voucher | undefined): boolean {
+    const { ledger, start, time } = this.#core;
+    const sets = ledger.head.setsAfter;
+    if (!hasCaps(this.#core)) return true;
+    if (voucher === undefined || !isMember(sets, voucher.signer) || !isMember(sets, start.self)) return false;
+    return hasCredit(this.#findAccount(voucher.signer, time()));
+  }
+
+  /** Gives a forwarded transaction its voucher. A capped member must not hold up another's by vouching for it, too. */
+  attach(entry: PoolEntry, voucher: Voucher | undefined): void {
+    if (voucher === undefined || entry.source === undefined || !this.isPayable(voucher)) return;
+    const caps = findCaps(this.#core.ledger.head.setsAfter);
+    if (entry.voucher !== undefined && !caps.has(entry.voucher.signer) && this.isPayable(entry.voucher)) return;
+    entry.voucher = voucher;
+    if (caps.has(voucher.signer)) this.#signers.add(voucher.signer);
+  }
+
+  /**
+   * Sets aside the transactions of the members whose caps a block leaves exhausted, and the forwarded ones after a change.
+   * @returns whether other nodes have dropped this node's transactions for that change
+   */
+  onBlockApplied({ block, sets, setsAfter }: BlockNode): boolean {
+    const { mempool } = this.#core;
+    const isChange = sets.current.hash !== setsAfter.current.hash;
+    if (!hasCaps(this.#core)) return false;
+    const { time } = block.header;
+    const isBilled = ({ isApproved, expiresAt }: PoolEntry): boolean => isApproved !== true && expiresAt >= time;
+    if (isChange) mempool.dropForwarded((entry) => isBilled(entry) && !this.isPayable(entry.voucher));
+    for (const signer of this.#signers) {
+      const account = this.#findAccount(signer, time);
+      if (account?.findWaitMs() === 0) continue;
+      this.#signers.delete(signer);
+      if (account !== undefined) mempool.dropForwarded((entry) => isBilled(entry) && entry.voucher?.signer === signer);
+    }
+    if (!hasCredit(this.#findOwnAccount(time)))
+      for (const entry of mempool.local()) if (entry.state === "pending" && isBilled(entry)) mempool.hold(entry);
+    return isChange;
+  }
+
+  /** Makes held transactions pending once their cap has recovered, or their expiry needs its proof. @returns them */
+  release(): PoolEntry[] {
+    const { mempool, now, time } = this.#core;
+    let released: PoolEntry[] = [];
+    if (now() >= this.#releaseAt) {
+      this.#releaseAt = Number.POSITIVE_INFINITY;
+      const hasRecovered = hasCredit(this.#findOwnAccount(time() - RECOVERY_MS));
+      released = [...mempool.held].filter(({ expiresAt }) => hasRecovered || expiresAt < time());
+      for (const entry of released) mempool.release(entry, now());
+    }
+    if (mempool.held.size > 0) this.#releaseAt = Math.min(this.#releaseAt, now() + RECOVERY_MS);
+    return released;
+  }
+
+  /** The account that can pay soonest for this node's transactions; undefined if they are free. */
+  #findOwnAccount(time: number, waiting = NO_COST): CapAccount | undefined {
+    const accounts = listSponsors(this.#core, this.#core.start.self).map((key) => this.#findAccount(key, time));
+    const waitsMs = accounts.map((account) => account?.findWaitMs(waiting) ?? 0);
+    return accounts[waitsMs.indexOf(Math.min(...waitsMs))];
+  }
+
+  #findAccount(producer: string, time: number): CapAccount | undefined {
+    const { head } = this.#core.ledger;
+    const caps = findCaps(head.setsAfter);
+    const cap = caps.get(producer);
+    if (cap === undefined) return undefined;
+    if (this.#opened?.head !== head.id || this.#opened.time !== time)
+      this.#opened = { head: head.id, time, accounts: openAccounts(caps, head.block, time) };
+    return this.#opened.accounts.get(cap.account);
+  }
+}
+
+function hasCredit(account: CapAccount | undefined): boolean {
+  return account === undefined || account.findWaitMs() === 0;
+}

@@ -1,0 +1,60 @@
+/**
+ * While a cap is in force, a transaction travels with the voucher of the producer that pays for it [M1]. A follower's voucher
+ * counts only at a producer that admits it, which then submits the transaction itself.
+ */
+import { NO_VOUCHER, type Voucher, VOUCHER_IDS_MAX, voucherDigest } from "../../../chain/block/bill.ts";
+import { encodeList } from "../../../chain/block/byteList.ts";
+import { findCaps } from "../../../chain/producers/caps.ts";
+import { isMember } from "../../../chain/producers/producerSets.ts";
+import type { PoolEntry } from "../../mempool/mempool.ts";
+import { encodeTransactionForward } from "../../messages.ts";
+import type { Core } from "../core.ts";
+
+export function hasCaps({ ledger }: Pick<Core, "ledger">): boolean {
+  return findCaps(ledger.head.setsAfter).size > 0;
+}
+
+/** The producers that can pay for the transactions of a node. */
+export function listSponsors({ ledger, start }: Core, node: string): readonly string[] {
+  const sets = ledger.head.setsAfter;
+  return isMember(sets, node) ? [node] : (start.findAdmitters?.(node) ?? []).filter((key) => isMember(sets, key));
+}
+
+/** The signer of a voucher, unless that is a producer or no cap is in force. */
+export function findFollower(core: Core, voucher: Voucher | undefined): string | undefined {
+  if (voucher === undefined || !hasCaps(core)) return undefined;
+  return isMember(core.ledger.head.setsAfter, voucher.signer) ? undefined : voucher.signer;
+}
+
+/** The nodes to which this one forwards its transactions. */
+export function listReceivers(core: Core, leader: string, reaches: (node: string) => boolean): string[] {
+  const { self } = core.start;
+  const sponsors = hasCaps(core) ? listSponsors(core, self).filter((key) => key !== self && reaches(key)) : [];
+  return sponsors.length > 0 ? sponsors : [leader];
+}
+
+/** Encodes transactions for another node. Each one that was submitted here is signed for once. */
+export function encodeForward(core: Core, entries: readonly PoolEntry[]): Uint8Array {
+  const list = encodeList(entries.map(({ bytes }) => bytes));
+  if (!hasCaps(core)) return encodeTransactionForward(list);
+  const { start } = core;
+  const unsigned = entries.filter(({ source, voucher }) => source === undefined && voucher?.signer !== start.self);
+  for (let at = 0; at < unsigned.length; at += VOUCHER_IDS_MAX) {
+    const batch = unsigned.slice(at, at + VOUCHER_IDS_MAX);
+    const ids = batch.map(({ id }) => id);
+    const voucher = { signer: start.self, ids, signature: start.sign(voucherDigest(start.genesis.chainId, ids)) };
+    for (const entry of batch) entry.voucher = voucher;
+  }
+  return encodeTransactionForward(list, [...new Set(entries.flatMap(({ voucher }) => voucher ?? []))]);
+}
+
+/** Indexes the vouchers of a frame by their ids. They are copied, because a view would keep the whole frame in memory. */
+export function indexVouchers(vouchers: readonly Voucher[]): Map<string, Voucher> {
+  const copies = vouchers.map((voucher) => ({ ...voucher, signature: Uint8Array.from(voucher.signature) }));
+  return new Map(copies.flatMap((voucher) => voucher.ids.map((id) => [id, voucher])));
+}
+
+/** The voucher with which a transaction enters this node's block; undefined if this node pays. */
+export function chooseVoucher({ source, voucher }: PoolEntry): Voucher | undefined {
+  return source === undefined ? undefined : (voucher ?? NO_VOUCHER);
+}

@@ -1,0 +1,73 @@
+/** The caps that result from wanted changes. */
+import { PRODUCERS_MAX } from "../../chain/constants.ts";
+import { type Cap, CAP_MAX, readCaps } from "../../chain/producers/caps.ts";
+import { CAP_RULES } from "../../chain/versions.ts";
+import type { Producers } from "../client/answers.ts";
+import { Failure } from "../system/failure.ts";
+import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
+
+export interface CapChanges {
+  /** `PRODUCER=AMOUNT` or `PRODUCER=none`. */
+  readonly capRate?: readonly string[];
+  readonly capBytes?: readonly string[];
+  readonly private?: boolean;
+  readonly open?: boolean;
+}
+
+const FLAGS = [
+  { flag: "--cap-rate", field: "capRate", limit: "stepsPerSecond", what: "steps a second" },
+  { flag: "--cap-bytes", field: "capBytes", limit: "bytesPerDay", what: "bytes a day" },
+] as const;
+
+const FACTORS: Readonly<Record<string, number>> = { k: 1e3, M: 1e6, G: 1e9 };
+
+/** The caps of a proposed set, by key. A key inherits the cap of the one that it replaces, and its use. Throws a Failure. */
+export function proposeCaps(now: Producers, set: readonly ProposedEntry[], changes: CapChanges): Map<string, Cap> {
+  const before = readCaps(now.terms?.clauses);
+  const caps = new Map<string, Cap>();
+  for (const { key, name, replaces } of set) {
+    const leaver = now.producers.find(
+      (each) => name !== "" && each.name === name && !set.some((p) => p.key === each.key),
+    );
+    const cap = before.get(key) ?? before.get((replaces ?? leaver)?.key ?? key);
+    if (cap !== undefined) caps.set(key, cap);
+  }
+  for (const { flag, field, limit, what } of FLAGS) {
+    for (const text of changes[field] ?? []) {
+      const [producer, given] = assignmentIn(text, flag, "PRODUCER=AMOUNT or PRODUCER=none");
+      const { key } = memberOf(set, producer, flag);
+      const amount = given === "none" ? null : parseAmount(given);
+      if (amount !== null && !(amount <= CAP_MAX))
+        throw new Failure(
+          "invalid",
+          `${flag} ${text}: give the ${what} as a whole number such as 500k, 20M or 1G, or none`,
+        );
+      const former = { stepsPerSecond: null, bytesPerDay: null, ...caps.get(key) };
+      if (former[limit] === amount)
+        throw new Failure("refused", `${flag} ${text}: the producer has this value already`);
+      // A changed cap gets a new account. Under a lowered one, the use so far could take years to drain.
+      const account = now.changes * PRODUCERS_MAX + set.findIndex((each) => each.key === key);
+      const cap = { ...former, account, [limit]: amount };
+      if ((cap.stepsPerSecond ?? cap.bytesPerDay) === null) caps.delete(key);
+      else caps.set(key, cap);
+    }
+  }
+  if (caps.size > 0) assertCappable(now, changes);
+  return caps;
+}
+
+function parseAmount(text: string): number {
+  const [, digits, prefix = ""] = /^(\d{1,16})([kMG]?)$/.exec(text) ?? [];
+  return Number(digits) * (FACTORS[prefix] ?? 1);
+}
+
+function assertCappable({ versions, terms }: Producers, changes: CapChanges): void {
+  if ((versions?.rules ?? 1) < CAP_RULES) {
+    const remedy = "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade";
+    throw new Failure("refused", `caps need version ${CAP_RULES} of the rules\n${remedy}`);
+  }
+  const why = "on an open chain a capped member submits through a new follower";
+  if (changes.open === true)
+    throw new Failure("refused", `--open: ${why}; end each cap with --cap-rate NAME=none and --cap-bytes NAME=none`);
+  if (terms?.private !== true && changes.private !== true) throw new Failure("refused", `${why}; add --private`);
+}
