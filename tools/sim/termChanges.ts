@@ -4,9 +4,11 @@ import { sha256Hex } from "../../base/hash.ts";
 import { lengthDelimitedBytes } from "../../chain/block/scan.ts";
 import { GENESIS_DEFAULTS, LIMIT_RANGES } from "../../chain/constants.ts";
 import { type ChainLimits, PRODUCER_APPROVALS } from "../../chain/genesis.ts";
+import { CAP_MAX, encodeCap } from "../../chain/producers/caps.ts";
 import { proposableRange } from "../../chain/producers/clauseRules.ts";
 import { CLAUSE, clausesText } from "../../chain/producers/clauses.ts";
 import type { Terms } from "../../chain/producers/terms.ts";
+import { CAP_RULES } from "../../chain/versions.ts";
 import type { Simulation } from "./simulation.ts";
 import { Dice } from "./world/dice.ts";
 
@@ -16,6 +18,8 @@ const PROPOSE_EVERY_MS = 2_500;
 const NAMED_SHARE = 0.5;
 /** Share of the proposals that open a private chain, until the next change closes it. */
 const OPENING_SHARE = 0.1;
+/** Share of the producers that a proposal caps. */
+const CAPPED_SHARE = 0.3;
 
 export function beginTermChanges(simulation: Simulation): void {
   const { queue, faults, seed } = simulation;
@@ -45,12 +49,24 @@ function drawTerms(simulation: Simulation, producers: readonly string[], dice: D
   const limits = Object.entries(drawLimits(simulation, dice))
     .filter(([name, value]) => value !== simulation.genesis.limits[name as keyof ChainLimits])
     .map(([name, value]) => [CLAUSE.limit + name, `${value}`] as const);
+  const named = others.filter(() => dice.chance(NAMED_SHARE));
+  const isPrivate = gates !== undefined && !dice.chance(OPENING_SHARE);
   return {
-    clauses: clausesText([...limits, ...others.filter(() => dice.chance(NAMED_SHARE))]),
-    ...(gates && { private: !dice.chance(OPENING_SHARE) }),
+    clauses: clausesText([...limits, ...named, ...(isPrivate ? drawCaps(simulation, producers) : [])]),
+    ...(gates && { private: isPrivate }),
     // With gossip, the proposers name code and hand its file to nodes.
     ...(!drawn.hasGossip && dice.chance(NAMED_SHARE) && { code: sha256Hex(utf8(`code ${dice.seed()}`)) }),
   };
+}
+
+/** Draws caps that bind at times, or never. The run's other proposals name no clauses, so they could not remove a capped producer. */
+function drawCaps({ genesis, changes, seed, queue }: Simulation, producers: readonly string[]): [string, string][] {
+  if (changes || genesis.versions.rules < CAP_RULES) return [];
+  const dice = Dice.stream(seed, `caps ${queue.now}`);
+  return producers.flatMap((key, account): [string, string][] => {
+    const cap = { account, stepsPerSecond: dice.pick([2_000_000, CAP_MAX]), bytesPerDay: dice.pick([null, CAP_MAX]) };
+    return dice.chance(CAPPED_SHARE) ? [[CLAUSE.cap + key, encodeCap(cap)]] : [];
+  });
 }
 
 /** Draws limits at both ends of what a proposal may bring, and near those of the genesis. */
