@@ -20,7 +20,7 @@ export { saltedHash, sha256 } from "../application/saltedHash.ts";
 export { newSalt } from "./salt.ts";
 export { newSigner, type Signer, signerOf } from "./submit/signer.ts";
 export type { StreamOptions, WithCursor } from "./stream/items.ts";
-export type { SubmitOptions } from "./submit/submission.ts";
+export type { SubmitOptions } from "./submit/outbox.ts";
 export type { Bytes, BytesJson, KvOperation, PreparedTransaction, TransactionInput } from "./submit/transactions.ts";
 export type { TransactionContent, TransactionState } from "./submit/transactionState.ts";
 export type {

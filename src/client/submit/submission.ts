@@ -8,8 +8,8 @@
  * is found in it, or an irreversible block later than `expiresAt` proves that it never will be.
  */
 import type { Answer, Caller, NoAnswer } from "../request/httpRequest.ts";
-import { type RequestBatcher, REQUEST_BYTES, REQUEST_TRANSACTIONS, WAIT_SLICE_MS } from "./requestBatcher.ts";
-import type { NodeEntry } from "../request/nodes.ts";
+import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
+import { type NodeEntry, RETRY_AFTER_MAX_MS } from "../request/nodes.ts";
 import {
   type Outcome,
   outcomeOf,
@@ -20,11 +20,9 @@ import {
   type TransactionReply,
 } from "./outcome.ts";
 import { backoffMs } from "../request/platform.ts";
-import type { Begun } from "../request/reads.ts";
 import { classifyFailure } from "../request/refusals.ts";
-import { batchBytes, type Draft, giveBackUnsent, type PreparedTransaction, takeUnsent } from "./transactions.ts";
+import { giveBackUnsent, type PreparedTransaction } from "./transactions.ts";
 import { isAbsent, lookUp } from "./transactionState.ts";
-import { ClientError } from "../errors.ts";
 
 /** Part of the time limit that is kept for the way of the node's last answer. */
 const ANSWER_MS = 500;
@@ -61,16 +59,22 @@ interface NotSent {
   readonly message: string;
 }
 
-type Settled = Outcome | Unknown | RequestRefused | NotSent;
+/** No node has the transaction: it could not be signed, or its call ended while it waited in the client. */
+interface Dropped {
+  readonly status: "dropped";
+  readonly id: string;
+  readonly error: unknown;
+}
+
+export type Settled = Outcome | Unknown | RequestRefused | NotSent | Dropped;
 
 /** Codes for an expiry that is past or too far ahead. */
 const OUT_OF_TIME = new Set(["TRANSACTION_EXPIRED", "EXPIRES_TOO_LATE"]);
 
-interface Item {
+export interface Item {
   transaction: PreparedTransaction;
-  renew: Draft["renew"];
-  /** Milliseconds since the epoch, by this machine's clock. */
-  readonly submittedAt: number;
+  /** True if it may get a new expiry because a clock was wrong. That happens once at most. */
+  mayRenew: boolean;
   /** True if it was submitted before this call, or may have been. */
   wasKnown: boolean;
   /** True if a request with it may have left in this call. */
@@ -79,80 +83,102 @@ interface Item {
   mayBeAccepted: boolean;
   isPending: boolean;
   refusal: Refusal | undefined;
+  /** Number of times that a node had no room for it. */
+  timesFull: number;
+  lastFailure: { readonly message: string; readonly systemCode?: string | undefined } | undefined;
   settled: Settled | undefined;
   warning?: string;
 }
 
-/** Returns outcomes in the order of the drafts. Never rejects. */
-async function settle(
-  drafts: readonly Draft[],
-  target: SubmitTarget,
-  caller: Caller,
-  requests: RequestBatcher,
-): Promise<Settled[]> {
-  const submittedAt = caller.platform.now();
-  const items = drafts.map(({ transaction, isNew, renew }): Item => {
-    return {
-      transaction,
-      renew,
-      submittedAt,
-      wasKnown: !isNew && !takeUnsent(transaction),
-      wasSent: false,
-      mayBeAccepted: false,
-      isPending: false,
-      refusal: undefined,
-      settled: undefined,
-    };
-  });
-  await new Submission(target, caller, requests).run(items);
-  for (const { settled } of items)
-    if (settled?.status === "irreversible" && settled.chainId === undefined) caller.wrote(settled.height);
-  return items.map(({ settled, warning }) => (warning === undefined ? settled : { ...settled, warning }) as Settled);
+/** The three ways in which a transaction leaves its submission. */
+interface SubmissionHost<T> {
+  onSettled(item: T): void;
+  /** No node has taken it, and the last one had no room. `retryAt` is in ms since the epoch. */
+  onFull(item: T, retryAt: number): void;
+  /** No block can have it, and its expiry was wrong. @returns false if it gets no other expiry, and stays */
+  renew(item: T): boolean;
 }
 
-class Submission {
+/** Settles a transaction whose call has ended without an outcome. */
+export function giveUp(item: Item, isAborted: boolean): void {
+  const { id } = item.transaction;
+  const { message: failure = "no node could be asked", systemCode } = item.lastFailure ?? {};
+  if (!item.wasSent && !item.wasKnown && !isAborted) {
+    giveBackUnsent(item.transaction);
+    item.settled = { status: "notSent", id, message: failure, systemCode };
+    return;
+  }
+  const why = item.refusal === undefined ? failure : `${item.refusal.message} (${item.refusal.code})`;
+  const message = item.isPending ? "still pending: a node has it and waits for a block" : why;
+  item.settled = { status: "unknown", id, pending: item.isPending, message };
+}
+
+export class Submission<T extends Item> {
   readonly #target: SubmitTarget;
   readonly #caller: Caller;
   readonly #requests: RequestBatcher;
-  /** Message of the last failure. */
-  #lastFailure = "no node could be asked";
-  #systemCode: string | undefined;
+  readonly #host: SubmissionHost<T>;
+  /** Transactions that have gone back to the host. Another submission may have them by now. */
+  readonly #gone = new Set<T>();
+  /** Times of the first and the last request, and the earliest for the next one, ms since the epoch. */
+  readonly #begunAt: number;
+  #askedAt = 0;
+  #retryAt = 0;
 
-  constructor(target: SubmitTarget, caller: Caller, requests: RequestBatcher) {
+  constructor(target: SubmitTarget, caller: Caller, requests: RequestBatcher, host: SubmissionHost<T>) {
     this.#target = target;
     this.#caller = caller;
     this.#requests = requests;
+    this.#host = host;
+    this.#begunAt = caller.platform.now();
   }
 
-  async run(items: readonly Item[]): Promise<void> {
+  /** Never rejects. */
+  async run(items: readonly T[]): Promise<void> {
     const { deadline, signal } = this.#target;
     const { nodes, platform } = this.#caller;
     let avoid: NodeEntry | undefined;
     let attemptsWithoutOutcome = 0;
-    for (let open = items; open.length > 0; open = items.filter((item) => item.settled === undefined)) {
+    for (let open = items; open.length > 0; open = this.#reportSettled(open)) {
       if (attemptsWithoutOutcome > 0) {
-        await platform.sleep(backoffMs(attemptsWithoutOutcome - 1, platform, deadline - platform.now()), signal);
+        const pauseMs = Math.max(backoffMs(attemptsWithoutOutcome - 1, platform), this.#retryAt - platform.now());
+        await platform.sleep(Math.max(0, Math.min(pauseMs, deadline - platform.now())), signal);
       }
       const node = nodes.available(deadline, signal, avoid) ?? (await nodes.acquire(deadline, signal, avoid));
-      if (node === undefined) return this.#giveUp(open);
-      const hasSettled = await this.#ask(node, open, attemptsWithoutOutcome);
-      attemptsWithoutOutcome = hasSettled ? 0 : attemptsWithoutOutcome + 1;
+      if (node === undefined) for (const item of open) giveUp(item, signal?.aborted === true);
+      else if (await this.#ask(node, open, attemptsWithoutOutcome)) attemptsWithoutOutcome = 0;
+      else attemptsWithoutOutcome++;
       avoid = node;
     }
   }
 
-  #giveUp(open: readonly Item[]): void {
-    for (const item of open) {
-      const { id } = item.transaction;
-      if (!item.wasSent && !item.wasKnown && !this.#target.signal?.aborted) {
-        giveBackUnsent(item.transaction);
-        item.settled = { status: "notSent", id, message: this.#lastFailure, systemCode: this.#systemCode };
-        continue;
-      }
-      const why = item.refusal === undefined ? this.#lastFailure : `${item.refusal.message} (${item.refusal.code})`;
-      const message = item.isPending ? "still pending: a node has it and waits for a block" : why;
-      item.settled = { status: "unknown", id, pending: item.isPending, message };
+  /** @returns the transactions that are still open */
+  #reportSettled(items: readonly T[]): T[] {
+    for (const item of items) {
+      if (item.settled === undefined || this.#gone.has(item)) continue;
+      this.#gone.add(item);
+      this.#host.onSettled(item);
     }
+    return this.#listRemaining(items);
+  }
+
+  #listRemaining(items: readonly T[]): T[] {
+    return items.filter((item) => !this.#gone.has(item));
+  }
+
+  /** Handles a refusal for lack of room. The client waits once it has asked as many nodes as it has. */
+  #onFull(node: NodeEntry, item: T, retryAfterMs: number | undefined): void {
+    const { nodes, platform } = this.#caller;
+    nodes.preferNext(node);
+    const rounds = ++item.timesFull / nodes.all.length;
+    // A batch is answered when its accepted transactions are done, so the node's time counts from the request.
+    const named = this.#askedAt + Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
+    const least = platform.now() + backoffMs(retryAfterMs === undefined ? rounds - 1 : 0, platform);
+    const retryAt = Number.isInteger(rounds) ? Math.max(named, least) : 0;
+    // A transaction that may be under way keeps its place in the window, its bytes and its deadline.
+    if (item.mayBeAccepted) return void (this.#retryAt = nodes.all.length === 1 ? retryAt : 0);
+    this.#gone.add(item);
+    this.#host.onFull(item, retryAt);
   }
 
   /**
@@ -160,9 +186,10 @@ class Submission {
    * @param asked number of nodes that had no outcome
    * @returns whether any of them got one
    */
-  async #ask(node: NodeEntry, open: readonly Item[], asked: number): Promise<boolean> {
+  async #ask(node: NodeEntry, open: readonly T[], asked: number): Promise<boolean> {
     const { wait, deadline, signal } = this.#target;
-    const leftMs = this.#caller.nodes.share(deadline - this.#caller.platform.now(), asked);
+    this.#askedAt = this.#caller.platform.now();
+    const leftMs = this.#caller.nodes.share(deadline - this.#askedAt, asked);
     // The node stops waiting a little earlier, so that its answer comes in time.
     const waitMs = Math.floor(Math.min(WAIT_SLICE_MS, leftMs - Math.min(ANSWER_MS, leftMs / 4)));
     const transactions = open.map((item) => item.transaction);
@@ -174,7 +201,7 @@ class Submission {
   }
 
   /** Sends a batch that is too large for the node in two halves. */
-  async #split(node: NodeEntry, open: readonly Item[]): Promise<boolean> {
+  async #split(node: NodeEntry, open: readonly T[]): Promise<boolean> {
     this.#caller.nodes.succeeded(node);
     const half = Math.ceil(open.length / 2);
     await this.run(open.slice(0, half));
@@ -183,11 +210,11 @@ class Submission {
   }
 
   /** Handles a failure of the whole request. */
-  #takeFailure(node: NodeEntry, answer: Answer | NoAnswer, open: readonly Item[]): boolean {
+  #takeFailure(node: NodeEntry, answer: Answer | NoAnswer, open: readonly T[]): boolean {
     const failure = classifyFailure(node, answer, this.#caller.nodes);
-    this.#lastFailure = failure.message;
-    this.#systemCode = failure.systemCode;
     for (const item of open) {
+      item.lastFailure = failure;
+      if (failure.kind === "later" && answer.kind === "answer") this.#onFull(node, item, answer.retryAfterMs);
       if (failure.kind === "refused" && !item.mayBeAccepted) {
         const { httpStatus, refusal } = failure;
         const { transaction, wasKnown } = item;
@@ -198,35 +225,38 @@ class Submission {
     return open.some((item) => item.settled !== undefined);
   }
 
-  #takeReplies(node: NodeEntry, lines: readonly string[], open: readonly Item[]): boolean | Promise<boolean> {
+  #takeReplies(node: NodeEntry, lines: readonly string[], open: readonly T[]): boolean | Promise<boolean> {
     const replies = readReplies(
       lines,
       open.map((item) => item.transaction.id),
     );
     if (replies === undefined) {
-      this.#lastFailure = `${node.url} does not answer as a Cairn node`;
       this.#caller.nodes.failed(node);
-      for (const item of open) item.mayBeAccepted = true;
+      for (const item of open) {
+        item.lastFailure = { message: `${node.url} does not answer as a Cairn node` };
+        item.mayBeAccepted = true;
+      }
       return false;
     }
     this.#caller.nodes.succeeded(node);
-    open.forEach((item, i) => this.#takeReply(replies[i] as TransactionReply, item));
-    return open.every(isComplete) || this.#complete(node, open);
+    open.forEach((item, i) => this.#takeReply(node, replies[i] as TransactionReply, item));
+    const remaining = this.#listRemaining(open);
+    return remaining.every(isComplete) || this.#complete(node, remaining);
   }
 
   /**
    * Looks up what the replies have left open.
    * @returns whether any transaction has an outcome
    */
-  async #complete(node: NodeEntry, open: readonly Item[]): Promise<boolean> {
+  async #complete(node: NodeEntry, open: readonly T[]): Promise<boolean> {
     const unproven = open.filter((item) => item.settled === undefined && item.refusal !== undefined);
     await inParallel(unproven, LOOKUPS_AT_ONCE, (item) => this.#prove(node, item));
-    await inParallel(open.filter(lacksReceipt), LOOKUPS_AT_ONCE, (item) => this.#findReceipt(node, item));
+    await inParallel(this.#listRemaining(open).filter(lacksReceipt), LOOKUPS_AT_ONCE, (item) => this.#findReceipt(node, item));
     if (open.some((item) => item.settled === undefined)) this.#caller.nodes.preferNext(node);
     return open.some((item) => item.settled !== undefined);
   }
 
-  #takeReply(reply: TransactionReply, item: Item): void {
+  #takeReply(node: NodeEntry, reply: TransactionReply, item: T): void {
     const { wait } = this.#target;
     const { id } = item.transaction;
     item.isPending = reply.kind === "accepted" || reply.kind === "pending" || reply.kind === "placed";
@@ -254,17 +284,18 @@ class Submission {
         return;
       }
       case "noLeader":
-        this.#lastFailure = "no leader is known";
+        item.lastFailure = { message: "no leader is known" };
         item.mayBeAccepted = true;
         return;
       case "full":
-        this.#lastFailure = "too many transactions are waiting for a block, or the node is catching up";
+        item.lastFailure = { message: "too many transactions are waiting for a block, or the node is catching up" };
+        this.#onFull(node, item, reply.retryAfterMs);
         return;
     }
   }
 
   /** Looks up a refused transaction that may still be under way: it may be in the chain, or provably expired. */
-  async #prove(node: NodeEntry, item: Item): Promise<void> {
+  async #prove(node: NodeEntry, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     const { id, expiresAt } = item.transaction;
     const state = await lookUp(id, node, this.#caller, { deadline, signal });
@@ -287,7 +318,7 @@ class Submission {
    * Asks other nodes for a missing receipt. A node that started from a snapshot does not know whether earlier
    * transactions failed.
    */
-  async #findReceipt(asked: NodeEntry, item: Item): Promise<void> {
+  async #findReceipt(asked: NodeEntry, item: T): Promise<void> {
     const { wait, deadline, signal } = this.#target;
     for (const node of this.#caller.nodes.all) {
       if (node === asked || !node.breaker.enter()) continue;
@@ -299,9 +330,9 @@ class Submission {
   }
 
   /** Settles a transaction that provably is not in the chain and never will be. */
-  #expired(item: Item): void {
-    const { refusal, transaction, submittedAt } = item;
-    const hadTime = transaction.expiresAt > submittedAt + this.#caller.aheadMs;
+  #expired(item: T): void {
+    const { refusal, transaction } = item;
+    const hadTime = transaction.expiresAt > this.#begunAt + this.#caller.aheadMs;
     if (!hadTime && this.#renew(item)) return;
     const why = refusal === undefined ? {} : { refusal: this.#withClocks(refusal) };
     item.settled = { status: "expired", id: transaction.id, ...why };
@@ -312,14 +343,10 @@ class Submission {
    * has the old one, or can ever include it.
    * @returns false if the submitter chose the expiry
    */
-  #renew(item: Item): boolean {
-    const renewed = item.renew?.();
-    item.renew = undefined;
-    if (renewed === undefined || renewed.expiresAt === item.transaction.expiresAt) return false;
-    item.transaction = renewed;
-    item.mayBeAccepted = false;
-    item.wasKnown = !takeUnsent(renewed);
-    item.refusal = undefined;
+  #renew(item: T): boolean {
+    if (!item.mayRenew || !this.#host.renew(item)) return false;
+    item.mayRenew = false;
+    this.#gone.add(item);
     return true;
   }
 
@@ -341,104 +368,10 @@ function lacksReceipt({ settled }: Item): boolean {
 }
 
 /** Works on several items at a time. */
-async function inParallel<T>(
-  items: readonly T[],
-  limit: number,
-  work: (item: T, index: number) => Promise<void>,
-): Promise<void> {
+async function inParallel<T>(items: readonly T[], limit: number, work: (item: T) => Promise<void>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
-    for (let index = next++; index < items.length; index = next++) await work(items[index] as T, index);
+    while (next < items.length) await work(items[next++] as T);
   };
   await Promise.all(Array.from({ length: Math.min(limit, items.length) }, worker));
-}
-
-const BATCHES_AT_ONCE = 4;
-export const SUBMIT_TIMEOUT_MS = 60_000;
-
-export interface SubmitOptions {
-  /** Status to wait for. Default: `irreversible`. */
-  readonly wait?: WaitFor;
-  /** Time limit for a certain outcome, ms. Default: 60,000. */
-  readonly timeoutMs?: number;
-  /** Time until a new transaction expires, ms, by the nodes' clocks. The genesis limits it. Default: 30,000. */
-  readonly expiresInMs?: number;
-  readonly signal?: AbortSignal | undefined;
-}
-
-export async function submitOne(
-  draft: Draft,
-  options: SubmitOptions & Begun,
-  caller: Caller,
-  requests: RequestBatcher,
-): Promise<Outcome> {
-  const { timeoutMs = SUBMIT_TIMEOUT_MS, signal } = options;
-  const [settled] = await settle([draft], targetOf(options, caller), caller, requests);
-  if (settled === undefined) throw new Error("one transaction has one outcome");
-  const { id } = settled;
-  switch (settled.status) {
-    case "refused": {
-      const { url, httpStatus, refusal } = settled;
-      throw new ClientError("REFUSED", refusal.message, { id, url, httpStatus, nodeCode: refusal.code });
-    }
-    case "notSent":
-      throw new ClientError("UNREACHABLE", `transaction ${id} was not sent: ${settled.message}`, {
-        id,
-        systemCode: settled.systemCode,
-      });
-    case "unknown": {
-      const message = `transaction ${id}: outcome unknown after ${timeoutMs} ms; look it up by its id. ${settled.message}`;
-      if (signal?.aborted)
-        throw new ClientError("ABORTED", `transaction ${id}: aborted; it may still get into the chain`, { id });
-      throw new ClientError("OUTCOME_UNKNOWN", message, { id, pending: settled.pending });
-    }
-    default:
-      return settled;
-  }
-}
-
-export async function submitBatches(
-  drafts: readonly Draft[],
-  options: SubmitOptions,
-  caller: Caller,
-  requests: RequestBatcher,
-): Promise<(Outcome | Unknown)[]> {
-  const target = targetOf(options, caller);
-  const batches = [...batchesOf(drafts)];
-  const outcomes: (Outcome | Unknown)[][] = [];
-  await inParallel(batches, BATCHES_AT_ONCE, async (batch, index) => {
-    outcomes[index] = (await settle(batch, target, caller, requests)).map(asOutcome);
-  });
-  return outcomes.flat();
-}
-
-function targetOf(options: SubmitOptions & Begun, { platform }: Caller): SubmitTarget {
-  const { wait = "irreversible", signal } = options;
-  const { deadline = platform.now() + (options.timeoutMs ?? SUBMIT_TIMEOUT_MS) } = options;
-  return { wait, deadline, signal };
-}
-
-/** Makes a refused request the outcome of its transactions, because other batches of the call may have succeeded. */
-function asOutcome(settled: Settled): Outcome | Unknown {
-  if (settled.status === "notSent")
-    return { status: "unknown", id: settled.id, pending: false, message: `it was not sent: ${settled.message}` };
-  if (settled.status !== "refused") return settled;
-  const { code, message } = settled.refusal;
-  if (settled.wasKnown) return { status: "unknown", id: settled.id, pending: false, message: `${message} (${code})` };
-  return { status: "invalid", id: settled.id, ...settled.refusal };
-}
-
-function* batchesOf(drafts: readonly Draft[]): Generator<Draft[], void, undefined> {
-  let batch: Draft[] = [];
-  let bytes = 0;
-  for (const draft of drafts) {
-    const more = batchBytes(draft.transaction);
-    if (batch.length === REQUEST_TRANSACTIONS || (batch.length > 0 && bytes + more > REQUEST_BYTES)) {
-      yield batch;
-      [batch, bytes] = [[], 0];
-    }
-    batch.push(draft);
-    bytes += more;
-  }
-  if (batch.length > 0) yield batch;
 }

@@ -1,0 +1,66 @@
+/** A transaction from its call until it is sent. Its content is fixed at the call, and its expiry and signature come last. */
+import { decodeTransaction, encodeTransaction, readAuthor } from "../../../chain/block/transaction.ts";
+import type { JsonForm } from "../../../chain/execution/application.ts";
+import { PLAIN_FORM } from "../../application/json.ts";
+import { KV_FORM } from "../../kv/kvJson.ts";
+import { ClientError } from "../errors.ts";
+import type { Identity } from "../identity.ts";
+import type { Caller } from "../request/httpRequest.ts";
+import type { Begun, ReadOptions } from "../request/reads.ts";
+import type { Signer } from "./signer.ts";
+import { encodeInput, EXPIRES_IN_MS, type PreparedTransaction, withId } from "./transactions.ts";
+
+/** The way in which the operations of an application become transactions. */
+export interface Drafting {
+  readonly form: JsonForm;
+  readonly signer: Signer | undefined;
+  /** Reads the chain for which to sign. Default: that of the client's nodes, whatever its application. */
+  readonly identify?: (options: ReadOptions & Begun) => Promise<Identity>;
+}
+
+export function chooseForm(application: string): JsonForm {
+  return application === "kv" ? KV_FORM : PLAIN_FORM;
+}
+
+export interface Draft {
+  /** The transaction as it was encoded at the call, without the signature of a {@link Drafting}. */
+  readonly transaction: PreparedTransaction;
+  readonly author: string;
+  /** True if the transaction has a new nonce and was encoded for this submission alone. */
+  readonly isNew: boolean;
+  /** True if the client may change the expiry, and with it the id: the submitter has chosen neither. */
+  readonly isRenewable: boolean;
+}
+
+/** @throws ClientError INVALID_ARGUMENT */
+export function makeDraft(
+  input: unknown,
+  { expiresInMs, drafting }: { readonly expiresInMs?: number; readonly drafting?: Drafting },
+  caller: Caller,
+): Draft {
+  const transaction = drafting === undefined ? readFinished(input) : undefined;
+  if (transaction !== undefined)
+    return { transaction, author: readAuthor(transaction.bytes), isNew: false, isRenewable: false };
+  const { bytes, isNew = false } = encodeInput(input, drafting?.form ?? KV_FORM, expiresInMs, caller);
+  const isRenewable = (input as { readonly expiresAt?: unknown } | undefined)?.expiresAt === undefined;
+  return { transaction: withId(bytes), author: drafting?.signer?.publicKey ?? "", isNew, isRenewable };
+}
+
+function readFinished(input: unknown): PreparedTransaction | undefined {
+  if (typeof input !== "object" || input === null)
+    throw new ClientError("INVALID_ARGUMENT", "a transaction is an object, a list of operations or encoded bytes");
+  if ("bytes" in input && "id" in input) return input as PreparedTransaction;
+  return input instanceof Uint8Array ? withId(input.slice()) : undefined;
+}
+
+/** Finds the expiry for a transaction that is sent at once. An explicit `expiresInMs` counts from the call. */
+export function findExpiry(calledAt: number, expiresInMs: number | undefined, { platform, aheadMs }: Caller): number {
+  return aheadMs + (expiresInMs === undefined ? platform.now() + EXPIRES_IN_MS : calledAt + expiresInMs);
+}
+
+export function setExpiry(unsigned: PreparedTransaction, expiresAt: number): PreparedTransaction {
+  if (expiresAt === unsigned.expiresAt) return unsigned;
+  const decoded = decodeTransaction(unsigned.bytes);
+  if (!decoded.ok) throw new Error("the transaction is invalid");
+  return withId(encodeTransaction({ ...decoded.value, expiresAt }));
+}

@@ -1,0 +1,270 @@
+/** The calls of a client that submit transactions: their time limits, their wait for the window, and their results. */
+import { ClientError, shortMessage } from "../errors.ts";
+import type { IdentityReader } from "../identity.ts";
+import type { Caller } from "../request/httpRequest.ts";
+import { type Draft, type Drafting, findExpiry, setExpiry } from "./draft.ts";
+import type { Outcome, Unknown, WaitFor } from "./outcome.ts";
+import { REQUEST_BYTES, REQUEST_TRANSACTIONS, RequestBatcher } from "./requestBatcher.ts";
+import { type Queued, SendWindow } from "./sendWindow.ts";
+import { signed } from "./signer.ts";
+import { giveUp, type Item, type Settled, Submission } from "./submission.ts";
+import { batchBytes, EXPIRES_IN_MS, giveBackUnsent, takeUnsent, withId } from "./transactions.ts";
+
+export const SUBMIT_TIMEOUT_MS = 60_000;
+/** Age up to which a refused transaction is sent again as it is, ms. An older one gets a new expiry and signature. */
+const RESENT_MS = EXPIRES_IN_MS / 3;
+
+export interface SubmitOptions {
+  /** Status to wait for. Default: `irreversible`. */
+  readonly wait?: WaitFor;
+  /**
+   * Time limit for a certain outcome, ms from the call. Default: 60,000, without the time that the transaction waits in the
+   * client while others get their outcomes.
+   */
+  readonly timeoutMs?: number;
+  /**
+   * Time from the call until a new transaction expires, ms, by the nodes' clocks. The genesis limits it. Default: 30,000 from
+   * when it is sent.
+   */
+  readonly expiresInMs?: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Options with the members that only application clients and commands set. */
+export interface CallOptions extends SubmitOptions {
+  readonly drafting?: Drafting;
+  /** Replacement for {@link SUBMIT_TIMEOUT_MS}. */
+  readonly defaultTimeoutMs?: number;
+}
+
+interface Call {
+  readonly options: CallOptions;
+  readonly calledAt: number;
+  /** Number of its transactions that are not settled. */
+  open: number;
+  /** The failure to sign one of its transactions, after which no further one is sent. */
+  failure: { readonly error: unknown } | undefined;
+  readonly resolve: () => void;
+}
+
+interface Entry extends Item, Queued {
+  readonly call: Call;
+  readonly draft: Draft;
+  /** True once the transaction has its expiry and signature. */
+  isSealed: boolean;
+}
+
+export class Outbox {
+  readonly #caller: Caller;
+  readonly #identity: IdentityReader;
+  readonly #requests: RequestBatcher;
+  readonly #window: SendWindow<Entry>;
+  #count = 0;
+  /** Time at which a transaction last got a certain outcome, ms since the epoch. */
+  #progressAt = 0;
+
+  constructor(caller: Caller, identity: IdentityReader) {
+    this.#caller = caller;
+    this.#identity = identity;
+    this.#requests = new RequestBatcher(caller);
+    this.#window = new SendWindow<Entry>(
+      {
+        send: (entries) => {
+          for (const batch of splitIntoBatches(entries)) void this.#send(batch);
+        },
+        endIfOver: (entry, now) => this.#endIfOver(entry, now),
+      },
+      caller.platform,
+    );
+  }
+
+  async submitOne(draft: Draft, options: CallOptions, calledAt: number): Promise<Outcome> {
+    const [entry] = await this.#settle([draft], options, calledAt);
+    return requireOutcome(readResult(entry as Entry), options);
+  }
+
+  async submitMany(drafts: readonly Draft[], options: CallOptions, calledAt: number): Promise<(Outcome | Unknown)[]> {
+    const entries = drafts.length === 0 ? [] : await this.#settle(drafts, options, calledAt);
+    const first = entries[0]?.settled;
+    if (first?.status === "dropped" && !entries.some(({ wasSent }) => wasSent)) throw first.error;
+    return entries.map((entry) => asOutcome(readResult(entry)));
+  }
+
+  #settle(drafts: readonly Draft[], options: CallOptions, calledAt: number): Promise<Entry[]> {
+    return new Promise((resolve) => {
+      const call: Call = { options, calledAt, open: drafts.length, failure: undefined, resolve: () => resolve(entries) };
+      const entries = drafts.map(
+        (draft): Entry => ({
+          call,
+          draft,
+          author: draft.author,
+          bytes: batchBytes(draft.transaction),
+          number: this.#count++,
+          transaction: draft.transaction,
+          isSealed: false,
+          mayRenew: draft.isRenewable,
+          wasKnown: !draft.isNew && !takeUnsent(draft.transaction),
+          wasSent: false,
+          mayBeAccepted: false,
+          isPending: false,
+          refusal: undefined,
+          timesFull: 0,
+          lastFailure: undefined,
+          settled: undefined,
+        }),
+      );
+      this.#window.add(entries);
+    });
+  }
+
+  #findDeadline({ options, calledAt }: Call): number {
+    if (options.timeoutMs !== undefined) return calledAt + options.timeoutMs;
+    return Math.max(calledAt, this.#progressAt) + (options.defaultTimeoutMs ?? SUBMIT_TIMEOUT_MS);
+  }
+
+  #endIfOver(entry: Entry, now: number): boolean {
+    const { call } = entry;
+    const isAborted = call.options.signal?.aborted === true;
+    if (!isAborted && now < this.#findDeadline(call) && call.failure === undefined) return false;
+    const { id } = entry.transaction;
+    if (entry.wasSent || entry.wasKnown) giveUp(entry, isAborted);
+    else {
+      giveBackUnsent(entry.transaction);
+      const why = `${isAborted ? "aborted" : "the time was over"} while it waited behind other transactions`;
+      const error = new ClientError(isAborted ? "ABORTED" : "TIMEOUT", `${why}; nothing was sent`);
+      entry.settled = { status: "dropped", error, ...call.failure, id };
+    }
+    if (--call.open === 0) call.resolve();
+    return true;
+  }
+
+  /** Sends transactions of one call, until each is settled or back in the window. */
+  async #send(entries: readonly Entry[]): Promise<void> {
+    const { call } = entries[0] as Entry;
+    const { wait = "irreversible", signal, drafting } = call.options;
+    const deadline = this.#findDeadline(call);
+    const sentAt = this.#caller.platform.now();
+    try {
+      if (drafting === undefined) for (const entry of entries) this.#stamp(entry);
+      else await this.#sign(entries, drafting, deadline);
+    } catch (error) {
+      call.failure = { error };
+      for (const entry of entries) {
+        entry.settled = { status: "dropped", id: entry.transaction.id, error };
+        this.#onSettled(entry, sentAt);
+      }
+      return;
+    }
+    await new Submission<Entry>({ wait, deadline, signal }, this.#caller, this.#requests, {
+      onSettled: (entry) => this.#onSettled(entry, sentAt),
+      onFull: (entry, retryAt) => this.#window.putBack(entry, retryAt),
+      renew: (entry) => this.#renew(entry),
+    }).run(entries);
+  }
+
+  /** Sets the expiry of a transaction that no node has, unless it has a recent one. @returns whether it is to be signed */
+  #stamp(entry: Entry): boolean {
+    const { draft, call, isSealed, transaction } = entry;
+    const expiresAt = draft.isRenewable ? this.#findExpiry(call) : transaction.expiresAt;
+    if (isSealed && expiresAt <= transaction.expiresAt + RESENT_MS) return false;
+    entry.transaction = setExpiry(draft.transaction, expiresAt);
+    entry.isSealed = true;
+    return true;
+  }
+
+  #findExpiry({ calledAt, options }: Call): number {
+    return findExpiry(calledAt, options.expiresInMs, this.#caller);
+  }
+
+  async #sign(entries: readonly Entry[], { signer, identify }: Drafting, deadline: number): Promise<void> {
+    const how = { ...(entries[0] as Entry).call.options, deadline };
+    // The answer also has the nodes' time.
+    const { chainId } = await (identify?.(how) ?? this.#identity.read(how));
+    const sign = async (entry: Entry): Promise<void> => {
+      if (this.#stamp(entry) && signer !== undefined)
+        entry.transaction = withId(await signed(entry.transaction.bytes, signer, chainId));
+    };
+    await Promise.all(entries.map(sign));
+  }
+
+  /** Sends a transaction again with an expiry by the nodes' clocks. @returns false if that would be the same one */
+  #renew(entry: Entry): boolean {
+    if (this.#findExpiry(entry.call) === entry.transaction.expiresAt) return false;
+    entry.isSealed = false;
+    entry.mayBeAccepted = false;
+    entry.refusal = undefined;
+    this.#window.putBack(entry, 0);
+    return true;
+  }
+
+  #onSettled(entry: Entry, sentAt: number): void {
+    const { call } = entry;
+    const settled = entry.settled as Settled;
+    const isCertain = !UNCERTAIN.has(settled.status);
+    if (isCertain) this.#progressAt = this.#caller.platform.now();
+    if (settled.status === "irreversible" && settled.chainId === undefined) this.#caller.wrote(settled.height);
+    this.#window.finish(entry, isCertain ? this.#progressAt - sentAt : undefined);
+    if (--call.open === 0) call.resolve();
+  }
+}
+
+const UNCERTAIN: ReadonlySet<Settled["status"]> = new Set(["unknown", "refused", "notSent", "dropped"]);
+
+function readResult({ settled, warning }: Item): Settled {
+  return (warning === undefined ? settled : { ...settled, warning }) as Settled;
+}
+
+function requireOutcome(settled: Settled, { timeoutMs = SUBMIT_TIMEOUT_MS, signal }: SubmitOptions): Outcome {
+  const { id } = settled;
+  switch (settled.status) {
+    case "refused": {
+      const { url, httpStatus, refusal } = settled;
+      throw new ClientError("REFUSED", refusal.message, { id, url, httpStatus, nodeCode: refusal.code });
+    }
+    case "dropped":
+      throw settled.error;
+    case "notSent":
+      throw new ClientError("UNREACHABLE", `transaction ${id} was not sent: ${settled.message}`, {
+        id,
+        systemCode: settled.systemCode,
+      });
+    case "unknown": {
+      const message = `transaction ${id}: outcome unknown after ${timeoutMs} ms; look it up by its id. ${settled.message}`;
+      if (signal?.aborted)
+        throw new ClientError("ABORTED", `transaction ${id}: aborted; it may still get into the chain`, { id });
+      throw new ClientError("OUTCOME_UNKNOWN", message, { id, pending: settled.pending });
+    }
+    default:
+      return settled;
+  }
+}
+
+
+/** Makes a refused request the outcome of its transactions, because other batches of the call may have succeeded. */
+function asOutcome(settled: Settled): Outcome | Unknown {
+  if (settled.status === "notSent" || settled.status === "dropped") {
+    const why = settled.status === "notSent" ? settled.message : shortMessage(settled.error);
+    return { status: "unknown", id: settled.id, pending: false, message: `it was not sent: ${why}` };
+  }
+  if (settled.status !== "refused") return settled;
+  const { code, message } = settled.refusal;
+  if (settled.wasKnown) return { status: "unknown", id: settled.id, pending: false, message: `${message} (${code})` };
+  return { status: "invalid", id: settled.id, ...settled.refusal };
+}
+
+
+/** Splits transactions into runs of one call that fit a request. */
+function* splitIntoBatches(entries: readonly Entry[]): Generator<Entry[], void, undefined> {
+  let batch: Entry[] = [];
+  let bytes = 0;
+  for (const entry of entries) {
+    const isFull = batch.length === REQUEST_TRANSACTIONS || bytes + entry.bytes > REQUEST_BYTES;
+    if (batch.length > 0 && (isFull || batch[0]?.call !== entry.call)) {
+      yield batch;
+      [batch, bytes] = [[], 0];
+    }
+    batch.push(entry);
+    bytes += entry.bytes;
+  }
+  if (batch.length > 0) yield batch;
+}

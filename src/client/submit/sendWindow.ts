@@ -1,0 +1,175 @@
+/**
+ * Flow control for the transactions of a client. A window bounds how many are under way, and the others wait here, unsigned.
+ * It grows with outcomes, and shrinks by what nodes refuse for lack of capacity. Authors take turns, each in its own order.
+ */
+import type { Platform } from "../request/platform.ts";
+import { REQUEST_TRANSACTIONS } from "./requestBatcher.ts";
+
+/** Transactions under way. The most allows 50,000 a second with a latency of 0.3 s. */
+const WINDOW = { least: 16, first: REQUEST_TRANSACTIONS, most: 16_000 };
+const WINDOW_BYTES = 32 * 1024 * 1024;
+/** Growth for each outcome. One that takes longer than `quickMs` shows that the node's queue is filling. */
+const GROWTH = { quickMs: 2_000, quick: 1 / 2, slow: 1 / 32 };
+/** While fewer authors are active, the first transaction of another passes the window and the pause. */
+const PASSING_AUTHORS = 64;
+/** Interval at which waiting calls are checked, ms. A timer and an abort listener for each would cost more than sending it. */
+const CHECK_MS = 50;
+
+export interface Queued {
+  /** Key of the author; empty for unsigned transactions. */
+  readonly author: string;
+  readonly bytes: number;
+  /** Position among all transactions of the client. */
+  readonly number: number;
+}
+
+export interface WindowHost<T> {
+  /** Sends transactions. Each comes back by `finish` or `putBack`. */
+  send(items: readonly T[]): void;
+  /** Ends a waiting transaction if its call was aborted or is out of time. @returns whether it did */
+  endIfOver(item: T, now: number): boolean;
+}
+
+/** The waiting transactions of an author. `front` has the earlier ones, the next one last. */
+interface AuthorQueue<T> {
+  front: T[];
+  back: T[];
+  isSorted: boolean;
+}
+
+export class SendWindow<T extends Queued> {
+  readonly #host: WindowHost<T>;
+  readonly #platform: Pick<Platform, "now" | "sleep">;
+  /** Queues that are not empty, in the order of their turns. */
+  readonly #queues = new Map<string, AuthorQueue<T>>();
+  /** Number of transactions that wait or are under way, by author. */
+  readonly #active = new Map<string, number>();
+  #size = WINDOW.first;
+  #underWay = 0;
+  #bytes = 0;
+  /** Transactions that were under way after the last one was sent. */
+  #lastUnderWay = 0;
+  #pausedUntil = 0;
+  #isScheduled = false;
+  #isWatching = false;
+
+  constructor(host: WindowHost<T>, platform: Pick<Platform, "now" | "sleep">) {
+    this.#host = host;
+    this.#platform = platform;
+  }
+
+  add(items: readonly T[]): void {
+    const isPaused = this.#platform.now() < this.#pausedUntil;
+    const sent: T[] = [];
+    for (const item of items) {
+      const count = this.#active.get(item.author) ?? 0;
+      const mayPass = count === 0 && this.#active.size < PASSING_AUTHORS;
+      this.#active.set(item.author, count + 1);
+      if (mayPass || (!isPaused && this.#queues.size === 0 && this.#hasRoom)) sent.push(this.#enter(item));
+      else this.#findQueue(item).back.push(item);
+    }
+    this.#host.send(sent);
+    this.#schedule();
+  }
+
+  /** @param latencyMs time from sending to the outcome; undefined: there is none */
+  finish(item: T, latencyMs: number | undefined): void {
+    if (latencyMs !== undefined && this.#queues.size > 0)
+      this.#size = Math.min(WINDOW.most, this.#size + (latencyMs < GROWTH.quickMs ? GROWTH.quick : GROWTH.slow));
+    this.#forget(item);
+    this.#leave(item);
+  }
+
+  /** Returns a refused transaction to its place, and sends nothing before `retryAt`, ms since the epoch. */
+  putBack(item: T, retryAt: number): void {
+    this.#size = Math.max(WINDOW.least, Math.min(this.#size, this.#lastUnderWay) - 1);
+    this.#pausedUntil = Math.max(this.#pausedUntil, retryAt);
+    const queue = this.#findQueue(item);
+    queue.front.push(item);
+    queue.isSorted = false;
+    this.#leave(item);
+  }
+
+  get #hasRoom(): boolean {
+    return this.#underWay < this.#size && this.#bytes < WINDOW_BYTES;
+  }
+
+  #enter(item: T): T {
+    this.#lastUnderWay = ++this.#underWay;
+    this.#bytes += item.bytes;
+    return item;
+  }
+
+  #leave(item: T): void {
+    this.#underWay--;
+    this.#bytes -= item.bytes;
+    this.#schedule();
+  }
+
+  #forget({ author }: T): void {
+    const count = (this.#active.get(author) as number) - 1;
+    if (count === 0) this.#active.delete(author);
+    else this.#active.set(author, count);
+  }
+
+  #findQueue({ author }: T): AuthorQueue<T> {
+    const queue = this.#queues.get(author) ?? { front: [], back: [], isSorted: true };
+    this.#queues.set(author, queue);
+    return queue;
+  }
+
+  /** Goes on after all lines of an answer are handled, so that no transaction overtakes one that the answer refuses. */
+  #schedule(): void {
+    if (this.#isScheduled || this.#queues.size === 0) return;
+    this.#isScheduled = true;
+    void this.#platform.sleep(0).then(() => {
+      this.#isScheduled = false;
+      this.#fill();
+      if (!this.#isWatching) void this.#watch();
+    });
+  }
+
+  #fill(): void {
+    const now = this.#platform.now();
+    if (now < this.#pausedUntil) return;
+    const sent: T[] = [];
+    // A queue that is set again comes up again in this loop, behind the others.
+    for (const [author, queue] of this.#queues) {
+      if (!this.#hasRoom) break;
+      const item = takeFirst(queue);
+      if (this.#keepIfWanted(item, now)) sent.push(this.#enter(item));
+      this.#queues.delete(author);
+      if (queue.front.length + queue.back.length > 0) this.#queues.set(author, queue);
+    }
+    this.#host.send(sent.sort((a, b) => a.number - b.number));
+  }
+
+  #keepIfWanted(item: T, now: number): boolean {
+    const isOver = this.#host.endIfOver(item, now);
+    if (isOver) this.#forget(item);
+    return !isOver;
+  }
+
+  async #watch(): Promise<void> {
+    this.#isWatching = true;
+    while (this.#queues.size > 0) {
+      await this.#platform.sleep(CHECK_MS);
+      const now = this.#platform.now();
+      const keep = (item: T): boolean => this.#keepIfWanted(item, now);
+      for (const [author, queue] of this.#queues) {
+        queue.front = queue.front.filter(keep);
+        queue.back = queue.back.filter(keep);
+        if (queue.front.length + queue.back.length === 0) this.#queues.delete(author);
+      }
+      this.#fill();
+    }
+    this.#isWatching = false;
+  }
+}
+
+function takeFirst<T extends Queued>(queue: AuthorQueue<T>): T {
+  if (queue.front.length === 0) [queue.front, queue.back] = [queue.back.toReversed(), []];
+  else if (!queue.isSorted) queue.front.sort((a, b) => b.number - a.number);
+  queue.isSorted = true;
+  return queue.front.pop() as T;
+}
