@@ -447,9 +447,9 @@ export const ERRORS = {
   },
   MEMPOOL_FULL: {
     status: 429,
-    meaning: "The node has too many pending transactions.",
+    meaning: "The node has not taken the transaction, because too much work waits. Send it again after `retryAfterMs`.",
     message: "too many transactions are waiting for a block; try again",
-    details: { id: ID },
+    details: { id: ID, retryAfterMs: 1_200 },
   },
   CLIENT_LIMIT: {
     status: 429,

@@ -17,7 +17,10 @@ export const QUERY_BODY_BYTES = 256 * 1024;
 export const BATCH_BODY_BYTES = 16 * MIB;
 /** Maximum body with a proposal, enough for 200 producers with all signatures. */
 export const PROPOSAL_BODY_BYTES = 256 * 1024;
-/** Total of all bodies that have not reached the mempool yet. A request that exceeds it has to be retried. */
+/**
+ * Total of all bodies that have not reached the mempool yet. A request that exceeds it has to be retried.
+ * Bodies of up to 256 KiB may exceed it by an eighth.
+ */
 export const BODIES_TOTAL_BYTES = Math.max(2 * BATCH_BODY_BYTES, scaledToMemory(64 * MIB));
 /**
  * Bodies up to this size do not count in the total, so that large requests cannot lock out small ones. Small bodies
@@ -85,13 +88,15 @@ export const CLIENT_PERCENT = 50;
 export const BACKLOG = 1_024;
 /** Requests in progress, including pipelined requests. Further requests have to be retried. */
 export const REQUESTS_MAX = 4_000;
+/** Submissions of one author in progress, once seven eighths of the requests, or of a client's share, are in use. */
+export const AUTHOR_REQUESTS = 16;
 /** A client that reads less than SLOW_READER_BYTES of a response in this time is disconnected: 2 kB/s. */
 export const SLOW_READER_MS = 30_000;
 /** Minimum that a client has to read in SLOW_READER_MS. */
 export const SLOW_READER_BYTES = 64 * 1024;
 /** Interval at which the node checks for slow readers. @internal */
 export const SLOW_READER_CHECK_MS = 5_000;
-/** Value of Retry-After in responses with status 429 and 503. */
+/** Least value of Retry-After in responses with status 429 and 503. */
 export const RETRY_AFTER_SECONDS = 1;
 /** Time that responses in progress get to finish when the server closes. */
 export const CLOSE_GRACE_MS = 1_000;

@@ -106,7 +106,7 @@ describe("POST /v1/transactions", () => {
       "ALREADY_IN_CHAIN",
       { id: ID, ...place, receipt: { ok: false, version: 0, failedOperation: 0 } },
     ],
-    ["full", { status: "full", id: ID }, 429, "MEMPOOL_FULL", { id: ID }],
+    ["full", { status: "full", id: ID }, 429, "MEMPOOL_FULL", { id: ID, retryAfterMs: 1_000 }],
     ["no leader", { status: "noLeader", id: ID }, 503, "NO_LEADER", { id: ID }],
     ["still pending", { status: "pending", id: ID }, 504, "WAIT_TIMEOUT", { id: ID }],
   ];

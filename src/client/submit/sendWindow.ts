@@ -2,6 +2,7 @@
  * Flow control for the transactions of a client. A window bounds how many are under way, and the others wait here, unsigned.
  * It grows with outcomes, and shrinks by what nodes refuse for lack of capacity. Authors take turns, each in its own order.
  */
+import { addCount } from "../../../base/counts.ts";
 import type { Platform } from "../request/platform.ts";
 import { REQUEST_TRANSACTIONS } from "./requestBatcher.ts";
 
@@ -62,9 +63,8 @@ export class SendWindow<T extends Queued> {
     const isPaused = this.#platform.now() < this.#pausedUntil;
     const sent: T[] = [];
     for (const item of items) {
-      const count = this.#active.get(item.author) ?? 0;
-      const mayPass = count === 0 && this.#active.size < PASSING_AUTHORS;
-      this.#active.set(item.author, count + 1);
+      const mayPass = !this.#active.has(item.author) && this.#active.size < PASSING_AUTHORS;
+      addCount(this.#active, item.author, 1);
       if (mayPass || (!isPaused && this.#queues.size === 0 && this.#hasRoom)) sent.push(this.#enter(item));
       else this.#findQueue(item).back.push(item);
     }
@@ -76,7 +76,7 @@ export class SendWindow<T extends Queued> {
   finish(item: T, latencyMs: number | undefined): void {
     if (latencyMs !== undefined && this.#queues.size > 0)
       this.#size = Math.min(WINDOW.most, this.#size + (latencyMs < GROWTH.quickMs ? GROWTH.quick : GROWTH.slow));
-    this.#forget(item);
+    addCount(this.#active, item.author, -1);
     this.#leave(item);
   }
 
@@ -104,12 +104,6 @@ export class SendWindow<T extends Queued> {
     this.#underWay--;
     this.#bytes -= item.bytes;
     this.#schedule();
-  }
-
-  #forget({ author }: T): void {
-    const count = (this.#active.get(author) as number) - 1;
-    if (count === 0) this.#active.delete(author);
-    else this.#active.set(author, count);
   }
 
   #findQueue({ author }: T): AuthorQueue<T> {
@@ -146,7 +140,7 @@ export class SendWindow<T extends Queued> {
 
   #keepIfWanted(item: T, now: number): boolean {
     const isOver = this.#host.endIfOver(item, now);
-    if (isOver) this.#forget(item);
+    if (isOver) addCount(this.#active, item.author, -1);
     return !isOver;
   }
 

@@ -1,0 +1,111 @@
+/**
+ * Lets submissions on towards the replica so that no author holds up another. Each author has a bounded number of transactions
+ * in the signature checks, and rests after refusals, so that a retry loop takes little of the node's time. Authors are only
+ * claimed here, and unsigned transactions count as one author's.
+ */
+import { addCount } from "../../base/counts.ts";
+import { readAuthor } from "../../chain/block/transaction.ts";
+
+/** Transactions of an author between this gate and the replica at which its next submission waits. */
+export const PASSED_MAX = 500;
+/** Rest for refusals, ms: roughly ten times the CPU time that each of these costs. */
+const REST_MS = { submission: 1, transaction: 0.05, byte: 0.000_05, signature: 0.5 };
+/** Rest that is forgiven, so that occasional refusals delay nothing, and the shortest and longest rest, ms. */
+const FORGIVEN_MS = 100;
+const REST_MIN_MS = 20;
+const REST_MAX_MS = 1_000;
+
+interface Waiting {
+  /** Number of transactions by author. */
+  readonly counts: ReadonlyMap<string, number>;
+  readonly pass: (leave: () => void) => void;
+}
+
+export class AuthorGate {
+  readonly #soon: (run: () => void) => void;
+  #waiting: Waiting[] = [];
+  readonly #waitingAuthors = new Set<string>();
+  readonly #passed = new Map<string, number>();
+  readonly #resting = new Set<string>();
+  /** Time at which the refusals so far are paid for, ms. All authors share it, so that many keys gain nothing. */
+  #paidAt = 0;
+  #timer: NodeJS.Timeout | undefined;
+  #isScheduled = false;
+  #isStopped = false;
+
+  /** @param soon calls `run` at the end of this turn of the event loop */
+  constructor(soon: (run: () => void) => void) {
+    this.#soon = soon;
+  }
+
+  /**
+   * Calls `pass` at a submission's turn, which comes after earlier submissions of its authors. The budgets of the HTTP server
+   * bound what waits. `leave` is to be called when the replica has answered; only its first call counts.
+   */
+  enter(transactions: readonly Uint8Array[], pass: Waiting["pass"]): void {
+    const counts = new Map<string, number>();
+    for (const bytes of transactions) addCount(counts, readAuthor(bytes), 1);
+    this.#passOrQueue({ counts, pass });
+  }
+
+  /** Notes the transactions of a submission that found no room. @param wereChecked whether their signatures were checked */
+  onRefused(transactions: readonly Uint8Array[], wereChecked: boolean): void {
+    if (transactions.length === 0) return;
+    const now = performance.now();
+    const authors = transactions.map(readAuthor);
+    const checks = wereChecked ? authors.filter((author) => author !== "").length : 0;
+    const ms = transactions.reduce((sum, { length }) => sum + REST_MS.transaction + length * REST_MS.byte, 0);
+    const paidAt = Math.max(this.#paidAt, now - FORGIVEN_MS) + REST_MS.submission + ms + checks * REST_MS.signature;
+    this.#paidAt = Math.min(paidAt, now + REST_MAX_MS);
+    if (this.#paidAt <= now || this.#isStopped) return;
+    for (const author of authors) this.#resting.add(author);
+    this.#timer ??= setTimeout(() => this.#endRest(), this.#paidAt - now + REST_MIN_MS);
+  }
+
+  /** Lets everything pass from now on. */
+  stop(): void {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    this.#review();
+  }
+
+  #endRest(): void {
+    this.#timer = undefined;
+    this.#resting.clear();
+    this.#review();
+  }
+
+  #passOrQueue(submission: Waiting): void {
+    const { counts, pass } = submission;
+    if (!this.#isStopped && counts.keys().some((author) => this.#mustWait(author))) {
+      for (const author of counts.keys()) this.#waitingAuthors.add(author);
+      return void this.#waiting.push(submission);
+    }
+    for (const [author, count] of counts) addCount(this.#passed, author, count);
+    pass(this.#makeLeave(counts));
+  }
+
+  #mustWait(author: string): boolean {
+    return this.#waitingAuthors.has(author) || this.#resting.has(author) || (this.#passed.get(author) ?? 0) >= PASSED_MAX;
+  }
+
+  #makeLeave(counts: Waiting["counts"]): () => void {
+    let hasLeft = false;
+    return () => {
+      if (hasLeft) return;
+      hasLeft = true;
+      for (const [author, count] of counts) addCount(this.#passed, author, -count);
+      if (this.#isScheduled || !counts.keys().some((author) => this.#waitingAuthors.has(author))) return;
+      this.#isScheduled = true;
+      this.#soon(() => this.#review());
+    };
+  }
+
+  #review(): void {
+    const waiting = this.#waiting;
+    this.#isScheduled = false;
+    this.#waiting = [];
+    this.#waitingAuthors.clear();
+    for (const submission of waiting) this.#passOrQueue(submission);
+  }
+}
