@@ -135,6 +135,14 @@ groups:
           summary: "Writes to the disk of {{ $labels.instance }} take more than 0.1 s"
           action: Every write waits for the disks of a quorum of producers. Give the node a faster disk.
 
+      - alert: CairnSaturated
+        expr: max by (job) (cairn_problem{code="SATURATED"}) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "More is submitted to {{ $labels.job }} than the chain can take"
+          action: cairn status names the heaviest members, authors and operations.
+
       - alert: CairnHistoryGap
         expr: cairn_problem{code="HISTORY_GAP"} == 1
         labels: { severity: warning }

@@ -50,7 +50,6 @@ export class AuthorGate {
 
   /** Notes the transactions of a submission that found no room. @param wereChecked whether their signatures were checked */
   onRefused(transactions: readonly Uint8Array[], wereChecked: boolean): void {
-    if (transactions.length === 0) return;
     const now = performance.now();
     const authors = transactions.map(readAuthor);
     const checks = wereChecked ? authors.filter((author) => author !== "").length : 0;

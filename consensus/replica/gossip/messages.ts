@@ -36,6 +36,8 @@ const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
 
 /** Maximum size of a frame with a report. */
 const REPORT_BYTES = 4 * 1024;
+/** Most payers in a report, and the digits of their keys that it has. More might not fit the frame. */
+export const REPORTED_PAYERS = { count: 16, digits: 16 } as const;
 /** Maximum size of a frame with a position. */
 const POSITION_BYTES = 256;
 /** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
@@ -61,6 +63,7 @@ export const reportShape = object("ignored", {
   clockAheadMs: optional(integer()),
   application: optional(object("ignored", { version: count, code: hash, installed: list(hash, 16) })),
   problems: list(text(40, isPrintable), 32),
+  included: optional(list(object("ignored", { payer: text(REPORTED_PAYERS.digits), steps: count }), REPORTED_PAYERS.count)),
 });
 export type NodeReport = Shaped<typeof reportShape>;
 

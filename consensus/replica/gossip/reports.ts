@@ -23,6 +23,8 @@ const FRESH_MS = 1_000;
 const FORGOTTEN_MS = 3_600_000;
 /** Most nodes that are remembered and are not producers. */
 export const OTHER_REPORTS_MAX = 256;
+/** Growth of a leader's included steps at which it reports before its time. */
+export const REPORTED_USE_FACTOR = 1.25;
 
 /** A node's report on itself. The time is added when it signs. */
 export type OwnReport = Omit<NodeReport, "at">;
@@ -67,6 +69,7 @@ export class Reports {
   #frame: GossipFrame | undefined;
   /** Height at rest, vote, problems and code in the newest report. */
   #saidState: string | undefined;
+  #saidSteps = 0;
   /** Height at the last call of {@link observed}. */
   #height: number | undefined;
 
@@ -95,7 +98,7 @@ export class Reports {
 
   /**
    * Sends a report when it is time, or when the node's vote, problems or code have changed, or its chain has begun or ceased
-   * to grow. To be called every second.
+   * to grow, or its use has grown. To be called every second.
    */
   observed(mine: OwnReport): void {
     const { now, time, chainId, self, sign } = this.#host;
@@ -103,7 +106,10 @@ export class Reports {
     const resting = mine.height === (this.#height ?? mine.height) ? mine.height : "grows";
     this.#height = mine.height;
     const state = JSON.stringify([resting, mine.notVotingBecause, mine.problems, mine.application]);
-    if (now() < this.#sentAt + EVERY_MS && state === this.#saidState) return;
+    const steps = mine.included?.reduce((sum, each) => sum + each.steps, 0) ?? 0;
+    const hasGrown = steps > REPORTED_USE_FACTOR * this.#saidSteps;
+    if (now() < this.#sentAt + EVERY_MS && state === this.#saidState && !hasGrown) return;
+    this.#saidSteps = steps;
     this.#sentAt = now();
     this.#saidState = state;
     // Nobody has believed a report with a time far ahead, so its time need not be exceeded.

@@ -22,7 +22,7 @@ function submitting(command: Command) {
   const wait = new Option("--wait <for>", "the status to wait for").choices(["accepted", "included", "irreversible"]);
   return forNode(command)
     .addOption(wait.default("irreversible"))
-    .option("--timeout <duration>", "maximum time to wait; a bare number is milliseconds", "30s")
+    .option("--timeout <duration>", "maximum time to wait for a transaction; a bare number is milliseconds", "30s")
     .option("--key <file>", `sign with this key: ${KEY} (default: CAIRN_KEY)`)
     .option("--signer <command>", SIGNER);
 }

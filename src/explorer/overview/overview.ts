@@ -6,6 +6,7 @@ import { lastHour, latencyOf, outageOf, throughputOf } from "../lastHour.ts";
 import { roundTripText } from "../network.ts";
 import { producerState } from "../producers.ts";
 import { Chart } from "./chart.ts";
+import { showUsage } from "./usage.ts";
 
 export function showStatus(status: Status, producers: readonly Producer[], peers: readonly Peer[]): void {
   pageElement("status").replaceChildren(...statusFacts(status));
@@ -13,6 +14,7 @@ export function showStatus(status: Status, producers: readonly Producer[], peers
   const told = [status.health?.code, ...(status.health?.code === "QUORUM_UNREACHABLE" ? ["PRODUCER_SILENT"] : [])];
   const others = (status.problems ?? []).filter(({ code }) => !told.includes(code));
   pageElement("problems").replaceChildren(...others.map(problemItem), ...proposalItems(status));
+  showUsage(status);
   const peerOf = new Map(peers.map((peer) => [peer.key, peer]));
   const rows = producers.map((each) => producerRow(each, status.consensus.leader, peerOf.get(each.key)));
   pageElement("producers").replaceChildren(...rows);

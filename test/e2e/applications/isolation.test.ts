@@ -112,7 +112,7 @@ test("An application with a package that needs Node.js is packed and tested only
   expect(await node("check.js", "trusted")).toBe("7\n7\n");
 });
 
-test("Four BFT producers refuse the orders that they cannot execute, and commit the others and an endless loop", async () => {
+test("Four BFT producers refuse orders beyond their capacity, finish and attribute a client's import, and end a loop", async () => {
   const node = project("orders", `${ORDERS.replace(/;\s*$/, "")}.operation("loop", z.null(), () => { for (;;); });`);
   await node(CAIRN, "pack", "application.ts");
   const plan = `--engine bft --producers 4 --followers 0 --base-port ${BASE_PORT} --application orders-1.cairn`;
@@ -129,6 +129,17 @@ test("Four BFT producers refuse the orders that they cannot execute, and commit 
     const answers = await client.batch(signed, "irreversible", 60_000).finally(() => client.close());
     // On a machine that is short of CPU, some of the accepted orders expire.
     expect(answers.map(({ status }) => status)).toEqual(expect.arrayContaining(["irreversible", "full"]));
+    const importer = generateNodeKey();
+    const importing = new CairnClient(network.nodes[1].url).for("orders", { signer: importer });
+    // An order that ran twice would fail, and reject its call.
+    await Promise.all(signed.map((_, n) => importing.submit.order(orderOf(-1 - n, author.publicKey).order)));
+    const findImport = async () => {
+      const { members, authors, operations } = (await network.nodes[3].status()).usage;
+      const ofMember = members.find(({ name }) => name === "node1").steps;
+      return [Math.round(2 * (ofMember / authors.find(({ key }) => key === importer.publicKey)?.steps)) / 2, operations[0]?.name];
+    };
+    await expect.poll(findImport, { timeout: 30_000 }).toEqual([1, "order"]);
+    expect(await node(CAIRN, "status", "--url", network.nodes[3].url)).toMatch(/members .*node1 \d+ %/);
     const orders = new CairnClient(network.nodes[2].url).for("orders");
     expect(JSON.stringify(await orders.outcome({ loop: null }))).toContain("TOO_MANY_STEPS");
     await network.awaitEqual();

@@ -32,7 +32,7 @@ function replicaOf({ engine, ...changes }: ReplicaChanges = {}): ReplicaStatus {
     head: block,
     irreversible: block,
     sync: { state: "synced", target: 100 },
-    diskMs: 3,
+    diskMs: 900,
     clockAheadMs: 0,
     mempool: { count: 0, bytes: 0 },
     peers: [{ peer: B, phase: "idle", height: 100, score: 0, slowed: false }] as unknown as ReplicaStatus["peers"],
@@ -56,6 +56,7 @@ function look(changes: Partial<HealthFacts> = {}) {
     refused: [],
     news: { height: 0, isCutOff: false },
     lackingMs: 0,
+    diskMs: 3,
     now: NOW,
     quietMs: 0,
     uncommittedMs: 0,
@@ -178,7 +179,8 @@ test.each([
 
 test("Clock, disk and free space are problems beyond their limits", () => {
   const found = look({
-    replica: replicaOf({ clockAheadMs: -2_500, diskMs: 1_200 }),
+    replica: replicaOf({ clockAheadMs: -2_500 }),
+    diskMs: 1_200,
     disk: { freeBytes: 1e9, totalBytes: 100e9 },
   });
   expect(found.problems.map(({ message }) => message)).toEqual([
@@ -187,6 +189,15 @@ test("Clock, disk and free space are problems beyond their limits", () => {
     "this machine's clock is 2.5 s behind the other producers'",
   ]);
   expect(look({ disk: { freeBytes: 50e9, totalBytes: 2_000e9 } }).codes).toEqual([]);
+});
+
+test("A saturated chain names its heaviest member, and only a node with a backlog reports it to others", () => {
+  const members = [{ key: C, name: "carrier", steps: 90, outsideSteps: 0 }];
+  const usage = { windowMs: 60_000, steps: 100, members, authors: [], operations: [] };
+  const { summary, own, notReadyBecause } = look({ saturation: { at: [C], usage } });
+  expect(summary.text).toContain("saturated: carrier causes 90 % of its work, and transactions queue up at node c");
+  expect([own, notReadyBecause]).toEqual([[], undefined]);
+  expect(look({ saturation: { at: [A], usage } }).own).toEqual(["SATURATED"]);
 });
 
 describe("One sentence sums the health up", () => {
@@ -219,7 +230,7 @@ describe("One sentence sums the health up", () => {
 
   test("with the worst problem, and a notice is none", () => {
     expect(look({ diskFault: "the disk is full" }).summary).toMatchObject({ state: "failing", code: "DISK_FAULT" });
-    expect(look({ replica: replicaOf({ diskMs: 300 }) }).summary.state).toBe("attention");
+    expect(look({ diskMs: 300 }).summary.state).toBe("attention");
     const stopped: ProducerState = { ...active(D), state: "stopped" };
     const replica = replicaOf({ producers: [active(B), active(C), stopped, active(E)] });
     const five = singleSet(makeConfiguration([A, B, C, D, E]));

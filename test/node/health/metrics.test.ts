@@ -5,6 +5,7 @@ import { expect, test, vi } from "vitest";
 import { LANES } from "../../../net/types.ts";
 import { type LaneInfo } from "../../../net/link/types.ts";
 import { type ProblemCode, PROBLEMS } from "../../../src/api/codes.ts";
+import { STATUS } from "../../../src/api/node.ts";
 import { Metrics, type MetricSources } from "../../../src/node/health/metrics.ts";
 import { alertQueries, dashboardQueries } from "../../fixtures/monitoring.ts";
 
@@ -43,6 +44,7 @@ function make() {
       ...seen,
     }),
     health: () => health,
+    usage: () => STATUS.usage,
     certificateValidTo: () => undefined,
     evidence: () => [],
     links: () => seen.links,
@@ -73,6 +75,7 @@ test("counters end with _total, and gauges do not", async () => {
     "chain_fork_switches",
     "chain_transactions",
     "consensus_early_votes",
+    "mempool_full",
     "p2p_closed_links",
     "p2p_lane_bytes",
     "p2p_lane_credit_waits",

@@ -12,6 +12,7 @@ function healthOfInner(cluster: Cluster, engine: EngineName, isTold = true) {
   const { key, replica } = cluster.node(INNER);
   const heights = cluster.up.filter((index) => index < PRODUCERS).map((index) => cluster.height(index));
   return healthOf({
+    diskMs: 0,
     self: key,
     engine,
     replica: replica.status(),

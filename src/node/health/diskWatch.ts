@@ -1,0 +1,61 @@
+/**
+ * Finds the time that the disk takes for a write. The replica's own figure serves its timeouts, and includes every wait for
+ * the CPU. A starved process also stretches writes in ways that no thread can measure, so then only the fastest one counts.
+ */
+
+/** Number of samples that are kept. */
+const SAMPLES = 30;
+/** The process is short of CPU if its event loop is busy for this share of a sample, or the sample comes so late, ms. */
+const STARVED = { utilization: 0.8, lateMs: 50 };
+
+interface Sample {
+  fastestMs: number;
+  slowestMs: number;
+  isStarved: boolean;
+}
+
+export class DiskWatch {
+  readonly #everyMs: number;
+  #current = makeSample();
+  #samples: Sample[] = [];
+  /** Number of samples in a row at which a write was under way and none had ended. */
+  #waited = 0;
+
+  /** @param everyMs interval of the samples */
+  constructor(everyMs: number) {
+    this.#everyMs = everyMs;
+  }
+
+  /** Duration of a write in the last half minute, ms; 0 if there was none. */
+  get diskMs(): number {
+    const written = this.#samples.filter(({ fastestMs }) => fastestMs < Number.POSITIVE_INFINITY);
+    const fastestMs = Math.min(...written.map((each) => each.fastestMs));
+    // Timers run before the news of a write's end, so a busy event loop may miss it at two samples.
+    const hangingMs = this.#waited > 2 ? (this.#waited - 1) * this.#everyMs : 0;
+    return Math.max(hangingMs, ...written.map(({ slowestMs, isStarved }) => (isStarved ? fastestMs : slowestMs)));
+  }
+
+  onPersisted(): void {
+    this.#waited = 0;
+  }
+
+  /** @param ms as the thread that writes has measured it */
+  onStored(ms: number): void {
+    this.#current.fastestMs = Math.min(this.#current.fastestMs, ms);
+    this.#current.slowestMs = Math.max(this.#current.slowestMs, ms);
+  }
+
+  /** @param loop times of the event loop since the last sample, ms */
+  sample({ idle, active }: { readonly idle: number; readonly active: number }, isWriting: boolean): void {
+    const isStarved = active > STARVED.utilization * (idle + active) || idle + active > this.#everyMs + STARVED.lateMs;
+    this.#waited = isWriting ? this.#waited + 1 : 0;
+    this.#current.isStarved ||= isStarved;
+    this.#samples = [...this.#samples, this.#current].slice(-SAMPLES);
+    // A write that was stretched may end in the next sample.
+    this.#current = { ...makeSample(), isStarved };
+  }
+}
+
+function makeSample(): Sample {
+  return { fastestMs: Number.POSITIVE_INFINITY, slowestMs: 0, isStarved: false };
+}

@@ -1,0 +1,130 @@
+/** Who uses the chain, for the status, the health, the metrics and this node's report. */
+import type { PeerKey } from "../../../base/key.ts";
+import { decodeTransaction } from "../../../chain/block/transaction.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { OwnReport } from "../../../consensus/replica/gossip/reports.ts";
+import type { Replica } from "../../../consensus/replica/replica.ts";
+import type { Usage } from "../../api/node.ts";
+import { authorNameKey, nameIn } from "../../application/authorNames.ts";
+import { PLAIN_FORM } from "../../application/json.ts";
+import type { Clock } from "../../system/clock.ts";
+import type { OperationStatistics } from "../health/operationStatistics.ts";
+import type { NodeProducers } from "../nodeProducers.ts";
+import { divideAmongMembers, listIncluded } from "./memberUse.ts";
+import { Saturation } from "./saturation.ts";
+import { listHeaviest, USAGE_WINDOW_MS, UsageWindow } from "./usageWindow.ts";
+
+/** Number of authors, and of operations, that are shown. */
+const HEAVIEST_SHOWN = 5;
+/** The name for payloads that are no operation of the application, such as changes of the producers. */
+const OTHER = "(other)";
+
+interface UsageHost {
+  readonly clock: Pick<Clock, "now">;
+  readonly replica: Replica;
+  readonly application: Application;
+  readonly operations: Pick<OperationStatistics, "has">;
+  readonly producers: Pick<NodeProducers, "entries">;
+}
+
+export class NodeUsage {
+  readonly saturation = new Saturation();
+  readonly #self: PeerKey;
+  readonly #host: UsageHost;
+  readonly #isKv: boolean;
+  readonly #window = new UsageWindow((transaction) => this.#listOperations(transaction));
+  /** Height of the last block that was counted. */
+  #height: number;
+  /** Steps outside blocks at the last sample, by payer. */
+  #outside = new Map<string, number>();
+  /** The summary since the last sample. Many answers of the API begin with the status. */
+  #summary: Usage | undefined;
+
+  constructor(self: PeerKey, host: UsageHost) {
+    this.#self = self;
+    this.#host = host;
+    this.#isKv = host.application.name === "kv";
+    this.#height = host.replica.ledger.irreversible.height;
+  }
+
+  get #time(): number {
+    return this.#host.replica.timeAt(this.#host.clock.now());
+  }
+
+  onIrreversible(): void {
+    const { replica } = this.#host;
+    const newest = replica.ledger.irreversible;
+    for (let node: BlockNode | undefined = newest; node && node.height > this.#height; node = node.parent) {
+      const { header, transactions } = node.block;
+      if (transactions.count === 0) continue;
+      const { payers = [], firstArrivedAt } = replica.mempool.committed.get(node) ?? {};
+      this.#window.addBlock(node, header.producer === this.#self ? payers : undefined, this.#time);
+      const parentTime = node.parent?.block.header.time ?? 0;
+      this.saturation.onCommitted(firstArrivedAt === undefined ? 0 : parentTime - replica.timeAt(firstArrivedAt));
+    }
+    this.#height = newest.height;
+  }
+
+  /** To be called every second. */
+  sample(): void {
+    this.saturation.sample();
+    const before = this.#outside;
+    this.#outside = new Map(this.#host.replica.status().peerWork.map(({ payer, steps }) => [payer, steps]));
+    for (const [payer, steps] of this.#outside)
+      this.#window.addOutside(payer, Math.max(0, steps - (before.get(payer) ?? 0)), this.#time);
+    this.#summary = undefined;
+  }
+
+  report(): Pick<OwnReport, "included"> {
+    const included = listIncluded(this.#window.sum("payers", this.#time));
+    return included.length > 0 ? { included } : {};
+  }
+
+  get summary(): Usage {
+    return (this.#summary ??= this.#summarize());
+  }
+
+  #summarize(): Usage {
+    const { replica, producers } = this.#host;
+    const now = this.#time;
+    const names = new Map(producers.entries().map(({ key, name }) => [key, name || key.slice(0, 12)]));
+    const reports = replica.reports.all;
+    const leaders = this.#window.sum("leaders", now);
+    const outside = this.#window.sum("outside", now);
+    const findIncluded = (key: PeerKey) => (key === this.#self ? this.report() : reports.get(key)?.report)?.included;
+    const members = divideAmongMembers(leaders, findIncluded, [...names.keys()]);
+    for (const payer of [...names.keys(), ...outside.keys()]) members.set(payer, members.get(payer) ?? 0);
+    return {
+      windowMs: USAGE_WINDOW_MS,
+      steps: [...leaders.values()].reduce((sum, steps) => sum + steps, 0),
+      members: listHeaviest(members).map(([key, steps]) => ({
+        ...(names.has(key) && { key }),
+        name: names.get(key) ?? key.slice(0, 12),
+        steps,
+        outsideSteps: Math.round(outside.get(key) ?? 0),
+      })),
+      authors: listHeaviest(this.#window.sum("authors", now), HEAVIEST_SHOWN).map(([key, steps]) => {
+        if (key === "") return { steps };
+        const name = this.#isKv ? undefined : nameIn(replica.ledger.read(authorNameKey(key), "irreversible"));
+        return { key, ...(name !== undefined && { name }), steps };
+      }),
+      operations: listHeaviest(this.#window.sum("operations", now), HEAVIEST_SHOWN).map(([name, steps]) => ({
+        name,
+        steps,
+      })),
+    };
+  }
+
+  /** A block can hold any payload, so only names that the application defines count. */
+  #listOperations(transaction: Uint8Array): string[] {
+    const { application, operations } = this.#host;
+    const decoded = decodeTransaction(transaction);
+    const listed = decoded.ok ? (application.json ?? PLAIN_FORM).operations(decoded.value.payload) : undefined;
+    if (listed === undefined || listed.length === 0) return [OTHER];
+    return listed.map((operation) => {
+      const [name = OTHER] = Object.keys(Object(operation) as object);
+      return this.#isKv || operations.has(name) ? name : OTHER;
+    });
+  }
+}

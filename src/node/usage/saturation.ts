@@ -1,0 +1,33 @@
+/** Tells whether more is submitted than the chain can take. A chain that commits nothing is stalled, and not saturated. */
+
+/** Time for which blocks must have passed over a transaction, ms. Forwarding it takes less. */
+const PASSED_OVER_MS = 1_000;
+/** The chain is saturated if so many of the last samples show it. One burst or election does not count. */
+const SAMPLES = { needed: 3, kept: 10 };
+
+export class Saturation {
+  #samples: boolean[] = [];
+  #hasCommitted = false;
+  #hasBacklog = false;
+
+  get isSaturated(): boolean {
+    return this.#samples.filter(Boolean).length >= SAMPLES.needed;
+  }
+
+  /** @param passedOverMs longest time that one of a block's transactions had waited when the block before it was made */
+  onCommitted(passedOverMs: number): void {
+    this.#hasCommitted = true;
+    if (passedOverMs >= PASSED_OVER_MS) this.#hasBacklog = true;
+  }
+
+  /** Notes that a submission has found no room. */
+  onFull(): void {
+    this.#hasBacklog = true;
+  }
+
+  /** To be called every second. */
+  sample(): void {
+    this.#samples = [...this.#samples, this.#hasCommitted && this.#hasBacklog].slice(-SAMPLES.kept);
+    this.#hasCommitted = this.#hasBacklog = false;
+  }
+}

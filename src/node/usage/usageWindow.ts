@@ -1,0 +1,115 @@
+/** Sums of the cost of recent irreversible blocks: by leader, payer, author and operation. */
+import { addCount } from "../../../base/counts.ts";
+import { elementAt } from "../../../chain/block/byteList.ts";
+import { readAuthor } from "../../../chain/block/transaction.ts";
+import { countFee } from "../../../chain/execution/cost.ts";
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+
+/** Time over which use is summed, and the length of its intervals, ms. */
+export const USAGE_WINDOW_MS = 60_000;
+const INTERVAL_MS = 2_000;
+/** Most authors of an interval. At this number the lighter half is forgotten. */
+export const AUTHORS_MAX = 256;
+/** Fees of the transactions of an interval that are all parsed for their operations. Further ones are sampled. */
+const PARSED_FEES = 500_000;
+/** One in so many transactions without steps of isolated code is sampled, and costlier ones more often. */
+const SAMPLED_EVERY = 100;
+/** The payer of scheduled calls, and of what no report accounts for. */
+export const UNKNOWN = "unknown";
+
+/** `payers` covers this node's own blocks, and `outside` its work for members outside blocks. */
+type Table = "leaders" | "payers" | "authors" | "operations" | "outside";
+
+interface Interval extends Readonly<Record<Table, Map<string, number>>> {
+  parsedFees: number;
+}
+
+export class UsageWindow {
+  readonly #listOperations: (transaction: Uint8Array) => readonly string[];
+  readonly #random: () => number;
+  readonly #intervals = new Map<number, Interval>();
+
+  /** @param listOperations gives at least one name, from a bounded set */
+  constructor(listOperations: (transaction: Uint8Array) => readonly string[], random = Math.random) {
+    this.#listOperations = listOperations;
+    this.#random = random;
+  }
+
+  /**
+   * Counts a block at its own time, so that a node that catches up shows no old use.
+   * @param payers by the index of the transaction, if this node has made the block
+   * @param now the chain's time, ms
+   */
+  addBlock(
+    { block: { header, transactions }, execution }: Pick<BlockNode, "block" | "execution">,
+    payers: readonly (string | undefined)[] | undefined,
+    now: number,
+  ): void {
+    if (transactions.count === 0 || header.time <= now - USAGE_WINDOW_MS) return;
+    const interval = this.#findInterval(Math.min(header.time, now), now);
+    let [total, unsigned] = [0, 0];
+    for (let index = 0; index < transactions.count; index++) {
+      const bytes = elementAt(transactions, index);
+      const fee = countFee(bytes);
+      const cost = fee + (execution?.transactionSteps?.[index] ?? 0);
+      const author = readAuthor(bytes);
+      total += cost;
+      if (author === "") unsigned += cost;
+      else addAuthor(interval.authors, author, cost);
+      if (payers !== undefined) addCount(interval.payers, payers[index] ?? UNKNOWN, cost);
+      const chance = interval.parsedFees < PARSED_FEES ? 1 : Math.min(1, cost / (SAMPLED_EVERY * fee));
+      if (this.#random() >= chance) continue;
+      interval.parsedFees += fee;
+      const names = this.#listOperations(bytes);
+      for (const name of names) addCount(interval.operations, name, cost / chance / names.length);
+    }
+    addAuthor(interval.authors, "", unsigned);
+    addCount(interval.leaders, header.producer, total);
+  }
+
+  addOutside(payer: string, steps: number, now: number): void {
+    addCount(this.#findInterval(now, now).outside, payer, steps);
+  }
+
+  /** Sums a table over the window. */
+  sum(table: Table, now: number): Map<string, number> {
+    this.#dropOld(now);
+    const sums = new Map<string, number>();
+    for (const interval of this.#intervals.values()) for (const [key, steps] of interval[table]) addCount(sums, key, steps);
+    return sums;
+  }
+
+  #findInterval(time: number, now: number): Interval {
+    const start = time - (time % INTERVAL_MS);
+    const known = this.#intervals.get(start);
+    if (known !== undefined) return known;
+    this.#dropOld(now);
+    const interval: Interval = {
+      leaders: new Map(),
+      payers: new Map(),
+      authors: new Map(),
+      operations: new Map(),
+      outside: new Map(),
+      parsedFees: 0,
+    };
+    this.#intervals.set(start, interval);
+    return interval;
+  }
+
+  #dropOld(now: number): void {
+    for (const start of this.#intervals.keys())
+      if (Math.abs(now - start) > USAGE_WINDOW_MS) this.#intervals.delete(start);
+  }
+}
+
+function addAuthor(authors: Map<string, number>, author: string, steps: number): void {
+  addCount(authors, author, steps);
+  if (authors.size < AUTHORS_MAX) return;
+  for (const [lighter] of listHeaviest(authors).slice(AUTHORS_MAX / 2)) authors.delete(lighter);
+}
+
+/** Lists keys with their whole steps, the heaviest first. */
+export function listHeaviest(sums: ReadonlyMap<string, number>, most = sums.size): [key: string, steps: number][] {
+  const sorted = [...sums].sort(([, a], [, b]) => b - a);
+  return sorted.slice(0, most).map(([key, steps]) => [key, Math.round(steps)]);
+}

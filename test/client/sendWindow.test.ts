@@ -1,0 +1,105 @@
+/** A client that submits more than its node can take. */
+import { expect, test } from "vitest";
+import { fromUtf8, toHex } from "../../base/bytes.ts";
+import { decodeTransaction, transactionId } from "../../chain/block/transaction.ts";
+import { PLAIN_FORM } from "../../src/application/json.ts";
+import type { SubmitOptions } from "../../src/client/index.ts";
+import type { CallOptions } from "../../src/client/submit/outbox.ts";
+import { lengthPrefixed } from "../../src/http/json/batchLines.ts";
+import { type Asked, failure, type Handler, START, VirtualNodes } from "./virtual.ts";
+
+function readBatch({ body }: Asked) {
+  return [...lengthPrefixed(Buffer.from(body))].flatMap((bytes) => {
+    const decoded = bytes instanceof Uint8Array ? decodeTransaction(bytes) : undefined;
+    if (decoded?.ok !== true) return [];
+    const { payload, expiresAt } = decoded.value;
+    return { id: toHex(transactionId(bytes as Uint8Array)), n: Number(/\d+/.exec(fromUtf8(payload) ?? "")), expiresAt };
+  });
+}
+
+/** A node that executes `room` transactions every 5 s, and refuses the rest. `instead` may answer in its place. */
+function makeBusyNode(room: number, instead: (asked: Asked) => ReturnType<Handler> | undefined = () => undefined) {
+  const seen = { executed: [] as number[], signatures: 0, shortestLifeMs: Infinity };
+  let [left, refilledAt] = [room, START];
+  const answer = (asked: Asked): Response => {
+    if (asked.at >= refilledAt + 5_000) [left, refilledAt] = [room, asked.at];
+    const lines = readBatch(asked).map(({ id, n, expiresAt }) => {
+      if (left-- <= 0) return { id, status: "full", retryAfterMs: refilledAt + 5_000 - asked.at };
+      seen.executed.push(n);
+      seen.shortestLifeMs = Math.min(seen.shortestLifeMs, expiresAt - asked.at);
+      return { id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } };
+    });
+    return new Response(lines.map((line) => `${JSON.stringify(line)}\n`).join(""));
+  };
+  const nodes = new VirtualNodes({ a: (asked) => instead(asked) ?? answer(asked) });
+  const client = nodes.client();
+  const sign = (): Uint8Array => new Uint8Array(64).fill(seen.signatures++);
+  const identify = async () => ({ chainId: "0".repeat(64), application: "notes", isRecovered: false });
+  const signAs = (digit: string): CallOptions => ({
+    drafting: { form: PLAIN_FORM, signer: { publicKey: digit.repeat(64), sign }, identify },
+  });
+  const submit = (n: number, options: SubmitOptions = {}, author = "a") =>
+    client.submit({ add: { n } } as never, { ...signAs(author), ...options });
+  const submitMany = (all: readonly number[]) => client.submitMany(all.map((n) => ({ add: { n } })) as never, signAs("a"));
+  return { nodes, seen, submit, submitMany };
+}
+
+const countTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
+
+test.each(["concurrent calls", "submitMany"])("A backlog of minutes finishes, in order and once each: %s", async (way) => {
+  const { nodes, seen, submit, submitMany } = makeBusyNode(100);
+  const all = countTo(3_000);
+  const outcomes = await nodes.run(way === "submitMany" ? submitMany(all) : Promise.all(all.map((n) => submit(n))));
+  expect(new Set(outcomes.map(({ status }) => status))).toEqual(new Set(["irreversible"]));
+  expect(seen.executed).toEqual(all);
+  expect(seen.shortestLifeMs).toBeGreaterThanOrEqual(20_000);
+  expect(seen.signatures).toBeLessThanOrEqual(4_000);
+  expect(nodes.asked.flatMap(readBatch).length).toBeLessThan(7_000);
+  expect(nodes.time.now - START).toBeLessThan(150_000);
+});
+
+test("Refusals of whole requests do not let a transaction expire in the client", async () => {
+  const refuse = () => failure(429, "MEMPOOL_FULL", undefined, { "retry-after": "20" });
+  const { nodes, seen, submit } = makeBusyNode(1, ({ at }) => (at < START + 40_000 ? refuse() : undefined));
+  await nodes.run(submit(0));
+  expect([nodes.asked.length, seen.shortestLifeMs]).toEqual([3, 30_000]);
+});
+
+test("A transaction whose answer was lost is never signed again", async () => {
+  const { nodes, seen, submit } = makeBusyNode(0, ({ at }) => (at === START ? "lost" : undefined));
+  await expect(nodes.run(submit(0))).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+  expect(seen.signatures).toBe(1);
+  expect(nodes.asked.length).toBeLessThan(15);
+});
+
+test("An explicit expiry counts from the call, however long the node has no room", async () => {
+  const { nodes, submit } = makeBusyNode(0);
+  await nodes.run(submit(0, { expiresInMs: 7_000 }).catch(() => undefined));
+  expect(new Set(nodes.asked.flatMap(readBatch).map(({ expiresAt }) => expiresAt))).toEqual(new Set([START + 7_000]));
+});
+
+test("An explicit timeout and an abort end a waiting call, whose transaction is never sent", async () => {
+  const { nodes, submit } = makeBusyNode(400);
+  const backlog = Promise.all(countTo(2_000).map((n) => submit(n)));
+  const abort = new AbortController();
+  void nodes.time.sleep(2_000).then(() => abort.abort());
+  const ended = [{ timeoutMs: 7_000 }, { signal: abort.signal }].map((options) =>
+    submit(9_999, options).catch(({ code }) => [code, Math.floor((nodes.time.now - START) / 1_000)]),
+  );
+  await nodes.run(backlog);
+  expect((await Promise.all(ended)).flat()).toEqual(["TIMEOUT", 7, "ABORTED", 2]);
+  expect(nodes.asked.flatMap(readBatch).map(({ n }) => n)).not.toContain(9_999);
+});
+
+test("All waiting calls end after a minute without any outcome", async () => {
+  const { nodes, submit } = makeBusyNode(0);
+  await nodes.run(Promise.allSettled(countTo(1_200).map((n) => submit(n))));
+  expect(Math.floor((nodes.time.now - START) / 1_000)).toBe(60);
+});
+
+test("An author does not wait behind the backlog of another", async () => {
+  const { nodes, seen, submit } = makeBusyNode(500);
+  const backlog = countTo(3_000).map((n) => submit(n));
+  await nodes.run(Promise.all([...backlog, ...countTo(5).map((n) => submit(9_000 + n, {}, "b"))]));
+  expect(seen.executed.indexOf(9_004)).toBeLessThan(1_500);
+});
