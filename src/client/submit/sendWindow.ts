@@ -151,14 +151,20 @@ export class SendWindow<T extends Queued> {
       const now = this.#platform.now();
       const keep = (item: T): boolean => this.#keepIfWanted(item, now);
       for (const [author, queue] of this.#queues) {
-        queue.front = queue.front.filter(keep);
-        queue.back = queue.back.filter(keep);
+        filterInPlace(queue.front, keep);
+        filterInPlace(queue.back, keep);
         if (queue.front.length + queue.back.length === 0) this.#queues.delete(author);
       }
       this.#fill();
     }
     this.#isWatching = false;
   }
+}
+
+function filterInPlace<T>(items: T[], keep: (item: T) => boolean): void {
+  let kept = 0;
+  for (const item of items) if (keep(item)) items[kept++] = item;
+  items.length = kept;
 }
 
 function takeFirst<T extends Queued>(queue: AuthorQueue<T>): T {
