@@ -120,7 +120,9 @@ export const PROBLEMS = {
   CERTIFICATE_NOT_RENEWED: warning("The files of the TLS certificate cannot be reloaded."),
   DISK_NEARLY_FULL: warning(`The disk is nearly full. ${DISK}`),
   DISK_SLOW: warning(`A write has taken 0.1 s or more. ${DISK}`),
-  SATURATED: warning("More is submitted than the chain can take. [What to do](../guides/monitoring.md#the-chain-is-busy)."),
+  SATURATED: warning(
+    "More is submitted than the chain can take. [What to do](../guides/monitoring.md#the-chain-is-busy).",
+  ),
   HISTORY_GAP: warning(
     "The node has skipped blocks that it should keep. [What to do](../guides/operate.md#a-gap-in-the-history).",
   ),

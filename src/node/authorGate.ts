@@ -85,7 +85,9 @@ export class AuthorGate {
   }
 
   #mustWait(author: string): boolean {
-    return this.#waitingAuthors.has(author) || this.#resting.has(author) || (this.#passed.get(author) ?? 0) >= PASSED_MAX;
+    return (
+      this.#waitingAuthors.has(author) || this.#resting.has(author) || (this.#passed.get(author) ?? 0) >= PASSED_MAX
+    );
   }
 
   #makeLeave(counts: Waiting["counts"]): () => void {

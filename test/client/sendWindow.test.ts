@@ -40,23 +40,27 @@ function makeBusyNode(room: number, instead: (asked: Asked) => ReturnType<Handle
   });
   const submit = (n: number, options: SubmitOptions = {}, author = "a") =>
     client.submit({ add: { n } } as never, { ...signAs(author), ...options });
-  const submitMany = (all: readonly number[]) => client.submitMany(all.map((n) => ({ add: { n } })) as never, signAs("a"));
+  const submitMany = (all: readonly number[]) =>
+    client.submitMany(all.map((n) => ({ add: { n } })) as never, signAs("a"));
   return { nodes, seen, submit, submitMany };
 }
 
 const countTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
 
-test.each(["concurrent calls", "submitMany"])("A backlog of minutes finishes, in order and once each: %s", async (way) => {
-  const { nodes, seen, submit, submitMany } = makeBusyNode(100);
-  const all = countTo(3_000);
-  const outcomes = await nodes.run(way === "submitMany" ? submitMany(all) : Promise.all(all.map((n) => submit(n))));
-  expect(new Set(outcomes.map(({ status }) => status))).toEqual(new Set(["irreversible"]));
-  expect(seen.executed).toEqual(all);
-  expect(seen.shortestLifeMs).toBeGreaterThanOrEqual(20_000);
-  expect(seen.signatures).toBeLessThanOrEqual(4_000);
-  expect(nodes.asked.flatMap(readBatch).length).toBeLessThan(7_000);
-  expect(nodes.time.now - START).toBeLessThan(150_000);
-});
+test.each(["concurrent calls", "submitMany"])(
+  "A backlog of minutes finishes, in order and once each: %s",
+  async (way) => {
+    const { nodes, seen, submit, submitMany } = makeBusyNode(100);
+    const all = countTo(3_000);
+    const outcomes = await nodes.run(way === "submitMany" ? submitMany(all) : Promise.all(all.map((n) => submit(n))));
+    expect(new Set(outcomes.map(({ status }) => status))).toEqual(new Set(["irreversible"]));
+    expect(seen.executed).toEqual(all);
+    expect(seen.shortestLifeMs).toBeGreaterThanOrEqual(20_000);
+    expect(seen.signatures).toBeLessThanOrEqual(4_000);
+    expect(nodes.asked.flatMap(readBatch).length).toBeLessThan(7_000);
+    expect(nodes.time.now - START).toBeLessThan(150_000);
+  },
+);
 
 test("Refusals of whole requests do not let a transaction expire in the client", async () => {
   const refuse = () => failure(429, "MEMPOOL_FULL", undefined, { "retry-after": "20" });

@@ -63,7 +63,9 @@ export const reportShape = object("ignored", {
   clockAheadMs: optional(integer()),
   application: optional(object("ignored", { version: count, code: hash, installed: list(hash, 16) })),
   problems: list(text(40, isPrintable), 32),
-  included: optional(list(object("ignored", { payer: text(REPORTED_PAYERS.digits), steps: count }), REPORTED_PAYERS.count)),
+  included: optional(
+    list(object("ignored", { payer: text(REPORTED_PAYERS.digits), steps: count }), REPORTED_PAYERS.count),
+  ),
 });
 export type NodeReport = Shaped<typeof reportShape>;
 

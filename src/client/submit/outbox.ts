@@ -92,27 +92,31 @@ export class Outbox {
 
   #settle(drafts: readonly Draft[], options: CallOptions, calledAt: number): Promise<Entry[]> {
     return new Promise((resolve) => {
-      const call: Call = { options, calledAt, open: drafts.length, failure: undefined, resolve: () => resolve(entries) };
-      const entries = drafts.map(
-        (draft): Entry => ({
-          call,
-          draft,
-          author: draft.author,
-          bytes: batchBytes(draft.transaction),
-          number: this.#count++,
-          transaction: draft.transaction,
-          isSealed: false,
-          mayRenew: draft.isRenewable,
-          wasKnown: !draft.isNew && !takeUnsent(draft.transaction),
-          wasSent: false,
-          mayBeAccepted: false,
-          isPending: false,
-          refusal: undefined,
-          timesFull: 0,
-          lastFailure: undefined,
-          settled: undefined,
-        }),
-      );
+      const call: Call = {
+        options,
+        calledAt,
+        open: drafts.length,
+        failure: undefined,
+        resolve: () => resolve(entries),
+      };
+      const entries = drafts.map((draft): Entry => ({
+        call,
+        draft,
+        author: draft.author,
+        bytes: batchBytes(draft.transaction),
+        number: this.#count++,
+        transaction: draft.transaction,
+        isSealed: false,
+        mayRenew: draft.isRenewable,
+        wasKnown: !draft.isNew && !takeUnsent(draft.transaction),
+        wasSent: false,
+        mayBeAccepted: false,
+        isPending: false,
+        refusal: undefined,
+        timesFull: 0,
+        lastFailure: undefined,
+        settled: undefined,
+      }));
       this.#window.add(entries);
     });
   }
@@ -239,7 +243,6 @@ function requireOutcome(settled: Settled, { timeoutMs = SUBMIT_TIMEOUT_MS, signa
   }
 }
 
-
 /** Makes a refused request the outcome of its transactions, because other batches of the call may have succeeded. */
 function asOutcome(settled: Settled): Outcome | Unknown {
   if (settled.status === "notSent" || settled.status === "dropped") {
@@ -251,7 +254,6 @@ function asOutcome(settled: Settled): Outcome | Unknown {
   if (settled.wasKnown) return { status: "unknown", id: settled.id, pending: false, message: `${message} (${code})` };
   return { status: "invalid", id: settled.id, ...settled.refusal };
 }
-
 
 /** Splits transactions into runs of one call that fit a request. */
 function* splitIntoBatches(entries: readonly Entry[]): Generator<Entry[], void, undefined> {

@@ -251,7 +251,9 @@ export class Submission<T extends Item> {
   async #complete(node: NodeEntry, open: readonly T[]): Promise<boolean> {
     const unproven = open.filter((item) => item.settled === undefined && item.refusal !== undefined);
     await inParallel(unproven, LOOKUPS_AT_ONCE, (item) => this.#prove(node, item));
-    await inParallel(this.#listRemaining(open).filter(lacksReceipt), LOOKUPS_AT_ONCE, (item) => this.#findReceipt(node, item));
+    await inParallel(this.#listRemaining(open).filter(lacksReceipt), LOOKUPS_AT_ONCE, (item) =>
+      this.#findReceipt(node, item),
+    );
     if (open.some((item) => item.settled === undefined)) this.#caller.nodes.preferNext(node);
     return open.some((item) => item.settled !== undefined);
   }

@@ -10,7 +10,11 @@ export function showUsage({ usage }: Status): void {
   // New tables would take the focus from a link.
   if (usage === undefined || tables.contains(document.activeElement)) return;
   const makeRow = (name: Child, steps: number, ...more: readonly number[]): HTMLElement =>
-    row(name, { number: formatShare(steps, usage.steps) }, ...[steps, ...more].map((each) => ({ number: formatSteps(each) })));
+    row(
+      name,
+      { number: formatShare(steps, usage.steps) },
+      ...[steps, ...more].map((each) => ({ number: formatSteps(each) })),
+    );
   tables.replaceChildren(
     table(
       ["Member", "#Share", "#Steps", "#Messages"],

@@ -2,6 +2,7 @@
 import type { PeerKey } from "../../../base/key.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { Application } from "../../../chain/execution/application.ts";
+import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { OwnReport } from "../../../consensus/replica/gossip/reports.ts";
 import type { Replica } from "../../../consensus/replica/replica.ts";
@@ -70,7 +71,7 @@ export class NodeUsage {
   sample(): void {
     this.saturation.sample();
     const before = this.#outside;
-    this.#outside = new Map(this.#host.replica.status().peerWork.map(({ payer, steps }) => [payer, steps]));
+    this.#outside = new Map(this.#host.replica.status().peerWork.map(({ payer, ms }) => [payer, ms * STEPS_A_MS]));
     for (const [payer, steps] of this.#outside)
       this.#window.addOutside(payer, Math.max(0, steps - (before.get(payer) ?? 0)), this.#time);
     this.#summary = undefined;

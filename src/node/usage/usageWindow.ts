@@ -75,7 +75,8 @@ export class UsageWindow {
   sum(table: Table, now: number): Map<string, number> {
     this.#dropOld(now);
     const sums = new Map<string, number>();
-    for (const interval of this.#intervals.values()) for (const [key, steps] of interval[table]) addCount(sums, key, steps);
+    for (const interval of this.#intervals.values())
+      for (const [key, steps] of interval[table]) addCount(sums, key, steps);
     return sums;
   }
 

@@ -136,7 +136,10 @@ test("Four BFT producers refuse orders beyond their capacity, finish and attribu
     const findImport = async () => {
       const { members, authors, operations } = (await network.nodes[3].status()).usage;
       const ofMember = members.find(({ name }) => name === "node1").steps;
-      return [Math.round(2 * (ofMember / authors.find(({ key }) => key === importer.publicKey)?.steps)) / 2, operations[0]?.name];
+      return [
+        Math.round(2 * (ofMember / authors.find(({ key }) => key === importer.publicKey)?.steps)) / 2,
+        operations[0]?.name,
+      ];
     };
     await expect.poll(findImport, { timeout: 30_000 }).toEqual([1, "order"]);
     expect(await node(CAIRN, "status", "--url", network.nodes[3].url)).toMatch(/members .*node1 \d+ %/);

@@ -75,7 +75,9 @@ test("The report of a leader with 200 payers is short and readable", () => {
   const included = listIncluded(new Map(Array.from({ length: 200 }, (_, n) => [makeKey(n), 1e9])));
   expect(included.at(-1)).toEqual({ payer: "unknown", steps: 185e9 });
   expect(JSON.stringify(included).length).toBeLessThan(800);
-  expect(reportShape.read({ at: 1, name: "", version: "", height: 1, problems: [], included })).toMatchObject({ included });
+  expect(reportShape.read({ at: 1, name: "", version: "", height: 1, problems: [], included })).toMatchObject({
+    included,
+  });
 });
 
 test("A chain is saturated while it commits and has a backlog for seconds", () => {
