@@ -17,7 +17,7 @@ export function showUsage({ usage }: Status): void {
     );
   tables.replaceChildren(
     table(
-      ["Member", "#Share", "#Steps", "#Messages"],
+      ["Member", "#Share", "#Steps", "#Outside blocks"],
       usage.members.map(({ key, name, steps, outsideSteps }) =>
         makeRow(key === undefined ? element("span", "faint", name) : nameText(name), steps, outsideSteps),
       ),

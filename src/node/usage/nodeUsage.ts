@@ -96,9 +96,12 @@ export class NodeUsage {
     const findIncluded = (key: PeerKey) => (key === this.#self ? this.report() : reports.get(key)?.report)?.included;
     const members = divideAmongMembers(leaders, findIncluded, [...names.keys()]);
     for (const payer of [...names.keys(), ...outside.keys()]) members.set(payer, members.get(payer) ?? 0);
+    const operations = this.#window.sum("operations", now);
+    // Operations are sampled, so their sum differs a little from the true one.
+    const scale = sumSteps(leaders) / sumSteps(operations);
     return {
       windowMs: USAGE_WINDOW_MS,
-      steps: [...leaders.values()].reduce((sum, steps) => sum + steps, 0),
+      steps: sumSteps(leaders),
       members: listHeaviest(members).map(([key, steps]) => ({
         ...(names.has(key) && { key }),
         name: names.get(key) ?? key.slice(0, 12),
@@ -110,9 +113,9 @@ export class NodeUsage {
         const name = this.#isKv ? undefined : nameIn(replica.ledger.read(authorNameKey(key), "irreversible"));
         return { key, ...(name !== undefined && { name }), steps };
       }),
-      operations: listHeaviest(this.#window.sum("operations", now), HEAVIEST_SHOWN).map(([name, steps]) => ({
+      operations: listHeaviest(operations, HEAVIEST_SHOWN).map(([name, steps]) => ({
         name,
-        steps,
+        steps: Math.round(steps * scale),
       })),
     };
   }
@@ -128,4 +131,8 @@ export class NodeUsage {
       return this.#isKv || operations.has(name) ? name : OTHER;
     });
   }
+}
+
+function sumSteps(sums: ReadonlyMap<string, number>): number {
+  return sums.values().reduce((sum, steps) => sum + steps, 0);
 }

@@ -2,7 +2,7 @@
 import { addCount } from "../../../base/counts.ts";
 import { elementAt } from "../../../chain/block/byteList.ts";
 import { readAuthor } from "../../../chain/block/transaction.ts";
-import { countFee } from "../../../chain/execution/cost.ts";
+import { countFee, FEES } from "../../../chain/execution/cost.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 
 /** Time over which use is summed, and the length of its intervals, ms. */
@@ -10,9 +10,9 @@ export const USAGE_WINDOW_MS = 60_000;
 const INTERVAL_MS = 2_000;
 /** Most authors of an interval. At this number the lighter half is forgotten. */
 export const AUTHORS_MAX = 256;
-/** Fees of the transactions of an interval that are all parsed for their operations. Further ones are sampled. */
-const PARSED_FEES = 500_000;
-/** One in so many transactions without steps of isolated code is sampled, and costlier ones more often. */
+/** Steps of an interval for parsing the operations of all transactions. Further ones are sampled. */
+const PARSING_STEPS = 500_000;
+/** One in so many plain writes is sampled, and costlier ones more often. */
 const SAMPLED_EVERY = 100;
 /** The payer of scheduled calls, and of what no report accounts for. */
 export const UNKNOWN = "unknown";
@@ -21,7 +21,7 @@ export const UNKNOWN = "unknown";
 type Table = "leaders" | "payers" | "authors" | "operations" | "outside";
 
 interface Interval extends Readonly<Record<Table, Map<string, number>>> {
-  parsedFees: number;
+  parsingSteps: number;
 }
 
 export class UsageWindow {
@@ -50,16 +50,16 @@ export class UsageWindow {
     let [total, unsigned] = [0, 0];
     for (let index = 0; index < transactions.count; index++) {
       const bytes = elementAt(transactions, index);
-      const fee = countFee(bytes);
-      const cost = fee + (execution?.transactionSteps?.[index] ?? 0);
+      const cost = countFee(bytes) + (execution?.transactionSteps?.[index] ?? 0);
       const author = readAuthor(bytes);
       total += cost;
       if (author === "") unsigned += cost;
       else addAuthor(interval.authors, author, cost);
       if (payers !== undefined) addCount(interval.payers, payers[index] ?? UNKNOWN, cost);
-      const chance = interval.parsedFees < PARSED_FEES ? 1 : Math.min(1, cost / (SAMPLED_EVERY * fee));
+      const parsing = FEES.transaction + FEES.byte * bytes.length;
+      const chance = interval.parsingSteps < PARSING_STEPS ? 1 : Math.min(1, cost / (SAMPLED_EVERY * parsing));
       if (this.#random() >= chance) continue;
-      interval.parsedFees += fee;
+      interval.parsingSteps += parsing;
       const names = this.#listOperations(bytes);
       for (const name of names) addCount(interval.operations, name, cost / chance / names.length);
     }
@@ -91,7 +91,7 @@ export class UsageWindow {
       authors: new Map(),
       operations: new Map(),
       outside: new Map(),
-      parsedFees: 0,
+      parsingSteps: 0,
     };
     this.#intervals.set(start, interval);
     return interval;

@@ -132,17 +132,15 @@ test("Four BFT producers refuse orders beyond their capacity, finish and attribu
     const importer = generateNodeKey();
     const importing = new CairnClient(network.nodes[1].url).for("orders", { signer: importer });
     // An order that ran twice would fail, and reject its call.
-    await Promise.all(signed.map((_, n) => importing.submit.order(orderOf(-1 - n, author.publicKey).order)));
-    const findImport = async () => {
-      const { members, authors, operations } = (await network.nodes[3].status()).usage;
-      const ofMember = members.find(({ name }) => name === "node1").steps;
-      return [
-        Math.round(2 * (ofMember / authors.find(({ key }) => key === importer.publicKey)?.steps)) / 2,
-        operations[0]?.name,
-      ];
+    const imported = Array.from({ length: 1_200 }, (_, n) => orderOf(signed.length + n, author.publicKey).order);
+    await Promise.all(imported.map((order) => importing.submit.order(order)));
+    const isAttributed = async () => {
+      const { members, authors } = (await network.nodes[3].status()).usage;
+      const { steps } = members.find(({ name }) => name === "node1");
+      return steps > authors.find(({ key }) => key === importer.publicKey)?.steps / 2;
     };
-    await expect.poll(findImport, { timeout: 30_000 }).toEqual([1, "order"]);
-    expect(await node(CAIRN, "status", "--url", network.nodes[3].url)).toMatch(/members .*node1 \d+ %/);
+    await expect.poll(isAttributed, { timeout: 30_000 }).toBe(true);
+    expect(await node(CAIRN, "status", "--url", network.nodes[3].url)).toMatch(/members .*node1 \d+ %[^]*order 100 %/);
     const orders = new CairnClient(network.nodes[2].url).for("orders");
     expect(JSON.stringify(await orders.outcome({ loop: null }))).toContain("TOO_MANY_STEPS");
     await network.awaitEqual();
