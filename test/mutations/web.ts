@@ -84,7 +84,7 @@ export const WEB: readonly MutationSpec[] = [
     file: "chain/ledger.ts",
     find: "above < this.oldest.height ? this.unflushed.all : []",
     replace: "[] as BlockNode[]",
-    tests: ["test/chain/ledger.test.ts"],
+    tests: ["test/node/queries/statePins.test.ts"],
   },
   {
     tag: "web",
@@ -92,7 +92,7 @@ export const WEB: readonly MutationSpec[] = [
     file: "src/node/queries/statePins.ts",
     find: "this.#save(keys, read);",
     replace: "",
-    tests: ["test/chain/ledger.test.ts"],
+    tests: ["test/node/queries/statePins.test.ts"],
   },
   {
     tag: "web",
