@@ -37,7 +37,7 @@ export const ORDERS = `${DECLARATION}
   .operation("order", order, (input, state, { author, time }) => place(input, state, author, time));
 `;
 
-/** Only accounts with the role of a buyer may order. */
+/** Only accounts with the role of a buyer may order. Administrators register articles. */
 export const ORDERS_WITH_ACCOUNTS = `
 import { accounts, allow } from "cairn-ledger/accounts/v2";${DECLARATION}
   .strict()
@@ -45,6 +45,9 @@ import { accounts, allow } from "cairn-ledger/accounts/v2";${DECLARATION}
   .operation("order", order.extend({ padding: z.string() }), allow("buyer"), (input, state, { caller, time }) =>
     place(input, state, caller.name, time),
   )
+  .operation("register", z.object({ id: z.string().max(40) }), allow("admin"), ({ id }, { byGoods }) => {
+    byGoods.set(["articles", id], true);
+  })
   .query("sums", z.object({}), (_, { sums }) => Object.fromEntries(sums.entries()));
 `;
 

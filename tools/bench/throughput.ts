@@ -1,5 +1,11 @@
 /** Measures irreversible transactions per second, and their latency, with a fixed number of transactions in flight. */
-import { LoadClient, type LoadTransaction, makeTransaction, type TransactionShape } from "../network/load.ts";
+import {
+  LoadClient,
+  type LoadResult,
+  type LoadTransaction,
+  makeTransaction,
+  type TransactionShape,
+} from "../network/load.ts";
 import { quantile, round } from "./common.ts";
 
 export interface ThroughputSettings {
@@ -12,15 +18,53 @@ export interface ThroughputSettings {
    * these are enough, and at least two for each node.
    */
   readonly requests: "single" | "batch";
+  /** Time for which an outcome is awaited, ms. */
+  readonly timeoutMs?: number;
 }
 
-export interface ThroughputRow extends ThroughputSettings {
+export type ThroughputRow = ThroughputSettings & Measured;
+
+export interface Measured {
   readonly irreversible: number;
   readonly transactionsPerSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly longestMs: number;
+  /** Transactions that have not become irreversible, and those of them that have expired. */
   readonly failed: number;
+  readonly expired: number;
+  /** Number of times that a node had no room for a transaction. */
+  readonly refused: number;
+}
+
+/** Adds up the answers of a measurement, which begins when this is made. */
+export class Tally {
+  readonly #begunAt = performance.now();
+  readonly #latencies: number[] = [];
+  readonly #counts = { irreversible: 0, failed: 0, expired: 0 };
+
+  /** Counts the answer to a request with `size` transactions. */
+  add(size: number, results: readonly LoadResult[], sentAt: number): void {
+    this.#latencies.push(performance.now() - sentAt);
+    const irreversible = results.filter(({ status }) => status === "irreversible").length;
+    this.#counts.irreversible += irreversible;
+    this.#counts.failed += size - irreversible;
+    this.#counts.expired += results.filter(({ status }) => status === "expired").length;
+  }
+
+  /** Ends the measurement, and closes its clients. */
+  finish(clients: readonly LoadClient[]): Measured {
+    const seconds = (performance.now() - this.#begunAt) / 1000;
+    for (const client of clients) client.close();
+    return {
+      ...this.#counts,
+      refused: clients.reduce((sum, { refusals }) => sum + refusals, 0),
+      transactionsPerSecond: Math.round(this.#counts.irreversible / seconds),
+      p50Ms: round(quantile(this.#latencies, 0.5)),
+      p99Ms: round(quantile(this.#latencies, 0.99)),
+      longestMs: round(quantile(this.#latencies, 1)),
+    };
+  }
 }
 
 const CONNECTIONS = 4;
@@ -37,16 +81,13 @@ export async function measureThroughput(
   settings: ThroughputSettings,
   make: (at: number) => LoadTransaction = () => makeTransaction(settings.shape, Date.now()),
 ): Promise<ThroughputRow> {
-  const { shape, inFlight, seconds, requests } = settings;
+  const { shape, inFlight, seconds, requests, timeoutMs = PATIENCE_MS } = settings;
   const clients = [urls].flat().map((url) => new LoadClient(url, { comesAgain: true }));
   const most = requests === "single" ? 1 : Math.floor(REQUEST_BYTES / shape.bytes);
   const size = Math.min(most, Math.ceil(inFlight / Math.max(CONNECTIONS, 2 * clients.length)));
   const connections = Math.ceil(inFlight / size);
-  const latencies: number[] = [];
-  let done = 0;
-  let failed = 0;
-  const started = performance.now();
-  const until = started + seconds * 1000;
+  const tally = new Tally();
+  const until = performance.now() + seconds * 1000;
   const worker = async (connection: number): Promise<void> => {
     const client = clients[connection % clients.length] as LoadClient;
     while (performance.now() < until) {
@@ -54,26 +95,13 @@ export async function measureThroughput(
       const sent = performance.now();
       const answer =
         requests === "single"
-          ? client.single(transactions[0] as (typeof transactions)[number], "irreversible", PATIENCE_MS)
-          : client.batch(transactions, "irreversible", PATIENCE_MS);
+          ? client.single(transactions[0] as (typeof transactions)[number], "irreversible", timeoutMs)
+          : client.batch(transactions, "irreversible", timeoutMs);
       // A transaction that found no room within the time limit counts as failed.
       const results = await answer.then((each) => [each].flat()).catch(() => []);
-      latencies.push(performance.now() - sent);
-      const irreversible = results.filter(({ status }) => status === "irreversible").length;
-      done += irreversible;
-      failed += size - irreversible;
+      tally.add(size, results, sent);
     }
   };
   await Promise.all(Array.from({ length: connections }, (_, connection) => worker(connection)));
-  const elapsed = (performance.now() - started) / 1000;
-  for (const client of clients) client.close();
-  return {
-    ...settings,
-    irreversible: done,
-    transactionsPerSecond: Math.round(done / elapsed),
-    p50Ms: round(quantile(latencies, 0.5)),
-    p99Ms: round(quantile(latencies, 0.99)),
-    longestMs: round(quantile(latencies, 1)),
-    failed,
-  };
+  return { ...settings, ...tally.finish(clients) };
 }

@@ -52,7 +52,7 @@ export class Consortium extends NetworkProcesses {
   readOrganisations(): { readonly name: string; readonly admin: NodeKey }[] {
     return this.nodes
       .filter(({ node }) => node.role === "producer")
-      .map(({ node }) => ({ name: node.name, admin: readKey(join(node.dir, "..", "ann.key")) }));
+      .map(({ node }) => ({ name: node.name, admin: readAdminKey(node.dir) }));
   }
 }
 
@@ -75,6 +75,11 @@ async function createMember(options: ConsortiumOptions, index: number, run: Run)
   const flags = ["--name", name, "--address", address, "--listen", address];
   await run(home, "member", dir, ...flags, ...(role === "producer" ? FOUNDER_FLAGS : []));
   return { name, dir, role, key: readKey(join(dir, "node.key")).publicKey, address, url: `http://127.0.0.1:${http}` };
+}
+
+/** Reads the key of an administrator of the founder whose node has this directory. */
+export function readAdminKey(dir: string): NodeKey {
+  return readKey(join(dir, "..", "ann.key"));
 }
 
 function readKey(file: string): NodeKey {

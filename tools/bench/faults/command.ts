@@ -1,6 +1,6 @@
 /**
- * `cairn bench faults`: measures what one faulty producer of four costs a consortium. Each row has a new network, which is
- * warmed up before the fault begins. The clients use the same three honest producers in every row.
+ * `cairn bench faults`: measures what one faulty or busy producer of four costs a consortium, and what an overload does.
+ * Each row has a new network, which is warmed up before the fault begins.
  */
 import { fileURLToPath } from "node:url";
 import { Command } from "@commander-js/extra-typings";
@@ -8,24 +8,57 @@ import { INCLUSION_MS, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.
 import { CairnClient } from "../../../src/client/index.ts";
 import { BLOCKS_LIMIT } from "../../../src/directory/limits.ts";
 import { Buyers } from "../../consortium/buyers.ts";
-import { withConsortium } from "../../consortium/consortium.ts";
+import { readAdminKey, withConsortium } from "../../consortium/consortium.ts";
 import type { NodeProcess } from "../../network/processes.ts";
 import { duration, type FlagsOf, integer, machine, oneOf, parse, quantile, round } from "../common.ts";
-import { measureThroughput, type ThroughputRow } from "../throughput.ts";
-import { STRATEGIES, type StrategyName } from "./strategies.ts";
+import { type Measured, measureThroughput } from "../throughput.ts";
+import { signImport, SLOW_OPERATIONS } from "./floods.ts";
+import { EXPIRES_MS, type Import, offerLoad, OUTCOME_MS, runImport, starve } from "./loads.ts";
+import { STRATEGIES } from "./strategies.ts";
 
 const FAULTY_NODE = fileURLToPath(new URL(`./faultyNode.${import.meta.url.slice(-2)}`, import.meta.url));
 
-type RowName = "honest" | "dead" | StrategyName;
+interface RowPlan {
+  readonly about: string;
+  /** The transactions that the fourth member keeps under way at its unmodified node. */
+  readonly imports?: Import;
+  /** Number of producers that the clients use. Default: the three honest ones. */
+  readonly nodes?: number;
+  /** Multiple of the rate of the row `all` that the clients offer without waiting for answers. */
+  readonly offers?: number;
+}
 
-const ROWS: Readonly<Record<RowName, { readonly about: string }>> = {
-  honest: { about: "has no fault; this row is always measured" },
+const FAULT_ROWS = {
+  honest: { about: "has no fault; the rows below are compared with this one" },
   dead: { about: "is killed" },
+  "import-1": { about: "keeps 1,024 single operations under way", imports: { inFlight: 1_024, operations: 1 } },
+  "import-100": {
+    about: "keeps 16 transactions of 100 operations under way",
+    imports: { inFlight: 16, operations: 100 },
+  },
+  "import-1000": {
+    about: "keeps 16 transactions of 1,000 operations under way",
+    imports: { inFlight: 16, operations: SLOW_OPERATIONS },
+  },
   ...STRATEGIES,
-};
+} satisfies Record<string, RowPlan>;
+
+const LOAD_ROWS = {
+  all: { about: "all four submit; the rows below are compared with this one", nodes: 4 },
+  lone: { about: "one member submits alone", nodes: 1 },
+  overload: { about: "ten times the rate of all is offered", nodes: 4, offers: 10 },
+  starved: { about: "the rate of all is offered; nodes run a tenth of the time", nodes: 4, offers: 1 },
+} satisfies Record<string, RowPlan>;
+
+type RowName = keyof typeof FAULT_ROWS | keyof typeof LOAD_ROWS;
+
+const ROWS: Readonly<Record<RowName, RowPlan>> = { ...FAULT_ROWS, ...LOAD_ROWS };
 const ROW_NAMES = Object.keys(ROWS) as RowName[];
-/** Rows that can happen without bad intent. All others are Byzantine. */
-const BENIGN: ReadonlySet<RowName> = new Set(["honest", "dead", "silent"]);
+
+/** Finds the row with which a row is compared. It is measured first, even if it was not asked for. */
+function findBaseline(name: RowName): RowName {
+  return name in LOAD_ROWS ? "all" : "honest";
+}
 
 /** Traces that the fourth producer leaves in the chain during a measurement. */
 interface Turns {
@@ -37,7 +70,11 @@ interface Turns {
   readonly transactions: number;
 }
 
-type Run = ThroughputRow & { readonly turns: Turns };
+interface Run extends Measured {
+  readonly turns: Turns;
+  /** Transactions of the fourth member's import that have become irreversible. */
+  readonly imported: number;
+}
 
 export interface Row {
   readonly name: RowName;
@@ -45,19 +82,28 @@ export interface Row {
   readonly transactionsPerSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Rate of this row divided by that of the row `honest`. */
+  /** Rate of this row divided by that of its baseline. */
   readonly share: number;
   /** Longest wait in any run. */
   readonly longestMs: number;
+  /** Sums of the runs. */
   readonly failed: number;
+  readonly refused: number;
+  readonly expired: number;
+  readonly imported: number;
   readonly runs: readonly Run[];
 }
 
 function makeCommand() {
-  const list = ROW_NAMES.map((name) => `  ${name.padEnd(16)}${ROWS[name].about}`).join("\n");
+  const list = (rows: Record<string, RowPlan>): string =>
+    Object.entries(rows)
+      .map(([name, { about }]) => `  ${name.padEnd(16)}${about}`)
+      .join("\n");
   return new Command("bench faults")
-    .description("Measures rate and latency of four BFT producers, of which one is honest, dead, silent or Byzantine.")
-    .option("--rows <list>", "rows, separated by commas; default: all", (text) => text.split(",").map(oneOf(ROW_NAMES)))
+    .description("Measures rate and latency of four BFT producers under overload, or with a busy or faulty one.")
+    .option("--rows <list>", "rows, separated by commas; default: every row", (text) =>
+      text.split(",").map(oneOf(ROW_NAMES)),
+    )
     .option("--seconds <duration>", "time of each measurement; a bare number is seconds", duration("s", 1, 600), 15)
     .option(
       "--warm-up <duration>",
@@ -80,7 +126,10 @@ function makeCommand() {
       "after",
       `
 Rows, by what the fourth producer does:
-${list}
+${list(FAULT_ROWS)}
+
+Rows with four honest producers, by their load:
+${list(LOAD_ROWS)}
 
 The chain is a private one of cairn found. Accounts sign orders, which
 isolated code executes.
@@ -90,6 +139,7 @@ delays few requests, and may show only in the rate and the longest wait.
 
 Examples:
   cairn bench faults --rows dead,late --seconds 30
+  cairn bench faults --rows import-100,overload
   cairn bench faults --repeat 3 --json > faults.json`,
     );
 }
@@ -113,52 +163,62 @@ export async function run(argv: readonly string[]): Promise<number> {
 
 /** The Byzantine row with the lowest rate; undefined if none was measured. */
 export function worstOf<R extends Pick<Row, "name" | "transactionsPerSecond">>(rows: readonly R[]): R | undefined {
-  const byzantine = rows.filter(({ name }) => !BENIGN.has(name));
+  // A producer can be silent without bad intent.
+  const byzantine = rows.filter(({ name }) => name in STRATEGIES && name !== "silent");
   return byzantine.sort((a, b) => a.transactionsPerSecond - b.transactionsPerSecond)[0];
 }
 
 async function measure(flags: Flags): Promise<Row[]> {
-  const all = new Map<RowName, Run[]>(["honest" as const, ...(flags.rows ?? ROW_NAMES)].map((name) => [name, []]));
+  const names = (flags.rows ?? ROW_NAMES).flatMap((name) => [findBaseline(name), name]);
+  const all = new Map<RowName, Run[]>(names.map((name) => [name, []]));
   for (let time = 1; time <= flags.repeat; time++)
     for (const [name, runs] of all) {
       process.stderr.write(`measurement ${time} of ${flags.repeat}: ${name}\n`);
-      runs.push(await measureOne(name, flags));
+      runs.push(await measureOne(name, flags, all.get("all")?.at(-1)?.transactionsPerSecond ?? 0));
     }
   const median = (runs: readonly Run[], field: "transactionsPerSecond" | "p50Ms" | "p99Ms"): number =>
     quantile(
       runs.map((each) => each[field]),
       0.5,
     );
-  const honestRate = median(all.get("honest") ?? [], "transactionsPerSecond");
+  const sum = (runs: readonly Run[], field: "failed" | "refused" | "expired" | "imported"): number =>
+    runs.reduce((total, each) => total + each[field], 0);
   return [...all].map(([name, runs]) => ({
     name,
     transactionsPerSecond: median(runs, "transactionsPerSecond"),
     p50Ms: median(runs, "p50Ms"),
     p99Ms: median(runs, "p99Ms"),
-    share: round(median(runs, "transactionsPerSecond") / honestRate),
+    share: round(
+      median(runs, "transactionsPerSecond") / median(all.get(findBaseline(name)) ?? [], "transactionsPerSecond"),
+    ),
     longestMs: Math.max(...runs.map(({ longestMs }) => longestMs)),
-    failed: runs.reduce((sum, { failed }) => sum + failed, 0),
+    failed: sum(runs, "failed"),
+    refused: sum(runs, "refused"),
+    expired: sum(runs, "expired"),
+    imported: sum(runs, "imported"),
     runs,
   }));
 }
 
-function measureOne(name: RowName, flags: Flags): Promise<Run> {
+/** @param capacity rate of the row `all` */
+function measureOne(name: RowName, flags: Flags, capacity: number): Promise<Run> {
+  const { imports, nodes = 3, offers } = ROWS[name];
   const { basePort, seconds, warmUp, bytes, inflight: inFlight, closeAfter } = flags;
   return withConsortium({ producers: 4, followers: 0, basePort }, async (network) => {
     const honest = network.nodes.slice(0, 3);
     const [witness, , , fourth] = network.nodes as [NodeProcess, NodeProcess, NodeProcess, NodeProcess];
-    const isPatched = name !== "honest" && name !== "dead";
+    const isPatched = name in STRATEGIES;
     const quiet = ["--log-level", "warn"];
     await Promise.all([
       ...honest.map((node) => node.start(quiet)),
       isPatched ? fourth.start([name, String(closeAfter)], FAULTY_NODE) : fourth.start(quiet),
     ]);
-    await network.awaitLeader();
-    const urls = honest.map(({ url }) => url);
+    const { chainId } = await (await network.awaitLeader()).status();
+    const urls = network.nodes.slice(0, nodes).map(({ url }) => url);
     const requests = inFlight === 1 ? "single" : "batch";
-    const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests } as const;
+    const settings = { shape: { bytes, keys: "random" }, inFlight, seconds, requests, timeoutMs: OUTCOME_MS } as const;
     const buyers = await Buyers.register(network);
-    const signOrder = () => buyers.signOrder({ bytes });
+    const signOrder = () => buyers.signOrder({ bytes, expiresInMs: EXPIRES_MS });
     const warm = await measureThroughput(urls, { ...settings, seconds: warmUp }, signOrder);
     const { height } = await network.awaitEqual();
 
@@ -168,13 +228,23 @@ function measureOne(name: RowName, flags: Flags): Promise<Run> {
       // The answer shows that the node has had the time to take the signal.
       await fourth.status();
     }
-    const measured = await measureThroughput(urls, settings, signOrder);
+    const end = new AbortController();
+    const admin = readAdminKey(fourth.node.dir);
+    const measuring =
+      offers === undefined
+        ? measureThroughput(urls, settings, signOrder)
+        : offerLoad(urls, offers * capacity, seconds, signOrder);
+    const [measured, imported = 0] = await Promise.all([
+      measuring.finally(() => end.abort()),
+      imports && runImport(fourth.url, imports, (count) => signImport(chainId, admin, count, EXPIRES_MS), end.signal),
+      name === "starved" && starve(network.nodes, end.signal),
+    ]);
     // A producer that has crashed or halted would pass for a harmless one.
     if (name !== "dead" && (!fourth.running || (await fourth.status()).consensus.status === "halted"))
       throw new Error(`the fourth producer has stopped in the row ${name}:\n${fourth.stderr}`);
     const turns = await turnsOf(fourth.node.key, witness, height + 1);
     await buyers.checkState(honest, warm.irreversible + measured.irreversible);
-    return { ...measured, turns };
+    return { ...measured, turns, imported };
   });
 }
 
@@ -199,18 +269,33 @@ async function turnsOf(producer: string, witness: NodeProcess, first: number): P
 
 function table({ bytes, inflight, seconds, repeat }: Flags, rows: readonly Row[]): string {
   const percent = (share: number): string => `${Math.round(100 * share)} %`;
-  const line = ({ name, transactionsPerSecond, share, p50Ms, p99Ms, longestMs, failed, runs }: Row): string => {
+  const line = ({
+    name,
+    transactionsPerSecond,
+    share,
+    p50Ms,
+    p99Ms,
+    longestMs,
+    failed,
+    refused,
+    expired,
+    imported,
+    runs,
+  }: Row): string => {
     const sum = (field: keyof Turns): number => runs.reduce((total, { turns }) => total + turns[field], 0);
     const times = [p50Ms, p99Ms, longestMs].map((ms) => round(ms, ms < 100 ? 1 : 0));
-    return `| ${[name, transactionsPerSecond, percent(share), ...times, failed, sum("opened"), sum("closed")].join(" | ")} |`;
+    return `| ${[name, transactionsPerSecond, percent(share), ...times, failed, refused, expired, imported, sum("opened"), sum("closed")].join(" | ")} |`;
   };
   const lines = [
     `machine: ${JSON.stringify(machine())}; a consortium of 4 BFT producers, ${inflight} signed orders of at least ${bytes} bytes in flight, ${repeat} x ${seconds} s for each row, one more process for the client`,
     "",
-    "| fourth producer | tx/s | of honest | p50 ms | p99 ms | longest ms | failed | opened | closed |",
-    "|---|--:|--:|--:|--:|--:|--:|--:|--:|",
+    "| row | tx/s | share | p50 ms | p99 ms | longest ms | failed | refused | expired | imported | opened | closed |",
+    "|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|",
     ...rows.map(line),
     "",
+    "share: of the rate of the row honest, or of the row all",
+    "failed: not irreversible in time, expired ones included; refused: answers that a node has no room",
+    "imported: irreversible transactions of the fourth member's import",
     "opened, closed: views of the fourth producer in the chain",
   ];
   const worst = worstOf(rows);

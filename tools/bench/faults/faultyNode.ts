@@ -1,26 +1,35 @@
 /**
  * `node faultyNode.ts start DIR STRATEGY CLOSE_AFTER_MS` runs a node as `cairn start DIR` does. From the signal SIGUSR2 on it
- * follows the strategy. Only the interface of its engine and the frames of its replica are changed.
+ * follows the strategy. Only the interface of its engine, its blocks and the frames of its replica are changed.
  */
-import { concatBytes } from "../../../base/bytes.ts";
+import { concatBytes, hexBytes } from "../../../base/bytes.ts";
+import { Ledger } from "../../../chain/ledger.ts";
 import { Bft } from "../../../consensus/bft/bft.ts";
 import type { Engine } from "../../../consensus/engine.ts";
 import { decodePayload, type Payload } from "../../../consensus/messages.ts";
 import { Replica } from "../../../consensus/replica/replica.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
-import { decodeEnvelope } from "../../../net/transport/envelope.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.ts";
+import { readAdminKey } from "../../consortium/consortium.ts";
 import { readDirectory, serveNode } from "../../network/serveNode.ts";
-import { FaultyProducer, STRATEGIES, type StrategyName } from "./strategies.ts";
+import { FLOOD_EVERY_MS, makeFlood, signImport, SLOW_OPERATIONS } from "./floods.ts";
+import { FaultyProducer, STRATEGIES, type Strategy, type StrategyName } from "./strategies.ts";
 
 const [dir = "", name, closeAfterMs] = process.argv.slice(3);
 const directory = readDirectory(dir);
+const { chainId, producers } = directory.genesis;
+const strategy: Strategy = STRATEGIES[name as StrategyName];
+const admin = readAdminKey(dir);
+const flood = strategy.forwards && makeFlood(strategy.forwards, chainId, admin);
+/** Time at which the next frames of the flood are due, ms. */
+let floodAt: number | undefined;
 let faulty: FaultyProducer | undefined;
 /** Time of the replica's current step, ms. */
 let now = 0;
 
 function payloadOf(frame: Uint8Array): Payload | undefined {
   const opened = decodeEnvelope(frame);
-  const decoded = opened && decodePayload(directory.genesis.chainId, opened.payload);
+  const decoded = opened && decodePayload(chainId, opened.payload);
   return decoded?.ok === true ? decoded.value : undefined;
 }
 
@@ -33,6 +42,19 @@ function isWithheld(effect: Effect): boolean {
   const isUrgent = effect.kind === "send" && effect.lane === "urgent";
   const payload = isUrgent ? payloadOf(concatBytes(...effect.parts)) : undefined;
   return payload !== undefined && faulty?.withholds(payload) === true;
+}
+
+/** Makes the frames of the flood that are due. */
+function* sendFlood(): Generator<Effect> {
+  if (flood === undefined) return;
+  const source = directory.key.publicKey;
+  for (floodAt ??= now; floodAt <= now; floodAt += FLOOD_EVERY_MS) {
+    const payload = flood();
+    for (const { key: to } of producers) {
+      const parts = encodeEnvelope({ source, destinations: [to], ttl: 1, broadcast: false }, payload);
+      if (to !== source) yield { kind: "send", to, lane: "bulk", parts };
+    }
+  }
 }
 
 /** Lets the strategy decide about the engine's blocks, and wakes the replica when one is due. */
@@ -58,12 +80,22 @@ Bft.prototype.start = function (this: Engine) {
   start.call(this);
 };
 
+const finishBlock: Ledger["finishBlock"] = Reflect.get(Ledger.prototype, "finishBlock");
+Ledger.prototype.finishBlock = function (this: Ledger, sign, closing) {
+  if (faulty !== undefined && strategy.leads === "slow" && this.blockBuilder?.template.view === this.head.view) {
+    const { bytes, id } = signImport(chainId, admin, SLOW_OPERATIONS);
+    this.pushTransaction(bytes, hexBytes(id));
+  }
+  return finishBlock.call(this, sign, closing);
+};
+
 const step: Replica["step"] = Reflect.get(Replica.prototype, "step");
 Replica.prototype.step = function (this: Replica, input, at, clock) {
   now = at;
   if (faulty === undefined) return step.call(this, input, at, clock);
-  return isIgnored(input) ? [] : step.call(this, input, at, clock).filter((effect) => !isWithheld(effect));
+  if (isIgnored(input)) return [];
+  return [...step.call(this, input, at, clock).filter((effect) => !isWithheld(effect)), ...sendFlood()];
 };
 
-process.once("SIGUSR2", () => (faulty = new FaultyProducer(STRATEGIES[name as StrategyName], Number(closeAfterMs))));
+process.once("SIGUSR2", () => (faulty = new FaultyProducer(strategy, Number(closeAfterMs))));
 await serveNode(directory);

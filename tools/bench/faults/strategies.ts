@@ -6,9 +6,11 @@ export interface Strategy {
   /**
    * The faulty producer's conduct in its own turn. `none`: it makes no block. `open`: it makes only the first one.
    * `empty`: it makes empty blocks, and never closes its view. `late`: it makes empty blocks, and closes its view at
-   * the last moment.
+   * the last moment. `slow`: like `empty`, but each block after the first has a slow transaction of its own.
    */
-  readonly leads: "honestly" | "none" | "open" | "empty" | "late";
+  readonly leads: "honestly" | "none" | "open" | "empty" | "late" | "slow";
+  /** The worthless transactions with which it floods the other producers. */
+  readonly forwards?: "expiring" | "forged";
   /** Whether it votes in the turns of others. */
   readonly votes: boolean;
   readonly about: string;
@@ -24,6 +26,19 @@ export const STRATEGIES = {
   "open-no-votes": { leads: "open", votes: false, about: "as open, and withholds its votes in other turns" },
   "empty-no-votes": { leads: "empty", votes: false, about: "as empty, and withholds its votes in other turns" },
   "late-no-votes": { leads: "late", votes: false, about: "as late, and withholds its votes in other turns" },
+  "slow-blocks": { leads: "slow", votes: true, about: "fills its blocks with transactions of 1,000 operations" },
+  expiring: {
+    leads: "honestly",
+    votes: true,
+    forwards: "expiring",
+    about: "forwards slow transactions that expire at once",
+  },
+  forged: {
+    leads: "honestly",
+    votes: true,
+    forwards: "forged",
+    about: "forwards batches whose last signature is false",
+  },
 } as const satisfies Record<string, Strategy>;
 
 export type StrategyName = keyof typeof STRATEGIES;

@@ -131,6 +131,8 @@ function rowOf(spec: NetworkSpec, load: ThroughputSettings, runs: readonly Run[]
     p99Ms: medianOf(runs, (run) => run.p99Ms),
     longestMs: Math.max(...runs.map((run) => run.longestMs)),
     failed: sumOf(runs, (run) => run.failed),
+    expired: sumOf(runs, (run) => run.expired),
+    refused: sumOf(runs, (run) => run.refused),
     spread: runs.map((run) => run.transactionsPerSecond),
     irreversible,
     processorUs: Math.round((sumOf(runs, (run) => run.processorSeconds) * 1e6) / irreversible),

@@ -1,0 +1,39 @@
+/** The transactions with which the fourth producer of `cairn bench faults` floods the others. */
+import { randomBytes } from "node:crypto";
+import { encodeList } from "../../../chain/block/byteList.ts";
+import { encodeTransactionForward } from "../../../consensus/messages.ts";
+import type { PreparedTransaction } from "../../../src/client/index.ts";
+import type { NodeKey } from "../../../src/directory/keys.ts";
+import { signOperations } from "../project.ts";
+import type { Strategy } from "./strategies.ts";
+
+/** Operations of a slow transaction, which is the most that one may have. */
+export const SLOW_OPERATIONS = 1_000;
+/** Interval of a flood's frames on each link, ms. */
+export const FLOOD_EVERY_MS = 50;
+/** Lifetime of an expiring transaction, ms. It arrives in time, and seldom reaches a block. */
+const EXPIRING_MS = 100;
+const FORGED_BATCH = 500;
+
+/** Signs a transaction in which an administrator registers new articles. */
+export function signImport(
+  chainId: string,
+  admin: NodeKey,
+  operations: number,
+  expiresInMs?: number,
+): PreparedTransaction {
+  const lot = randomBytes(6).toString("base64url");
+  const calls = Array.from({ length: operations }, (_, index) => ({ register: { id: `${lot}${index}` } }));
+  return signOperations(chainId, admin, calls, expiresInMs);
+}
+
+/** Makes the source of the payloads that a flooder forwards. */
+export function makeFlood(kind: NonNullable<Strategy["forwards"]>, chainId: string, admin: NodeKey): () => Uint8Array {
+  const encode = (batch: readonly PreparedTransaction[]): Uint8Array =>
+    encodeTransactionForward(encodeList(batch.map(({ bytes }) => bytes)));
+  if (kind === "expiring") return () => encode([signImport(chainId, admin, SLOW_OPERATIONS, EXPIRING_MS)]);
+  // Only the last signature is false, so the receiver checks them all.
+  const valid = Array.from({ length: FORGED_BATCH - 1 }, () => signImport(chainId, admin, 1));
+  const payload = encode([...valid, signImport("0".repeat(chainId.length), admin, 1)]);
+  return () => payload;
+}

@@ -1,0 +1,95 @@
+/** The loads of `cairn bench faults` beside the ordinary one: a member's import, an overload, and a shortage of CPU time. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { PreparedTransaction } from "../../../src/client/index.ts";
+import { LoadClient, type LoadTransaction } from "../../network/load.ts";
+import type { NodeProcess } from "../../network/processes.ts";
+import { type Measured, Tally } from "../throughput.ts";
+
+/** Lifetime of a transaction, as the client chooses it, and the time for which its outcome is awaited, ms. */
+export const EXPIRES_MS = 30_000;
+export const OUTCOME_MS = 45_000;
+
+export interface Import {
+  readonly inFlight: number;
+  /** Operations in each transaction. */
+  readonly operations: number;
+}
+
+const IMPORT_CONNECTIONS = 16;
+const IMPORT_RETRY_MS = 200;
+
+/** Keeps transactions under way at a node until `signal` aborts. @returns how many have become irreversible */
+export async function runImport(
+  url: string,
+  { inFlight, operations }: Import,
+  sign: (operations: number) => LoadTransaction,
+  signal: AbortSignal,
+): Promise<number> {
+  const client = new LoadClient(url, { comesAgain: true, signal });
+  let irreversible = 0;
+  const keepSubmitting = async (): Promise<void> => {
+    while (!signal.aborted) {
+      const batch = Array.from({ length: inFlight / IMPORT_CONNECTIONS }, () => sign(operations));
+      const results = await client.batch(batch, "irreversible", EXPIRES_MS).catch(() => sleep(IMPORT_RETRY_MS, []));
+      irreversible += results.filter(({ status }) => status === "irreversible").length;
+    }
+  };
+  await Promise.all(Array.from({ length: IMPORT_CONNECTIONS }, keepSubmitting));
+  return irreversible;
+}
+
+/** Interval of the requests to each node, ms. */
+const OFFER_EVERY_MS = 200;
+/** Age up to which a refused transaction is offered again, ms. Signing a new one would take CPU time from the nodes. */
+const REUSED_MS = 2_000;
+
+/** Offers transactions at a fixed rate, whatever the nodes answer, and waits for the outcomes of the accepted ones. */
+export async function offerLoad(
+  urls: readonly string[],
+  perSecond: number,
+  seconds: number,
+  sign: () => PreparedTransaction,
+): Promise<Measured> {
+  const clients = urls.map((url) => new LoadClient(url));
+  const size = Math.ceil((perSecond * OFFER_EVERY_MS) / 1_000 / urls.length);
+  const tally = new Tally();
+  let spare: PreparedTransaction[] = [];
+  const offer = async (client: LoadClient): Promise<void> => {
+    const batch = Array.from({ length: size }, () => spare.pop() ?? sign());
+    const sentAt = performance.now();
+    const results = await client.offer(batch, OUTCOME_MS).catch(() => []);
+    const refused = batch.filter((_, index) => results[index]?.status === "full");
+    spare.push(...refused);
+    if (refused.length < size) tally.add(size - refused.length, results, sentAt);
+  };
+  const offers: Promise<void>[] = [];
+  const begunAt = performance.now();
+  for (let ms = OFFER_EVERY_MS; ms <= 1_000 * seconds; ms += OFFER_EVERY_MS) {
+    spare = spare.filter(({ expiresAt }) => expiresAt > Date.now() + EXPIRES_MS - REUSED_MS);
+    offers.push(...clients.map(offer));
+    await sleep(Math.max(0, begunAt + ms - performance.now()));
+  }
+  await Promise.all(offers);
+  return tally.finish(clients);
+}
+
+/** Time for which a starved node runs at once, ms, and the number of such slices in which it gets one. */
+const SLICE_MS = 10;
+const SLICES = 10;
+
+/** Lets each node run for a tenth of the time, one after the other, until `signal` aborts. */
+export async function starve(nodes: readonly NodeProcess[], signal: AbortSignal): Promise<void> {
+  for (const node of nodes) node.signal("SIGSTOP");
+  const cell = new Int32Array(new SharedArrayBuffer(4));
+  for (let dueAt = performance.now(); !signal.aborted;)
+    for (const node of nodes) {
+      const begunAt = performance.now();
+      node.signal("SIGCONT");
+      // A timer would be late while this process signs, and the node would run on.
+      Atomics.wait(cell, 0, 0, SLICE_MS);
+      node.signal("SIGSTOP");
+      dueAt += ((performance.now() - begunAt) * SLICES) / nodes.length;
+      await sleep(Math.max(0, dueAt - performance.now()));
+    }
+  for (const node of nodes) node.signal("SIGCONT");
+}
