@@ -17,10 +17,10 @@ import { findPayer } from "./payers.ts";
 export const WORK_FEES = { frame: 800, byte: 0.25, request: 8_000 } as const;
 
 /** Shares of this node's time with which an account fills on a busy and on an idle chain, and with which a reserve fills. */
-export const WORK_SHARES = { busy: 0.06, idle: 0.4, reserve: 0.01 } as const;
-/** Content of a full account, and of a full reserve, in steps. */
-export const ACCOUNT_STEPS = 200 * STEPS_A_MS;
-export const RESERVE_STEPS = 100 * STEPS_A_MS;
+const WORK_SHARES = { busy: 0.06, idle: 0.4, reserve: 0.01 } as const;
+/** Content of a full account, and of a full reserve, ms. */
+const ACCOUNT_MS = 200;
+const RESERVE_MS = 100;
 /** Time for which a chain counts as busy after a block with transactions, ms. */
 const BUSY_MS = 5_000;
 /** Steps for each byte of a block that pay for forwarding its transactions, for a second copy, or for serving it. */
@@ -30,6 +30,9 @@ const VOTE_STEPS = 1.25 * FEES.signature;
 /** Longest measured time that counts, ms, and the bytes that allow one more. A longer time is a standstill of the process. */
 const MEASURED_MAX_MS = 20;
 const MEASURED_BYTES_A_MS = 1_024;
+/** Signature checks over which the speed of this node is averaged, and the most by which it counts as slower than usual. */
+const SPEED_CHECKS = 500;
+const SLOWDOWN_MAX = 10;
 /** Weight of a slowed peer's work in the fair queue. */
 const SLOWED_WEIGHT = 16;
 
@@ -67,12 +70,12 @@ interface Account {
 
 /** A token bucket that can be overdrawn. All buckets of a kind share one sum of income, so none needs a refill. */
 class Bucket {
-  readonly #capacity: number;
+  readonly #capacity: () => number;
   readonly #income: { readonly steps: number };
   /** Sum of the income at which this bucket is full. */
   #fullAt = 0;
 
-  constructor(capacity: number, income: { readonly steps: number }) {
+  constructor(capacity: () => number, income: { readonly steps: number }) {
     this.#capacity = capacity;
     this.#income = income;
   }
@@ -81,7 +84,7 @@ class Bucket {
     return Math.max(0, this.#fullAt - this.#income.steps);
   }
   get balance(): number {
-    return this.#capacity - this.debt;
+    return this.#capacity() - this.debt;
   }
 
   charge(steps: number): void {
@@ -101,6 +104,8 @@ export class WorkAccounts {
   /** Accounts with waiting flows, the next one first. */
   readonly #backlogged = new Set<Account>();
   #turn: Flow | undefined;
+  /** Moving average of the time of a signature check, ms. */
+  #checkMs = FEES.signature / STEPS_A_MS;
 
   constructor(core: Core, isSlowed: (peer: PeerKey) => boolean) {
     this.#core = core;
@@ -161,7 +166,7 @@ export class WorkAccounts {
     const { account } = flow;
     // A flow saves nothing up while it is quiet, and its work in a time without a queue counts only in part.
     if (!isWaiting(flow))
-      flow.position = Math.min(Math.max(flow.position, account.position), account.position + ACCOUNT_STEPS);
+      flow.position = Math.min(Math.max(flow.position, account.position), account.position + ACCOUNT_MS * STEPS_A_MS);
     account.waiting.add(flow);
     this.#backlogged.add(account);
   }
@@ -216,8 +221,22 @@ export class WorkAccounts {
     const result = work();
     const sent = effects.sentBytes - sentBytes;
     const fees = WORK_FEES.frame * (effects.sentFrames - sentFrames) + WORK_FEES.byte * sent;
-    pay(fees + countTimeSteps(stepTime.lastedMs - lastedMs, bytes + sent));
+    pay(fees + this.countTimeSteps(stepTime.lastedMs - lastedMs, bytes + sent));
     return result;
+  }
+
+  /** Converts the measured time of work on some bytes to steps. */
+  countTimeSteps(ms: number, bytes: number): number {
+    return this.#stepsAMs * Math.min(ms, MEASURED_MAX_MS + bytes / MEASURED_BYTES_A_MS);
+  }
+
+  /** Learns the speed of this node. A node that is short of CPU time would otherwise give a flood all that it has. */
+  onChecksTimed(checks: number, ms: number): void {
+    this.#checkMs += (Math.min(ms, SLOWDOWN_MAX * MEASURED_MAX_MS) - checks * this.#checkMs) / SPEED_CHECKS;
+  }
+
+  get #stepsAMs(): number {
+    return Math.min(STEPS_A_MS, Math.max(STEPS_A_MS / SLOWDOWN_MAX, FEES.signature / this.#checkMs));
   }
 
   /** Does some work at the cost of a flow. */
@@ -265,7 +284,7 @@ export class WorkAccounts {
   #findAccount(payer: string): Account {
     const known = this.#accounts.get(payer);
     if (known !== undefined) return known;
-    const bucket = new Bucket(ACCOUNT_STEPS, this.#income.account);
+    const bucket = new Bucket(() => ACCOUNT_MS * this.#stepsAMs, this.#income.account);
     const account: Account = { bucket, reserves: new Map(), waiting: new Set(), position: 0, steps: 0 };
     this.#accounts.set(payer, account);
     return account;
@@ -282,15 +301,15 @@ export class WorkAccounts {
     const name = isShared ? "shared" : kind + origin;
     if (!reserves.has(name)) {
       const { votes, reserve, relayed } = this.#income;
-      if (origin === "") reserves.set(name, new Bucket(RESERVE_STEPS, hasVotes ? votes : reserve));
-      else reserves.set(name, new Bucket(RESERVE_STEPS / this.#producers, relayed));
+      if (origin === "") reserves.set(name, new Bucket(() => RESERVE_MS * this.#stepsAMs, hasVotes ? votes : reserve));
+      else reserves.set(name, new Bucket(() => (RESERVE_MS * this.#stepsAMs) / this.#producers, relayed));
     }
     return reserves.get(name);
   }
 
   #addIncome(): void {
     const now = this.#core.now();
-    const steps = (now - this.#incomeAt) * STEPS_A_MS;
+    const steps = (now - this.#incomeAt) * this.#stepsAMs;
     if (steps === 0) return;
     this.#incomeAt = now;
     this.#income.account.steps += steps * (now < this.#busyUntil ? WORK_SHARES.busy : WORK_SHARES.idle);
@@ -298,11 +317,6 @@ export class WorkAccounts {
     this.#income.votes.steps += steps * WORK_SHARES.reserve;
     this.#income.relayed.steps += (steps * WORK_SHARES.reserve) / this.#producers;
   }
-}
-
-/** Converts the measured time of work on some bytes to steps. */
-export function countTimeSteps(ms: number, bytes: number): number {
-  return STEPS_A_MS * Math.min(ms, MEASURED_MAX_MS + bytes / MEASURED_BYTES_A_MS);
 }
 
 export function isWaiting(flow: Flow): boolean {
