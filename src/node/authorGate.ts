@@ -8,12 +8,12 @@ import { readAuthor } from "../../chain/block/transaction.ts";
 
 /** Transactions of an author between this gate and the replica at which its next submission waits. */
 export const PASSED_MAX = 500;
-/** Rest for refusals, ms: roughly ten times the CPU time that each of these costs. */
-const REST_MS = { submission: 1, transaction: 0.05, byte: 0.000_05, signature: 0.5 };
+/** Rest for refusals, ms: many times the CPU time that each of these costs. */
+const REST_MS = { submission: 5, transaction: 0.1, byte: 0.000_05, signature: 0.5 };
 /** Rest that is forgiven, so that occasional refusals delay nothing, and the shortest and longest rest, ms. */
 const FORGIVEN_MS = 100;
 const REST_MIN_MS = 20;
-const REST_MAX_MS = 1_000;
+const REST_MAX_MS = 500;
 
 interface Waiting {
   /** Number of transactions by author. */

@@ -13,6 +13,8 @@ import { batchBytes, EXPIRES_IN_MS, giveBackUnsent, takeUnsent, withId } from ".
 export const SUBMIT_TIMEOUT_MS = 60_000;
 /** Age up to which a refused transaction is sent again as it is, ms. An older one gets a new expiry and signature. */
 const RESENT_MS = EXPIRES_IN_MS / 3;
+/** Age up to which the default expiry from the time of the call is kept, which saves a second encoding, ms. */
+const FRESH_MS = 1_000;
 
 export interface SubmitOptions {
   /** Status to wait for. Default: `irreversible`. */
@@ -171,7 +173,9 @@ export class Outbox {
     const { draft, call, isSealed, transaction } = entry;
     const expiresAt = draft.isRenewable ? this.#findExpiry(call) : transaction.expiresAt;
     if (isSealed && expiresAt <= transaction.expiresAt + RESENT_MS) return false;
-    entry.transaction = setExpiry(draft.transaction, expiresAt);
+    const ageMs = expiresAt - draft.transaction.expiresAt;
+    const isFresh = ageMs >= 0 && ageMs < FRESH_MS && call.options.expiresInMs === undefined;
+    entry.transaction = isFresh ? draft.transaction : setExpiry(draft.transaction, expiresAt);
     entry.isSealed = true;
     return true;
   }
