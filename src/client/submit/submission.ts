@@ -290,7 +290,9 @@ export class Submission<T extends Item> {
         item.mayBeAccepted = true;
         return;
       case "full":
-        item.lastFailure = { message: "too many transactions are waiting for a block, or the node is catching up" };
+        item.lastFailure = {
+          message: reply.message ?? "too many transactions are waiting for a block, or the node is catching up",
+        };
         this.#onFull(node, item, reply.retryAfterMs);
         return;
     }

@@ -9,6 +9,7 @@ export class Saturation {
   #samples: boolean[] = [];
   #hasCommitted = false;
   #hasBacklog = false;
+  #isCapped = false;
 
   get isSaturated(): boolean {
     return this.#samples.filter(Boolean).length >= SAMPLES.needed;
@@ -20,14 +21,15 @@ export class Saturation {
     if (passedOverMs >= PASSED_OVER_MS) this.#hasBacklog = true;
   }
 
-  /** Notes that a submission has found no room. */
-  onFull(): void {
+  /** Notes that a submission has found no room. The backlog of a member at its cap says nothing about the chain. */
+  onFull(isCapped = false): void {
+    this.#isCapped ||= isCapped;
     this.#hasBacklog = true;
   }
 
   /** To be called every second. */
   sample(): void {
-    this.#samples = [...this.#samples, this.#hasCommitted && this.#hasBacklog].slice(-SAMPLES.kept);
-    this.#hasCommitted = this.#hasBacklog = false;
+    this.#samples = [...this.#samples, this.#hasCommitted && this.#hasBacklog && !this.#isCapped].slice(-SAMPLES.kept);
+    this.#hasCommitted = this.#hasBacklog = this.#isCapped = false;
   }
 }

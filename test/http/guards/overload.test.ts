@@ -22,11 +22,12 @@ test.each([
   ["", "3"],
   ["/batch", "3"],
   ["/stream", undefined],
-])("/v1/transactions%s passes on the time to retry", async (path, header) => {
+])("/v1/transactions%s passes on the reason and the time to retry", async (path, header) => {
   const node = new FakeNode();
-  node.answer = (id) => ({ status: "full", id, retryAfterMs: 2_345 });
+  node.answer = (id) => ({ status: "full", id, retryAfterMs: 2_345, detail: "the cap is used" });
   const { body, headers } = await (await appOf(node)).inject(makeRequest(path));
   expect(body).toContain('"retryAfterMs":2345');
+  expect(body).toContain('"message":"the cap is used"');
   expect(headers["retry-after"]).toBe(header);
 });
 

@@ -121,3 +121,13 @@ test("A write that hangs counts until it ends", () => {
   watch.onPersisted();
   expect(watch.diskMs).toBe(0);
 });
+
+test("A member at its cap does not make the chain saturated", () => {
+  const saturation = new Saturation();
+  for (let second = 0; second < 10; second++) {
+    saturation.onCommitted(2_000);
+    saturation.onFull(true);
+    saturation.sample();
+  }
+  expect(saturation.isSaturated).toBe(false);
+});
