@@ -236,7 +236,7 @@ const INVALID_BLOCKS = {
   BLOCK_FULL: "A transaction follows after the block's steps are used up.",
   DUPLICATE: "A transaction is in the chain already.",
   DUPLICATE_WINDOW_FULL: "The block has more transactions than the duplicate window has room for.",
-  NOT_VOUCHED: "The block has a voucher whose signer is no producer.",
+  NOT_VOUCHED: "The block has a voucher whose signer is not a producer.",
   CALL_LEFT_OUT: "The block leaves out a scheduled call that is due.",
   CALL_NOT_DUE: "The block has a scheduled call that does not come next.",
   NOT_A_PRODUCER: "The signer of the block may not lead.",
