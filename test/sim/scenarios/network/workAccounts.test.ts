@@ -7,7 +7,7 @@ import { NONCE_BYTES } from "../../../../chain/constants.ts";
 import {
   encodeBlockRequest,
   encodeProofRequest,
-  encodeReadIndex,
+  encodeReadIndexReply,
   encodeSigned,
   encodeTransactionForward,
 } from "../../../../consensus/messages.ts";
@@ -141,13 +141,18 @@ describe("A flood", () => {
     const cluster = openBftCluster(4, { followers: 1 });
     const peer = cluster.scriptPeer(4);
     peer.connect(1);
+    const { keys, genesis } = cluster.simulation;
+    const from = cluster.node(1).key;
+    const answer = { reader: cluster.node(2).key, number: 1, height: 0 };
+    const reply = encodeReadIndexReply(genesis.chainId, from, answer, (digest) => keys.sign(from, digest));
     writeDuring(cluster, 1, 1, () => {
       peer.say(1, "bulk", address(cluster, 4, [2], encodeForward(signTransactions(cluster, 300))));
-      for (let i = 0; i < 300; i++) peer.pass(2, 1, "urgent", encodeReadIndex(1 + count++));
+      for (let i = 0; i < 300; i++)
+        cluster.node(2).step({ kind: "received", from, lane: "urgent", frame: address(cluster, 1, [2], reply) });
     });
     const cost = new Map(cluster.status(2).peerWork.map(({ payer, ms }) => [payer, ms]));
     expect(cost.get("unproven")).toBeGreaterThan(150);
-    expect(cost.get(cluster.node(1).key)).toBeLessThan(20);
+    expect(cost.get(from)).toBeLessThan(20);
   });
 
   it("Replays in the names of producers behind followers do not delay their true messages", () => {
