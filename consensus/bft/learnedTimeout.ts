@@ -39,6 +39,11 @@ export class LearnedTimeout {
     if (this.#timed === undefined || view > this.#timed.view) this.#timed = { view, height, at: now };
   }
 
+  /** Drops the measurement under way, because a slow transaction says nothing about the network. */
+  discard(): void {
+    this.#timed = undefined;
+  }
+
   committed({ view, height }: BlockRef, leader: string, now: number): void {
     const timed = this.#timed;
     if (timed === undefined || view < timed.view || (view === timed.view && height < timed.height)) return;

@@ -16,7 +16,7 @@ export const REMIND_AFTER = 0.1;
 const LEADER_PAUSE = VOTER_PAUSE + REMIND_AFTER;
 
 /** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
-const VOTERS_ALLOW = 1.5;
+export const VOTERS_ALLOW = 1.5;
 /**
  * Further factor once the closing block is certified, which adds the third of a timeout that a commit may take. An honest
  * successor opens its view by that certificate, so a Byzantine leader gains this time only if its successor fails, too.
@@ -44,10 +44,14 @@ export class Turn {
     this.#settings = settings;
   }
 
+  get usedMs(): number {
+    return this.#usedMs;
+  }
+
   /** Counts the time since the last call. Another view begins another turn. */
   count(view: number, isOwn: boolean, now: number): void {
     const passedMs = Math.max(0, now - this.#countedAt);
-    this.#countedAt = now;
+    this.#countedAt += passedMs;
     this.#isOwn = isOwn;
     if (view !== this.#view) {
       this.#view = view;

@@ -77,6 +77,9 @@ export class Shares<T extends Payable> {
   /** Time until which only this node's own member may begin slow transactions, by the node's clock, ms. */
   #pause = { until: Number.NEGATIVE_INFINITY, own: "" };
 
+  /** The engine's part in the decision whether a payer may begin slow work while others are active. */
+  isSlowWelcome: (payer: string) => boolean = () => true;
+
   findQueue(payer: string): MemberQueue<T> {
     return this.#findAccount(payer).queue;
   }
@@ -200,7 +203,10 @@ export class Shares<T extends Payable> {
   #allowsSlow(account: Account<T>): boolean {
     const isPaid = account.slowDebtMs <= BURST_MS || account.isHalfDone;
     const isPaused = (this.#countedAt ?? 0) < this.#pause.until && account.payer !== this.#pause.own;
-    return (isPaid && !isPaused && this.#ledMs >= this.#respiteUntil) || this.#listRivals(account).length === 0;
+    return (
+      (isPaid && !isPaused && this.isSlowWelcome(account.payer) && this.#ledMs >= this.#respiteUntil) ||
+      this.#listRivals(account).length === 0
+    );
   }
 
   /** The other members with quick transactions under way. A gap between these counts only if the account's work fits into it. */

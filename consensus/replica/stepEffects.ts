@@ -55,7 +55,7 @@ export class StepEffects {
   #token = 0;
   #durableToken = 0;
   /** The outstanding writes, by token, ascending, with the bytes of their blocks. */
-  readonly #writes: { readonly token: number; readonly bytes: number; readonly begunAt: number }[] = [];
+  readonly #writes: { readonly token: number; readonly bytes: number; begunAt: number }[] = [];
   #outstandingBytes = 0;
   /** Disk time of the slowest write since `since`, and of the slowest one in the period before, ms. */
   #slowest = { since: 0, ms: 0, beforeMs: 0 };
@@ -93,6 +93,11 @@ export class StepEffects {
   /** True if so much is outstanding that the disk must be full or broken. */
   get isDiskBehind(): boolean {
     return this.outstanding > OUTSTANDING_PERSISTS_MAX || this.#outstandingBytes > OUTSTANDING_BYTES_MAX;
+  }
+
+  /** Takes a slow step out of the time of the writes under way. Their answers have waited for that step, not for the disk. */
+  onSlowStep(ms: number): void {
+    for (const write of this.#writes) write.begunAt += ms;
   }
 
   /** True if a write has been under way for so long that the disk must be full or broken. */

@@ -89,9 +89,14 @@ function setAside({ mempool, ledger, now }: Core, entry: PoolEntry, code: string
   }
 }
 
+/** Whether a payer is {@link UNPROVEN} on a private chain, where every node has a member. */
+export function isSecondAccount({ ledger, start }: Core, payer: string): boolean {
+  return payer === UNPROVEN && termsOf(ledger.head.setsAfter.current, start.genesis.terms).private;
+}
+
 function charge(core: Core, entry: PoolEntry, ms: number, kind: Work["kind"], height?: number): void {
-  const { mempool, ledger, start } = core;
-  const isWeighted = entry.payer === UNPROVEN && termsOf(ledger.head.setsAfter.current, start.genesis.terms).private;
+  const { mempool } = core;
+  const isWeighted = isSecondAccount(core, entry.payer);
   const work = { ms: ms + countFee(entry.bytes) / STEPS_A_MS, kind, weight: isWeighted ? UNPROVEN_WEIGHT : 1 };
   mempool.shares.charge(entry, work, height);
 }

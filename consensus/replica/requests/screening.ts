@@ -78,11 +78,12 @@ export class Screening {
     const [last, now, { id }] = [this.#last, core.now(), core.ledger.head];
     if (last?.entry === entry && last.id === id && now < last.now + CHECK_AGAIN_MS) return false;
     if (this.#paidAt > now + REVIEW_RESERVE_MS) return false;
-    const stepsBefore = countSteps(core);
+    const [stepsBefore, began] = [countSteps(core), core.stepTime.lastedMs];
     const isRefused = screenEntry(core, entry, core.time(), SLOW_STEPS) === "refused";
     // A submitted transaction is refused only once, so this work is bounded by what the node has accepted.
     if (isRefused && entry.source === undefined) return true;
-    this.#paidAt = Math.max(this.#paidAt, now) + (countSteps(core) - stepsBefore) / STEPS_A_MS / REVIEW_SHARE;
+    const ms = Math.max((countSteps(core) - stepsBefore) / STEPS_A_MS, core.stepTime.lastedMs - began);
+    this.#paidAt = Math.max(this.#paidAt, now) + ms / REVIEW_SHARE;
     this.#last = isRefused ? undefined : { entry, id, now };
     return isRefused;
   }

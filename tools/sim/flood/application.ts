@@ -33,21 +33,22 @@ export function encodeWork({ check, execute, bytes = OFFSET.end, failsIn }: Work
 export function createWorkApplication(): Application {
   let steps = 0;
   /** @returns whether the phase succeeds */
-  const run = (phase: "check" | "execute", payload: Uint8Array): boolean => {
-    steps += new DataView(payload.buffer, payload.byteOffset).getUint32(OFFSET[phase]);
-    return payload[0] !== OUTCOME[phase];
+  const run = (phase: "check" | "execute", payload: Uint8Array, stepsMax = Infinity): boolean => {
+    const needed = new DataView(payload.buffer, payload.byteOffset).getUint32(OFFSET[phase]);
+    steps += Math.min(needed, stepsMax);
+    return needed <= stepsMax && payload[0] !== OUTCOME[phase];
   };
-  const check = (payload: Uint8Array) =>
-    run("check", payload) ? ok(undefined) : err({ code: "NOT_ADMITTED", message: "the payload says so" });
+  const check = (payload: Uint8Array, stepsMax?: number) =>
+    run("check", payload, stepsMax) ? ok(undefined) : err({ code: "NOT_ADMITTED", message: "the payload says so" });
   return {
     name: "work",
     version: 1,
     initialize: () => undefined,
     usedSteps: () => steps,
-    check,
-    screen: check,
-    execute(payload) {
-      if (run("execute", payload)) return RECEIPT;
+    check: (payload) => check(payload),
+    screen: (payload, _, { stepsMax }) => check(payload, stepsMax),
+    execute(payload, _, { stepsMax }) {
+      if (run("execute", payload, stepsMax)) return RECEIPT;
       throw new TransactionFailed("FAILED", "the payload says so");
     },
   };

@@ -1,0 +1,50 @@
+/**
+ * How long one transaction can keep an honest leader silent, judged by the slow steps of this node (docs/design/protocol.md,
+ * section 7, "Slow blocks"). A leader chooses its blocks, so they earn time only for the other leaders [B15].
+ */
+import type { Header } from "../../chain/block/header.ts";
+import type { Configuration } from "../../chain/producers/configuration.ts";
+import { faultsOf } from "./rules.ts";
+
+/** Number of views for which a slow step is remembered. */
+const VIEWS_KEPT = 64;
+/** Longest step that counts in full, ms: the limit of isolated code on a twelfth of a core. */
+const STEP_MAX_MS = 15_000;
+
+export class SlowSteps {
+  /** The longest step for the blocks of each recent view. */
+  readonly #byView = new Map<number, { readonly leader: string; readonly ms: number }>();
+
+  note({ view, producer }: Pick<Header, "view" | "producer">, ms: number): void {
+    const longestMs = Math.max(ms, this.#byView.get(view)?.ms ?? 0);
+    this.#byView.set(view, { leader: producer, ms: Math.min(STEP_MAX_MS, longestMs) });
+  }
+
+  onView(current: number): void {
+    for (const view of this.#byView.keys()) if (view <= current - VIEWS_KEPT) this.#byView.delete(view);
+  }
+
+  /** Finds the longest step of a view, ms; 0 if it had no slow one. */
+  findMs(view: number): number {
+    return this.#byView.get(view)?.ms ?? 0;
+  }
+
+  get longestMs(): number {
+    return Math.max(0, ...[...this.#byView.values()].map(({ ms }) => ms));
+  }
+
+  has(leader: string): boolean {
+    return [...this.#byView.values()].some((step) => step.leader === leader);
+  }
+
+  /**
+   * Estimates the longest silence in a view, ms. If more than f leaders of the last round were slow, such transactions are the
+   * chain's usual work, and a check and an execution may come in a row.
+   * @param judged the leader whose own blocks do not count
+   */
+  estimateMs(current: number, judged: string, set: Configuration): number {
+    const steps = [...this.#byView].filter(([, { leader }]) => leader !== judged).sort(([, a], [, b]) => b.ms - a.ms);
+    const usual = steps.filter(([view]) => view > current - set.producers.length)[faultsOf(set)];
+    return Math.max(steps[0]?.[1].ms ?? 0, 2 * (usual?.[1].ms ?? 0));
+  }
+}
