@@ -1,7 +1,73 @@
 /** Deliberate faults in what keeps one Byzantine producer from harming the others: turns, times, quotas and queues. */
 import type { MutationSpec } from "./runner.ts";
 
+const SLOW_BLOCKS = ["test/sim/scenarios/guarantees/slowBlocks.test.ts"];
+
 export const GUARANTEES: readonly MutationSpec[] = [
+  {
+    tag: "B15",
+    name: "a leader's own slow blocks extend its turn",
+    file: "consensus/bft/slowSteps.ts",
+    find: "leader !== judged",
+    replace: 'leader !== ""',
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
+    name: "voters execute the blocks of a turn that is over",
+    file: "consensus/bft/views.ts",
+    find: "if (this.#wasHolding && parent === undefined)",
+    replace: "if (this.view < 0)",
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
+    name: "an overdrawn turn costs its leader nothing",
+    file: "consensus/bft/overdrafts.ts",
+    find: "return owedMs >= allowedMs;",
+    replace: "return false;",
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
+    name: "a slow step counts as time of the disk",
+    file: "consensus/replica/stepEffects.ts",
+    find: "write.begunAt += ms;",
+    replace: "write.begunAt += 0;",
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
+    name: "a turn stands still while the voters are too busy to speak",
+    file: "consensus/bft/turnLimit.ts",
+    find: "return this.#slowSteps.findMs(this.#view) > 0;",
+    replace: "return false;",
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
+    name: "voters do not wait for a transaction at the step limit",
+    file: "consensus/bft/turnLimit.ts",
+    find: "this.#host.isMetered() ?",
+    replace: "this.#view < 0 ?",
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
+    name: "a leader begins slow work that outlasts its turn",
+    file: "consensus/bft/lead.ts",
+    find: "this.#views.isOutOfTime();",
+    replace: "false;",
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
+    name: "a member's slow transactions take the turns of others",
+    file: "consensus/bft/views.ts",
+    find: "payer === self || !isMember(sets, payer)",
+    replace: 'payer !== ""',
+    tests: SLOW_BLOCKS,
+  },
   {
     tag: "B14",
     name: "a node stores a block from the far future",

@@ -43,6 +43,15 @@ it("Half of the BFT seeds have a private chain, step counts, changing terms and 
   expect(runs.length).toBeGreaterThanOrEqual(500);
 });
 
+it("A tenth of the BFT seeds are floods, unless the sweep prescribes its nodes", () => {
+  const listFloods = (given) =>
+    plan({ engine: "bft", durationMs: 20_000, ...given }).filter((run) => run.faults === "flood");
+  const floods = listFloods({});
+  expect(Math.round(floods.length / 50)).toBe(2);
+  expect(listFloods({ faults: "flood", firstSeed: floods[0].seed, seeds: 1 })).toEqual([floods[0]]);
+  expect(listFloods({ producers: [4, 4] })).toEqual([]);
+});
+
 it.each(SWITCHES)("A sweep obeys --$flag, with rules that allow it", ({ name, rules = 1 }) => {
   const given = { engine: "bft", seeds: 50, producers: [4, 4], topology: "mesh" } as const;
   for (const isOn of [false, true])

@@ -67,11 +67,6 @@ const START_MS = 3_000;
 const CALM_RATE_MS = 4_500;
 /** Time over which the rate is measured with Byzantine nodes, ms. It has several turns of every producer. */
 const RATE_MS = 15_000;
-/**
- * Load from which the rate is not judged, as a share of that time. Valid transactions compete for the capacity of honest
- * leaders, whoever sends them.
- */
-const BULK_SHARE = 0.1;
 /** Time for which the clients go on after the Byzantine nodes have fallen silent, ms. */
 const AFTER_MS = 3_000;
 
@@ -133,12 +128,9 @@ function* phases(
   const restMs = Math.max(0, durationMs - RATE_MS);
   const beforeMs = dice.pick([0, dice.between(0, restMs)]);
   yield* clients.writeNowAndThen(beforeMs);
-  const { loadMs } = watch;
   const rate = yield* clients.writeAllTheTime(RATE_MS);
-  if (watch.loadMs - loadMs < BULK_SHARE * RATE_MS) {
-    measured.rateLost = Math.max(0, Math.round(1000 * (1 - rate / calmRate)) / 1000);
-    assertRate(calmRate, rate, [(honest[0] ?? simulation.node(0)).index]);
-  }
+  measured.rateLost = Math.max(0, Math.round(1000 * (1 - rate / calmRate)) / 1000);
+  assertRate(calmRate, rate, [(honest[0] ?? simulation.node(0)).index]);
   yield* clients.writeNowAndThen(restMs - beforeMs);
 
   simulation.note("the attackers fall silent");

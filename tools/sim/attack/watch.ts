@@ -1,7 +1,5 @@
 /** Applies the guarantees to a run in a timely network, step by step, and notes how near the run comes to each. */
 import type { Block } from "../../../chain/block/block.ts";
-import { elementAt } from "../../../chain/block/byteList.ts";
-import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { EMPTY_BLOCKS_MAX } from "../../../consensus/bft/guarantees.ts";
 import type { PersistEffect } from "../../../consensus/replica/driver.ts";
 import type { Effect, Input } from "../../../consensus/replica/types.ts";
@@ -16,9 +14,6 @@ import type { Simulation } from "../simulation.ts";
 import { RuleBroken } from "../violation.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 
-/** Time that the smallest transaction takes on a real node, roughly, microseconds. */
-const TRANSACTION_US = 100;
-
 export class GuaranteeWatch implements Listener {
   readonly inclusion: InclusionOracle;
   /** True while no honest node restarts. */
@@ -29,8 +24,6 @@ export class GuaranteeWatch implements Listener {
   timeOffMs = 0;
   /** Most blocks without a certificate that an honest node has held, in memory or on disk. */
   held: Held = { blocks: 0, bytes: 0 };
-  /** Time that the transactions in honest leaders' committed blocks have taken to send and to execute, ms. */
-  loadMs = 0;
   readonly #simulation: Simulation;
   /** The view of the last committed block, and the number of its empty blocks that neither open nor close it. */
   #turn = { view: 0, empty: 0 };
@@ -63,23 +56,12 @@ export class GuaranteeWatch implements Listener {
     if (!this.isTimely) return;
     const clocks = this.#simulation.honest.filter(({ isProducer }) => isProducer).map(({ clockMs }) => clockMs);
     this.timeOffMs = Math.max(this.timeOffMs, assertTimeAtCommit(block, clocks, node));
-    const { view, closing, producer } = block.header;
-    if (this.#simulation.byzantineNodes.every(({ key }) => key !== producer)) this.loadMs += this.#loadOf(block);
+    const { view, closing } = block.header;
     if (view !== this.#turn.view) this.#turn = { view, empty: 0 };
     else if (block.transactions.count === 0 && !closing && ++this.#turn.empty > EMPTY_BLOCKS_MAX) {
       const rule = `a turn adds at most ${EMPTY_BLOCKS_MAX} empty blocks to the chain`;
       throw new RuleBroken("bounds", rule, `${this.#turn.empty} in view ${view}`, [node]);
     }
-  }
-
-  #loadOf({ transactions, body }: Block): number {
-    const { profile, drawn } = this.#simulation;
-    let us = 0;
-    for (let i = 0; i < transactions.count; i++) {
-      const decoded = decodeTransaction(elementAt(transactions, i));
-      us += TRANSACTION_US + (decoded.ok ? (drawn.executionUs?.(decoded.value.payload) ?? 0) : 0);
-    }
-    return us / 1000 + body.length / profile.bytesPerMs;
   }
 
   /** The second process of a Byzantine node is another object with the same index. */

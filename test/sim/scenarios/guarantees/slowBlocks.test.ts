@@ -1,0 +1,69 @@
+/** Under BFT a faulty leader's slow blocks take no more than its turns, and an honest leader's slow blocks commit [B15]. */
+import { expect, it } from "vitest";
+import { CALL_STEPS_MAX } from "../../../../chain/execution/isolation.ts";
+import { TIMELY } from "../../../../tools/sim/attack/attack.ts";
+import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
+import { countWork, createWorkApplication, encodeWork, type Work } from "../../../../tools/sim/flood/application.ts";
+import { beginLoad } from "../../../../tools/sim/flood/members.ts";
+import { wasteTurns } from "../../../../tools/sim/flood/turns.ts";
+import { InclusionOracle } from "../../../../tools/sim/oracles/guarantees/inclusion.ts";
+import { openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { countViewChanges } from "../../../fixtures/viewChanges.ts";
+
+/** @param busy nodes that keep a quick transaction under way */
+function openChain(busy: number[]) {
+  const cluster = openBftCluster(4, { costs: true, application: createWorkApplication, faults: TIMELY });
+  const { simulation } = cluster;
+  const { workload } = simulation;
+  cluster.advance(1_000);
+  const inclusion = new InclusionOracle(() => simulation.nowMs);
+  simulation.listeners.push({ stepped: (_, __, effects) => inclusion.stepped(effects) });
+  for (const index of busy) beginLoad(simulation, cluster.node(index), { underWay: 1, operations: 20 }, inclusion);
+  const commit = (work: Work, length: number, boundMs: number): string[] => {
+    const node = cluster.node(0);
+    const ids = Array.from({ length }, () => workload.submit(node, [workload.sign(node, encodeWork(work), 0)])[0]);
+    cluster.until("the slow transactions commit", () => ids.every((id) => cluster.placeOf(id)), boundMs);
+    return ids;
+  };
+  return { cluster, simulation, inclusion, commit, viewChanges: countViewChanges(cluster) };
+}
+
+it("A leader that sends slow blocks without end delays nobody for over 3.5 s, and misses its next turn", () => {
+  const { cluster, simulation, inclusion } = openChain([0, 1]);
+  wasteTurns(new Attacker(simulation, cluster.node(2)), "slow", () => undefined);
+  const reachView = (view: number): number =>
+    cluster.until("the view begins", () => cluster.head(0).view >= view, 10_000);
+  reachView(5);
+  expect(inclusion.longestMs).toBeGreaterThan(2_000);
+  expect(inclusion.longestMs).toBeLessThan(3_500);
+  expect(reachView(7)).toBeLessThan(2_000);
+});
+
+it("Beside other traffic, a transaction at the step limit commits in its own member's turn", () => {
+  const { cluster, simulation, commit, viewChanges } = openChain([1, 2]);
+  cluster.advance(300);
+  const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 10_000);
+  const blocks = simulation.oracles.committedBlocks(cluster.placeOf(id).height);
+  expect(blocks.at(-1).header.producer).toBe(cluster.node(0).key);
+  expect(viewChanges()).toBe(0);
+});
+
+it("A lone member commits transactions whose checks and executions are at the step limit", () => {
+  const { commit } = openChain([]);
+  for (let i = 0; i < 4; i++)
+    expect(commit({ check: CALL_STEPS_MAX, execute: CALL_STEPS_MAX }, 1, 15_000)).toHaveLength(1);
+});
+
+it.each([
+  [1_000, 1],
+  [100, 10],
+])("Batches of %i operations on machines of slowness %i cause no view change once they are usual", (size, slowness) => {
+  const { simulation, commit, viewChanges } = openChain([]);
+  for (const node of simulation.nodes) node.slowness = slowness;
+  const commitRounds = (): number => {
+    for (let i = 0; i < 4; i++) commit(countWork(size), 2, 15_000);
+    return viewChanges();
+  };
+  const atFirst = commitRounds();
+  expect(commitRounds()).toBe(atFirst);
+});
