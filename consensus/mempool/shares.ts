@@ -203,10 +203,10 @@ export class Shares<T extends Payable> {
   #allowsSlow(account: Account<T>): boolean {
     const isPaid = account.slowDebtMs <= BURST_MS || account.isHalfDone;
     const isPaused = (this.#countedAt ?? 0) < this.#pause.until && account.payer !== this.#pause.own;
-    return (
-      (isPaid && !isPaused && this.isSlowWelcome(account.payer) && this.#ledMs >= this.#respiteUntil) ||
-      this.#listRivals(account).length === 0
-    );
+    const isWelcome = this.isSlowWelcome(account.payer);
+    if (isPaid && !isPaused && isWelcome && this.#ledMs >= this.#respiteUntil) return true;
+    // At the start of its first turn, a leader does not know who is active.
+    return (isWelcome || this.#ledMs >= RESPITE_MS) && this.#listRivals(account).length === 0;
   }
 
   /** The other members with quick transactions under way. A gap between these counts only if the account's work fits into it. */
