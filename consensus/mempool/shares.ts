@@ -13,6 +13,12 @@ export const UNPROVEN = "unproven";
 /** Steps from which on a check or an execution is slow. */
 export const SLOW_STEPS = 10_000_000;
 
+/** Steps from which on it is long, and can hold up a BFT turn. */
+export const LONG_STEPS = 3 * SLOW_STEPS;
+
+/** Time for which a leader tries no slow work of a member after it had to stop long work, ms. */
+const LONG_PAUSE_MS = 5_000;
+
 /** Work by which a member may be ahead of the others, ms. */
 export const BURST_MS = 200;
 
@@ -40,14 +46,17 @@ export interface Work {
    * - `stopped`: it was ended at that limit, and waits.
    * - `slowCheck`: a slow check has admitted it, and it waits.
    * - `slow`: it took more.
+   * - `tooLong`: it was ended at {@link LONG_STEPS}, and waits.
    */
-  readonly kind: "quick" | "stopped" | "slowCheck" | "slow";
+  readonly kind: "quick" | "stopped" | "slowCheck" | "slow" | "tooLong";
 }
 
 /** The transaction whose turn it is. Unless it may be slow, it must be ended at {@link SLOW_STEPS}. */
 export interface Grant<T> {
   readonly entry: T;
   readonly mayBeSlow: boolean;
+  /** False: slow work must be ended at {@link LONG_STEPS}. */
+  readonly mayBeLong: boolean;
 }
 
 interface Account<T extends Payable> {
@@ -58,6 +67,8 @@ interface Account<T extends Payable> {
   slowDebtMs: number;
   /** Whether a slow check waits for its execution, which may begin in spite of that debt. */
   isHalfDone: boolean;
+  /** Time until which its slow work is taken to be long, ms. */
+  longUntil: number;
   /** Longest single work since the member was last within its share, ms. */
   longestMs: number;
   /** Height of the last block with a quick transaction of the member. */
@@ -77,8 +88,8 @@ export class Shares<T extends Payable> {
   /** Time until which only this node's own member may begin slow transactions, by the node's clock, ms. */
   #pause = { until: Number.NEGATIVE_INFINITY, own: "" };
 
-  /** The engine's part in the decision whether a payer may begin slow work while others are active. */
-  isSlowWelcome: (payer: string) => boolean = () => true;
+  /** The engine's part in the decision whether a payer may begin long work while others are active. */
+  isLongWelcome: (payer: string) => boolean = () => true;
 
   findQueue(payer: string): MemberQueue<T> {
     return this.#findAccount(payer).queue;
@@ -126,7 +137,11 @@ export class Shares<T extends Payable> {
     // Nobody has a better claim to this time. Everybody gets as much for nothing, so only differences in use remain as debts.
     const freeMs = Math.max(account.debtMs, mayBeSlow && !account.isHalfDone ? account.slowDebtMs : 0) - BURST_MS;
     if (freeMs > 0) for (const each of this.#accounts.values()) repay(each, freeMs);
-    return { entry: account.queue.findNext(mayBeSlow) as T, mayBeSlow };
+    return {
+      entry: account.queue.findNext(mayBeSlow) as T,
+      mayBeSlow,
+      mayBeLong: mayBeSlow && this.#allowsLong(account),
+    };
   }
 
   /** @param height of the block that has taken the transaction, if any has */
@@ -135,7 +150,8 @@ export class Shares<T extends Payable> {
     account.longestMs = Math.max(account.longestMs, ms);
     // A flow keeps its place between a check and the execution.
     account.queue.charge(flow, kind === "slowCheck" ? 0 : ms, kind !== "quick");
-    if (kind === "slow" || kind === "slowCheck") {
+    if (kind === "tooLong") account.longUntil = this.#ledMs + LONG_PAUSE_MS;
+    if (kind !== "quick" && kind !== "stopped") {
       account.isHalfDone = kind === "slowCheck" && !account.isHalfDone;
       account.slowDebtMs += weight * ms;
       this.#respiteUntil = this.#ledMs + ms + RESPITE_MS;
@@ -203,10 +219,16 @@ export class Shares<T extends Payable> {
   #allowsSlow(account: Account<T>): boolean {
     const isPaid = account.slowDebtMs <= BURST_MS || account.isHalfDone;
     const isPaused = (this.#countedAt ?? 0) < this.#pause.until && account.payer !== this.#pause.own;
-    const isWelcome = this.isSlowWelcome(account.payer);
-    if (isPaid && !isPaused && isWelcome && this.#ledMs >= this.#respiteUntil) return true;
+    if (this.#ledMs < account.longUntil && !this.#allowsLong(account)) return false;
+    return (
+      (isPaid && !isPaused && this.#ledMs >= this.#respiteUntil) ||
+      (this.#listRivals(account).length === 0 && this.#allowsLong(account))
+    );
+  }
+
+  #allowsLong(account: Account<T>): boolean {
     // At the start of its first turn, a leader does not know who is active.
-    return (isWelcome || this.#ledMs >= RESPITE_MS) && this.#listRivals(account).length === 0;
+    return this.isLongWelcome(account.payer) || (this.#ledMs >= RESPITE_MS && this.#listRivals(account).length === 0);
   }
 
   /** The other members with quick transactions under way. A gap between these counts only if the account's work fits into it. */
@@ -227,6 +249,7 @@ export class Shares<T extends Payable> {
       debtMs: 0,
       slowDebtMs: 0,
       isHalfDone: false,
+      longUntil: 0,
       longestMs: 0,
       height: 0,
       activeUntil: Number.NEGATIVE_INFINITY,

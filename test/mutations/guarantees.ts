@@ -62,7 +62,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
   },
   {
     tag: "B15",
-    name: "a member's slow transactions take the turns of others",
+    name: "a member's long transactions take the turns of others",
     file: "consensus/bft/views.ts",
     find: "payer === self || !isMember(sets, payer)",
     replace: 'payer !== ""',

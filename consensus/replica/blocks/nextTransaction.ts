@@ -4,7 +4,7 @@ import { countFee } from "../../../chain/execution/cost.ts";
 import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
 import { termsOf } from "../../../chain/producers/terms.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
-import { SLOW_STEPS, UNPROVEN, type Work } from "../../mempool/shares.ts";
+import { LONG_STEPS, SLOW_STEPS, UNPROVEN, type Work } from "../../mempool/shares.ts";
 import { STEP_MS } from "../constants.ts";
 import type { Core } from "../core.ts";
 import { countSteps, screenEntry } from "../requests/screening.ts";
@@ -13,6 +13,8 @@ import type { TransactionPlace } from "../types.ts";
 
 /** Factor for the work of {@link UNPROVEN} on a private chain. Any member can use that account besides its own. */
 const UNPROVEN_WEIGHT = 3;
+/** Factor under BFT for work that a leader has stopped. A flooder can waste its own turns as well. */
+const STOPPED_WEIGHT = 2;
 
 /**
  * - `passed`: the transaction is not in the block, and another may follow.
@@ -27,11 +29,12 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   const grant = mempool.grantTurn();
   if (grant === undefined) return "full";
   const { entry } = grant;
-  const stepsMax = grant.mayBeSlow || core.start.application.usedSteps === undefined ? undefined : SLOW_STEPS;
+  const [stopsAt, stopped] = grant.mayBeSlow ? [LONG_STEPS, "tooLong" as const] : [SLOW_STEPS, "stopped" as const];
+  const stepsMax = grant.mayBeLong || core.start.application.usedSteps === undefined ? undefined : stopsAt;
   const began = stepTime.lastedMs;
   let stepsBefore = countSteps(core);
   let checked = began;
-  const isSlow = (): boolean => stepsMax === undefined && countSteps(core) - stepsBefore >= SLOW_STEPS;
+  const isSlow = (): boolean => grant.mayBeSlow && countSteps(core) - stepsBefore >= SLOW_STEPS;
   if (entry.needsCheck === true) {
     const verdict = screenEntry(core, entry, block.template.time, stepsMax);
     checked = stepTime.lastedMs;
@@ -42,7 +45,7 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
       return "passed";
     }
     if (verdict === "stopped" || isSlow()) {
-      charge(core, entry, ms, isSlow() ? "slowCheck" : "stopped");
+      charge(core, entry, ms, verdict === "stopped" ? stopped : "slowCheck");
       return "passed";
     }
     stepsBefore = countSteps(core);
@@ -58,7 +61,8 @@ export function pushNextTransaction(core: Core, block: BlockBuilder): PoolEntry 
   }
   const code = pushed?.error.code;
   const result = setAside(core, entry, code);
-  if (result === "passed" || result === "aborted") charge(core, entry, ended - began, code === "stopped" ? code : kind);
+  if (result === "passed" || result === "aborted")
+    charge(core, entry, ended - began, code === "stopped" ? stopped : kind);
   return result;
 }
 
@@ -95,8 +99,14 @@ export function isSecondAccount({ ledger, start }: Core, payer: string): boolean
 }
 
 function charge(core: Core, entry: PoolEntry, ms: number, kind: Work["kind"], height?: number): void {
-  const { mempool } = core;
-  const isWeighted = isSecondAccount(core, entry.payer);
-  const work = { ms: ms + countFee(entry.bytes) / STEPS_A_MS, kind, weight: isWeighted ? UNPROVEN_WEIGHT : 1 };
-  mempool.shares.charge(entry, work, height);
+  const work = { ms: ms + countFee(entry.bytes) / STEPS_A_MS, kind, weight: weighWork(core, entry.payer, kind) };
+  core.mempool.shares.charge(entry, work, height);
+}
+
+function weighWork(core: Core, payer: string, kind: Work["kind"]): number {
+  const weight = isSecondAccount(core, payer) ? UNPROVEN_WEIGHT : 1;
+  if (kind === "quick" || core.kit().trustsProducers) return weight;
+  // Under BFT a member's long work runs only in its own turns, so one leader grants the share of a whole round.
+  if (payer === core.start.self) return 1 / core.ledger.head.setsAfter.members.length;
+  return kind === "stopped" || kind === "tooLong" ? STOPPED_WEIGHT * weight : weight;
 }
