@@ -31,6 +31,8 @@ export class TurnLimit {
   #view = -1;
   #leader = "";
   #owesTurn = false;
+  /** Whether a slow step has ended the turn early. */
+  #isCut = false;
   /** Longest silence that slow steps under other leaders explain, ms. */
   #seenMs = 0;
   /** Time until which a slow closing block may commit although the turn is spent, ms. */
@@ -56,6 +58,7 @@ export class TurnLimit {
       this.#overdrafts.onTurnEnded(before, this.#turn.usedMs);
       this.#view = view;
       this.#graceUntil = 0;
+      this.#isCut = false;
       this.#estimateSilence();
       // Leader and voters execute one after the other. Their machines are to blame for the time beyond the limit.
       const turnMs = this.#pacemaker.usualTurnMs + 2 * Math.max(0, this.#seenMs - CALL_MS);
@@ -71,10 +74,12 @@ export class TurnLimit {
     const cause = executed ?? (this.#isOwn ? { view: this.#view, producer: this.#leader } : undefined);
     if (cause !== undefined) this.#slowSteps.note(cause, ms);
     this.#estimateSilence();
-    if (executed?.closing === true && executed === this.#host.ledger.head.block.header && !this.#isSpent)
-      this.#graceUntil = endedAt + this.#scale * COMMIT_MS;
+    const isHead = executed === this.#host.ledger.head.block.header;
+    if (isHead && executed.closing && !this.#isSpent) this.#graceUntil = endedAt + this.#scale * COMMIT_MS;
     if (this.isSlow) this.#turn.works(true);
     this.#turn.count(this.#view, this.#isOwn, endedAt);
+    // Only the head is passed on, so a producer from which the leader hides the block needs this time once more.
+    if (executed?.view === this.#view && !isHead) this.#isCut ||= this.#turn.isOver(this.#turnMs - ms / VOTERS_ALLOW);
   }
 
   /** Time at which {@link isOverstayed} may change, ms. */
@@ -134,7 +139,7 @@ export class TurnLimit {
   }
 
   get #isSpent(): boolean {
-    return !this.#isOwn && (this.isOwed || this.#turn.isOver(this.#turnMs));
+    return !this.#isOwn && (this.isOwed || this.#isCut || this.#turn.isOver(this.#turnMs));
   }
 
   /** Length of the turn, ms. A closing block that is certified gets the time that it needs to commit. */

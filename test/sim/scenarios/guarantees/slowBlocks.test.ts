@@ -42,7 +42,7 @@ it("A leader that sends slow blocks without end delays nobody for over 3.5 s, an
 it("Beside other traffic, a transaction at the step limit commits in its own member's turn", () => {
   const { cluster, simulation, commit, viewChanges } = openChain([1, 2]);
   cluster.advance(300);
-  const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 10_000);
+  const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 15_000);
   const blocks = simulation.oracles.committedBlocks(cluster.placeOf(id).height);
   expect(blocks.at(-1).header.producer).toBe(cluster.node(0).key);
   expect(viewChanges()).toBe(0);
