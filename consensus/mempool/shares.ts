@@ -80,6 +80,8 @@ interface Account<T extends Payable> {
 export class Shares<T extends Payable> {
   readonly #accounts = new Map<string, Account<T>>();
   #tickets = 0;
+  /** Work since time was last counted, ms; undefined if the leader has run out of transactions that may begin. */
+  #workedMs: number | undefined;
   /** Time for which this node has led, ms. */
   #ledMs = 0;
   /** Time up to which that is counted; undefined while this node does not lead. */
@@ -115,10 +117,14 @@ export class Shares<T extends Payable> {
       this.#respiteUntil = this.#ledMs + RESPITE_MS;
     this.#countedAt = isLeading ? now : undefined;
     if (passedMs <= 0) return;
+    // A leader that is short of CPU has little time for transactions, and a fixed part of all its time would be most of that.
+    const hasBacklog = this.#workedMs !== undefined && this.hasCredit(0);
+    const usableMs = hasBacklog ? Math.min(passedMs, this.#workedMs ?? 0) : passedMs;
+    this.#workedMs = hasBacklog ? 0 : undefined;
     for (const account of this.#accounts.values()) {
       if (account.debtMs + account.slowDebtMs === 0) continue;
       const members = this.#listRivals(account).filter(({ payer }) => payer !== UNPROVEN);
-      repay(account, passedMs / (2 * Math.max(1, members.length)));
+      repay(account, usableMs / (2 * Math.max(1, members.length)));
     }
     this.#ledMs += passedMs;
   }
@@ -131,6 +137,7 @@ export class Shares<T extends Payable> {
   /** Gives the next turn; undefined if no transaction may begin. */
   grantTurn(): Grant<T> | undefined {
     const account = this.#chooseAccount(0);
+    this.#workedMs = account && (this.#workedMs ?? 0);
     if (account === undefined) return undefined;
     const mayBeSlow = this.#allowsSlow(account);
     if (Math.max(account.debtMs, account.slowDebtMs) <= BURST_MS) account.longestMs = 0;
@@ -146,6 +153,7 @@ export class Shares<T extends Payable> {
 
   /** @param height of the block that has taken the transaction, if any has */
   charge({ payer, flow }: T, { ms, kind, weight = 1 }: Work, height?: number): void {
+    if (this.#workedMs !== undefined) this.#workedMs += ms;
     const account = this.#findAccount(payer);
     account.longestMs = Math.max(account.longestMs, ms);
     // A flow keeps its place between a check and the execution.

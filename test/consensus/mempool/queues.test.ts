@@ -118,6 +118,20 @@ describe("A leader's time", () => {
     expect(lead({ a: 2, b: 2, c: 2 }, ["d"])).toEqual(near(33, 33, 33));
   });
 
+  it("A flood gets no more than the others from a leader that loses most of its time between steps", () => {
+    const { pool, add } = open();
+    const used = { a: 0, b: 0, c: 0, d: 0 };
+    for (const sender of Object.keys(used)) add(sender, 0, { ms: sender === "a" ? 100 : 2 });
+    for (let now = 0; now < 100_000; now += 30) {
+      pool.shares.passTime(now, true);
+      const { entry } = pool.grantTurn();
+      pool.shares.charge(entry, { ms: entry.ms, kind: "quick" }, 1);
+      used[entry.sender] += entry.ms;
+      now += entry.ms;
+    }
+    expect(used.a / used.d).toBeLessThan(1.1);
+  });
+
   it("Members whose blocks are irreversible hold back nobody", () => {
     expect(lead({ a: 2 }, ["b", "c"], 5_000, (shares) => shares.onIrreversible(1, ["b", "c"]))).toEqual([100]);
   });
