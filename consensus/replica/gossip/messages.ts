@@ -49,6 +49,7 @@ const count = integer(0);
 const hash = text(64, (each) => /^[0-9a-f]{64}$/.test(each));
 const signature = text(86, (each) => /^[\w-]{86}$/.test(each));
 const signatures = list(object("refused", { producer: hash, signature }), PRODUCERS_MAX);
+const payer = object("ignored", { payer: text(REPORTED_PAYERS.digits), steps: count });
 
 /** Later releases may add members. `proto/gossip.proto` describes each. */
 export const reportShape = object("ignored", {
@@ -63,9 +64,7 @@ export const reportShape = object("ignored", {
   clockAheadMs: optional(integer()),
   application: optional(object("ignored", { version: count, code: hash, installed: list(hash, 16) })),
   problems: list(text(40, isPrintable), 32),
-  included: optional(
-    list(object("ignored", { payer: text(REPORTED_PAYERS.digits), steps: count }), REPORTED_PAYERS.count),
-  ),
+  included: optional(object("ignored", { payers: list(payer, REPORTED_PAYERS.count) })),
 });
 export type NodeReport = Shaped<typeof reportShape>;
 

@@ -106,7 +106,7 @@ export class Reports {
     const resting = mine.height === (this.#height ?? mine.height) ? mine.height : "grows";
     this.#height = mine.height;
     const state = JSON.stringify([resting, mine.notVotingBecause, mine.problems, mine.application]);
-    const steps = mine.included?.reduce((sum, each) => sum + each.steps, 0) ?? 0;
+    const steps = mine.included?.payers.reduce((sum, each) => sum + each.steps, 0) ?? 0;
     const hasGrown = steps > REPORTED_USE_FACTOR * this.#saidSteps;
     if (now() < this.#sentAt + EVERY_MS && state === this.#saidState && !hasGrown) return;
     this.#saidSteps = steps;

@@ -8,7 +8,7 @@ import { type NodeReport, REPORTED_PAYERS } from "../../../consensus/replica/gos
 import { REPORTED_USE_FACTOR } from "../../../consensus/replica/gossip/reports.ts";
 import { listHeaviest, UNKNOWN } from "./usageWindow.ts";
 
-type Included = NonNullable<NodeReport["included"]>;
+type Included = NonNullable<NodeReport["included"]>["payers"];
 
 /** Lists the heaviest payers of a leader's own blocks for its report, and the others as unknown. */
 export function listIncluded(payers: ReadonlyMap<string, number>): Included {

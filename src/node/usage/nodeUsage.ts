@@ -78,8 +78,8 @@ export class NodeUsage {
   }
 
   report(): Pick<OwnReport, "included"> {
-    const included = listIncluded(this.#window.sum("payers", this.#time));
-    return included.length > 0 ? { included } : {};
+    const payers = listIncluded(this.#window.sum("payers", this.#time));
+    return payers.length > 0 ? { included: { payers } } : {};
   }
 
   get summary(): Usage {
@@ -93,7 +93,8 @@ export class NodeUsage {
     const reports = replica.reports.all;
     const leaders = this.#window.sum("leaders", now);
     const outside = this.#window.sum("outside", now);
-    const findIncluded = (key: PeerKey) => (key === this.#self ? this.report() : reports.get(key)?.report)?.included;
+    const findIncluded = (key: PeerKey) =>
+      (key === this.#self ? this.report() : reports.get(key)?.report)?.included?.payers;
     const members = divideAmongMembers(leaders, findIncluded, [...names.keys()]);
     for (const payer of [...names.keys(), ...outside.keys()]) members.set(payer, members.get(payer) ?? 0);
     const operations = this.#window.sum("operations", now);

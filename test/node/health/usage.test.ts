@@ -72,8 +72,9 @@ test.each([
 });
 
 test("The report of a leader with 200 payers is short and readable", () => {
-  const included = listIncluded(new Map(Array.from({ length: 200 }, (_, n) => [makeKey(n), 1e9])));
-  expect(included.at(-1)).toEqual({ payer: "unknown", steps: 185e9 });
+  const payers = listIncluded(new Map(Array.from({ length: 200 }, (_, n) => [makeKey(n), 1e9])));
+  const included = { payers };
+  expect(payers.at(-1)).toEqual({ payer: "unknown", steps: 185e9 });
   expect(JSON.stringify(included).length).toBeLessThan(800);
   expect(reportShape.read({ at: 1, name: "", version: "", height: 1, problems: [], included })).toMatchObject({
     included,

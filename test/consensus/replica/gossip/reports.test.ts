@@ -72,9 +72,9 @@ test("A new neighbour hears of all producers at once, and its neighbour hears of
 test("A leader reports its payers within a second only if their use has grown by a quarter", () => {
   const { nodes, keys, own, pass } = makeLine();
   const heard = [100, 120, 130].map((steps) => {
-    own[0] = { ...own[0], included: [{ payer: "unproven", steps }] };
+    own[0] = { ...own[0], included: { payers: [{ payer: "unproven", steps }] } };
     pass(1_000);
-    return nodes[3].all.get(keys[0])?.report.included?.[0].steps;
+    return nodes[3].all.get(keys[0])?.report.included?.payers[0].steps;
   });
   expect(heard).toEqual([100, 100, 130]);
 });
