@@ -203,7 +203,9 @@ export class Shares<T extends Payable> {
     for (const account of this.#accounts.values()) {
       const { queue } = account;
       const debtMs = account.debtMs + (queue.hasQuick || account.isHalfDone ? 0 : account.slowDebtMs);
-      if (queue.count === 0 || debtMs >= leastMs || this.#isAhead(account, creditMs)) continue;
+      // Time repays all debts while the duplicate window is the bottleneck. The member that was served last then yields.
+      const yields = debtMs === leastMs ? account.height >= (chosen?.height ?? 0) : debtMs > leastMs;
+      if (queue.count === 0 || yields || this.#isAhead(account, creditMs)) continue;
       if (!queue.hasQuick && !this.#allowsSlow(account)) continue;
       chosen = account;
       leastMs = debtMs;

@@ -232,8 +232,8 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tag: "fairness",
     name: "a neighbour's flood goes before all other transactions",
     file: "consensus/mempool/shares.ts",
-    find: "debtMs >= leastMs",
-    replace: "chosen !== undefined",
+    find: "|| yields ||",
+    replace: "|| chosen !== undefined ||",
     tests: ["test/consensus/mempool/queues.test.ts"],
   },
   {
