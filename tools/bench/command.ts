@@ -28,7 +28,7 @@ const OTHERS: Readonly<Record<string, Benchmark>> = {
   burst: { run: runBurst, about: "thousands of operations of an application at once" },
   cost: { run: runCost, about: "resources of each node for one small block" },
   engines: { run: runEngines },
-  faults: { run: runFaults, about: "BFT with one dead, silent or Byzantine producer" },
+  faults: { run: runFaults, about: "BFT under overload, or with a busy or faulty producer" },
   floor: { run: runFloor, about: "what Node.js alone needs for a replicated write" },
   idle: { run: runIdle, about: "start of a network, and what idle nodes need" },
   lanes: { run: runLanes, about: "delay of consensus messages by bulk transfer" },
