@@ -2,6 +2,7 @@
  * Decides how much a node accepts from its own submitters: what the chain can finish well before it expires, by the rate that the
  * node measures. Only their own transactions count, so that another member's flood cannot lock them out. Costs are in steps.
  */
+import { addCount } from "../../../base/counts.ts";
 import type { Transaction } from "../../../chain/block/transaction.ts";
 import type { Cost } from "../../../chain/execution/capAccounts.ts";
 import { countFee } from "../../../chain/execution/cost.ts";
@@ -10,6 +11,7 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { INCLUSION_MS } from "../../bft/guarantees.ts";
 import type { LocalOutcome, PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
+import { StepEstimates } from "./stepEstimates.ts";
 
 /** Steps of checks after which the rest of a batch is left, so that votes get their turn. */
 export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
@@ -19,10 +21,7 @@ const LIFE_SHARE = 1 / 8;
 /** Part of a node's speed that isolated code is expected to get, until the chain has shown more. */
 const ISOLATED_SHARE = 1 / 6;
 /** Cost that may wait however slow the chain is: some dozens of ordinary operations. */
-const ROOM_MIN = 2_000_000;
-/** Steps for each byte of a payload, until some are measured, and the number of bytes in the average. */
-const FIRST_STEPS_A_BYTE = 1_500;
-const AVERAGED_BYTES = 1_000;
+const ROOM_MIN = 4_000_000;
 /** Time in which a measurement fades to 1/e, ms. */
 const FADE_MS = 10_000;
 /** Weight of the nominal speed beside the measured one, and time that any block takes without its transactions, ms. */
@@ -31,21 +30,15 @@ const BLOCK_OVERHEAD_MS = 2;
 /** Shortest time to retry, ms. */
 const RETRY_MIN_MS = 50;
 
-/** Sums of an author's waiting transactions. */
-interface Author {
-  readonly key: string;
-  fees: number;
-  payloadBytes: number;
-  stepsAByte: number;
-}
-
 export class Workload {
   readonly #core: Pick<Core, "start" | "now" | "time">;
-  readonly #waiting = new Map<PoolEntry, { readonly author: Author; readonly payloadBytes: number }>();
-  readonly #authors = new Map<string, Author>();
+  readonly #waiting = new Map<PoolEntry, { readonly transaction: Transaction; readonly cost: number }>();
+  /** Estimated cost of each author's waiting transactions. */
+  readonly #authors = new Map<string, number>();
   #waitingCost = 0;
   #waitingBytes = 0;
-  #stepsAByte: number;
+  /** Undefined unless the application counts steps. */
+  readonly #steps: StepEstimates | undefined;
   /** Cost of checks and blocks over the time that they took here. */
   readonly #speed = new Rate();
   /** Cost of the submitters' finished transactions over the time in which some were under way. */
@@ -57,7 +50,7 @@ export class Workload {
 
   constructor(core: Pick<Core, "start" | "now" | "time">) {
     this.#core = core;
-    this.#stepsAByte = core.start.application.usedSteps === undefined ? 0 : FIRST_STEPS_A_BYTE;
+    this.#steps = core.start.application.usedSteps && new StepEstimates();
   }
 
   /** Estimates the time until a transaction would be accepted, ms; 0 if it is. */
@@ -68,7 +61,7 @@ export class Workload {
     if (this.#waitingCost < room) return 0;
     // Leaders let an author with little waiting pass the others.
     const known = this.#authors.get(author);
-    const own = known === undefined ? fee + payload.length * this.#stepsAByte : countCost(known);
+    const own = known ?? fee + (this.#steps?.estimate(payload) ?? 0);
     if (2 * own * this.#authors.size < room || (known === undefined && this.#authors.size === 1)) return 0;
     return Math.ceil(Math.max(RETRY_MIN_MS, Math.min(INCLUSION_MS, (this.#waitingCost - 0.75 * room) / rate)));
   }
@@ -83,20 +76,16 @@ export class Workload {
     const finished = this.#finished.cost / Math.max(NOMINAL_MS, this.#finished.ms);
     if (this.#isCongested) return finished;
     const speed = (this.#speed.cost + NOMINAL_MS * STEPS_A_MS) / (this.#speed.ms + NOMINAL_MS);
-    return Math.max(finished, this.#stepsAByte === 0 ? speed : ISOLATED_SHARE * speed);
+    return Math.max(finished, this.#steps === undefined ? speed : ISOLATED_SHARE * speed);
   }
 
-  add(entry: PoolEntry, { author: key = "", payload }: Transaction): void {
+  add(entry: PoolEntry, transaction: Transaction): void {
     if (this.#waiting.size === 0) this.#countedAt = this.#core.now();
-    let author = this.#authors.get(key);
-    if (author === undefined)
-      this.#authors.set(key, (author = { key, fees: 0, payloadBytes: 0, stepsAByte: this.#stepsAByte }));
-    this.#waiting.set(entry, { author, payloadBytes: payload.length });
-    const fee = countFee(entry.bytes);
+    const cost = countFee(entry.bytes) + (this.#steps?.estimate(transaction.payload) ?? 0);
+    this.#waiting.set(entry, { transaction, cost });
+    addCount(this.#authors, transaction.author ?? "", cost);
     this.#waitingBytes += entry.bytes.length;
-    author.fees += fee;
-    author.payloadBytes += payload.length;
-    this.#waitingCost += fee + payload.length * author.stepsAByte;
+    this.#waitingCost += cost;
   }
 
   /**
@@ -106,18 +95,12 @@ export class Workload {
   remove(entry: PoolEntry, steps?: number): boolean {
     const waiting = this.#waiting.get(entry);
     if (waiting === undefined) return false;
-    const { author, payloadBytes } = waiting;
+    const { transaction, cost } = waiting;
     this.#waiting.delete(entry);
+    addCount(this.#authors, transaction.author ?? "", -cost);
     this.#waitingBytes -= entry.bytes.length;
-    this.#waitingCost -= countCost(author);
-    author.fees -= countFee(entry.bytes);
-    author.payloadBytes -= payloadBytes;
-    if (steps !== undefined) {
-      author.stepsAByte = averageSteps(author.stepsAByte, steps, payloadBytes);
-      this.#stepsAByte = averageSteps(this.#stepsAByte, steps, payloadBytes);
-    }
-    this.#waitingCost += countCost(author);
-    if (author.fees === 0) this.#authors.delete(author.key);
+    this.#waitingCost -= cost;
+    if (steps !== undefined) this.#steps?.learn(transaction.payload, steps);
     return true;
   }
 
@@ -154,15 +137,6 @@ export class Workload {
     if (waitedMs > INCLUSION_MS) this.#isCongested = true;
     if (this.#waiting.size === 0 || (waitedMs >= 0 && waitedMs < INCLUSION_MS / 10)) this.#isCongested = false;
   }
-}
-
-function countCost({ fees, payloadBytes, stepsAByte }: Author): number {
-  return fees + payloadBytes * stepsAByte;
-}
-
-/** The average is a whole number, so that sums of costs stay exact. */
-function averageSteps(stepsAByte: number, steps: number, bytes: number): number {
-  return Math.ceil((AVERAGED_BYTES * stepsAByte + steps) / (AVERAGED_BYTES + bytes));
 }
 
 /** Sums of cost and time, in which old samples fade. */

@@ -684,7 +684,7 @@ describe("Transactions of an isolated application", () => {
 
   it("A node refuses submissions beyond the work that may wait, until a block has taken some", () => {
     const { submissions, apply, commit, core } = meteredNode();
-    const transactions = costing(1, 7_000);
+    const transactions = costing(1, 500);
     const answers = submissions.submit(transactions);
     const retryAfterMs = submissions.findRetryMs(transactions.at(-1));
     expect(answers.at(-1)).toMatchObject({ status: "full", retryAfterMs });
@@ -697,19 +697,19 @@ describe("Transactions of an isolated application", () => {
 
   it("Transactions that the application has come to refuse leave room for others", () => {
     const { submissions, mempool, core } = meteredNode();
-    submissions.submit(costing(1, 4_000));
+    submissions.submit(costing(1, 200));
     const { application } = core.start;
     const { screen } = application;
     application.screen = () => ({ ok: false, error: { code: "SOLD", message: "" } });
     while (mempool.pendingCount > 0) submissions.forward();
     application.screen = screen;
-    expect(accepted(submissions.submit(costing(1, 4_000, 4_000)))).toBe(4_000);
+    expect(accepted(submissions.submit(costing(1, 200, 200)))).toBe(200);
   });
 
   it("Neither the transactions of other nodes nor a full node keep a change of the producers out", () => {
     const { submissions, genesis } = meteredNode();
     submissions.receiveForward(OTHER, encodeList(costing(1, 2_000, 9_000)));
-    const fill = (node) => accepted(node.submit(costing(1, 7_000)));
+    const fill = (node) => accepted(node.submit(costing(1, 500)));
     expect(fill(submissions)).toBe(fill(meteredNode().submissions));
     const proposal = { base: genesis.configuration.hash, changesBefore: 0, producers: [] };
     const payload = encodeProducerChange({ proposal, approvals: [] });

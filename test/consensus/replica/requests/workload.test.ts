@@ -50,6 +50,16 @@ it("A node whose checks show that it is ten times slower accepts much less befor
   expect(slow.fill()).toBeLessThan(open().fill() / 7);
 });
 
+it("A node accepts fewer transactions of a kind until one of them has run", () => {
+  const { fill, finish } = open();
+  const untried = fill();
+  finish(untried);
+  const tried = fill();
+  finish(tried);
+  expect([untried, tried]).toEqual([200, 826]);
+  expect(fill(undefined, 80)).toBeLessThan(tried);
+});
+
 it("A node accepts less of what expires sooner", () => {
   expect(open().fill(undefined, 40, 3_000)).toBeLessThan(open().fill() / 9);
 });

@@ -1,0 +1,37 @@
+/** Estimates the steps of a transaction from earlier ones that began with the same operation. */
+import { toBinaryString } from "../../../base/bytes.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+
+/**
+ * Steps of an operation that has not run yet: at least, and for each byte. The former is several times the usual, so that a burst
+ * of a heavy one still ends in time.
+ */
+const UNTRIED = { steps: 250_000, stepsAByte: 1_500 };
+/** Operations that are remembered, and the weight of the last run in their averages. */
+const OPERATIONS_MAX = 1_024;
+const LAST_WEIGHT = 1 / 8;
+const NAME_BYTES = 64;
+const COLON = 0x3a;
+
+export class StepEstimates {
+  readonly #averages = new Map<string, number>();
+
+  /** The result is a whole number, so that sums of costs stay exact. */
+  estimate(payload: Uint8Array): number {
+    const untried = Math.min(CALL_STEPS_MAX, Math.max(UNTRIED.steps, UNTRIED.stepsAByte * payload.length));
+    return Math.ceil(this.#averages.get(nameKind(payload)) ?? untried);
+  }
+
+  learn(payload: Uint8Array, steps: number): void {
+    const kind = nameKind(payload);
+    const before = this.#averages.get(kind) ?? steps;
+    this.#averages.set(kind, before + LAST_WEIGHT * (steps - before));
+    if (this.#averages.size > OPERATIONS_MAX) this.#averages.delete(this.#averages.keys().next().value as string);
+  }
+}
+
+/** Names the first operation of a payload in JSON, and the power of two of its size. */
+function nameKind(payload: Uint8Array): string {
+  const start = payload.subarray(0, NAME_BYTES);
+  return toBinaryString(start.subarray(0, start.indexOf(COLON) + 1)) + Math.clz32(payload.length);
+}
