@@ -55,18 +55,29 @@ test.each(["concurrent calls", "submitMany"])(
     const outcomes = await nodes.run(way === "submitMany" ? submitMany(all) : Promise.all(all.map((n) => submit(n))));
     expect(new Set(outcomes.map(({ status }) => status))).toEqual(new Set(["irreversible"]));
     expect(seen.executed).toEqual(all);
-    expect(seen.shortestLifeMs).toBeGreaterThanOrEqual(20_000);
-    expect(seen.signatures).toBeLessThanOrEqual(4_000);
+    expect(seen.shortestLifeMs).toBeGreaterThanOrEqual(10_000);
+    expect(seen.signatures).toBe(all.length);
     expect(nodes.asked.flatMap(readBatch).length).toBeLessThan(7_000);
     expect(nodes.time.now - START).toBeLessThan(150_000);
   },
 );
 
-test("Refusals of whole requests do not let a transaction expire in the client", async () => {
-  const refuse = () => failure(429, "MEMPOOL_FULL", undefined, { "retry-after": "20" });
-  const { nodes, seen, submit } = makeBusyNode(1, ({ at }) => (at < START + 40_000 ? refuse() : undefined));
-  await nodes.run(submit(0));
-  expect([nodes.asked.length, seen.shortestLifeMs]).toEqual([3, 30_000]);
+test.each([
+  [429, "MEMPOOL_FULL"],
+  [200, "TRANSACTION_EXPIRED"],
+])("A node gets no second signature for a call by claiming %i %s", async (status, code) => {
+  const refuse = (asked: Asked) =>
+    status === 200
+      ? new Response(
+          `${JSON.stringify({ id: readBatch(asked)[0].id, status: "invalid", error: { code, message: "" } })}\n`,
+        )
+      : failure(status, code, undefined, { "retry-after": "20" });
+  const { nodes, seen, submit } = makeBusyNode(1, (asked) =>
+    asked.at === START ? failure(429, "MEMPOOL_FULL", undefined, { "retry-after": "1" }) : refuse(asked),
+  );
+  await nodes.run(submit(0).catch(() => undefined));
+  expect(nodes.asked.length).toBeGreaterThan(1);
+  expect(seen.signatures).toBe(1);
 });
 
 test("A transaction whose answer was lost is never signed again", async () => {

@@ -11,7 +11,7 @@ import { giveUp, type Item, type Settled, Submission } from "./submission.ts";
 import { batchBytes, EXPIRES_IN_MS, giveBackUnsent, takeUnsent, withId } from "./transactions.ts";
 
 export const SUBMIT_TIMEOUT_MS = 60_000;
-/** Age up to which a refused transaction is sent again as it is, ms. An older one gets a new expiry and signature. */
+/** Age up to which a refused, unsigned transaction is sent again as it is, ms. An older one gets a new expiry. */
 const RESENT_MS = EXPIRES_IN_MS / 3;
 /** Age up to which the default expiry from the time of the call is kept, which saves a second encoding, ms. */
 const FRESH_MS = 1_000;
@@ -109,7 +109,8 @@ export class Outbox {
         number: this.#count++,
         transaction: draft.transaction,
         isSealed: false,
-        mayRenew: draft.isRenewable,
+        // A node could keep a transaction that it claims to refuse, so an author signs each call only once.
+        mayRenew: draft.isRenewable && draft.author === "",
         wasKnown: !draft.isNew && !takeUnsent(draft.transaction),
         wasSent: false,
         mayBeAccepted: false,
@@ -172,7 +173,7 @@ export class Outbox {
   #stamp(entry: Entry): boolean {
     const { draft, call, isSealed, transaction } = entry;
     const expiresAt = draft.isRenewable ? this.#findExpiry(call) : transaction.expiresAt;
-    if (isSealed && expiresAt <= transaction.expiresAt + RESENT_MS) return false;
+    if (isSealed && (draft.author !== "" || expiresAt <= transaction.expiresAt + RESENT_MS)) return false;
     const ageMs = expiresAt - draft.transaction.expiresAt;
     const isFresh = ageMs >= 0 && ageMs < FRESH_MS && call.options.expiresInMs === undefined;
     entry.transaction = isFresh ? draft.transaction : setExpiry(draft.transaction, expiresAt);

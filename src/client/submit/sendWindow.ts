@@ -8,6 +8,8 @@ import { REQUEST_TRANSACTIONS } from "./requestBatcher.ts";
 
 /** Transactions under way. The most allows 50,000 a second with a latency of 0.3 s. */
 const WINDOW = { least: 16, first: REQUEST_TRANSACTIONS, most: 16_000 };
+/** First window if transactions are signed. These keep their expiry when they are refused, so even a slow chain must finish them. */
+const FIRST_SIGNED = 256;
 const WINDOW_BYTES = 32 * 1024 * 1024;
 /** Growth for each outcome. One that takes longer than `quickMs` shows that the node's queue is filling. */
 const GROWTH = { quickMs: 2_000, quick: 1 / 2, slow: 1 / 32 };
@@ -45,7 +47,7 @@ export class SendWindow<T extends Queued> {
   readonly #queues = new Map<string, AuthorQueue<T>>();
   /** Number of transactions that wait or are under way, by author. */
   readonly #active = new Map<string, number>();
-  #size = WINDOW.first;
+  #size = 0;
   #underWay = 0;
   #bytes = 0;
   /** Transactions that were under way after the last one was sent. */
@@ -60,6 +62,7 @@ export class SendWindow<T extends Queued> {
   }
 
   add(items: readonly T[]): void {
+    this.#size ||= items[0]?.author === "" ? WINDOW.first : FIRST_SIGNED;
     const isPaused = this.#platform.now() < this.#pausedUntil;
     const sent: T[] = [];
     for (const item of items) {
