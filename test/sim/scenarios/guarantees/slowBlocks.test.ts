@@ -1,6 +1,7 @@
 /** Under BFT a faulty leader's slow blocks take no more than its turns, and an honest leader's slow blocks commit [B15]. */
 import { expect, it } from "vitest";
 import { CALL_STEPS_MAX } from "../../../../chain/execution/isolation.ts";
+import { SlowSteps } from "../../../../consensus/bft/slowSteps.ts";
 import { TIMELY } from "../../../../tools/sim/attack/attack.ts";
 import { Attacker } from "../../../../tools/sim/attack/attacker.ts";
 import { countWork, createWorkApplication, encodeWork, type Work } from "../../../../tools/sim/flood/application.ts";
@@ -37,6 +38,23 @@ it("A leader that sends slow blocks without end delays nobody for over 3.5 s, an
   expect(inclusion.longestMs).toBeGreaterThan(2_000);
   expect(inclusion.longestMs).toBeLessThan(3_500);
   expect(reachView(7)).toBeLessThan(2_000);
+});
+
+it("A slow block earns time only for the other leaders", () => {
+  const steps = new SlowSteps();
+  steps.note({ view: 1, producer: "b" }, 3_000);
+  const producers = ["a", "b", "c", "d"];
+  expect(producers.map((leader) => steps.estimateMs(5, leader, { producers }))).toEqual([3_000, 0, 3_000, 3_000]);
+});
+
+it("A leader closes its view after a check at the step limit, because the execution would not fit", () => {
+  const { simulation, commit, viewChanges } = openChain([]);
+  for (let i = 0; i < 10; i++) {
+    commit(countWork(1), 1, 1_000);
+    simulation.advance(400);
+  }
+  commit({ check: CALL_STEPS_MAX, execute: CALL_STEPS_MAX }, 1, 15_000);
+  expect(viewChanges()).toBe(0);
 });
 
 it("Beside other traffic, a transaction at the step limit commits in its own member's turn", () => {
