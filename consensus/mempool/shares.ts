@@ -101,11 +101,6 @@ export class Shares<T extends Payable> {
     return [...this.#accounts.values()].map(({ queue }) => queue);
   }
 
-  readonly countDebt = (payer: string): number => {
-    const account = this.#accounts.get(payer);
-    return account === undefined ? 0 : account.debtMs + account.slowDebtMs;
-  };
-
   /**
    * Lets time repay the debts: half of it if one other member is active, and a sixth if three are. The voters execute after the
    * leader, so work can delay the others by twice its time.

@@ -240,7 +240,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tag: "fairness",
     name: "a neighbour's flood fills the mempool for all",
     file: "consensus/mempool/mempool.ts",
-    find: "if (evicted === undefined) return false;",
+    find: "if (evicted === undefined) return this.#requestReserve(bytes, origin);",
     replace: "if (evicted === undefined || bytes > 0) return false;",
     tests: ["test/consensus/mempool/queues.test.ts"],
   },

@@ -11,27 +11,24 @@ import type { Core } from "../core.ts";
 export function findPayer(
   core: Pick<Core, "ledger" | "start">,
   peer: PeerKey,
-  countDebt?: (payer: string) => number,
+  countDebt: (payer: string) => number = () => 0,
 ): string {
-  return choosePayer(listMembers(core, peer), countDebt);
+  const members = listMembers(core, peer);
+  return members.reduce((least, each) => (countDebt(each) < countDebt(least) ? each : least), members[0] ?? UNPROVEN);
 }
 
 /** Source of a relayed message for whose origin the relay cannot vouch. No node has this key. */
 export const NO_SOURCE: PeerKey = "0".repeat(64);
 
-/** Finds who pays for a message. Under BFT, a neighbour's word about the source counts only within its own member. */
-export function findSourcePayer(
+/** Lists who may pay for a message. Under BFT, a neighbour's word about the source counts only within its own member. */
+export function listSourcePayers(
   core: Pick<Core, "ledger" | "start" | "kit">,
   source: PeerKey,
   neighbour: PeerKey,
-  countDebt?: (payer: string) => number,
-): string {
-  if (source === neighbour || core.kit().trustsProducers) return findPayer(core, source, countDebt);
-  const vouching = listMembers(core, neighbour);
-  return choosePayer(
-    listMembers(core, source).filter((member) => vouching.includes(member)),
-    countDebt,
-  );
+): readonly [string, ...string[]] {
+  const vouching = listMembers(core, core.kit().trustsProducers ? source : neighbour);
+  const [first = UNPROVEN, ...others] = listMembers(core, source).filter((member) => vouching.includes(member));
+  return [first, ...others];
 }
 
 /** Chooses the source under which this node relays transactions, so that its own member pays only for what comes from within. */
@@ -43,8 +40,4 @@ export function nameSource(core: Pick<Core, "ledger" | "start" | "kit">, source:
 
 function listMembers({ ledger, start }: Pick<Core, "ledger" | "start">, peer: PeerKey): readonly PeerKey[] {
   return ledger.isVoter(peer) ? [peer] : (start.findAdmitters?.(peer) ?? []);
-}
-
-function choosePayer(members: readonly PeerKey[], countDebt: (payer: string) => number = () => 0): string {
-  return members.reduce((least, each) => (countDebt(each) < countDebt(least) ? each : least), members[0] ?? UNPROVEN);
 }

@@ -18,7 +18,7 @@ import type { Sync } from "../../sync/sync.ts";
 import type { CatchUp } from "../catchUp/catchUp.ts";
 import type { Core } from "../core.ts";
 import { encodeForward } from "./vouchers.ts";
-import { NO_SOURCE } from "../peers/payers.ts";
+import { nameSource, NO_SOURCE } from "../peers/payers.ts";
 
 /** Size above which a reminder is not repeated before the next one for overdue transactions. */
 const LARGE_BYTES = FORWARD_BYTES / 16;
@@ -119,7 +119,11 @@ function batchOf(core: Core, entries: Iterable<PoolEntry>, arrivedBy: number, ma
   }
   const [first] = batch;
   if (first === undefined) return undefined;
-  const isProven = batch.every(({ source, payer }) => source === first.source && payer !== UNPROVEN);
+  // Another member can admit this member's follower, too, and send transactions in its name.
+  const isProven = batch.every(
+    ({ source = "", payer }) =>
+      source === first.source && payer !== UNPROVEN && nameSource(core, source, payer) === source,
+  );
   const source = first.source === undefined || isProven ? first.source : NO_SOURCE;
   return { source, payload: encodeForward(core, batch) };
 }

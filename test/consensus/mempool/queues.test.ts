@@ -170,10 +170,18 @@ describe("Room", () => {
     expect([1, 2, 3, 4, 5, 6, 7, 8].every((n) => add("honest", n))).toBe(true);
   });
 
-  it("Local transactions never make room for forwarded ones", () => {
+  it("Local transactions are never evicted, and leave another member only a little room", () => {
     const { pool, add } = open();
     for (let n = 0; n < 35; n++) add("own", n);
-    expect([add("a", 1), pool.count]).toEqual([false, 35]);
+    expect([add("a", 1), add("a", 2), add("a", 3), pool.local().length]).toEqual([true, true, false, 35]);
+  });
+
+  it("A leader's submitters cannot keep its pool full while another member needs room", () => {
+    const { pool, add } = open();
+    for (let n = 0; n < 40; n++) add("own", n);
+    expect(add("a", 1)).toBe(false);
+    pool.remove(pool.get("own0"));
+    expect([add("own", 40), add("a", 1)]).toEqual([false, true]);
   });
 
   it("One local author cannot take the last quarter of the pool", () => {
@@ -184,7 +192,7 @@ describe("Room", () => {
 });
 
 describe("A transaction that comes again", () => {
-  it.each(["honest", "own"])("moves from behind a flood to the queue of %s", (sender) => {
+  it.each(["honest", "own"])("passes a flood in the queue of %s", (sender) => {
     const { pool, add, take } = open();
     for (let n = 0; n < 20; n++) add("flood", n);
     pool.cameAgain(pool.get("flood19"), readOrigin(sender));
@@ -199,8 +207,28 @@ describe("A transaction that comes again", () => {
     add("flood", 1);
     const entry = pool.get("flood1");
     pool.cameAgain(entry, { source: "flood", payer: UNPROVEN, flow: "relay" });
-    expect(entry.payer).toBe("flood");
-    pool.cameAgain(entry, readOrigin("honest"));
-    expect(entry.payer).toBe("honest");
+    expect(pool.grantTurn().entry.payer).toBe("flood");
+    pool.cameAgain(entry, { source: "flood", payer: "second admitter", flow: "" });
+    expect(pool.grantTurn().entry.payer).toBe("second admitter");
+  });
+
+  it("keeps its place when another member sends it too, and then runs into debt", () => {
+    const { pool, add, take } = open();
+    for (let n = 0; n < 9; n++) add("honest", n);
+    add("thief", 0, { ms: 10_000 });
+    pool.cameAgain(pool.get("honest1"), readOrigin("thief"));
+    expect(take(4)).toEqual(["honest0", "thief0", "honest1", "honest2"]);
+    expect(pool.shares.findQueue("thief").count).toBe(0);
+  });
+
+  it.each([
+    ["flood", "honest"],
+    ["honest", "flood"],
+  ])("is not evicted with a flood if it came from %s and then from %s", (first, second) => {
+    const { pool, add } = open();
+    add(first, 0);
+    pool.cameAgain(pool.get(`${first}0`), readOrigin(second));
+    for (let n = 1; add("flood", n);) n++;
+    expect([add("third", 0), pool.get(`${first}0`)?.payer]).toEqual([true, "honest"]);
   });
 });

@@ -1,7 +1,8 @@
 /** No member can have another one pay for its transactions. */
 import { expect, it } from "vitest";
 import { UNPROVEN } from "../../../../consensus/mempool/shares.ts";
-import { findSourcePayer, nameSource, NO_SOURCE } from "../../../../consensus/replica/peers/payers.ts";
+import { listSourcePayers, nameSource, NO_SOURCE } from "../../../../consensus/replica/peers/payers.ts";
+import { Reminders } from "../../../../consensus/replica/requests/reminders.ts";
 
 /** Producers have capital letters. A follower's name spells the producers that have admitted it. */
 const core = {
@@ -15,15 +16,40 @@ it.each([
   ["b", "b", "B"],
   ["b", "B", "B"],
   ["B", "b", "B"],
-  ["db", "db", "B"],
+  ["db", "db", "D or B"],
+  ["db", "D", "D"],
   ["B", "D", UNPROVEN],
   ["b", "d", UNPROVEN],
   ["x", "x", UNPROVEN],
-])("A transaction of %s that %s brings is paid by %s, while D is in debt", (source, neighbour, payer) => {
-  expect(findSourcePayer(core, source, neighbour, (member) => Number(member === "D"))).toBe(payer);
+])("A transaction of %s that %s brings is paid by %s", (source, neighbour, payer) => {
+  expect(listSourcePayers(core, source, neighbour).join(" or ")).toBe(payer);
 });
 
 it("A relay names its own follower as the source only if the transaction comes from its own member", () => {
   const named = [nameSource(core, "a", "a"), nameSource(core, "a", "D"), nameSource(core, "b", "D")];
   expect(named).toEqual(["a", NO_SOURCE, "b"]);
+});
+
+it.each([
+  ["A", "ad"],
+  ["D", NO_SOURCE],
+])("A reminder of a shared follower's transaction for which %s pays names the source %s", (payer, named) => {
+  const sets = { current: { producers: ["A", "B"] }, members: ["A", "B"] };
+  const entry = { source: "ad", payer, bytes: Uint8Array.of(1), arrivedAt: 0 };
+  const sources = [];
+  let now = 0;
+  const reminders = new Reminders(
+    {
+      ...core,
+      ledger: { ...core.ledger, head: { sets, setsAfter: sets, block: { header: {} } } },
+      mempool: { hasWork: () => true, work: (_, isOwn) => (isOwn ? [] : [entry]) },
+      now: () => now,
+    },
+    { forward: ({ source }) => sources.push(source) },
+    {},
+    {},
+    () => ({ bft: { networkMs: 1_000 } }),
+  );
+  for (now of [0, 1_000]) reminders.proceed();
+  expect(sources).toEqual([named]);
 });

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import type { BlockNode } from "../../../../chain/forkDatabase.ts";
@@ -723,6 +723,7 @@ describe("Transactions of an isolated application", () => {
 
   it("Forwarded transactions are checked in their turn, expired ones never, and refused ones cost their payer", () => {
     const { submissions, core, mempool, ledger } = meteredNode();
+    const charge = vi.spyOn(mempool.shares, "charge");
     const expired = makeTransaction("put k 100", 7, START_TIME);
     submissions.receiveForward(OTHER, encodeList([expired, ...costing(1, 1)]));
     submissions.receiveForward(LEADER, encodeList(costing(10, 1, 0, "refuse")));
@@ -730,7 +731,7 @@ describe("Transactions of an isolated application", () => {
     ledger.startBlock({ view: 1, time: START_TIME + 1, producer: SELF, irreversibleHeight: 0, closing: false });
     while (pushNextTransaction(core, ledger.blockBuilder) !== "full");
     expect([ledger.blockBuilder.count, core.start.application.usedSteps()]).toEqual([1, 11]);
-    expect(mempool.shares.countDebt(LEADER)).toBeGreaterThan(0);
+    expect(charge.mock.calls.find(([{ payer }]) => payer === LEADER)?.[1].ms).toBeGreaterThan(0);
   });
 
   it("A submitter learns that the application refuses a transaction which waits here unchecked", () => {
