@@ -40,9 +40,10 @@ export class Workload {
   /** Undefined unless the application counts steps. */
   readonly #steps: StepEstimates | undefined;
   /** Cost of checks and blocks over the time that they took here. */
-  readonly #speed = new Rate();
+  readonly #speed = new Rate(FADE_MS);
+  readonly #recentSpeed = new Rate(FADE_MS / 20);
   /** Cost of the submitters' finished transactions over the time in which some were under way. */
-  readonly #finished = new Rate();
+  readonly #finished = new Rate(FADE_MS);
   #countedAt = 0;
   #executedMs = 0;
   /** True from a late transaction to a prompt one. The chain is slower than this node then, so only its own rate counts. */
@@ -75,13 +76,16 @@ export class Workload {
   get #rate(): number {
     const finished = this.#finished.cost / Math.max(NOMINAL_MS, this.#finished.ms);
     if (this.#isCongested) return finished;
-    const speed = (this.#speed.cost + NOMINAL_MS * STEPS_A_MS) / (this.#speed.ms + NOMINAL_MS);
-    return Math.max(finished, this.#steps === undefined ? speed : ISOLATED_SHARE * speed);
+    const speed = this.#speed.blendWith(STEPS_A_MS);
+    if (this.#steps === undefined) return Math.max(finished, speed);
+    // A machine can lose most of its CPU at once, and both averages would take too long to show that.
+    return Math.max(finished, ISOLATED_SHARE * speed) * Math.min(1, (1.5 * this.#recentSpeed.blendWith(speed)) / speed);
   }
 
-  add(entry: PoolEntry, transaction: Transaction): void {
+  /** @param checkSteps those of its check, which the leader repeats */
+  add(entry: PoolEntry, transaction: Transaction, checkSteps = 0): void {
     if (this.#waiting.size === 0) this.#countedAt = this.#core.now();
-    const cost = countFee(entry.bytes) + (this.#steps?.estimate(transaction.payload) ?? 0);
+    const cost = countFee(entry.bytes) + Math.max(checkSteps, this.#steps?.estimate(transaction.payload) ?? 0);
     this.#waiting.set(entry, { transaction, cost });
     addCount(this.#authors, transaction.author ?? "", cost);
     this.#waitingBytes += entry.bytes.length;
@@ -106,7 +110,11 @@ export class Workload {
 
   /** Checks tell the speed of a node that has not executed a block yet. */
   onChecked(steps: number, ms: number): void {
-    if (steps > 0) this.#speed.add(steps, ms, this.#core.now());
+    if (steps > 0) this.#measureSpeed(steps, ms);
+  }
+
+  #measureSpeed(cost: number, ms: number): void {
+    for (const speed of [this.#speed, this.#recentSpeed]) speed.add(cost, ms, this.#core.now());
   }
 
   /** Counts time that went into the next block. */
@@ -118,7 +126,7 @@ export class Workload {
     let cost = execution?.steps ?? 0;
     const { buffer, offsets, count } = transactions;
     for (let i = 0; i < count; i++) cost += countFee(buffer, offsets[2 * i], offsets[2 * i + 1]);
-    if (cost > 0) this.#speed.add(cost, Math.max(0, this.#executedMs - BLOCK_OVERHEAD_MS), this.#core.now());
+    if (cost > 0) this.#measureSpeed(cost, Math.max(0, this.#executedMs - BLOCK_OVERHEAD_MS));
     this.#executedMs = 0;
   }
 
@@ -144,9 +152,19 @@ class Rate {
   cost = 0;
   ms = 0;
   #at = 0;
+  readonly #fadeMs: number;
+
+  constructor(fadeMs: number) {
+    this.#fadeMs = fadeMs;
+  }
+
+  /** Cost in a millisecond. Few samples count little against the expected value. */
+  blendWith(expected: number): number {
+    return (this.cost + NOMINAL_MS * expected) / (this.ms + NOMINAL_MS);
+  }
 
   add(cost: number, ms: number, now: number): void {
-    const kept = FADE_MS / (FADE_MS + now - this.#at);
+    const kept = this.#fadeMs / (this.#fadeMs + now - this.#at);
     this.cost = kept * this.cost + cost;
     this.ms = kept * this.ms + ms;
     this.#at = now;

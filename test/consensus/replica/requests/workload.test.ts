@@ -60,6 +60,19 @@ it("A node accepts fewer transactions of a kind until one of them has run", () =
   expect(fill(undefined, 80)).toBeLessThan(tried);
 });
 
+it("A node that has just lost most of its CPU accepts much less", () => {
+  const fillAfter = (stepsAMs: number): number => {
+    const { workload, fill, finish } = open();
+    for (let second = 0; second < 20; second++) {
+      finish(Math.min(100, fill()));
+      workload.onChecked(500 * (second < 18 ? 80_000 : stepsAMs), 500);
+    }
+    finish(fill());
+    return fill();
+  };
+  expect(fillAfter(8_000)).toBeLessThan(fillAfter(80_000) / 2);
+});
+
 it("A node accepts less of what expires sooner", () => {
   expect(open().fill(undefined, 40, 3_000)).toBeLessThan(open().fill() / 9);
 });
