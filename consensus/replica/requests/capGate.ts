@@ -2,6 +2,7 @@
  * Keeps transactions that no block may hold for their cap from counting as work, so that they cause neither empty blocks nor
  * view changes. Submitted ones are refused or held. Forwarded ones are dropped, and their node sends them again.
  */
+import { RecentMap } from "../../../base/recentMap.ts";
 import type { Voucher } from "../../../chain/block/bill.ts";
 import type { Transaction } from "../../../chain/block/transaction.ts";
 import { type CapAccount, type Cost, NO_COST, openAccounts } from "../../../chain/execution/capAccounts.ts";
@@ -9,6 +10,7 @@ import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { describeCap, findCaps } from "../../../chain/producers/caps.ts";
 import { isProducerChange } from "../../../chain/producers/producerChange.ts";
 import { isMember } from "../../../chain/producers/producerSets.ts";
+import { INCLUSION_MS } from "../../bft/guarantees.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
 import type { SubmitAnswer } from "../types.ts";
@@ -20,12 +22,18 @@ const RECOVERY_MS = 250;
 /** Least time between two batches, ms. A voucher for each transaction would cost the leader more than a member's work account has. */
 const BATCH_MS = 4;
 
+/** Authors whose last submission is remembered, and held transactions up to which a quiet author may add one. */
+const AUTHORS_KEPT = 1_024;
+const HELD_MAX = 64;
+
 export class CapGate {
   readonly #core: Core;
   /** The accounts that were opened last. */
   #opened: { readonly head: string; readonly time: number; readonly accounts: Map<number, CapAccount> } | undefined;
   /** Capped producers whose vouchers may be in the mempool. */
   readonly #signers = new Set<string>();
+  /** Time of each author's last accepted transaction, ms. */
+  readonly #acceptedAt = new RecentMap<string, number>(AUTHORS_KEPT);
   #releaseAt = Number.POSITIVE_INFINITY;
   /** Time of the next batch, ms, and whether transactions wait for it. */
   #batchAt = 0;
@@ -52,11 +60,16 @@ export class CapGate {
    * Refuses a submission for which the cap of this node's member has no room; undefined if it has.
    * @param waiting estimated cost of the submissions under way
    */
-  findRefusal(id: string, { payload, expiresAt }: Transaction, waiting: Cost): SubmitAnswer | undefined {
+  findRefusal(id: string, { author = "", payload, expiresAt }: Transaction, waiting: Cost): SubmitAnswer | undefined {
     const time = this.#core.time();
     if (!hasCaps(this.#core) || isProducerChange(payload) || expiresAt < time) return undefined;
     const account = this.#findOwnAccount(time, waiting);
-    if (account === undefined || account.findWaitMs(waiting) === 0) return undefined;
+    if (account === undefined) return undefined;
+    // A retry loop would take each bit of the cap as it recovers. So held transactions go first, and a quiet author joins them.
+    const [waitMs, { size }] = [account.findWaitMs(waiting), this.#core.mempool.held];
+    if (waitMs === 0 && size === 0) return undefined;
+    const isQuiet = this.#core.now() >= (this.#acceptedAt.get(author) ?? Number.NEGATIVE_INFINITY) + INCLUSION_MS;
+    if (isQuiet && size < HELD_MAX && waitMs < Math.min(INCLUSION_MS, (expiresAt - time) / 2)) return undefined;
     const retryAfterMs = account.findWaitMs() + RECOVERY_MS;
     const remedy = Number.isFinite(retryAfterMs)
       ? `try again in ${Math.ceil(retryAfterMs / 1_000)} s`
@@ -65,6 +78,15 @@ export class CapGate {
     return time + retryAfterMs < expiresAt
       ? { status: "full", id, retryAfterMs, detail }
       : { status: "invalid", id, code: "CAP_REACHED", detail };
+  }
+
+  /** Notes a transaction that this node submits. A producer holds it if its cap is exhausted. */
+  onAccepted(entry: PoolEntry, { author = "" }: Transaction): void {
+    if (!hasCaps(this.#core)) return;
+    const { mempool, start, now, time } = this.#core;
+    this.#acceptedAt.set(author, now());
+    if (entry.state === "pending" && isBilled(entry, time()) && !hasCredit(this.#findAccount(start.self, time())))
+      mempool.hold(entry);
   }
 
   /** Whether this node submits a follower's transaction at present. */
@@ -100,16 +122,16 @@ export class CapGate {
     const isChange = sets.current.hash !== setsAfter.current.hash;
     if (!hasCaps(this.#core)) return false;
     const { time } = block.header;
-    const isBilled = ({ isApproved, expiresAt }: PoolEntry): boolean => isApproved !== true && expiresAt >= time;
-    if (isChange) mempool.dropForwarded((entry) => isBilled(entry) && !this.isPayable(entry.voucher));
+    if (isChange) mempool.dropForwarded((entry) => isBilled(entry, time) && !this.isPayable(entry.voucher));
     for (const signer of this.#signers) {
       const account = this.#findAccount(signer, time);
       if (account?.findWaitMs() === 0) continue;
       this.#signers.delete(signer);
-      if (account !== undefined) mempool.dropForwarded((entry) => isBilled(entry) && entry.voucher?.signer === signer);
+      if (account !== undefined)
+        mempool.dropForwarded((entry) => isBilled(entry, time) && entry.voucher?.signer === signer);
     }
     if (!hasCredit(this.#findOwnAccount(time)))
-      for (const entry of mempool.local()) if (entry.state === "pending" && isBilled(entry)) mempool.hold(entry);
+      for (const entry of mempool.local()) if (entry.state === "pending" && isBilled(entry, time)) mempool.hold(entry);
     return isChange;
   }
 
@@ -119,7 +141,7 @@ export class CapGate {
     let released: PoolEntry[] = [];
     if (now() >= this.#releaseAt) {
       this.#releaseAt = Number.POSITIVE_INFINITY;
-      const hasRecovered = hasCredit(this.#findOwnAccount(time() - RECOVERY_MS));
+      const hasRecovered = hasCredit(this.#findOwnAccount(time()));
       released = [...mempool.held].filter(({ expiresAt }) => hasRecovered || expiresAt < time());
       for (const entry of released) mempool.release(entry, now());
     }
@@ -143,6 +165,10 @@ export class CapGate {
       this.#opened = { head: head.id, time, accounts: openAccounts(caps, head.block, time) };
     return this.#opened.accounts.get(cap.account);
   }
+}
+
+function isBilled({ isApproved, expiresAt }: PoolEntry, time: number): boolean {
+  return isApproved !== true && expiresAt >= time;
 }
 
 function hasCredit(account: CapAccount | undefined): boolean {

@@ -404,6 +404,19 @@ describe("Forwarding to the leader", () => {
     expect(seen.size).toBe(300);
   });
 
+  it("A leader that reads nothing does not keep transactions from the next one", () => {
+    const { submissions, forwarded, engine } = makeNode(
+      { transactionBytes: 70_000 },
+      { maxBytes: 64e6, maxCount: 1e3 },
+    );
+    submissions.submit(Array.from({ length: 150 }, (_, n) => makeTransaction(`put k ${"x".repeat(60_000)}`, n)));
+    submissions.forward();
+    forwarded();
+    engine.state.leader = OTHER;
+    submissions.forward();
+    expect(forwarded()).not.toEqual([]);
+  });
+
   it("A transaction that others forwarded is forwarded on when it is submitted here, too", () => {
     const { submissions, forwarded } = makeNode();
     submissions.receiveForward(OTHER, encodeList([put(1)]));

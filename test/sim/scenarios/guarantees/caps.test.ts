@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { toHex } from "../../../../base/bytes.ts";
 import { billMessage, readBill, voucherDigest } from "../../../../chain/block/bill.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
-import { transactionId } from "../../../../chain/block/transaction.ts";
+import { decodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
 import { countFee } from "../../../../chain/execution/cost.ts";
 import { findCaps } from "../../../../chain/producers/caps.ts";
 import { evidenceOfBlocks } from "../../../../consensus/bft/evidence.ts";
@@ -67,6 +67,22 @@ describe.each(["raft", "bft"] as const)("Under %s", (engine) => {
     expect(flood.at(-1)).toMatchObject({ status: "full", retryAfterMs: expect.any(Number) });
     cluster.settle();
     expect(countCommitted(flood)).toBe(flood.filter(({ status }) => status === "accepted").length);
+  });
+
+  it("a retry loop that uses the whole cap shuts out no other author of its member", () => {
+    const { cluster, capped, other, countCommitted } = open(engine, { costs: true });
+    decide(cluster, other, { [capped]: "500000," });
+    const { workload } = cluster.simulation;
+    const { payload } = decodeTransaction(workload.ofSize(cluster.node(capped), BYTES)).value;
+    const submitAs = (at, author) =>
+      workload.submit(cluster.node(at), [workload.sign(cluster.node(at), payload, author)]);
+    const ids = [];
+    for (let round = 0; round < 250; round++) {
+      submitAs(capped, 0);
+      if (round === 50 || round === 100) ids.push(...submitAs(round === 50 ? capped : 4, round));
+      cluster.advance(15);
+    }
+    expect(countCommitted(ids.map((id) => ({ id })))).toBe(2);
   });
 
   it("a member with a cap of zero is refused at once, and can submit the approved proposal that frees it", () => {
