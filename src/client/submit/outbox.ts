@@ -72,7 +72,8 @@ export class Outbox {
     this.#window = new SendWindow<Entry>(
       {
         send: (entries) => {
-          for (const batch of splitIntoBatches(entries)) void this.#send(batch);
+          if (entries.length === 1) void this.#send(entries);
+          else for (const batch of splitIntoBatches(entries)) void this.#send(batch);
         },
         endIfOver: (entry, now) => this.#endIfOver(entry, now),
       },
@@ -80,9 +81,10 @@ export class Outbox {
     );
   }
 
-  async submitOne(draft: Draft, options: CallOptions, calledAt: number): Promise<Outcome> {
-    const [entry] = await this.#settle([draft], options, calledAt);
-    return requireOutcome(readResult(entry as Entry), options);
+  submitOne(draft: Draft, options: CallOptions, calledAt: number): Promise<Outcome> {
+    return this.#settle([draft], options, calledAt).then((entries) =>
+      requireOutcome(readResult(entries[0] as Entry), options),
+    );
   }
 
   async submitMany(drafts: readonly Draft[], options: CallOptions, calledAt: number): Promise<(Outcome | Unknown)[]> {
@@ -108,6 +110,7 @@ export class Outbox {
         bytes: batchBytes(draft.transaction),
         number: this.#count++,
         transaction: draft.transaction,
+        owner: undefined,
         isSealed: false,
         // A node could keep a transaction that it claims to refuse, so an author signs each call only once.
         mayRenew: draft.isRenewable && draft.author === "",
@@ -162,7 +165,7 @@ export class Outbox {
       }
       return;
     }
-    await new Submission<Entry>({ wait, deadline, signal }, this.#caller, this.#requests, {
+    void new Submission<Entry>({ wait, deadline, signal }, this.#caller, this.#requests, {
       onSettled: (entry) => this.#onSettled(entry, sentAt),
       onFull: (entry, retryAt) => this.#window.putBack(entry, retryAt),
       renew: (entry) => this.#renew(entry),

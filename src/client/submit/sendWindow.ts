@@ -7,7 +7,7 @@ import type { Platform } from "../request/platform.ts";
 import { REQUEST_TRANSACTIONS } from "./requestBatcher.ts";
 
 /** Transactions under way. The most allows 50,000 a second with a latency of 0.3 s. */
-const WINDOW = { least: 16, first: REQUEST_TRANSACTIONS, most: 16_000 };
+const WINDOW = { least: 16, first: 2 * REQUEST_TRANSACTIONS, most: 16_000 };
 /** First window if transactions are signed. These keep their expiry when they are refused, so even a slow chain must finish them. */
 const FIRST_SIGNED = 256;
 const WINDOW_BYTES = 32 * 1024 * 1024;
@@ -63,7 +63,7 @@ export class SendWindow<T extends Queued> {
 
   add(items: readonly T[]): void {
     this.#size ||= items[0]?.author === "" ? WINDOW.first : FIRST_SIGNED;
-    const isPaused = this.#platform.now() < this.#pausedUntil;
+    const isPaused = this.#pausedUntil > 0 && this.#platform.now() < this.#pausedUntil;
     const sent: T[] = [];
     for (const item of items) {
       const mayPass = !this.#active.has(item.author) && this.#active.size < PASSING_AUTHORS;

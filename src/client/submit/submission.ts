@@ -73,6 +73,8 @@ const OUT_OF_TIME = new Set(["TRANSACTION_EXPIRED", "EXPIRES_TOO_LATE"]);
 
 export interface Item {
   transaction: PreparedTransaction;
+  /** The submission that has it at present. One that has gone back to the host may soon belong to another. */
+  owner: object | undefined;
   /** True if it may get a new expiry because a clock was wrong. That happens once at most. */
   mayRenew: boolean;
   /** True if it was submitted before this call, or may have been. */
@@ -118,8 +120,6 @@ export class Submission<T extends Item> {
   readonly #caller: Caller;
   readonly #requests: RequestBatcher;
   readonly #host: SubmissionHost<T>;
-  /** Transactions that have gone back to the host. Another submission may have them by now. */
-  readonly #gone = new Set<T>();
   /** Times of the first and the last request, and the earliest for the next one, ms since the epoch. */
   readonly #begunAt: number;
   #askedAt = 0;
@@ -137,6 +137,7 @@ export class Submission<T extends Item> {
   async run(items: readonly T[]): Promise<void> {
     const { deadline, signal } = this.#target;
     const { nodes, platform } = this.#caller;
+    for (const item of items) item.owner = this;
     let avoid: NodeEntry | undefined;
     let attemptsWithoutOutcome = 0;
     for (let open = items; open.length > 0; open = this.#reportSettled(open)) {
@@ -155,15 +156,15 @@ export class Submission<T extends Item> {
   /** @returns the transactions that are still open */
   #reportSettled(items: readonly T[]): T[] {
     for (const item of items) {
-      if (item.settled === undefined || this.#gone.has(item)) continue;
-      this.#gone.add(item);
+      if (item.settled === undefined || item.owner !== this) continue;
+      item.owner = undefined;
       this.#host.onSettled(item);
     }
     return this.#listRemaining(items);
   }
 
   #listRemaining(items: readonly T[]): T[] {
-    return items.filter((item) => !this.#gone.has(item));
+    return items.filter((item) => item.owner === this);
   }
 
   /** Handles a refusal for lack of room. The client waits once it has asked as many nodes as it has. */
@@ -177,7 +178,7 @@ export class Submission<T extends Item> {
     const retryAt = Number.isInteger(rounds) ? Math.max(named, least) : 0;
     // A transaction that may be under way keeps its place in the window, its bytes and its deadline.
     if (item.mayBeAccepted) return void (this.#retryAt = nodes.all.length === 1 ? retryAt : 0);
-    this.#gone.add(item);
+    item.owner = undefined;
     this.#host.onFull(item, retryAt);
   }
 
@@ -350,7 +351,7 @@ export class Submission<T extends Item> {
   #renew(item: T): boolean {
     if (!item.mayRenew || !this.#host.renew(item)) return false;
     item.mayRenew = false;
-    this.#gone.add(item);
+    item.owner = undefined;
     return true;
   }
 

@@ -1,7 +1,7 @@
 /** Sums of the cost of recent irreversible blocks: by leader, payer, author and operation. */
 import { addCount } from "../../../base/counts.ts";
 import { elementAt } from "../../../chain/block/byteList.ts";
-import { readAuthor } from "../../../chain/block/transaction.ts";
+import { looksSigned, readAuthor } from "../../../chain/block/transaction.ts";
 import { countFee, FEES } from "../../../chain/execution/cost.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 
@@ -47,20 +47,22 @@ export class UsageWindow {
   ): void {
     if (transactions.count === 0 || header.time <= now - USAGE_WINDOW_MS) return;
     const interval = this.#findInterval(Math.min(header.time, now), now);
+    const { buffer, offsets } = transactions;
     let [total, unsigned] = [0, 0];
     for (let index = 0; index < transactions.count; index++) {
-      const bytes = elementAt(transactions, index);
-      const cost = countFee(bytes) + (execution?.transactionSteps?.[index] ?? 0);
-      const author = readAuthor(bytes);
+      // A view of each transaction would cost more than all the rest.
+      const [start, end] = [offsets[2 * index] as number, offsets[2 * index + 1] as number];
+      const cost = countFee(buffer, start, end) + (execution?.transactionSteps?.[index] ?? 0);
+      const author = looksSigned(buffer, start, end) ? readAuthor(elementAt(transactions, index)) : "";
       total += cost;
       if (author === "") unsigned += cost;
       else addAuthor(interval.authors, author, cost);
       if (payers !== undefined) addCount(interval.payers, payers[index] ?? UNKNOWN, cost);
-      const parsing = FEES.transaction + FEES.byte * bytes.length;
+      const parsing = FEES.transaction + FEES.byte * (end - start);
       const chance = interval.parsingSteps < PARSING_STEPS ? 1 : Math.min(1, cost / (SAMPLED_EVERY * parsing));
       if (this.#random() >= chance) continue;
       interval.parsingSteps += parsing;
-      const names = this.#listOperations(bytes);
+      const names = this.#listOperations(elementAt(transactions, index));
       for (const name of names) addCount(interval.operations, name, cost / chance / names.length);
     }
     addAuthor(interval.authors, "", unsigned);
