@@ -14,7 +14,9 @@ import {
 import { HOPS_MAX } from "../../../../net/transport/constants.ts";
 import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { encodeKvPayload } from "../../../../src/kv/kvPayload.ts";
-import { Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { blockFrame } from "../../../../tools/sim/scenarios/blockMaker.ts";
+import { Cluster, openBftCluster, toolkitOf } from "../../../../tools/sim/scenarios/cluster.ts";
 
 /** Signature checks that take a tenth of a second. */
 const TENTH_CHECKS = 1_000;
@@ -176,6 +178,29 @@ describe("A flood", () => {
         for (const [source, frame] of replays.entries()) peer.say(source + 4, "urgent", frame);
     });
     expect(cluster.status(6).sizes["backlogBytes"]).toBeGreaterThan(0);
+  });
+
+  it.each([
+    ["without a parent", { parent: "1".repeat(64) }],
+    ["from the far future", { time: 2 ** 42 }],
+  ])("A block %s costs its producer, and another member only if it is repeated or forged", (_, fields) => {
+    const cluster = openBftCluster(4);
+    cluster.commit(0);
+    const toolkit = toolkitOf(cluster, 3);
+    cluster.simulation.oracles.distrust(toolkit.key);
+    const isCharged = (sender: number, { signer = 0, copies = 1 } = {}): boolean => {
+      const from = cluster.node(sender).key;
+      const readMs = (): number => cluster.status(0).peerWork.find(({ payer }) => payer === from)?.ms ?? 0;
+      const before = readMs();
+      const transactions = signTransactions(cluster, TENTH_CHECKS / 5, 1, signer);
+      const frame = blockFrame(forge(toolkit, cluster.head(0), fields, { transactions }).block);
+      for (let i = 0; i < copies; i++) cluster.node(0).step({ kind: "received", from, lane: "chain", frame });
+      cluster.advance(100);
+      return readMs() > before + 10;
+    };
+    expect([isCharged(3), isCharged(1), isCharged(1, { copies: 2 })]).toEqual([true, false, true]);
+    cluster.simulation.oracles.distrust(cluster.node(1).key);
+    expect(isCharged(1, { signer: 1 })).toBe(true);
   });
 
   it("A transaction that comes again and again is checked once", () => {
