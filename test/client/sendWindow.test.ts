@@ -62,6 +62,12 @@ test.each(["concurrent calls", "submitMany"])(
   },
 );
 
+test("No signed transaction expires in the client if the chain takes only two a second", async () => {
+  const { nodes, seen, submit } = makeBusyNode(10);
+  await nodes.run(Promise.all(countTo(300).map((n) => submit(n))));
+  expect(seen.shortestLifeMs).toBeGreaterThan(5_000);
+});
+
 test.each([
   [429, "MEMPOOL_FULL"],
   [200, "TRANSACTION_EXPIRED"],

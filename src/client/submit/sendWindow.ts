@@ -9,7 +9,7 @@ import { REQUEST_TRANSACTIONS } from "./requestBatcher.ts";
 /** Transactions under way. The most allows 50,000 a second with a latency of 0.3 s. */
 const WINDOW = { least: 16, first: 2 * REQUEST_TRANSACTIONS, most: 16_000 };
 /** First window if transactions are signed. These keep their expiry when they are refused, so even a slow chain must finish them. */
-const FIRST_SIGNED = 256;
+const FIRST_SIGNED = 32;
 const WINDOW_BYTES = 32 * 1024 * 1024;
 /** Growth for each outcome. One that takes longer than `quickMs` shows that the node's queue is filling. */
 const GROWTH = { quickMs: 2_000, quick: 1 / 2, slow: 1 / 32 };
