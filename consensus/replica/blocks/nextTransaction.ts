@@ -8,7 +8,7 @@ import { LONG_STEPS, SLOW_STEPS, UNPROVEN, type Work } from "../../mempool/share
 import { STEP_MS } from "../constants.ts";
 import type { Core } from "../core.ts";
 import { countSteps, screenEntry } from "../requests/screening.ts";
-import { chooseVoucher } from "../requests/vouchers.ts";
+import { chooseVoucher, switchVoucher } from "../requests/vouchers.ts";
 import type { TransactionPlace } from "../types.ts";
 
 /** Factor for the work of {@link UNPROVEN} on a private chain. Any member can use that account besides its own. */
@@ -80,7 +80,8 @@ function setAside({ mempool, ledger, now }: Core, entry: PoolEntry, code: string
       return "passed";
     case "NOT_VOUCHED":
     case "CAP_REACHED":
-      mempool.hold(entry);
+      if (switchVoucher(entry)) mempool.putBack(entry, now());
+      else mempool.hold(entry);
       return "passed";
     case "DUPLICATE":
       // The transaction came in while its block was not on the executed branch for a moment.

@@ -14,7 +14,7 @@ import { INCLUSION_MS } from "../../bft/guarantees.ts";
 import type { PoolEntry } from "../../mempool/mempool.ts";
 import type { Core } from "../core.ts";
 import type { SubmitAnswer } from "../types.ts";
-import { hasCaps, listSponsors } from "./vouchers.ts";
+import { hasCaps, listSponsors, switchVoucher } from "./vouchers.ts";
 
 /** Time for which a cap recovers before transactions try again, ms. Otherwise all would travel for each one that fits. */
 const RECOVERY_MS = 250;
@@ -109,6 +109,8 @@ export class CapGate {
     if (voucher === undefined || entry.source === undefined || !this.isPayable(voucher)) return;
     const caps = findCaps(this.#core.ledger.head.setsAfter);
     if (entry.voucher !== undefined && !caps.has(entry.voucher.signer) && this.isPayable(entry.voucher)) return;
+    const earlier = [...(entry.spareVouchers ?? []), entry.voucher ?? voucher];
+    entry.spareVouchers = earlier.filter(({ signer }) => signer !== voucher.signer);
     entry.voucher = voucher;
     if (caps.has(voucher.signer)) this.#signers.add(voucher.signer);
   }
@@ -122,17 +124,27 @@ export class CapGate {
     const isChange = sets.current.hash !== setsAfter.current.hash;
     if (!hasCaps(this.#core)) return false;
     const { time } = block.header;
-    if (isChange) mempool.dropForwarded((entry) => isBilled(entry, time) && !this.isPayable(entry.voucher));
+    const isUnpaid = (entry: PoolEntry): boolean => isBilled(entry, time) && !this.#switchToPayable(entry);
+    if (isChange) mempool.dropForwarded((entry) => !this.isPayable(entry.voucher) && isUnpaid(entry));
     for (const signer of this.#signers) {
       const account = this.#findAccount(signer, time);
       if (account?.findWaitMs() === 0) continue;
       this.#signers.delete(signer);
-      if (account !== undefined)
-        mempool.dropForwarded((entry) => isBilled(entry, time) && entry.voucher?.signer === signer);
+      if (account === undefined) continue;
+      mempool.dropForwarded((entry) => {
+        entry.spareVouchers &&= entry.spareVouchers.filter((each) => each.signer !== signer);
+        return entry.voucher?.signer === signer && isUnpaid(entry);
+      });
     }
     if (!hasCredit(this.#findOwnAccount(time)))
       for (const entry of mempool.local()) if (entry.state === "pending" && isBilled(entry, time)) mempool.hold(entry);
     return isChange;
+  }
+
+  /** Gives a transaction a spare voucher whose signer can pay. @returns false if it has none */
+  #switchToPayable(entry: PoolEntry): boolean {
+    while (switchVoucher(entry)) if (this.isPayable(entry.voucher)) return true;
+    return false;
   }
 
   /** Makes held transactions pending once their cap has recovered, or their expiry needs its proof. @returns them */

@@ -58,3 +58,10 @@ export function indexVouchers(vouchers: readonly Voucher[]): Map<string, Voucher
 export function chooseVoucher({ source, voucher }: PoolEntry): Voucher | undefined {
   return source === undefined ? undefined : (voucher ?? NO_VOUCHER);
 }
+
+/** Replaces the voucher of a forwarded transaction with a spare one. @returns false if it has none */
+export function switchVoucher(entry: PoolEntry): boolean {
+  const spare = entry.source === undefined ? undefined : entry.spareVouchers?.pop();
+  if (spare !== undefined) entry.voucher = spare;
+  return spare !== undefined;
+}

@@ -1,6 +1,6 @@
 /** A cap binds a member whichever way it submits, also as a faulty leader, and takes nothing from the others. */
 import { describe, expect, it } from "vitest";
-import { toHex } from "../../../../base/bytes.ts";
+import { concatBytes, toHex } from "../../../../base/bytes.ts";
 import { billMessage, readBill, voucherDigest } from "../../../../chain/block/bill.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import { decodeTransaction, transactionId } from "../../../../chain/block/transaction.ts";
@@ -9,6 +9,7 @@ import { findCaps } from "../../../../chain/producers/caps.ts";
 import { evidenceOfBlocks } from "../../../../consensus/bft/evidence.ts";
 import { INCLUSION_MS } from "../../../../consensus/bft/guarantees.ts";
 import { encodeEvidencePayload, encodeTransactionForward } from "../../../../consensus/messages.ts";
+import { encodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
 import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
@@ -119,6 +120,36 @@ it("A member that submits one by one signs a voucher for several transactions", 
   expect(countCommitted(sent)).toBe(100);
   expect(blocks.flatMap(({ bill }) => readBill(bill).vouchers).length).toBeLessThan(20);
 });
+
+it.each([
+  ["before", 100],
+  ["after", 100],
+  ["before", 1],
+  ["after", 1],
+])(
+  "A member that vouches %s another and runs out does not hold it up, with blocks of %i",
+  (when, blockTransactions) => {
+    const { cluster, capped: leader, countCommitted } = open("raft", { settings: { blockTransactions } });
+    const [poor, rich] = cluster.others(leader);
+    decide(cluster, leader, { [poor]: ",100", [rich]: ",1000000" });
+    const { workload, oracles, keys, genesis } = cluster.simulation;
+    const transactions = Array.from({ length: 8 }, () => workload.ofSize(cluster.node(rich), BYTES));
+    const ids = transactions.map((bytes) => toHex(transactionId(bytes)));
+    for (const id of ids) oracles.transactions.submitted(id);
+    // A block in flight lets both frames arrive before the next one.
+    cluster.write(leader, "first");
+    const node = cluster.node(cluster.leader);
+    for (const index of when === "before" ? [poor, rich] : [rich, poor]) {
+      const from = cluster.node(index).key;
+      const voucher = { signer: from, ids, signature: keys.sign(from, voucherDigest(genesis.chainId, ids)) };
+      const envelope = { source: from, destinations: [node.key], ttl: 1, broadcast: false };
+      const parts = encodeEnvelope(envelope, encodeTransactionForward(encodeList(transactions), [voucher]));
+      node.step({ kind: "received", from, lane: "bulk", frame: concatBytes(...parts) });
+    }
+    cluster.advance(500);
+    expect(countCommitted(ids.map((id) => ({ id })))).toBe(8);
+  },
+);
 
 it("The use of a cap outlasts a restart of all nodes, and reaches a node that joins by a snapshot", () => {
   const syncLimits = { farBehindBlocks: 8, rangeBlocks: 16, rangeBytes: 16 * 1024, pullRanges: 8 };
