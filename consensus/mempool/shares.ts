@@ -90,8 +90,8 @@ export class Shares<T extends Payable> {
   /** Time until which only this node's own member may begin slow transactions, by the node's clock, ms. */
   #pause = { until: Number.NEGATIVE_INFINITY, own: "" };
 
-  /** The engine's part in the decision whether a payer may begin long work while others are active. */
-  isLongWelcome: (payer: string) => boolean = () => true;
+  /** The engine's part in the decision whether a payer may begin long work. A payer is alone if no other is active. */
+  isLongWelcome: (payer: string, isAlone: boolean) => boolean = () => true;
 
   findQueue(payer: string): MemberQueue<T> {
     return this.#findAccount(payer).queue;
@@ -233,7 +233,7 @@ export class Shares<T extends Payable> {
 
   #allowsLong(account: Account<T>): boolean {
     // At the start of its first turn, a leader does not know who is active.
-    return this.isLongWelcome(account.payer) || (this.#ledMs >= RESPITE_MS && this.#listRivals(account).length === 0);
+    return this.isLongWelcome(account.payer, this.#ledMs >= RESPITE_MS && this.#listRivals(account).length === 0);
   }
 
   /** The other members with quick transactions under way. A gap between these counts only if the account's work fits into it. */

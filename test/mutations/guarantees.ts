@@ -62,6 +62,14 @@ export const GUARANTEES: readonly MutationSpec[] = [
   },
   {
     tag: "B15",
+    name: "a member's long transaction runs just before its own turn",
+    file: "consensus/bft/views.ts",
+    find: "payer !== self && payer === leaderOf(",
+    replace: "!isAlone && payer === leaderOf(",
+    tests: SLOW_BLOCKS,
+  },
+  {
+    tag: "B15",
     name: "a member's long transactions take the turns of others",
     file: "consensus/bft/views.ts",
     find: "payer === self || !isMember(sets, payer)",

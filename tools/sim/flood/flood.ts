@@ -89,7 +89,7 @@ function* runPhases(
       if (figures.rate === undefined) assertLinksKept(simulation, node, effects);
     },
   });
-  for (const node of honest) beginLoad(simulation, node, plan.load, inclusion);
+  for (const node of honest) beginLoad(simulation, node, plan, inclusion);
   figures.calmRate = yield* measureRate(CALM_MS);
 
   simulation.note(`node ${flooding.index} floods: ${JSON.stringify(plan)}`);

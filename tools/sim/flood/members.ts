@@ -12,19 +12,22 @@ import { countWork, encodeWork } from "./application.ts";
 import type { FloodPlan } from "./plan.ts";
 
 const PROPOSAL_LIFE_MS = 3_600_000;
+/** Time between two transactions of a quiet client, ms. A leader forgets meanwhile that its member is active. */
+const QUIET_MS = 2_900;
 
-/** Keeps transactions under way at a member's node, for the rest of the run. */
+/** Submits transactions at a member's node, for the rest of the run. */
 export function beginLoad(
   { queue, workload }: Simulation,
   node: SimulatedNode,
-  { underWay, operations }: FloodPlan["load"],
+  { load: { underWay, operations }, isQuiet }: FloodPlan,
   inclusion: InclusionOracle,
 ): void {
   const payload = encodeWork(countWork(operations));
   const due: Uint8Array[] = [];
   const write = (): void => {
     const bytes = workload.sign(node, payload, node.index);
-    inclusion.submitting(node.index, toHex(transactionId(bytes)), bytes.length, write);
+    inclusion.submitting(node.index, toHex(transactionId(bytes)), bytes.length, isQuiet ? () => {} : write);
+    if (isQuiet) queue.schedule(queue.now + 1_000 * QUIET_MS, write, node);
     if (due.push(bytes) === 1) queue.schedule(queue.now, () => workload.submit(node, due.splice(0)), node);
   };
   for (let i = 0; i < underWay; i++) write();

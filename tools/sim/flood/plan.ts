@@ -30,6 +30,8 @@ export interface FloodPlan {
   readonly ways: readonly (typeof WAYS)[number][];
   readonly turns: (typeof TURNS)[number];
   readonly withholdsVotes: boolean;
+  /** Whether the honest members write only now and then, so that a leader often sees the flooder alone. */
+  readonly isQuiet: boolean;
 }
 
 const WORKS = [countWork(30), countWork(100), countWork(1_000), { check: CALL_STEPS_MAX, execute: CALL_STEPS_MAX }];
@@ -48,5 +50,6 @@ export function drawFlood(seed: number): FloodPlan {
     ways: ways.slice(0, dice.pick([1, 1, 2, WAYS.length])),
     turns: dice.pick([...TURNS, "honest", "honest"] as const),
     withholdsVotes: dice.chance(0.3),
+    isQuiet: dice.chance(0.25),
   };
 }

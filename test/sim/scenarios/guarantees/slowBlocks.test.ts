@@ -1,5 +1,7 @@
 /** Under BFT a faulty leader's slow blocks take no more than its turns, and an honest leader's slow blocks commit [B15]. */
 import { expect, it } from "vitest";
+import { toHex } from "../../../../base/bytes.ts";
+import { transactionId } from "../../../../chain/block/transaction.ts";
 import { CALL_STEPS_MAX } from "../../../../chain/execution/isolation.ts";
 import { SlowSteps } from "../../../../consensus/bft/slowSteps.ts";
 import { TIMELY } from "../../../../tools/sim/attack/attack.ts";
@@ -15,14 +17,26 @@ import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 function openChain(busy: number[]) {
   const cluster = openBftCluster(4, { costs: true, application: createWorkApplication, faults: TIMELY });
   const { simulation } = cluster;
-  const { workload } = simulation;
+  const { workload, queue } = simulation;
   cluster.advance(1_000);
   const inclusion = new InclusionOracle(() => simulation.nowMs);
   simulation.listeners.push({ stepped: (_, __, effects) => inclusion.stepped(effects) });
-  for (const index of busy) beginLoad(simulation, cluster.node(index), { underWay: 1, operations: 20 }, inclusion);
+  for (const index of busy)
+    beginLoad(simulation, cluster.node(index), { load: { underWay: 1, operations: 20 } }, inclusion);
+  const node = cluster.node(0);
+  const submitUntilAccepted = (bytes: Uint8Array): string => {
+    const id = toHex(transactionId(bytes));
+    simulation.listeners.push({
+      stepped(_, __, effects) {
+        for (const { retryAfterMs } of effects.flatMap(({ answers = [] }) => answers).filter((each) => each.id === id))
+          if (retryAfterMs > 0)
+            queue.schedule(queue.now + 1_000 * retryAfterMs, () => workload.submit(node, [bytes]), node);
+      },
+    });
+    return workload.submit(node, [bytes])[0];
+  };
   const commit = (work: Work, length: number, boundMs: number): string[] => {
-    const node = cluster.node(0);
-    const ids = Array.from({ length }, () => workload.submit(node, [workload.sign(node, encodeWork(work), 0)])[0]);
+    const ids = Array.from({ length }, () => submitUntilAccepted(workload.sign(node, encodeWork(work), 0)));
     cluster.until("the slow transactions commit", () => ids.every((id) => cluster.placeOf(id)), boundMs);
     return ids;
   };
@@ -64,6 +78,15 @@ it("Beside other traffic, a transaction at the step limit commits in its own mem
   const blocks = simulation.oracles.committedBlocks(cluster.placeOf(id).height);
   expect(blocks.at(-1).header.producer).toBe(cluster.node(0).key);
   expect(viewChanges()).toBe(0);
+});
+
+it("A lone member's long transaction never runs in the turn before its own", () => {
+  const { cluster, simulation, commit } = openChain([]);
+  const leaders = Array.from({ length: 8 }, () => {
+    const [id] = commit({ check: 0, execute: CALL_STEPS_MAX }, 1, 15_000);
+    return simulation.oracles.committedBlocks(cluster.placeOf(id).height).at(-1).header.producer;
+  });
+  expect(new Set(leaders)).toEqual(new Set([0, 1, 2].map((index) => cluster.node(index).key)));
 });
 
 it("A lone member commits transactions whose checks and executions are at the step limit", () => {
