@@ -1,5 +1,4 @@
 import { describe, expect, it, vi } from "vitest";
-import { toHex } from "../../../../base/bytes.ts";
 import { encodeList } from "../../../../chain/block/byteList.ts";
 import type { BlockNode } from "../../../../chain/forkDatabase.ts";
 import { decodeFailure } from "../../../../chain/execution/failure.ts";

@@ -115,7 +115,8 @@ describe("hellos", () => {
 
 describe("streams of blocks", () => {
   it("A stream resumes from the blocks that a node has after a restart", () => {
-    const cluster = Cluster.open(3, { followers: 1 });
+    // On a fast line, one batch of checks can hold all remaining blocks.
+    const cluster = Cluster.open(3, { followers: 1, faults: { ...NO_FAULTS, bytesPerMs: 500 } });
     cluster.crash(3);
     for (let i = 0; i < 100; i++) cluster.commit(cluster.leader);
     const target = cluster.height(cluster.leader);
