@@ -23,6 +23,8 @@ export class LiveQuery implements Member {
   readonly #onAnswer: (answer: unknown) => void;
   readonly #options: LiveOptions;
   readonly #caller: Caller;
+  /** Height of the client's writes before this query. A client that keeps writing is always ahead of a stream. */
+  readonly #writtenHeight: number;
   readonly #stopped = new AbortController();
   /** The newest answer; undefined before the first. */
   #newest: QueryAnswer | undefined;
@@ -37,6 +39,7 @@ export class LiveQuery implements Member {
     this.#onAnswer = onAnswer;
     this.#options = options;
     this.#caller = caller;
+    this.#writtenHeight = caller.writtenHeight;
   }
 
   #bounded({ refreshMs = POLL_MS }: LiveOptions): number {
@@ -79,7 +82,9 @@ export class LiveQuery implements Member {
   }
 
   accepts(answer: QueryAnswer): boolean {
-    return this.#newest === undefined ? answer.height >= this.#caller.writtenHeight : isNotOlder(answer, this.#newest);
+    if (this.#newest !== undefined) return isNotOlder(answer, this.#newest);
+    // The client forgets its writes when its nodes go on with another chain.
+    return answer.height >= Math.min(this.#writtenHeight, this.#caller.writtenHeight);
   }
 
   take(answer: QueryAnswer, error: ClientError | undefined): void {

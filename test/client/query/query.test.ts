@@ -86,6 +86,31 @@ function network(names = ["a"]) {
 
 afterEach(() => void vi.unstubAllGlobals());
 
+test.each([
+  ["before", []],
+  ["after", [1]],
+])("If a client writes block 2 %s a live query begins, a stream at block 1 gives %j", async (when, expected) => {
+  const node = new ScriptedNode();
+  const nodes = new VirtualNodes({
+    a: (asked) =>
+      asked.path.startsWith("/v1/transactions")
+        ? new Response(
+            `${JSON.stringify({ id: prepared.id, status: "irreversible", height: 2, index: 0, receipt: { ok: true } })}\n`,
+            { headers: { "cairn-chain": node.chain } },
+          )
+        : node.handler(asked),
+  });
+  const client = nodes.client();
+  const prepared = client.prepare({ put: { key: "k", value: "v" } });
+  const told: unknown[] = [];
+  const written = client.submit(prepared);
+  if (when === "before") await nodes.run(written);
+  const stop = client.for<Lab>("lab").live.read({}, (answer) => told.push(answer));
+  await nodes.run(Promise.all([written, nodes.time.sleep(100)]));
+  stop();
+  expect(told).toEqual(expected);
+});
+
 test("A live query calls back at first and for each changed answer, and does not poll while it has a stream", async () => {
   const { a, told, watch, pass, queries } = network();
   a.answer = () => ({ result: { half: Math.floor(a.height / 2) } });
