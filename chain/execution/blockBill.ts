@@ -29,11 +29,15 @@ export class BlockBill {
   /** The vouchers that the transactions so far need, with the bits of their ids. */
   readonly #redeemed = new Map<Voucher, number>();
 
-  constructor({ producer, parent, block }: Billing, sets: ProducerSets, time: number) {
+  constructor(
+    { producer, parent, block }: Billing,
+    { sets, setsBefore }: Readonly<Record<"sets" | "setsBefore", ProducerSets>>,
+    time: number,
+  ) {
     this.#producer = producer;
     this.#sets = sets;
     this.#caps = findCaps(sets);
-    this.#accounts = openAccounts(this.#caps, parent, time);
+    this.#accounts = openAccounts(this.#caps, { block: parent, sets: setsBefore }, time);
     this.waitsMs = new Map([...this.#accounts].map(([number, account]) => [number, account.findWaitMs()]));
     for (const { voucher, paid } of readBill(block?.bill).vouchers)
       for (const [bit, id] of voucher.ids.entries()) if (paid & (1 << bit)) this.#named.set(id, voucher);

@@ -26,6 +26,8 @@ export const SCHEDULE_LIMITS = {
   credit: 8,
   /** Least time after which a call without priority runs, ms. */
   pauseMs: 1_000,
+  /** The same under a cap of zero, ms. A call that waited for ever would stay lost when the cap is raised. */
+  zeroCapPauseMs: 86_400_000,
   /** Steps that a call may take: unless it names them, at least, and at most. Two parties always leave room for the most. */
   steps: 1_000_000,
   stepsMin: 100_000,
@@ -192,7 +194,8 @@ export class BlockSchedule {
   #placesFor(call: Omit<WaitingCall, "credit" | "nonce">, at: number): WaitingCall[] {
     const { height, time, capWaitsMs } = this.#setting;
     // Calls that repeat would otherwise go on beyond the cap for ever [M3].
-    const capWaitMs = call.account === undefined ? 0 : (capWaitsMs?.get(call.account) ?? 0);
+    const recoveryMs = call.account === undefined ? 0 : (capWaitsMs?.get(call.account) ?? 0);
+    const capWaitMs = Number.isFinite(recoveryMs) ? recoveryMs : SCHEDULE_LIMITS.zeroCapPauseMs;
     const pauseMs = Math.max(SCHEDULE_LIMITS.pauseMs, Math.min(capWaitMs, SCHEDULED_TIME_MAX - time));
     const placed = (credit: number): WaitingCall => {
       const dueAt = Math.max(Math.ceil(at), time + (credit === 0 ? pauseMs : 1));

@@ -1,7 +1,8 @@
 /** The use of each cap, as two leaky buckets that drain with the chain's time: one of steps, and one of bytes [M2]. */
 import { readBill } from "../block/bill.ts";
 import type { Block } from "../block/block.ts";
-import type { Cap, Caps } from "../producers/caps.ts";
+import { type Cap, type Caps, encodeCap, findCaps } from "../producers/caps.ts";
+import type { ProducerSets } from "../producers/producerSets.ts";
 import { countAccrued } from "./windowRoom.ts";
 
 export interface Cost {
@@ -44,12 +45,18 @@ export class CapAccount {
   }
 }
 
-/** The accounts by their numbers, at a time after a block, ms. */
-export function openAccounts(caps: Caps, { header, bill }: Block, time: number): Map<number, CapAccount> {
+/** The accounts by their numbers, at a time after a block, ms. `sets` are those that have voted on that block. */
+export function openAccounts(
+  caps: Caps,
+  { block: { header, bill }, sets }: { readonly block: Block; readonly sets: ProducerSets },
+  time: number,
+): Map<number, CapAccount> {
   const accounts = new Map([...caps.values()].map((cap) => [cap.account, new CapAccount(cap)]));
+  const before = new Set([...findCaps(sets).values()].map(encodeCap));
   for (const use of readBill(bill).uses) {
     const account = accounts.get(use.account);
-    if (account === undefined) continue;
+    // A changed cap begins unused. Under a lowered one, the use so far could take years to drain.
+    if (account === undefined || !before.has(encodeCap(account.cap))) continue;
     for (const { unit, limit, periodMs } of BUCKETS) {
       const drained = countAccrued(account.cap[limit] ?? 0, periodMs, header.time, Math.max(header.time, time));
       account.used[unit] = Math.max(0, use[unit] - drained);

@@ -45,13 +45,12 @@ export function proposeCaps(now: Producers, set: readonly ProposedEntry[], chang
       const former = { stepsPerSecond: null, bytesPerDay: null, ...caps.get(key) };
       if (former[limit] === amount)
         throw new Failure("refused", `${flag} ${text}: the producer has this value already`);
-      // A changed cap gets a new account. Under a lowered one, the use so far could take years to drain.
-      const account = now.changes * PRODUCERS_MAX + set.findIndex((each) => each.key === key);
-      const cap = { ...former, account, [limit]: amount };
-      if ((cap.stepsPerSecond ?? cap.bytesPerDay) === null) caps.delete(key);
-      else caps.set(key, cap);
+      // Waiting calls name their account, so a changed cap keeps it, and a new one gets one that nobody has had.
+      const account = former.account ?? now.changes * PRODUCERS_MAX + set.findIndex((each) => each.key === key);
+      caps.set(key, { ...former, account, [limit]: amount });
     }
   }
+  for (const [key, cap] of caps) if ((cap.stepsPerSecond ?? cap.bytesPerDay) === null) caps.delete(key);
   if (caps.size > 0) assertCappable(now, changes);
   return caps;
 }

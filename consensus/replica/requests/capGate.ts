@@ -174,7 +174,7 @@ export class CapGate {
     const cap = caps.get(producer);
     if (cap === undefined) return undefined;
     if (this.#opened?.head !== head.id || this.#opened.time !== time)
-      this.#opened = { head: head.id, time, accounts: openAccounts(caps, head.block, time) };
+      this.#opened = { head: head.id, time, accounts: openAccounts(caps, head, time) };
     return this.#opened.accounts.get(cap.account);
   }
 }

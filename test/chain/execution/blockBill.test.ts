@@ -10,6 +10,7 @@ import { decodeCap } from "../../../chain/producers/caps.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { judgeProposal } from "../../../chain/producers/producerChange.ts";
 import { singleSet } from "../../../chain/producers/producerSets.ts";
+import { proposeCaps } from "../../../src/governance/proposedCaps.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
 import { makeTransaction, START_TIME, testGenesis } from "../../fixtures/naiveChain.ts";
 import { metered } from "../../fixtures/toyApplication.ts";
@@ -19,17 +20,22 @@ const PRODUCERS = [CAPPED, FREE, OTHER];
 const STEPS = 100_000;
 const DAY_MS = 86_400_000;
 
+const makeSets = (cap: string) =>
+  singleSet(makeConfiguration(PRODUCERS, {}, undefined, { clauses: `cap/${CAPPED}=0,${cap}\n` }));
+
 function openChain(cap: string, { execute, code = CODE } = {}) {
   const { setting: plain } = makeSetting(testGenesis({ executionOperations: 1_000, executionBytes: 100_000 }));
   const application = { ...metered({ ...plain.application, ...(execute && { execute }) }, () => STEPS), code };
   const setting = { ...plain, application, terms: { code: CODE } };
-  const sets = singleSet(makeConfiguration(PRODUCERS, {}, undefined, { clauses: `cap/${CAPPED}=0,${cap}\n` }));
+  let sets = makeSets(cap);
   let parent = { header: { height: 0, time: START_TIME }, bill: undefined };
   let nonce = 0;
   /** Makes a block with the due calls, and one transaction for each signer of a voucher; undefined stands for the producer's own. */
-  function makeBlock(producer, signers, { afterMs = 1, payload = "put k 1", block } = {}) {
+  function makeBlock(producer, signers, { afterMs = 1, payload = "put k 1", block, newCap } = {}) {
+    const setsBefore = sets;
+    if (newCap !== undefined) sets = makeSets(newCap);
     const header = { height: parent.header.height + 1, time: parent.header.time + afterMs };
-    const place = { ...header, parentTime: parent.header.time, view: 1, sets, setsBefore: sets };
+    const place = { ...header, parentTime: parent.header.time, view: 1, sets, setsBefore };
     const execution = new BlockExecution(setting, { ...place, billing: { producer, parent, block } });
     for (let call; (call = execution.nextCall());) execution.apply(call.bytes, transactionId(call.bytes), 0);
     const transactions = signers.map(() => makeTransaction(payload, ++nonce, header.time));
@@ -102,6 +108,33 @@ it("A call that repeats itself is charged to its member, and slows down to the c
   // The cap pays for one call in 10 s.
   expect(time - START_TIME).toBeGreaterThan(37 * 10_000);
   expect(time - START_TIME).toBeLessThan(45 * 10_000);
+});
+
+it("A changed cap begins unused, and one that a proposal leaves alone keeps its use", () => {
+  const { makeBlock } = openChain("1000,");
+  const codes = [undefined, "1000,", "999,"].flatMap((newCap) => makeBlock(FREE, [CAPPED], { newCap }).codes);
+  expect(codes).toEqual(["ok", "CAP_REACHED", "ok"]);
+});
+
+it("A call repeats itself once a day under a cap of zero, and goes on when that is raised", () => {
+  const execute = (_payload, _state, { scheduler }) => (scheduler.schedule("again", 0, "{}"), utf8("done"));
+  const { makeBlock, state } = openChain("10000000,", { execute });
+  let { time } = makeBlock(FREE, [CAPPED]).header;
+  const findPauseMs = (newCap: string): number => {
+    ({ time } = makeBlock(FREE, [], { afterMs: nextCallTime(state) - time, newCap }).header);
+    return nextCallTime(state) - time;
+  };
+  for (let calls = 0; calls < 8; calls++) findPauseMs("10000000,");
+  expect(["0,", "0,", "10000000,"].map(findPauseMs)).toEqual([DAY_MS, DAY_MS, 1_000]);
+});
+
+it("A proposal that changes a cap keeps the account that waiting calls name", () => {
+  const producers = [{ key: CAPPED, name: "capped" }];
+  const terms = { private: true, clauses: `cap/${CAPPED}=7,1000,\n` };
+  const now = { producers, terms, changes: 3, versions: { rules: 7 } };
+  expect(proposeCaps(now, producers, { capRate: ["capped=0"] }).get(CAPPED)?.account).toBe(7);
+  const swap = { capRate: ["capped=none"], capBytes: ["capped=1k"] };
+  expect(proposeCaps(now, producers, swap).get(CAPPED)?.account).toBe(7);
 });
 
 it.each(["", "1", "1,,", ",1,1", "1,1", "1,-1,", "1,01,", "1,1e3,", "1,1.5,", "1,1,1,1", `1,${"9".repeat(16)},`])(
