@@ -203,6 +203,12 @@ export class WorkAccounts {
     flow.position += this.#isSlowed(flow.peer) ? SLOWED_WEIGHT * steps : steps;
   }
 
+  /** Takes steps from a flow's account while it is open whether they are owed. @returns the function that gives them back */
+  takeDeposit({ account: { bucket } }: Flow, steps: number): () => void {
+    bucket.charge(steps);
+    return () => bucket.charge(-steps);
+  }
+
   /** Returns the cost of work that a block has needed anyway. */
   refund({ account, reserve }: Flow, steps: number): void {
     const toReserve = Math.min(steps, reserve?.debt ?? 0);

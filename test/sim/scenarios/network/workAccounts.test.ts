@@ -203,6 +203,28 @@ describe("A flood", () => {
     expect(isCharged(1, { signer: 1 })).toBe(true);
   });
 
+  it.each([
+    ["its own orphans", 3, 1],
+    ["another's blocks", 2, 3],
+  ])("Three followers of a member bring %s, signed by node %i, and %i are checked", (_, producer, checked) => {
+    const followers = [4, 5, 6];
+    const cluster = openBftCluster(4, { followers: followers.length, private: true, changes: "proposed" });
+    cluster.simulation.gates?.decide(3, followers, true);
+    cluster.settle();
+    cluster.commit(0);
+    const toolkit = toolkitOf(cluster, producer);
+    const transactions = Array(3 * TENTH_CHECKS).fill(signTransactions(cluster, 1)[0]);
+    const seen = watch(cluster, 0);
+    for (const index of followers) {
+      const { block } = forge(toolkit, cluster.head(0), { parent: `${index}`.repeat(64) }, { transactions });
+      cluster
+        .node(0)
+        .step({ kind: "received", from: cluster.node(index).key, lane: "chain", frame: blockFrame(block) });
+    }
+    cluster.advance(500);
+    expect(Math.round(seen.checks / transactions.length)).toBe(checked);
+  });
+
   it("A transaction that comes again and again is checked once", () => {
     const cluster = Cluster.open(1, { followers: 1 });
     const peer = cluster.scriptPeer(1);
