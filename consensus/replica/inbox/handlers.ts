@@ -204,7 +204,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
 function hear(parts: Parts, message: ConsensusMessage, from: PeerKey): void {
   if (message.signer === parts.start.self) return parts.returned.received(message);
   if (parts.catchUp.mayBeSuperseded || !isHeard(message, parts)) return;
-  if ("view" in message.content && parts.catchUp.doubtsView(message.content.view)) return;
+  if ("view" in message.content && ignoresView(parts, message.content.view)) return;
   // What others pass on may be a replay. Notices tell of the producers that have no link with this node.
   if (from === message.signer) {
     parts.watch.heard(from);
@@ -212,6 +212,11 @@ function hear(parts: Parts, message: ConsensusMessage, from: PeerKey): void {
       parts.commonTime.heard(from, message.content.clock);
   }
   parts.engine.receive(message);
+}
+
+function ignoresView({ catchUp, effects, engine }: Parts, view: number): boolean {
+  // Each new view needs a write, and elections that wait for a full disk go on without end.
+  return catchUp.doubtsView(view) || (effects.isDiskBehind && view > engine.state.view);
 }
 
 /** Messages that keep others from replacing their leader. */

@@ -145,12 +145,17 @@ describe("full disks", () => {
     const cluster = Cluster.open(3, { workload: { ...NO_WORKLOAD, transactionsPerSecond: 100 } });
     const full = cluster.others(cluster.leader)[0] as number;
     cluster.simulation.beginWorkload();
-    cluster.node(full).fillDisk(30_000);
+    cluster.node(full).fillDisk(40_000);
     // The oracle of bounds checks the memory meanwhile.
     cluster.advance(29_000);
     const { persistOutstanding } = cluster.status(full).sizes;
     expect(persistOutstanding).toBeGreaterThan(OUTSTANDING_PERSISTS_MAX);
     cluster.simulation.endWorkload();
+    // Elections need this node's vote from here on, so none succeeds.
+    cluster.crash(cluster.leader);
+    cluster.advance(10_000);
+    expect(cluster.status(full).sizes.persistOutstanding).toBeLessThan(persistOutstanding + 3);
+    cluster.startAll();
     cluster.settle();
   });
 
