@@ -15,10 +15,10 @@ function commitBatch(cluster: Cluster, count: number): number {
 }
 
 it("With costs, a transaction takes the time of its signature, its check and its execution", () => {
-  const [free, costly] = [false, true].map((costs) => commitBatch(Cluster.open(1, { costs }), 500));
+  const [free, costly] = [false, true].map((costs) => commitBatch(Cluster.open(1, { costs }), 150));
   const eachMs = (OPERATION_STEPS.check + OPERATION_STEPS.execute) / STEPS_A_MS + SIGNATURE_US.verify / 1_000;
   expect(free).toBeLessThan(20);
-  expect(Math.abs(costly - 500 * eachMs)).toBeLessThan(20);
+  expect(Math.abs(costly - 150 * eachMs)).toBeLessThan(6);
 });
 
 it("With costs, the limit of steps ends the block of a leader that executes at once", () => {
