@@ -22,6 +22,10 @@ export class StepEstimates {
     return Math.ceil(this.#averages.get(nameKind(payload)) ?? untried);
   }
 
+  isUntried(payload: Uint8Array): boolean {
+    return !this.#averages.has(nameKind(payload));
+  }
+
   learn(payload: Uint8Array, steps: number): void {
     const kind = nameKind(payload);
     const before = this.#averages.get(kind) ?? steps;

@@ -10,6 +10,7 @@ import { BLOCK_STEPS_MAX, STEPS_A_MS } from "../../../chain/execution/isolation.
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { INCLUSION_MS } from "../../bft/guarantees.ts";
 import type { LocalOutcome, PoolEntry } from "../../mempool/mempool.ts";
+import { SLOW_STEPS } from "../../mempool/shares.ts";
 import type { Core } from "../core.ts";
 import { StepEstimates } from "./stepEstimates.ts";
 
@@ -35,6 +36,8 @@ export class Workload {
   readonly #waiting = new Map<PoolEntry, { readonly transaction: Transaction; readonly cost: number }>();
   /** Estimated cost of each author's waiting transactions. */
   readonly #authors = new Map<string, number>();
+  /** Waiting transactions whose operation had not run when they came. */
+  readonly #untried = new Set<PoolEntry>();
   #waitingCost = 0;
   #waitingBytes = 0;
   /** Undefined unless the application counts steps. */
@@ -67,9 +70,12 @@ export class Workload {
     return Math.ceil(Math.max(RETRY_MIN_MS, Math.min(INCLUSION_MS, (this.#waitingCost - 0.75 * room) / rate)));
   }
 
-  /** Estimates what the waiting transactions take of a cap. Receipts and state get about as many bytes as they have. */
+  /**
+   * Estimates what the waiting transactions take of a cap. Receipts and state get about as many bytes as they have. An untried
+   * operation counts as slow, because a cap leaves no spare rate that would make up for a wrong guess.
+   */
   get waiting(): Cost {
-    return { steps: this.#waitingCost, bytes: 2 * this.#waitingBytes };
+    return { steps: this.#waitingCost + SLOW_STEPS * this.#untried.size, bytes: 2 * this.#waitingBytes };
   }
 
   /** Cost that the chain finishes for this node's submitters in a millisecond. */
@@ -87,6 +93,7 @@ export class Workload {
     if (this.#waiting.size === 0) this.#countedAt = this.#core.now();
     const cost = countFee(entry.bytes) + Math.max(checkSteps, this.#steps?.estimate(transaction.payload) ?? 0);
     this.#waiting.set(entry, { transaction, cost });
+    if (this.#steps?.isUntried(transaction.payload) === true) this.#untried.add(entry);
     addCount(this.#authors, transaction.author ?? "", cost);
     this.#waitingBytes += entry.bytes.length;
     this.#waitingCost += cost;
@@ -101,6 +108,7 @@ export class Workload {
     if (waiting === undefined) return false;
     const { transaction, cost } = waiting;
     this.#waiting.delete(entry);
+    this.#untried.delete(entry);
     addCount(this.#authors, transaction.author ?? "", -cost);
     this.#waitingBytes -= entry.bytes.length;
     this.#waitingCost -= cost;

@@ -86,3 +86,12 @@ it.each([40, 40_000])(
     expect([submit("admin"), submit("admin")]).toEqual([0, 0]);
   },
 );
+
+it("Against a cap, an operation counts as slow until it has run", () => {
+  const { workload, submit, finish } = open();
+  submit();
+  expect(workload.waiting.steps).toBeGreaterThan(10_000_000);
+  finish(1);
+  submit();
+  expect(workload.waiting.steps).toBeLessThan(2 * STEPS);
+});
