@@ -12,6 +12,7 @@ const ELSEWHERE = [
   "BODY_TOO_LARGE", // sent as well, but a reset may overtake the answer
   "BUDGET_EXCEEDED",
   "BUSY",
+  "CAP_REACHED", // test/sim/scenarios/guarantees/caps.test.ts
   "CHANGE_UNDER_WAY",
   "CLAUSE_INVALID", // test/chain/producers
   "CLIENT_LIMIT",
