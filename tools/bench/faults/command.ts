@@ -174,7 +174,9 @@ async function measure(flags: Flags): Promise<Row[]> {
   for (let time = 1; time <= flags.repeat; time++)
     for (const [name, runs] of all) {
       process.stderr.write(`measurement ${time} of ${flags.repeat}: ${name}\n`);
-      runs.push(await measureOne(name, flags, all.get("all")?.at(-1)?.transactionsPerSecond ?? 0));
+      const run = await measureOne(name, flags, all.get("all")?.at(-1)?.transactionsPerSecond ?? 0);
+      process.stderr.write(`  ${run.transactionsPerSecond} orders a second, longest wait ${run.longestMs} ms\n`);
+      runs.push(run);
     }
   const median = (runs: readonly Run[], field: "transactionsPerSecond" | "p50Ms" | "p99Ms"): number =>
     quantile(
