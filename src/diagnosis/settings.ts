@@ -10,19 +10,20 @@ import { timeText } from "../system/shownText.ts";
 
 /** Settings that are valid one by one, and not together. */
 export function* contradictionsOf(config: Config, producers: number): Generator<Finding> {
-  const { p2p, http, keepBlocks, snapshotEveryMs } = config;
+  const { p2p, http, snapshotEveryMs } = config;
   const found = (severity: Problem["severity"], message: string, action: string): Finding => ({
     check: "settings",
     severity,
     message,
     action,
   });
-  if (keepBlocks !== undefined && snapshotEveryMs === undefined)
-    yield found(
-      "warning",
-      "storage.keepBlocks has no effect while storage.snapshotSeconds is 0",
-      "Enable snapshots, or keep all blocks: storage.keepBlocks = 0.",
-    );
+  for (const name of ["keepBlocks", "keepDays"] as const)
+    if (config[name] !== undefined && snapshotEveryMs === undefined)
+      yield found(
+        "warning",
+        `storage.${name} has no effect while storage.snapshotSeconds is 0`,
+        `Enable snapshots, or keep all blocks: storage.${name} = 0.`,
+      );
   const listen = placeOf(p2p.listen);
   const isSamePlace =
     listen.host === http.host || [listen.host, http.host].some((host) => /^(0\.0\.0\.0|::)$/.test(host));

@@ -36,8 +36,10 @@ export interface Config {
   readonly applicationModule?: string;
   /** A block that the chain must have. */
   readonly trustedBlock?: TrustedRef;
-  /** Number of irreversible blocks that a follower keeps; absent: all. */
+  /** Number of irreversible blocks that the node keeps. Without this and `keepDays`, it keeps all. */
   readonly keepBlocks?: number;
+  /** Days for which the node keeps blocks, by the times of blocks. */
+  readonly keepDays?: number;
   /** Time from one snapshot to the next, by the times of blocks; absent: no snapshots. */
   readonly snapshotEveryMs?: number;
   /** Whether each transaction is executed twice, to log different results. */
@@ -369,6 +371,7 @@ function configOf(values: ReadonlyMap<SettingName, SettingValue>, dir: string): 
     index: { enabled: values.get("index.enabled") as boolean },
     ...trustedBlockOf(text("node.trustedBlock")),
     ...(count("storage.keepBlocks") > 0 && { keepBlocks: count("storage.keepBlocks") }),
+    ...(count("storage.keepDays") > 0 && { keepDays: count("storage.keepDays") }),
     ...(count("storage.snapshotSeconds") > 0 && { snapshotEveryMs: 1000 * count("storage.snapshotSeconds") }),
     consensus: {
       heartbeatMs: count("consensus.heartbeatMs"),

@@ -2,6 +2,7 @@
  * Decides which irreversible blocks a node deletes when its operator wants to keep only the newest ones. All needs for old
  * blocks meet in {@link lowestKept}.
  */
+import { type DatedHeight, type Retention, wantsBlock } from "../../../chain/history/retention.ts";
 import { keptLongerAt } from "../../../chain/producers/producerSets.ts";
 
 export interface Needs {
@@ -36,18 +37,21 @@ export function newestBefore(
   low: number,
   high: number,
 ): number {
+  return findLast(low, high, (height) => (timeAt(height) ?? time) + longerMs(height) < time);
+}
+
+/** Bisects for the last height up to `high` that is old; `low` when no later one is. */
+function findLast(low: number, high: number, isOld: (height: number) => boolean): number {
   let [from, to] = [low, high];
   while (from < to) {
     const middle = Math.ceil((from + to) / 2);
-    if ((timeAt(middle) ?? time) + longerMs(middle) < time) from = middle;
+    if (isOld(middle)) from = middle;
     else to = middle - 1;
   }
   return from;
 }
 
-export interface PruningHost {
-  /** Blocks to keep, at least one. */
-  readonly keepBlocks: number;
+export interface PruningHost extends Retention {
   readonly expiryAheadMs: number;
   readonly timeAt: TimeAt;
   /** The stored history of the producer sets, whose limits say how long each block is needed. */
@@ -65,7 +69,7 @@ export class Pruning {
   /** The first block to be kept, and the first that is there. */
   #target = 0;
   #first = 0;
-  #wanted = 0;
+  #newest: DatedHeight | undefined;
 
   /** @param stepBlocks blocks that one write deletes at most */
   constructor(host: PruningHost, stepBlocks: number) {
@@ -78,7 +82,7 @@ export class Pruning {
    * @param applied height of the state that would survive a power loss now
    */
   look(applied: number): void {
-    const { keepBlocks, expiryAheadMs, timeAt, firstHeight, lowestAsked, lowestProven } = this.#host;
+    const { expiryAheadMs, timeAt, firstHeight, lowestAsked, lowestProven } = this.#host;
     const newest = timeAt(applied);
     if (newest === undefined) return;
     this.#first = firstHeight();
@@ -90,8 +94,9 @@ export class Pruning {
       this.#first,
       applied,
     );
-    this.#wanted = applied - keepBlocks + 1;
-    this.#target = lowestKept(this.#wanted, {
+    this.#newest = { height: applied, time: newest };
+    const isOld = (height: number): boolean => !this.wants({ height, time: timeAt(height) ?? newest });
+    this.#target = lowestKept(findLast(this.#first - 1, applied, isOld) + 1, {
       expired,
       asked: lowestAsked(),
       proven: lowestProven(),
@@ -104,9 +109,9 @@ export class Pruning {
     return (this.#first = Math.min(this.#target, this.#first + this.#stepBlocks));
   }
 
-  /** The lowest height that the operator wants. Nothing else needs the blocks in the archive. */
-  get wanted(): number {
-    return this.#wanted;
+  /** Whether the operator wants a block. Nothing else needs the blocks in the archive. */
+  wants(block: DatedHeight): boolean {
+    return this.#newest === undefined || wantsBlock(this.#host, block, this.#newest);
   }
 
   /** The first block that is kept; undefined while all are. */

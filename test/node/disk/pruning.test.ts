@@ -1,5 +1,7 @@
 import { expect, it } from "vitest";
-import { makePruning } from "../../../src/node/disk/disk.ts";
+import { makePruning, pruneArchive } from "../../../src/node/disk/disk.ts";
+import type { Retention } from "../../../chain/history/retention.ts";
+import { StorageError } from "../../../src/storage/types.ts";
 import { toStoredBlock } from "../../../chain/stored.ts";
 import { naiveChild, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
 
@@ -60,4 +62,46 @@ it("blocks that go with a proven snapshot stay, and without a snapshot all block
   });
   unproven.look(1_000);
   expect(unproven.next()).toBeUndefined();
+});
+
+const hourly = [naiveGenesis(genesis)];
+for (let i = 1; i <= 100; i++) hourly.push(naiveChild(genesis, hourly.at(-1)!, { time: genesis.time + 3_600_000 * i }));
+const readHourly = (height: number) => toStoredBlock(hourly[height]!.block);
+
+function pruneHourly(retention: Retention, first = 1) {
+  const chain = { file: "chain.db", firstHeight: () => first, producerSets: () => [], byHeight: readHourly };
+  const made = makePruning(chain, { ...retention, expiryAheadMs: 0, lowestAsked: () => 100, lowestProven: () => 100 });
+  made.look(100);
+  return made;
+}
+
+it.each([
+  [{ keepDays: 1 }, 76],
+  [{ keepDays: 1, keepBlocks: 10 }, 76],
+  [{ keepDays: 1, keepBlocks: 50 }, 51],
+  [{ keepDays: 5, keepBlocks: 1 }, undefined],
+])("with %j, the first of 100 hourly blocks that stays is %s", (retention, first) => {
+  expect(pruneHourly(retention).next()).toBe(first);
+});
+
+it.each([
+  [{ keepDays: 1 }, 0, [76]],
+  [{ keepDays: 2 }, 0, [21]],
+  [{ keepDays: 4 }, 0, []],
+  [{ keepDays: 1 }, 75, [21]],
+  [{ keepBlocks: 25 }, 75, [76]],
+])("with %j and damage at height %i, archived segments are deleted below %j", async (retention, damaged, below) => {
+  const pruned: number[] = [];
+  await pruneArchive(pruneHourly(retention, 90), {
+    ranges: [
+      { from: 1, to: 20 },
+      { from: 40, to: 75 },
+    ],
+    byHeight: (height) => {
+      if (height === damaged) throw new StorageError("DAMAGED", "chain.db", "damaged");
+      return readHourly(height);
+    },
+    pruneBelow: (height) => Promise.resolve(void pruned.push(height)),
+  });
+  expect(pruned).toEqual(below);
 });

@@ -1,0 +1,23 @@
+/** The blocks that an operator wants a node to keep. */
+import type { Header } from "../block/header.ts";
+
+const DAY_MS = 86_400_000;
+
+/** The settings `storage.keepBlocks` and `storage.keepDays`. Without both, all blocks are wanted. */
+export interface Retention {
+  readonly keepBlocks?: number | undefined;
+  readonly keepDays?: number | undefined;
+}
+
+export type DatedHeight = Pick<Header, "height" | "time">;
+
+export function keepsAll({ keepBlocks, keepDays }: Retention): boolean {
+  return keepBlocks === undefined && keepDays === undefined;
+}
+
+/** A block is wanted if either setting wants it, and then so are all later blocks. Age counts from the newest block. */
+export function wantsBlock(retention: Retention, block: DatedHeight, newest: DatedHeight): boolean {
+  const { keepBlocks = 0, keepDays } = retention;
+  if (keepsAll(retention) || newest.height - block.height < keepBlocks) return true;
+  return keepDays !== undefined && newest.time - block.time <= keepDays * DAY_MS;
+}
