@@ -1,0 +1,97 @@
+/**
+ * History pages: consecutive irreversible blocks with their receipts, as peers send them and backups store them
+ * (docs/design/protocol.md, section 8, "History"). The id of its last block proves a page without executing anything.
+ */
+import { concatBytes, toHex } from "../../base/bytes.ts";
+import { bytes, type Decoded, message, nested, optional, repeated } from "../../base/codec.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import { type Block, BLOCK_MAX_BYTES, decodeBlock, encodeBlockParts } from "../block/block.ts";
+import { decodeList } from "../block/byteList.ts";
+import { ATTACHMENTS_MAX_BYTES, HARD_LIMITS } from "../constants.ts";
+import { type Frontier, frontierMessage, frontierOf, frontierRoot, leafHashesOf, rootOfLeafHashes } from "./merkle.ts";
+
+/** Size at which a page ends. */
+export const PAGE_BYTES = 1024 * 1024;
+export const PAGE_BLOCKS_MAX = 1_024;
+/** Maximum size of an encoded page. The receipts of one block can be far larger than the block. */
+export const PAGE_MAX_BYTES = 512 * 1024 * 1024;
+
+const pageEntryMessage = message("PageEntry", {
+  /** An encoded `Block`. */
+  block: bytes(1, BLOCK_MAX_BYTES),
+  /** The encoded list of the block's receipts; absent if the source has none. */
+  receipts: optional(bytes(2, PAGE_MAX_BYTES)),
+  /** A certificate of exactly this block. Only backups have any, and the check of a page does not cover them. */
+  certificate: optional(bytes(3, ATTACHMENTS_MAX_BYTES)),
+});
+export type PageEntry = Decoded<typeof pageEntryMessage>;
+
+export const historyPageMessage = message("HistoryPage", {
+  /** Frontier of the history tree over all earlier blocks. Its size is the height of the first entry. */
+  frontier: nested(1, frontierMessage),
+  entries: repeated(nested(2, pageEntryMessage), PAGE_BLOCKS_MAX),
+});
+export type HistoryPage = Decoded<typeof historyPageMessage>;
+
+export interface OpenedEntry extends Omit<PageEntry, "block"> {
+  readonly block: Block;
+}
+
+/** A page whose parts agree with each other. It has at least one entry. */
+export interface OpenedPage {
+  readonly frontier: Frontier;
+  readonly entries: readonly OpenedEntry[];
+}
+
+export function makePageEntry(
+  block: Pick<Block, "headerBytes" | "signature" | "body">,
+  receipts: Uint8Array | undefined,
+  certificate?: Uint8Array,
+): PageEntry {
+  return { block: concatBytes(...encodeBlockParts(block)), receipts, certificate };
+}
+
+export function countEntryBytes({ block, receipts, certificate }: PageEntry): number {
+  return block.length + (receipts?.length ?? 0) + (certificate?.length ?? 0);
+}
+
+/**
+ * Decodes the blocks of a page, and checks that the id of each proves everything before it: the blocks, their receipts
+ * and the frontier. The caller compares an id with one that it trusts, and checks the producers' signatures, which no id
+ * covers. @returns the first fault, in words
+ */
+export function openPage(page: HistoryPage): Result<OpenedPage, string> {
+  const steps = openPageInSteps(page);
+  for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
+}
+
+/** Does what {@link openPage} does, and yields each block on the way. */
+export function* openPageInSteps(page: HistoryPage): Generator<Block, Result<OpenedPage, string>, undefined> {
+  const entries: OpenedEntry[] = [];
+  for (const entry of page.entries) {
+    const height = page.frontier.size + entries.length;
+    const decoded = decodeBlock(entry.block);
+    if (!decoded.ok) return err(`block ${height} is damaged: ${decoded.error.code}`);
+    const block = decoded.value;
+    const { header } = block;
+    if (header.height !== height) return err(`block ${header.height} is in the place of block ${height}`);
+    const parent = entries.at(-1)?.block;
+    if (parent !== undefined && header.parent !== parent.id) return err(`block ${height} has another parent`);
+    if (entry.receipts !== undefined && hashReceipts(entry.receipts) !== header.receiptRoot)
+      return err(`the receipts of block ${height} do not match its header`);
+    entries.push({ ...entry, block });
+    yield block;
+  }
+  const first = entries[0]?.block.header;
+  if (first === undefined || first.height === 0) return err("a page has no blocks, or begins with block 0");
+  const frontier = frontierOf(page.frontier);
+  if (!frontier.ok || toHex(frontierRoot(frontier.value)) !== first.historyRoot)
+    return err(`the history before block ${first.height} does not match its header`);
+  return ok({ frontier: frontier.value, entries });
+}
+
+/** Computes the Merkle root of a block's encoded receipts; undefined if they do not decode. */
+export function hashReceipts(receipts: Uint8Array): string | undefined {
+  const list = decodeList(receipts, { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: receipts.length });
+  return list.ok ? toHex(rootOfLeafHashes(leafHashesOf(list.value.buffer, list.value.offsets))) : undefined;
+}

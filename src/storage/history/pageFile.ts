@@ -1,0 +1,89 @@
+/**
+ * Files of history pages. Each page is a head and one zstd frame with a `HistoryPage`. The head is a skippable frame of
+ * zstd, so `zstd -t` can check a file. After the magic number and the length, it has the first height (8 bytes), the
+ * number of blocks, and the packed and the plain size (4 bytes each), all little-endian.
+ */
+import { closeSync, fstatSync, openSync } from "node:fs";
+import type { HeightRange } from "../../../chain/history/heightRanges.ts";
+import {
+  type HistoryPage,
+  historyPageMessage,
+  PAGE_BLOCKS_MAX,
+  PAGE_MAX_BYTES,
+} from "../../../chain/history/historyPage.ts";
+import { compress, decompress } from "../../system/zstd.ts";
+import { readAt } from "../storedSnapshot.ts";
+import { StorageError } from "../types.ts";
+
+export const PAGE_FILE_SUFFIX = ".pages";
+/** Folder of a node's directory, with page files from which the node copies its history. */
+export const HISTORY_FOLDER = "history";
+
+const SKIPPABLE_MAGIC = 0x184d2a5c;
+const HEAD_BYTES = 28;
+
+/** Place of a page's zstd frame in its file. */
+export interface PagePlace extends HeightRange {
+  readonly offset: number;
+  readonly packedBytes: number;
+  readonly plainBytes: number;
+}
+
+/** Encodes a page with its head. A file is any number of these, with ascending heights. */
+export function packPage(page: HistoryPage): Buffer {
+  const plain = historyPageMessage.encode(page);
+  if (plain.length > PAGE_MAX_BYTES) throw new RangeError(`the page from block ${page.frontier.size} is too large`);
+  const packed = compress(plain);
+  const head = Buffer.alloc(HEAD_BYTES);
+  head.writeUInt32LE(SKIPPABLE_MAGIC, 0);
+  head.writeUInt32LE(HEAD_BYTES - 8, 4);
+  head.writeBigUInt64LE(BigInt(page.frontier.size), 8);
+  head.writeUInt32LE(page.entries.length, 16);
+  head.writeUInt32LE(packed.length, 20);
+  head.writeUInt32LE(plain.length, 24);
+  return Buffer.concat([head, packed]);
+}
+
+/** Lists the pages of a file without unpacking them. Throws DAMAGED after the last whole one, or the system's error. */
+export function* listPages(file: string): Generator<PagePlace, void, undefined> {
+  const descriptor = openSync(file, "r");
+  try {
+    const { size } = fstatSync(descriptor);
+    for (let at = 0; at < size;) {
+      const place = decodeHead(Buffer.from(readAt(descriptor, at, HEAD_BYTES)), at + HEAD_BYTES);
+      if (place === undefined || place.offset + place.packedBytes > size)
+        throw new StorageError("DAMAGED", file, `${file} is damaged: no whole page begins at byte ${at}`);
+      yield place;
+      at = place.offset + place.packedBytes;
+    }
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Unpacks a page, whose content remains to be checked. Throws DAMAGED, or the system's error. */
+export function readPage(file: string, { from, to, offset, packedBytes, plainBytes }: PagePlace): HistoryPage {
+  const descriptor = openSync(file, "r");
+  try {
+    const plain = decompress(readAt(descriptor, offset, packedBytes), plainBytes);
+    const page = plain && historyPageMessage.decode(plain);
+    if (page?.ok === true && page.value.frontier.size === from && page.value.entries.length === to - from + 1)
+      return page.value;
+    const message = `${file} is damaged: the page with blocks ${from} to ${to} cannot be unpacked`;
+    throw new StorageError("DAMAGED", file, message, { height: from });
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+function decodeHead(head: Buffer, offset: number): PagePlace | undefined {
+  if (head.length < HEAD_BYTES || head.readUInt32LE(0) !== SKIPPABLE_MAGIC || head.readUInt32LE(4) !== HEAD_BYTES - 8)
+    return undefined;
+  const [from, blocks] = [Number(head.readBigUInt64LE(8)), head.readUInt32LE(16)];
+  const [packedBytes, plainBytes] = [head.readUInt32LE(20), head.readUInt32LE(24)];
+  const to = from + blocks - 1;
+  const isBounded = blocks <= PAGE_BLOCKS_MAX && Math.max(packedBytes, plainBytes) <= PAGE_MAX_BYTES;
+  return isBounded && from >= 1 && to >= from && Number.isSafeInteger(to)
+    ? { from, to, offset, packedBytes, plainBytes }
+    : undefined;
+}
