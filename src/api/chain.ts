@@ -173,7 +173,8 @@ export const snapshotRoute = route({
   description:
     "The format is that of cairn snapshot create. If no state is signed yet, the snapshot has the current " +
     "state. A node serves one snapshot at a time. With Accept: application/octet-stream; format=3, an " +
-    "unsigned state includes the data that a node needs to give proofs.",
+    "unsigned state includes the data that a node needs to give proofs. With format=4, the snapshot is also " +
+    "compressed, and is the signed one even after more than 256 changes of the producers.",
   answer: rawBytes,
   answerType: BYTES_TYPE,
   example: "the bytes of a snapshot",

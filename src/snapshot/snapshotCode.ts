@@ -7,7 +7,7 @@ import type { SnapshotRecord } from "./snapshotFile.ts";
 /** @param first the first record, unchecked */
 export function laterCodeIn(first: SnapshotRecord): Set<string> {
   const offer = first.kind === "offer" ? snapshotOfferMessage.decode(first.offer.offer) : undefined;
-  const steps = offer?.ok === true ? offer.value.steps : [];
+  const steps = first.kind === "offer" && offer?.ok === true ? (first.offer.steps ?? offer.value.steps) : [];
   const stored = first.kind === "head" ? first.head.producerSets : [];
   const configurations = [
     ...steps.map(({ producers }) => producers && decodeConfiguration(producers)),

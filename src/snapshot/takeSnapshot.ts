@@ -5,7 +5,8 @@ import { setImmediate as turn } from "node:timers/promises";
 import { concatBytes } from "../../base/bytes.ts";
 import { encodeBlockParts } from "../../chain/block/block.ts";
 import type { SignedRoot } from "../../consensus/snapshotProof.ts";
-import { encodeOffer } from "../../consensus/replica/catchUp/snapshotServer.ts";
+import { encodeOffer, toProofStep } from "../../consensus/replica/catchUp/snapshotServer.ts";
+import { snapshotOfferMessage } from "../../consensus/sync/bulk/snapshotMessages.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { changesOf, firstNeeded, decodeStored } from "../storage/chain/storedBlocks.ts";
@@ -16,7 +17,7 @@ import { historyBelow } from "./makeSnapshot.ts";
 import { newestProven } from "./snapshotFolder.ts";
 import type { StoredSnapshot } from "../storage/storedSnapshot.ts";
 import { StorageError } from "../storage/types.ts";
-import { decodeEntries, SnapshotError, type SnapshotRecord } from "./snapshotFile.ts";
+import { decodeEntries, type FileOffer, SnapshotError, type SnapshotRecord, writeSnapshot } from "./snapshotFile.ts";
 
 /**
  * Reads the newest snapshot that producers have signed or, if there is none, the present state.
@@ -25,9 +26,9 @@ import { decodeEntries, SnapshotError, type SnapshotRecord } from "./snapshotFil
 export async function* bestSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
   const proven = openProven(dir);
   if (proven === undefined) return yield* takeSnapshot(dir);
-  const { file, signed, offer, genesis } = proven;
+  const { file, signed, genesis } = proven;
   try {
-    yield { kind: "offer", offer: { genesis: genesis.value as never, offer } };
+    yield { kind: "offer", offer: makeFileOffer(proven) };
     // The blocks come first, because the node may delete them while a client reads the state slowly.
     const chain = ChainReader.open(dir, genesis.chainId);
     try {
@@ -82,22 +83,22 @@ interface Proven {
   readonly genesis: GenesisFile;
   readonly file: StoredSnapshot;
   readonly signed: SignedRoot;
-  readonly offer: Uint8Array;
 }
 
-/**
- * Opens the newest proven snapshot; undefined: there is none, or one file cannot show that its producers follow from
- * the genesis.
- */
+/** Opens the newest proven snapshot; undefined: there is none. */
 function openProven(dir: string): Proven | undefined {
   const genesis = genesisOf(dir);
   const found = newestProven(dir);
-  if (found === undefined) return undefined;
-  const { file, signed } = found;
-  const offer = encodeOffer(signed, file.anchor, 0);
-  if (offer !== undefined) return { genesis, file, signed, offer };
-  file.close();
-  return undefined;
+  return found && { genesis, file: found.file, signed: found.signed };
+}
+
+function makeFileOffer({ genesis: { value }, file: { anchor }, signed }: Proven): FileOffer {
+  const genesis = value as never;
+  const offer = encodeOffer(signed, anchor, 0);
+  if (offer !== undefined) return { genesis, offer };
+  const { header, firstHeight, producerSets } = anchor;
+  const steps = producerSets.filter(({ provenHeight }) => provenHeight > 0).map(toProofStep);
+  return { genesis, offer: snapshotOfferMessage.encode({ signed, header, firstHeight, steps: [] }), steps };
 }
 
 function genesisOf(dir: string): GenesisFile {
@@ -162,6 +163,21 @@ function firstOfSnapshot(chain: ChainReader, stateHeight: number, { limits }: Ge
   const needed = firstNeeded(chain, stateHeight, limits.expiryAheadMs);
   const open = changesOf(chain.producerSets()).find(({ ended }) => ended === undefined);
   return Math.max(chain.firstHeight() ?? 1, Math.min(needed, open?.began ?? needed));
+}
+
+/** Encodes the best snapshot for a reader that knows the formats up to `format`. */
+export function exportSnapshot(dir: string, format: number): AsyncGenerator<Uint8Array, void, undefined> {
+  if (format >= 4) return writeSnapshot(bestSnapshot(dir));
+  const records = readWithoutSteps(dir);
+  return writeSnapshot(format === 3 ? records : withoutHistory(records), false);
+}
+
+/** Reads the best snapshot, or the present state if only format 4 can hold the proof of the signed one. */
+async function* readWithoutSteps(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
+  for await (const record of bestSnapshot(dir)) {
+    if (record.kind === "offer" && record.offer.steps !== undefined) return yield* takeSnapshot(dir);
+    yield record;
+  }
 }
 
 /** Leaves out of a snapshot what only format 3 has, for a reader of an earlier release. */

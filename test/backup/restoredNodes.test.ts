@@ -92,7 +92,7 @@ test("A node from a snapshot without signatures gives proofs across changes, and
     expect((await (await fetch(`${url}/v1/snapshot`)).text()).slice(0, 16)).toBe("cairn-snapshot/1");
     expect(JSON.parse(await cairn(`snapshot restore ${url} copy --json`))).toMatchObject({ givesProofs: true });
   });
-  await writeFile(join(root, "old.snapshot"), writeSnapshot(withoutHistory(takeSnapshot(join(root, "source")))));
+  await writeFile(join(root, "old.snapshot"), writeSnapshot(withoutHistory(takeSnapshot(join(root, "source"))), false));
   const old = await answerOf(["snapshot", "restore", "old.snapshot", "old"], root);
   expect(old).toMatchObject({ status: 0, err: expect.stringContaining("can give no proofs") });
 });

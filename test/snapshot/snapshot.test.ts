@@ -1,11 +1,14 @@
 /** Snapshots of a chain with two minutes of blocks, each half a second after the other. */
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { zstdCompressSync } from "node:zlib";
 import { beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { installSnapshot } from "../../src/snapshot/installSnapshot.ts";
+import { withLength } from "../../src/system/messageStream.ts";
 import { readSnapshot, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
 import { takeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { firstKept, verifyKept } from "../../src/inspect/verifyKept.ts";
@@ -22,12 +25,12 @@ const root = scratchDirectory();
 const source = join(root, "source");
 const kv = createKvApplication();
 let snapshot: Uint8Array;
+let uncompressed: Uint8Array;
 
 beforeAll(async () => {
   await fillNode(source, BLOCKS);
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of writeSnapshot(takeSnapshot(source))) chunks.push(chunk);
-  snapshot = Buffer.concat(chunks);
+  snapshot = await buffer(writeSnapshot(takeSnapshot(source)));
+  uncompressed = await buffer(writeSnapshot(takeSnapshot(source), false));
 });
 
 async function* inPieces(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, undefined> {
@@ -110,16 +113,29 @@ it("A node from a snapshot without signatures says what to do if its state.db is
   await expect(startIn(dir)).rejects.toThrow(/state\.db is gone, [^]*the blocks below 119, [^]*an empty directory/);
 });
 
+it("A snapshot file is compressed", () => {
+  expect(snapshot.length).toBeLessThan(0.8 * uncompressed.length);
+});
+
 describe("A file that is not a complete snapshot is refused, and leaves no files behind", () => {
   it.each([
     ["A file that is cut short", () => snapshot.subarray(0, snapshot.length - 100), "cut short"],
     ["An empty file", () => new Uint8Array(0), "not a snapshot"],
     ["A text", () => utf8("hello, this is a text and no snapshot"), "not a snapshot"],
-    ["A later format", () => utf8("cairn-snapshot/4\nand the rest of it"), "another release"],
+    ["A later format", () => utf8("cairn-snapshot/5\nand the rest of it"), "another release"],
     [
       "A file with more bytes after its end",
       () => Buffer.concat([snapshot, snapshot.subarray(17, 200)]),
       "after its end|cut short",
+    ],
+    [
+      "A record that unpacks to 80 MB",
+      () =>
+        Buffer.concat([
+          snapshot.subarray(0, 17),
+          withLength(Buffer.concat([utf8("z"), zstdCompressSync(Buffer.alloc(80e6))])),
+        ]),
+      "too large",
     ],
     ["A file with a changed key", () => changed("216.1", "216.9"), "not in order|checksum"],
   ])("%s is refused", async (_, bytes, words) => {
@@ -137,7 +153,7 @@ describe("A file that is not a complete snapshot is refused, and leaves no files
 });
 
 function changed(from: string, to: string): Uint8Array {
-  const bytes = Buffer.from(snapshot);
+  const bytes = Buffer.from(uncompressed);
   const at = bytes.indexOf(from, 0, "latin1");
   expect(at).toBeGreaterThan(0);
   bytes.write(to, at, "latin1");

@@ -97,7 +97,7 @@ async function fetchSnapshot(url: string, flags: SnapshotFlags) {
 
 /** Follows a redirect without the token, since even another path of the same proxy may lead to another node. */
 async function download(url: string, token: string | undefined): Promise<Response> {
-  const accept = "application/octet-stream; format=3";
+  const accept = "application/octet-stream; format=4, application/octet-stream; format=3";
   const headers = { accept, ...(token && { authorization: `Bearer ${token.trim()}` }) };
   const response = await fetch(url, { headers, redirect: "manual" });
   const location = response.headers.get("location");
