@@ -15,6 +15,7 @@ import { run as runSnapshots } from "./snapshots.ts";
 import { run as runState } from "./state.ts";
 import { run as runTables } from "./tables.ts";
 import { run as runVotes } from "./votes.ts";
+import { run as runYears } from "./years/command.ts";
 
 interface Benchmark {
   readonly run: (argv: readonly string[]) => number | Promise<number>;
@@ -40,6 +41,7 @@ const OTHERS: Readonly<Record<string, Benchmark>> = {
   state: { run: runState, about: "cost of a write, by the size of the state" },
   tables: { run: runTables, about: "pages of a large table, and of a long history" },
   votes: { run: runVotes, about: "CPU time for votes under BFT" },
+  years: { run: runYears, about: "restarts, backups and new nodes on a chain of five years" },
 };
 
 const HELP = `

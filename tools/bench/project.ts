@@ -48,12 +48,17 @@ export function signOperations(
   operations: unknown,
   expiresInMs = EXPIRES_MS,
 ): PreparedTransaction {
-  const content = {
-    payload: encodePayload(operations),
-    nonce: randomBytes(NONCE_BYTES),
-    expiresAt: Date.now() + expiresInMs,
-  };
+  return signPayload(chainId, key, encodePayload(operations), Date.now() + expiresInMs);
+}
+
+export function signPayload(
+  chainId: string,
+  key: NodeKey,
+  payload: Uint8Array,
+  expiresAt: number,
+): PreparedTransaction {
+  const content = { payload, nonce: randomBytes(NONCE_BYTES), expiresAt };
   const { digest, encode } = unsignedOf(chainId, content, key.publicKey);
   const bytes = encode(key.sign(digest));
-  return { id: toHex(transactionId(bytes)), bytes, expiresAt: content.expiresAt };
+  return { id: toHex(transactionId(bytes)), bytes, expiresAt };
 }

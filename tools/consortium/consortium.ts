@@ -2,7 +2,7 @@
  * The preset "consortium" is the chain that users run: private, BFT, with governance keys, accounts and isolated code. It
  * is made by the commands of docs/guides/consortium.md, so it follows their defaults.
  */
-import { mkdirSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type NodeKey, readNodeKey } from "../../src/directory/keys.ts";
 import { type NetworkNode, nodePorts } from "../../src/directory/network.ts";
@@ -21,6 +21,8 @@ export interface ConsortiumOptions {
   readonly checkout?: string;
   /** File of the command. Default: the built command of that package. */
   readonly command?: string;
+  /** Time of the genesis, ms since the epoch. Default: the present. */
+  readonly time?: number;
 }
 
 /** Runs a command in a folder. */
@@ -41,6 +43,7 @@ export class Consortium extends NetworkProcesses {
     const files = nodes.map((node) => join(node.dir, `${node.name}.member.json`));
     await run(dir, "pack", writeProject(dir, ORDERS_WITH_ACCOUNTS, checkout), "--out", "orders.cairn");
     await run(dir, "found", ...files.slice(0, producers), "--name", "consortium", "--application", "orders.cairn");
+    if (options.time !== undefined) backdateGenesis(join(dir, "genesis.json"), options.time);
     for (const node of nodes)
       await run(dir, "join", node.dir, "genesis.json", "--yes", ...(node.role === "follower" ? ["--follower"] : []));
     const [first] = nodes as [NetworkNode];
@@ -64,6 +67,10 @@ export function withConsortium<T>(
   return withNetworkFrom((dir) => Consortium.found({ ...options, dir }), work);
 }
 
+function backdateGenesis(file: string, time: number): void {
+  writeFileSync(file, JSON.stringify({ ...(JSON.parse(readFileSync(file, "utf8")) as object), time }));
+}
+
 async function createMember(options: ConsortiumOptions, index: number, run: Run): Promise<NetworkNode> {
   const name = `node${index}`;
   const role = index < options.producers ? "producer" : "follower";
@@ -82,7 +89,7 @@ export function readAdminKey(dir: string): NodeKey {
   return readKey(join(dir, "..", "ann.key"));
 }
 
-function readKey(file: string): NodeKey {
+export function readKey(file: string): NodeKey {
   const key = readNodeKey(file);
   if (!key.ok) throw new Error(key.error.message);
   return key.value;

@@ -49,14 +49,15 @@ export async function fillOffline(options: OfflineChainOptions): Promise<void> {
       note(`${made} blocks, ${Math.round((made * transactionsPerBlock * 1000) / (performance.now() - began))} tx/s`);
   }
   await filler.close();
-  for (const dir of [...options.producers.slice(1), ...options.followers]) {
-    for (const name of ["chain.db", "state.db", "index.db"]) {
-      if (existsSync(join(first.dir, name))) copyFileSync(join(first.dir, name), join(dir, name));
-    }
-  }
+  for (const dir of [...options.producers.slice(1), ...options.followers]) copyDatabases(first.dir, dir);
 }
 
-function openDirectory(dir: string): NodeDirectory {
+export function copyDatabases(from: string, to: string): void {
+  for (const name of ["chain.db", "state.db", "index.db"])
+    if (existsSync(join(from, name))) copyFileSync(join(from, name), join(to, name));
+}
+
+export function openDirectory(dir: string): NodeDirectory {
   const read = readNodeDirectory(dir, {});
   if (!read.ok) throw new Error(read.error.messages.join("; "));
   return read.value;

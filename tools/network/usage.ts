@@ -29,10 +29,15 @@ export function residentMegabytesOf(pid: number | undefined, field: "VmRSS" | "V
   return Math.round(Number(new RegExp(`^${field}:\\s+(\\d+)`, "m").exec(ofProcess(pid, "status"))?.[1] ?? 0) / 1024);
 }
 
-/** CPU time of a process with all its threads. */
-export function processorSecondsOf(pid: number | undefined): number {
+/** CPU time of a process with all its threads, or of its children that have ended. */
+export function processorSecondsOf(pid: number | undefined, whose: "own" | "endedChildren" = "own"): number {
   // The name of the process may contain anything. Behind it user time is the 12th field, and system time the next.
-  const times = ofProcess(pid, "stat").split(") ")[1]?.split(" ").slice(11, 13) ?? [];
+  const first = whose === "own" ? 11 : 13;
+  const times =
+    ofProcess(pid, "stat")
+      .split(") ")[1]
+      ?.split(" ")
+      .slice(first, first + 2) ?? [];
   return times.reduce((sum, ticks) => sum + Number(ticks), 0) / TICKS_A_SECOND;
 }
 

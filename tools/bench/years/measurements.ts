@@ -1,0 +1,217 @@
+/** The rows of `cairn bench years`. They use only commands and routes, so they can measure another release. */
+import { cpSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { CairnClient } from "../../../src/client/index.ts";
+import { CODE_FOLDER } from "../../../src/directory/codeFiles.ts";
+import { type Consortium, readAdminKey } from "../../consortium/consortium.ts";
+import { NodeProcess, runProgram } from "../../network/processes.ts";
+import { processorSecondsOf, residentMegabytesOf } from "../../network/usage.ts";
+import { round, sumOf } from "../common.ts";
+import { signOperations } from "../project.ts";
+
+export const ROWS = ["start", "backup", "nightly", "restore", "join", "replay"] as const;
+
+/** A row without figures stands for something that never happened. */
+export interface Figures {
+  readonly seconds?: number;
+  readonly processorSeconds?: number;
+  readonly mebibytes?: number;
+}
+
+interface Options {
+  /** File of the measured command. */
+  readonly command: string;
+  /** Length of the load before a kill, and of the idle time. */
+  readonly seconds: number;
+  readonly report: (what: string, figures: Figures) => void;
+}
+
+/** Returns the time since its start, and the CPU time of the commands since then and of a node. */
+type Stopwatch = (node?: NodeProcess) => Figures;
+
+/** A day of the large chain has about this many blocks. */
+const NIGHTLY_BLOCKS = 55;
+const COMMAND_TIMEOUT_MS = 86_400_000;
+/** A node that makes no progress for this long has given up. */
+const STALL_MS = 120_000;
+/** A status costs the measured node CPU time, so it is not asked more often. */
+const POLL_MS = 100;
+
+export class Measurements {
+  readonly #options: Options;
+  readonly #producers: readonly NodeProcess[];
+  /** The producer that takes the writes, and is backed up. */
+  readonly #source: NodeProcess;
+  readonly #follower: NodeProcess;
+  readonly #backup: string;
+  #firstBackup: Figures | undefined;
+  #articles = 0;
+  #writtenHeight = 0;
+
+  constructor({ nodes }: Consortium, options: Options) {
+    this.#options = options;
+    this.#producers = nodes.slice(0, -1);
+    this.#source = nodes[0] as NodeProcess;
+    this.#follower = nodes.at(-1) as NodeProcess;
+    this.#backup = `${this.#source.node.dir}.backup`;
+  }
+
+  /** Resolves when the producers have continued the chain, and each has a signed snapshot. */
+  async startProducers(): Promise<void> {
+    await Promise.all(this.#producers.map((node) => node.start([], this.#options.command)));
+    await this.#write((written) => written < 2);
+    for (const node of this.#producers)
+      if (!(await awaitProgress(async () => (await node.status()).snapshot !== undefined)))
+        throw new Error(`${node.node.name} has no signed snapshot:\n${node.stderr}`);
+  }
+
+  measure(row: (typeof ROWS)[number]): Promise<void> {
+    const rows = {
+      start: () => this.#measureStart(),
+      backup: () => this.#measureBackup(),
+      nightly: () => this.#measureNightly(),
+      restore: () => this.#measureRestore(),
+      join: () => this.#measureJoin(row, []),
+      replay: () => this.#measureJoin(row, ["--set", "storage.snapshotSeconds=0"]),
+    };
+    return rows[row]();
+  }
+
+  async #measureStart(): Promise<void> {
+    const { command, seconds, report } = this.#options;
+    const node = this.#producers[1] as NodeProcess;
+    await Promise.all([this.#write(() => node.running), sleep(seconds * 1_000).then(() => node.end("SIGKILL"))]);
+    const stopwatch = startStopwatch();
+    await node.start([], command);
+    await this.#awaitServing(node);
+    report("start after kill -9", stopwatch(node));
+    await sleep(seconds * 1_000);
+    const before = processorSecondsOf(node.pid);
+    await sleep(seconds * 1_000);
+    const processorSeconds = round(processorSecondsOf(node.pid) - before);
+    report("idle node", { seconds, processorSeconds, mebibytes: residentMegabytesOf(node.pid) });
+  }
+
+  async #measureBackup(): Promise<void> {
+    const { report } = this.#options;
+    report("first backup", await this.#ensureBackup());
+    const weigh = (isCounted: (name: string) => boolean): Figures => {
+      const names = readdirSync(this.#backup, { recursive: true, encoding: "utf8" }).filter(isCounted);
+      return { mebibytes: round(sumOf(names, (name) => statSync(join(this.#backup, name)).size) / 2 ** 20) };
+    };
+    report(
+      "backup without its snapshot",
+      weigh((name) => !name.includes("snapshot")),
+    );
+    report(
+      "code in the backup",
+      weigh((name) => name.startsWith(CODE_FOLDER)),
+    );
+  }
+
+  async #measureNightly(): Promise<void> {
+    await this.#ensureBackup();
+    await this.#write((written) => written < NIGHTLY_BLOCKS);
+    const stopwatch = startStopwatch();
+    await this.#run("backup", "create", this.#source.url, this.#backup);
+    await this.#run("backup", "verify", this.#backup);
+    this.#options.report("nightly backup with its check", stopwatch());
+  }
+
+  /** No producer admits the restored node, so all that it serves comes from the backup. */
+  async #measureRestore(): Promise<void> {
+    await this.#ensureBackup();
+    const { address, url } = this.#follower.node;
+    const dir = `${this.#follower.node.dir}.restore`;
+    const stopwatch = startStopwatch();
+    await this.#run("backup", "restore", this.#backup, dir, "--listen", address, "--http", new URL(url).host);
+    await this.#measureNewNode("restore", dir, [], stopwatch);
+  }
+
+  async #measureJoin(row: string, flags: readonly string[]): Promise<void> {
+    const dir = `${this.#follower.node.dir}.${row}`;
+    cpSync(this.#follower.node.dir, dir, { recursive: true });
+    await this.#measureNewNode(row, dir, flags, startStopwatch());
+  }
+
+  async #measureNewNode(row: string, dir: string, flags: readonly string[], stopwatch: Stopwatch): Promise<void> {
+    const { command, report } = this.#options;
+    const node = new NodeProcess({ ...this.#follower.node, dir });
+    try {
+      await node.start(flags, command);
+      await this.#awaitServing(node);
+      report(`${row}, until the node serves`, stopwatch(node));
+      const isWhole = await awaitProgress(async () => {
+        const { firstReceiptHeight = 0 } = await node.status();
+        return firstReceiptHeight > 1 ? firstReceiptHeight : hasFirstReceipts(node);
+      });
+      report(`${row}, until it has all history`, isWhole ? stopwatch(node) : {});
+    } finally {
+      await node.end("SIGKILL");
+    }
+  }
+
+  /** Waits until a node answers a query on a state that has the last write. */
+  async #awaitServing(node: NodeProcess): Promise<void> {
+    const serves = await awaitProgress(async () => {
+      const { height } = (await node.status()).irreversible;
+      return height < this.#writtenHeight ? height : (await readRoute(node, "/v1/query/sums")).includes("node0/buyer");
+    });
+    if (!serves) throw new Error(`${node.node.dir} does not serve block ${this.#writtenHeight}:\n${node.stderr}`);
+  }
+
+  /** Makes the first backup, unless an earlier row has made it. @returns its cost */
+  async #ensureBackup(): Promise<Figures> {
+    if (this.#firstBackup !== undefined) return this.#firstBackup;
+    const stopwatch = startStopwatch();
+    await this.#run("backup", "create", this.#source.url, this.#backup);
+    return (this.#firstBackup = stopwatch());
+  }
+
+  /** Registers new articles, one in each block. */
+  async #write(goesOn: (written: number) => boolean): Promise<void> {
+    const { chainId } = await this.#source.status();
+    const [client, admin] = [new CairnClient(this.#source.url), readAdminKey(this.#source.node.dir)];
+    for (let written = 0; goesOn(written); written++) {
+      const transaction = signOperations(chainId, admin, { register: { id: `new ${this.#articles++}` } });
+      const outcome = await client.submit(transaction, { timeoutMs: STALL_MS });
+      if (outcome.status !== "irreversible") throw new Error(`a write has failed: ${JSON.stringify(outcome)}`);
+      this.#writtenHeight = outcome.height;
+    }
+  }
+
+  #run(...words: string[]): Promise<string> {
+    return runProgram(process.execPath, [this.#options.command, ...words], { withinMs: COMMAND_TIMEOUT_MS });
+  }
+}
+
+function startStopwatch(): Stopwatch {
+  const [began, used] = [performance.now(), processorSecondsOf(process.pid, "endedChildren")];
+  return (node) => ({
+    seconds: round((performance.now() - began) / 1_000),
+    processorSeconds: round(processorSecondsOf(process.pid, "endedChildren") - used + processorSecondsOf(node?.pid)),
+  });
+}
+
+/**
+ * Asks until the answer is true. A node does not answer while it installs a snapshot, so an error counts as no progress.
+ * @returns false if the answer has stopped changing
+ */
+async function awaitProgress(ask: () => Promise<boolean | number>): Promise<boolean> {
+  let last: boolean | number = false;
+  for (let movedAt = performance.now(); performance.now() < movedAt + STALL_MS; await sleep(POLL_MS)) {
+    const answer = await ask().catch(() => undefined);
+    if (answer === true) return true;
+    if (answer !== undefined && answer !== last) [last, movedAt] = [answer, performance.now()];
+  }
+  return false;
+}
+
+async function hasFirstReceipts(node: NodeProcess): Promise<boolean> {
+  return (await readRoute(node, "/v1/blocks/1")).includes('"receipt":{"ok":true');
+}
+
+async function readRoute({ url }: NodeProcess, path: string): Promise<string> {
+  return (await fetch(url + path, { signal: AbortSignal.timeout(STALL_MS) })).text();
+}

@@ -1,0 +1,99 @@
+/** The changes of an aged chain. Of 100, five upgrade the application, two replace a producer, and the others set a limit. */
+import { join } from "node:path";
+import { CLAUSE, clausesText } from "../../chain/producers/clauses.ts";
+import type { Configuration } from "../../chain/producers/configuration.ts";
+import {
+  approvalDigest,
+  encodeConfirmation,
+  encodeProducerChange,
+  type ProducerProposal,
+} from "../../chain/producers/producerChange.ts";
+import { quorumSize } from "../../chain/producers/producerSets.ts";
+import { encodePacked, type Packed } from "../../src/application/loading/packedFile.ts";
+import { findCode, writeCode } from "../../src/directory/codeFiles.ts";
+import type { GenesisFile } from "../../src/directory/genesisFile.ts";
+import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
+import type { NetworkNode } from "../../src/directory/network.ts";
+import { readKey } from "./consortium.ts";
+
+export interface Unsigned {
+  readonly author: NodeKey;
+  readonly payload: Uint8Array;
+}
+
+interface Seat {
+  readonly node: NetworkNode;
+  readonly governanceKey: NodeKey;
+  key: NodeKey;
+}
+
+export class OfflineChanges {
+  /** The producers after the last change. */
+  readonly seats: readonly Seat[];
+  /** The keys of all present and former producers. */
+  readonly keys: NodeKey[];
+  count = 0;
+  readonly #chainId: string;
+  readonly #first: Seat;
+  #packed: Packed;
+  #blockTransactions = 10_000;
+
+  constructor(genesis: GenesisFile, producers: readonly NetworkNode[]) {
+    this.seats = producers.map((node) => ({
+      node,
+      governanceKey: readKey(join(node.dir, "..", "governance.key")),
+      key: readKey(join(node.dir, "node.key")),
+    }));
+    this.keys = this.seats.map(({ key }) => key);
+    this.#chainId = genesis.chainId;
+    this.#first = this.seats[0] as Seat;
+    this.#packed = findCode(this.#first.node.dir, genesis.terms.code ?? "") as Packed;
+  }
+
+  /** Returns the transactions of the next change, one for each block. */
+  propose(current: Configuration): Unsigned[] {
+    const changes = ++this.count;
+    if (changes % 20 === 1) return [this.#approve(current, this.#upgrade())];
+    if (changes % 50 !== 2) {
+      this.#blockTransactions++;
+      return [this.#approve(current)];
+    }
+    const key = generateNodeKey();
+    (this.seats.at(-1) as Seat).key = key;
+    this.keys.push(key);
+    const payload = encodeConfirmation(current, { changes, producers: [], left: [] });
+    return [this.#approve(current), { author: key, payload }];
+  }
+
+  /** Installs the next version, which adds a query. The packed file is edited, because packing takes seconds. */
+  #upgrade(): Partial<ProducerProposal> {
+    const version = this.#packed.version + 1;
+    const added = `\n  .nextVersion()\n  .query("report${version}", z.object({}), () => ${version});\n`;
+    const modules = this.#packed.modules.map((each) =>
+      each.path === "application.ts" ? { ...each, text: each.text.replace(/;\s*$/, added) } : each,
+    );
+    const packed = encodePacked({ ...this.#packed, version, modules });
+    if (!packed.ok) throw new Error(packed.error);
+    this.#packed = packed.value;
+    writeCode(this.#first.node.dir, "installed", packed.value);
+    return { applicationVersion: version, code: packed.value.code };
+  }
+
+  #approve(current: Configuration, more: Partial<ProducerProposal> = {}): Unsigned {
+    const proposal = {
+      base: current.hash,
+      changesBefore: this.count - 1,
+      producers: this.seats.map(({ node: { name, address }, key }) => ({ name, address, key: key.publicKey })),
+      clauses: clausesText([
+        ...this.seats.map((each) => [CLAUSE.governanceKey + each.key.publicKey, each.governanceKey.publicKey] as const),
+        [`${CLAUSE.limit}blockTransactions`, String(this.#blockTransactions)],
+      ]),
+      ...more,
+    };
+    const digest = approvalDigest(this.#chainId, proposal);
+    const approvals = this.seats
+      .slice(0, quorumSize("bft", current))
+      .map(({ governanceKey }) => ({ producer: governanceKey.publicKey, signature: governanceKey.sign(digest) }));
+    return { author: this.#first.key, payload: encodeProducerChange({ proposal, approvals }) };
+  }
+}
