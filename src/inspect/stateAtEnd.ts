@@ -85,7 +85,7 @@ export class StateAtEnd {
     });
   }
 
-  /** Prepares execution at the height of state.db. That reads the whole state, unless the node has left its tree in a file. */
+  /** Prepares execution at the height of state.db. That reads the whole state, unless its tree is stored. */
   #restored(): ExecutionSetting | undefined {
     if (this.#setting !== undefined) return this.#setting;
     if (this.#state === undefined || this.#height < 0) return void (this.#fault = `there is no state; ${START_IT}`);

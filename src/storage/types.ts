@@ -9,6 +9,7 @@
  */
 
 import type { StoredIrreversible } from "../../chain/stored.ts";
+import type { TreeRow } from "../../chain/state/tree/treeStore.ts";
 
 /** Summary of the ids of deleted blocks (`DeletedIds`). */
 export interface StoredDeletedIds {
@@ -80,6 +81,8 @@ export interface DerivedWrite {
   readonly id: string;
   /** Net changes of the run, in key order; null: the key is deleted. A key is bytes, or a binary string. */
   readonly changes: readonly { readonly key: Uint8Array | string; readonly value: Uint8Array | null }[];
+  /** Rows of the state tree that change with them. */
+  readonly tree?: readonly TreeRow[];
   /** Blocks of the run, oldest first, with their encoded receipts and the ids of their transactions, 32 bytes each. */
   readonly blocks: readonly {
     readonly height: number;

@@ -42,6 +42,7 @@ const HARMLESS = `
   directory/memberDirectory directory/network directory/restoredNode inspect/scratch node/disk/snapshots
   node/disk/treeFile recovery/newChain snapshot/fillDatabases snapshot/foundingState snapshot/installSnapshot
   snapshot/joining storage/chain/chainSchema storage/derived/changedKeys storage/derived/indexSegments storage/errors
+  storage/derived/treeTable
   storage/lock system/removeAtEnd system/streamedFile system/wholeFile directory/findApplication
 `.split(/\s+/);
 

@@ -4,6 +4,7 @@ import { type Leaves, NOWHERE, type ReadRange } from "./stateLeaves.ts";
 
 /** Depth of the branch above the whole tree, which has only one part. */
 const ABOVE_ALL = -1;
+export const ROOT_ID = 0;
 
 /**
  * What a key has at a depth, which counts pairs of bits: 0 if the key ends there, otherwise 1 more than the two bits. Keys
@@ -40,11 +41,27 @@ function lowestWith(key: string, depth: number, digit: number): string {
 /** A branch, or the place of a leaf in memory. */
 export type Part = Branch | number;
 
+/** Stands for a branch in the state database. All copies of the branch above share it, so it is loaded once for all. */
+export class StoredBranch {
+  readonly id: number;
+  readonly load: (id: number, above: Branch, digit: number) => Branch;
+  loaded: Branch | undefined;
+
+  constructor(id: number, load: StoredBranch["load"]) {
+    this.id = id;
+    this.load = load;
+  }
+}
+
 /**
  * Entries that are divided by the first digit in which their keys differ. A branch changes only until its tree is finished.
  * Afterwards, only the places of leaves do.
  */
 export class Branch {
+  /** Number of its row in the state database, which its copies take over. */
+  readonly id: number;
+  /** Whether this copy was given to the state database. */
+  isSaved = false;
   /** A key that is in the branch, or was. */
   readonly key: string;
   /** Depth up to which all keys are the same. */
@@ -58,20 +75,21 @@ export class Branch {
   /** Hashes of the parts, one after the other. */
   hashes = "";
   // The parts by their digits. An array would need more memory, and another read from it on each way to a leaf.
-  #part0: Part = NOWHERE;
-  #part1: Part = NOWHERE;
-  #part2: Part = NOWHERE;
-  #part3: Part = NOWHERE;
-  #part4: Part = NOWHERE;
+  #part0: Part | StoredBranch = NOWHERE;
+  #part1: Part | StoredBranch = NOWHERE;
+  #part2: Part | StoredBranch = NOWHERE;
+  #part3: Part | StoredBranch = NOWHERE;
+  #part4: Part | StoredBranch = NOWHERE;
 
-  constructor(key: string, depth: number, size: number) {
+  constructor(id: number, key: string, depth: number, size: number) {
+    this.id = id;
     this.key = key;
     this.depth = depth;
     this.size = size;
   }
 
-  copy(): Branch {
-    const copy = new Branch(this.key, this.depth, this.size);
+  copy(id = this.id): Branch {
+    const copy = new Branch(id, this.key, this.depth, this.size);
     copy.digits = this.digits;
     copy.hashes = this.hashes;
     copy.#part0 = this.#part0;
@@ -91,7 +109,22 @@ export class Branch {
     return COUNTS[this.digits] as number;
   }
 
+  /** Returns a part, and loads it if it is a stored branch. */
   part(digit: number): Part {
+    const part = this.#slot(digit);
+    if (!(part instanceof StoredBranch)) return part;
+    part.loaded ??= part.load(part.id, this, digit);
+    this.replace(digit, part.loaded);
+    return part.loaded;
+  }
+
+  /** Returns a part without loading it. */
+  peek(digit: number): Part | StoredBranch {
+    const part = this.#slot(digit);
+    return part instanceof StoredBranch ? (part.loaded ?? part) : part;
+  }
+
+  #slot(digit: number): Part | StoredBranch {
     if (digit === 1) return this.#part1;
     if (digit === 2) return this.#part2;
     if (digit === 3) return this.#part3;
@@ -99,7 +132,7 @@ export class Branch {
   }
 
   /** Puts another part in the place of one. */
-  replace(digit: number, part: Part): void {
+  replace(digit: number, part: Part | StoredBranch): void {
     if (digit === 1) this.#part1 = part;
     else if (digit === 2) this.#part2 = part;
     else if (digit === 3) this.#part3 = part;
@@ -164,7 +197,7 @@ export class Branch {
 
 /** The branch above a whole tree. @param hash of the tree */
 export function rootOf(hash: string, size: number): Branch {
-  const root = new Branch("", ABOVE_ALL, size);
+  const root = new Branch(ROOT_ID, "", ABOVE_ALL, size);
   root.add(0, NOWHERE, hash);
   return root;
 }

@@ -108,23 +108,6 @@ describe("the state hash from version 3 of the rules on", () => {
     expect(execute(state, 1, { a: "b" })).toMatchObject({ steps: steps - 3, stateHash: hashOf(state) });
   });
 
-  it("A tree that was packed goes on with the state to which it belongs, and with no other", () => {
-    const state = filled(3_000);
-    const { stateHash } = execute(state, 1, { a: "b" });
-    const bytes = Buffer.from(state.tree.pack());
-    const base = new MemoryState();
-    base.apply(state.range("", undefined, 10_000));
-    const [same, other] = [new State(base, 1), new State(base, 1)];
-    same.unpackTree(bytes, stateHash);
-    other.unpackTree(bytes, PARENT);
-    expect([same.tree.isComplete, other.tree.isComplete]).toEqual([true, false]);
-    const writes = { a: null, k7: "new", k8: null, m: "n" };
-    expect(execute(same, 2, writes)).toMatchObject({ steps: 1, stateHash: execute(state, 2, writes).stateHash });
-    expect(same.tree.size).toBe(state.tree.size);
-    const gone = Object.fromEntries(Array.from({ length: 2_990 }, (_, i) => [`k${i}`, null]));
-    expect(execute(same, 3, gone).stateHash).toBe(hashOf(same));
-  });
-
   it("The entries of a leaf that a block has emptied are back when the block is undone", () => {
     const state = filled(40);
     execute(state, 1, { "\xf0a": "alone" });

@@ -161,12 +161,8 @@ describe("the tree over the state", () => {
     for (const key of ["b", "c"]) model.change(new Map([[key, utf8("new")]]));
     expect(model.tree.stateHash).toBe(naiveStateHash(model.state.entries));
     model.change(new Map(manyKeys(50).map((key) => [`${second}${key}`, utf8("new")])));
-    const { tree, state } = model;
-    const again = StateTree.unpack(Buffer.from(tree.pack()), new Leaves());
-    const change = new Map([[`${second}key 7`, utf8("newer")]]);
-    const { stateHash } = again.with(change, (...bounds) => state.range(...bounds));
-    model.change(change);
-    expect(stateHash).toBe(model.tree.stateHash);
+    const key = `${second}key 7`;
+    expect(hashIn(read(model.prove(key, next(key))), key)).toBe(sha256Hex(utf8("new")));
   });
 
   it("Entries that the state database has lost or changed are noticed when the tree reads them", () => {

@@ -1,0 +1,153 @@
+/**
+ * Keeps the branches of the state tree as rows of the state database. Each flush carries the rows that its blocks have
+ * changed, so state and tree survive a crash together. A start reads only the root, and other rows at their first use.
+ *
+ * A change loads each branch that it touches, for all trees that share it. So a branch that is not loaded is equal in all
+ * trees, and no flush has changed its row or its entries.
+ *
+ * A row begins with a line of numbers: depth, entries, digits, the last id in use (only at the root), and for each digit the
+ * id of the branch below, or 0. The hashes of the parts follow, and then the key up to where the branch divides.
+ */
+import { HASH_BYTES } from "../../../base/hash.ts";
+import { next } from "./prunedTree.ts";
+import { Branch, DIGIT_MAX, ROOT_ID, StoredBranch } from "./stateBranch.ts";
+import { hashOfNode, type Leaves, makeDamageError, type ReadRange } from "./stateLeaves.ts";
+import { StateTree } from "./stateTree.ts";
+import { TreeBuilder } from "./treeBuilder.ts";
+
+/** A smaller state is read within a second, even if each entry has 1 MiB. So its tree is not stored. */
+const ENTRIES_MIN = 1_000;
+/** From this depth on, the key has a row of its own under the negative id, which is written only once. */
+const LONG_KEY_DEPTH = 4 * 256;
+const REBUILD_ENTRIES = 64;
+
+export interface TreeRow {
+  readonly id: number;
+  /** A binary string. Null deletes the row, and in the place of the root it deletes all rows. */
+  readonly content: string | null;
+}
+
+export interface TreeRows {
+  /** Returns undefined if the row is missing or fails its checksum. The hashes of the tree do not cover all of a row. */
+  read(id: number): string | undefined;
+  /** The simulator stores smaller trees than {@link ENTRIES_MIN}. */
+  readonly entriesMin?: number;
+}
+
+export class TreeStore {
+  readonly #rows: TreeRows;
+  readonly #leaves: Leaves;
+  readonly #range: ReadRange;
+  /** Root of the tree that was opened or saved last. */
+  #saved: Branch | undefined;
+  /** Rows that replace damaged ones with the next flush. */
+  #repairs: TreeRow[] = [];
+
+  /** @param range reads the state database */
+  constructor(rows: TreeRows, leaves: Leaves, range: ReadRange) {
+    this.#rows = rows;
+    this.#leaves = leaves;
+    this.#range = range;
+  }
+
+  /** Returns the stored tree, if it has this hash. */
+  open(stateHash: string): StateTree | undefined {
+    const root = this.#read(ROOT_ID);
+    const tree = root && StateTree.fromRoot(root, this.#leaves);
+    if (tree?.stateHash !== stateHash) return undefined;
+    this.#saved = root;
+    return tree;
+  }
+
+  /** Returns the rows to write, in order, with the root last. The tree must descend from the one that was saved before. */
+  save(tree: StateTree): TreeRow[] {
+    const before = this.#saved;
+    if (before === undefined && !isWorthStoring(tree, this.#rows.entriesMin)) return [];
+    this.#saved = tree.root;
+    const rows = listChangedRows(before, tree.root, this.#leaves);
+    return before === undefined ? [{ id: ROOT_ID, content: null }, ...rows] : this.#repairs.splice(0).concat(rows);
+  }
+
+  readonly #load = (id: number, above: Branch, digit: number): Branch => {
+    const branch = this.#read(id);
+    if (branch !== undefined && hashOfNode(branch.hashes) === above.hashOf(digit)) return branch;
+    return this.#rebuild(id, above, digit);
+  };
+
+  #read(id: number): Branch | undefined {
+    const content = this.#rows.read(id);
+    if (content === undefined) return undefined;
+    const hashesAt = content.indexOf("\n") + 1;
+    const [depth = 0, size = 0, digits = 0, lastId = 0, ...below] = content.slice(0, hashesAt).split(",").map(Number);
+    const keyAt = hashesAt + HASH_BYTES * below.filter((_, digit) => (digits & (1 << digit)) !== 0).length;
+    const key = depth < LONG_KEY_DEPTH ? content.slice(keyAt) : this.#rows.read(-id);
+    if (key === undefined) return undefined;
+    const branch = new Branch(id, key, depth, size);
+    branch.digits = digits;
+    branch.hashes = content.slice(hashesAt, keyAt);
+    branch.isSaved = true;
+    for (const [digit, each] of below.entries())
+      if (each !== 0) branch.replace(digit, new StoredBranch(each, this.#load));
+    if (id === ROOT_ID) this.#leaves.lastBranchId = lastId;
+    return branch;
+  }
+
+  /** Builds a branch whose row is damaged from its entries. */
+  #rebuild(id: number, above: Branch, digit: number): Branch {
+    const [start, end] = above.boundsOf(digit);
+    const builder = new TreeBuilder(this.#leaves, start);
+    for (let from: string | undefined = start; from !== undefined;) {
+      const entries = this.#range(from, end, REBUILD_ENTRIES);
+      for (const { key, value } of entries) builder.add(key, value);
+      const last = entries[REBUILD_ENTRIES - 1];
+      from = last && next(last.key);
+    }
+    const root = builder.end();
+    if (root?.hashes !== above.hashOf(digit)) throw makeDamageError();
+    const branch = (root.part(0) as Branch).copy(id);
+    for (const row of listChangedRows(undefined, branch, this.#leaves)) this.#repairs.push(row);
+    return branch;
+  }
+}
+
+export function isWorthStoring(tree: StateTree, entriesMin = ENTRIES_MIN): boolean {
+  return tree.isComplete && tree.size >= entriesMin;
+}
+
+/** Lists the rows that turn one stored tree into another, and marks its branches as saved. Shared branches are skipped. */
+export function listChangedRows(before: Branch | undefined, after: Branch, { lastBranchId }: Leaves): TreeRow[] {
+  const shared = new Set<Branch>();
+  const changed = collectBranches(after, (branch) => {
+    if (branch.isSaved) shared.add(branch);
+    return !branch.isSaved;
+  });
+  const replaced = new Map<number, Branch>();
+  for (const branch of collectBranches(before, (each) => !shared.has(each))) replaced.set(branch.id, branch);
+  const rows: TreeRow[] = [];
+  for (const branch of changed.reverse()) {
+    const { id, depth, size, digits, hashes } = branch;
+    const key = branch.key.slice(0, (depth >> 2) + 1);
+    const isLong = depth >= LONG_KEY_DEPTH;
+    if (!replaced.delete(id) && isLong) rows.push({ id: -id, content: key });
+    let line = `${depth},${size},${digits},${id === ROOT_ID ? lastBranchId : 0}`;
+    for (let digit = 0; digit <= DIGIT_MAX; digit++) {
+      const part = branch.peek(digit);
+      line += typeof part === "number" ? ",0" : `,${part.id}`;
+    }
+    rows.push({ id, content: `${line}\n${hashes}${isLong ? "" : key}` });
+    branch.isSaved = true;
+  }
+  const gone = [...replaced.values()].flatMap(({ id, depth }) => (depth < LONG_KEY_DEPTH ? id : [id, -id]));
+  return gone.map((id): TreeRow => ({ id, content: null })).concat(rows);
+}
+
+/** Lists loaded branches level by level, without those that fail a test and all below them. */
+function collectBranches(top: Branch | undefined, isTaken: (branch: Branch) => boolean): Branch[] {
+  const found = top !== undefined && isTaken(top) ? [top] : [];
+  for (const branch of found)
+    for (let digit = 0; digit <= DIGIT_MAX; digit++) {
+      const part = branch.peek(digit);
+      if (part instanceof Branch && isTaken(part)) found.push(part);
+    }
+  return found;
+}

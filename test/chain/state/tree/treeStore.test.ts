@@ -1,0 +1,176 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { utf8 } from "../../../../base/bytes.ts";
+import { type BlockUndo, State } from "../../../../chain/state/state.ts";
+import { growTree } from "../../../../chain/state/stateRoot.ts";
+import { Leaves, StateReadError } from "../../../../chain/state/tree/stateLeaves.ts";
+import { StateTree } from "../../../../chain/state/tree/stateTree.ts";
+import { TreeBuilder } from "../../../../chain/state/tree/treeBuilder.ts";
+import { applyTreeRows } from "../../../../tools/sim/world/disk.ts";
+import { MemoryState } from "../../../fixtures/memoryLedger.ts";
+import { naiveStateHash } from "../../../fixtures/naiveTree.ts";
+
+const listKeys = (count: number, prefix = "k"): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
+
+/** A state with its database, which counts reads. */
+class Model {
+  readonly base = new MemoryState();
+  readonly rows = new Map<number, string>();
+  reads = { rows: 0, missing: 0, entries: 0 };
+  state!: State;
+  undos: BlockUndo[] = [];
+  #flushed = 0;
+
+  constructor(keys: readonly string[]) {
+    this.base.apply(keys.map((key) => ({ key, value: utf8("first") })));
+    this.restart();
+    while (!growTree(this.state));
+    applyTreeRows(this.rows, this.state.saveTree());
+    this.restart();
+  }
+
+  restart(): void {
+    this.reads = { rows: 0, missing: 0, entries: 0 };
+    this.undos = [];
+    const read = (id: number) => {
+      this.reads[this.rows.has(id) ? "rows" : "missing"]++;
+      return this.rows.get(id);
+    };
+    const range: State["range"] = (...bounds) => {
+      const entries = this.base.range(...bounds);
+      this.reads.entries += entries.length;
+      return entries;
+    };
+    this.state = new State(
+      { get: (key) => this.base.get(key), range, treeRows: { read, entriesMin: 0 } },
+      this.#flushed,
+    );
+    this.state.openTree(naiveStateHash(this.base.entries));
+  }
+
+  execute(keys: readonly string[], value: string | null): void {
+    this.state.beginBlock(this.#flushed + this.undos.length + 1);
+    for (const key of keys)
+      if (value === null) this.state.delete(key);
+      else this.state.put(key, utf8(value));
+    this.state.commitTransaction();
+    this.undos.push(this.state.endBlock());
+  }
+
+  /** Flushes the oldest block, and checks its root. */
+  flush() {
+    const undos = this.undos.splice(0, 1);
+    this.#flushed += undos.length;
+    this.base.apply(this.state.netChanges(undos, this.undos, this.#flushed));
+    const rows = this.state.saveTree(this.undos);
+    applyTreeRows(this.rows, rows);
+    this.state.flushed(this.#flushed, undos);
+    expect(this.state.treeBelow(this.undos).stateHash).toBe(naiveStateHash(this.base.entries));
+    return rows;
+  }
+
+  /** Restarts, and uses the whole tree. @returns the reads for that */
+  readAll() {
+    this.restart();
+    this.state.tree.prove("", undefined, this.base);
+    return this.reads;
+  }
+}
+
+it("A start reads one row, and a write reads and stores only the rows on its path", () => {
+  const model = new Model(listKeys(5_000));
+  expect([model.state.tree.isComplete, model.reads]).toEqual([true, { rows: 1, missing: 0, entries: 0 }]);
+  model.execute(["k2500"], "new");
+  expect(model.flush()).toHaveLength(model.reads.rows);
+  expect(model.reads.rows).toBeLessThan(model.rows.size / 10);
+  expect(model.reads.entries).toBeLessThanOrEqual(32);
+});
+
+it("After any blocks, forks, flushes and crashes, the rows are exactly the tree of the flushed state", () => {
+  const prefix = fc.constantFrom("", "k", "k1", "k\xff", "x".repeat(300));
+  const block = fc.tuple(fc.integer({ min: 1, max: 150 }), prefix, fc.constantFrom("a", "b", null));
+  const step = fc.oneof(block, fc.constantFrom("flush", "flush", "flush", "undo", "crash"));
+  const property = fc.property(fc.array(step, { minLength: 30, maxLength: 40 }), (steps) => {
+    const model = new Model(listKeys(120));
+    for (const each of steps) {
+      if (typeof each !== "string") model.execute(listKeys(each[0], each[1]), each[2]);
+      else if (each === "flush") model.flush();
+      else if (each === "crash") model.restart();
+      else if (model.undos.length > 0) model.state.undoBlock(model.undos.pop()!);
+    }
+    expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
+  });
+  fc.assert(property, { numRuns: 30 });
+});
+
+it.each(["missing", "stale"])("A %s row is built again from its entries, and stored with the next flush", (damage) => {
+  for (const [id, old] of new Model(listKeys(300)).rows) {
+    if (id === 0) continue;
+    const model = new Model(listKeys(300));
+    model.execute(listKeys(300), "second");
+    model.flush();
+    applyTreeRows(model.rows, [{ id, content: damage === "stale" ? old : null }]);
+    expect(model.readAll().entries).toBeGreaterThan(32);
+    model.execute(["k150"], "third");
+    model.flush();
+    expect(model.readAll()).toMatchObject({ missing: 0, entries: 0 });
+  }
+});
+
+it("A branch is not built again from damaged entries", () => {
+  const model = new Model(listKeys(300));
+  model.rows.clear();
+  model.base.apply([{ key: "k7", value: null }]);
+  expect(() => model.execute(["k200"], "new")).toThrow(StateReadError);
+});
+
+it("The tree of another state is not used, and all its rows are replaced", () => {
+  const model = new Model(listKeys(300));
+  model.base.apply(listKeys(200).map((key) => ({ key, value: null })));
+  model.restart();
+  expect(model.state.tree.isComplete).toBe(false);
+  while (!growTree(model.state));
+  model.flush();
+  expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
+});
+
+it("A long key is stored once, and not with each change below it", () => {
+  const keys = listKeys(40, "x".repeat(300));
+  const model = new Model(keys);
+  model.execute(keys.slice(0, 1), "new");
+  expect(JSON.stringify(model.flush())).not.toContain("x".repeat(300));
+});
+
+it("The builder gives the root of any entries in order, and none for entries out of order", () => {
+  const key = fc.string({ unit: fc.constantFrom("\0", "a", "b", "\xff"), maxLength: 6 });
+  const property = fc.property(fc.uniqueArray(key, { maxLength: 300, size: "max" }), (keys) => {
+    const entries = new Map(keys.toSorted().map((each) => [each, utf8(`v${each}`)]));
+    const builder = new TreeBuilder(new Leaves());
+    for (const entry of entries) builder.add(...entry);
+    expect(StateTree.fromRoot(builder.end()!, new Leaves()).stateHash).toBe(naiveStateHash(entries));
+  });
+  fc.assert(property, { numRuns: 50 });
+  const builder = new TreeBuilder(new Leaves());
+  for (const each of ["a", "a"]) builder.add(each, utf8("1"));
+  expect(builder.end()).toBeUndefined();
+});
+
+it("The tree in a state.tree of release 0.4.0 goes on with its own state only, and is stored as rows", () => {
+  const file = Buffer.from(
+    "CDrxz+on4FZ9wizQVyaTtlB+sfSK3nWUFJLl52FziUoAAAAAAAAAAAAAAAAAKQUETlm/JzcrEwS8CxN9G+nVZq1YsVS2prV3ivf0" +
+      "FLHUuEy136qj6tXpxWKaFeAPR3q/1gNEKqxlCJe8/pwxQKuJfAACAAAABgAAAAAAAAAoDgJrMCST1RpvQUuoS7dUHVts1/04fhU3" +
+      "E9+byxJtqUTZ/a3UaZ62kcayZdd9i2UbsvFn9grm+rt9jCs7qb0xPqaY7bRsOakNMNaRK0ZU+TJQ4OTxMlBQ6AyGYkT+VpQkB2Mb" +
+      "WQACAAAABwAAAAAAAAAiHgBrMN2PKvCRdQCouuavMeKyau1HL8aw/cU+sIc3q3PxEh8wF+VHC+Zi9L+EttMOjNfSM8jMq44DJ/q+" +
+      "Q8xOzSm6vpyMlUbCl1inRaNbDu/wYLrq826vMmQNBY8DPQtUQel9xVSis3nLqkUe55E9FjYy0ONtGd9WgHrqb880e6csE9dr",
+    "base64",
+  );
+  const model = new Model(listKeys(40));
+  model.rows.clear();
+  model.restart();
+  model.state.openTree("00".repeat(32), file);
+  expect(model.state.tree.isComplete).toBe(false);
+  model.state.openTree(naiveStateHash(model.base.entries), file);
+  model.execute(["k7"], "new");
+  model.flush();
+  expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
+});
