@@ -1,5 +1,5 @@
 /**
- * Checks the blocks of a backup or an export from the genesis on, by the verifier of `cairn inspect verify`. For a restore or
+ * Replays consecutive blocks of a backup or an export. For a restore or
  * an import, the blocks and the results of their execution are stored on the way.
  *
  * A block counts as irreversible only if a certificate of it or of a later block says so, as it does for a node [S9], or if the
@@ -8,16 +8,20 @@
 import type { Block } from "../../chain/block/block.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../chain/producers/producerChange.ts";
-import type { StoredEvidence } from "../../chain/stored.ts";
+import type { StoredEvidence, StoredSets } from "../../chain/stored.ts";
 import { type GenesisFile, toGenesis } from "../directory/genesisFile.ts";
 import { checkStoredEvidence } from "../inspect/chainRows.ts";
-import { ChainVerifier } from "../inspect/chainVerifier.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
-import { type Counts, FaultFound } from "../inspect/report.ts";
+import { type Check, type Counts, FaultFound } from "../inspect/report.ts";
 import { producerEntryOf } from "../../chain/producers/governed.ts";
-import { fromBase } from "./base.ts";
 import { ownCertificate } from "./certifiedBlock.ts";
 import { RestoredChain } from "./restoredChain.ts";
+import type { Frontier } from "../../chain/history/merkle.ts";
+import { type Base, withBase } from "../inspect/replay/base.ts";
+import { type ReadBlocks, replay } from "../inspect/replay/replay.ts";
+import { readSnapshot, SnapshotError } from "../snapshot/snapshotFile.ts";
+import { decodeStoredSets } from "../storage/chain/storedBlocks.ts";
+import { BASE_FILE, damaged } from "./backupFolder.ts";
 
 export interface Log {
   /** The folder or file, for messages. */
@@ -27,9 +31,20 @@ export interface Log {
   /** File with the first state, if the genesis names one. */
   readonly firstState: string;
   /** A snapshot that producers have signed, if the log begins with one. */
-  readonly base?: { readonly height: number; readonly bytes: AsyncIterable<Uint8Array> } | undefined;
-  /** Blocks from height 0 or 1 on, or those after the snapshot. */
-  readonly blocks: AsyncIterable<ReadBlock>;
+  readonly base?:
+    { readonly height: number; readonly bytes: AsyncIterable<Uint8Array>; readonly file?: string } | undefined;
+  /**
+   * The history below the first block, if that follows neither the genesis nor the snapshot. Only blocks after a snapshot
+   * are executed then. The sets default to those of the snapshot.
+   */
+  readonly start?: { readonly frontier: Frontier; readonly producerSets?: readonly StoredSets[] } | undefined;
+  /** False: blocks that follow the genesis are checked without execution. */
+  readonly executes?: boolean;
+  /** The folder of an audit. Its checkpoint takes the place of `base` and `start`, unless it is below both. */
+  readonly audit?: string | undefined;
+  readonly blocks: AsyncIterable<ReadBlock> | ReadBlocks;
+  /** A block that a signed snapshot proves irreversible. */
+  readonly proven?: Log["trusted"];
   readonly evidence: readonly StoredEvidence[];
   /** A block that the log must have. */
   readonly trusted: { readonly height: number; readonly id: string } | undefined;
@@ -43,6 +58,7 @@ export interface Log {
 }
 
 export interface Replayed extends Counts {
+  readonly checks: readonly Check[];
   /** Id and time of the newest block, whose height is `blocks`. */
   readonly id: string;
   readonly time: number;
@@ -69,96 +85,87 @@ export async function replayLog(
   dir: string | undefined,
   onProgress: (counts: Counts) => void,
 ): Promise<Replayed> {
-  const { genesis, application, base, trusted } = log;
-  if (base === undefined)
+  const { application, firstState, audit, base: snapshot, start, executes = start === undefined } = log;
+  const genesis = toGenesis(log.genesis);
+  const state = snapshot ? readSnapshot(snapshot.bytes) : executes ? "genesis" : "none";
+  const gapEnd = snapshot && Math.min(snapshot.height, (start?.frontier.size ?? Number.POSITIVE_INFINITY) - 1);
+  return withBase({ genesis, application, firstState, state, dir, audit, gapEnd }, (base) => {
+    if (start === undefined || base.audit?.anchor !== undefined) return replayBlocks(log, base, dir, onProgress);
+    const { frontier } = start;
+    const producerSets = base.anchor?.producerSets ?? decodeStoredSets(log.name, genesis, start.producerSets ?? []);
+    const isBelow = frontier.size <= (base.anchor?.block.header.height ?? frontier.size);
     return replayBlocks(
       log,
-      await ChainVerifier.start(toGenesis(genesis), application, log.firstState, dir),
+      isBelow ? { ...base, start: { height: frontier.size, frontier, producerSets } } : base,
       dir,
       onProgress,
     );
-  if (trusted !== undefined && trusted.height < base.height)
-    throw new FaultFound("chain row", `the blocks begin after the trusted block ${trusted.height}`, {
-      height: base.height,
-    });
-  return fromBase(log, base.bytes, dir, (verifier) => replayBlocks(log, verifier, dir, onProgress));
+  }).catch((error: unknown) => {
+    throw error instanceof SnapshotError ? damaged(snapshot?.file ?? `${log.name}/${BASE_FILE}`, error.message) : error;
+  });
 }
 
 async function replayBlocks(
   log: Log,
-  verifier: ChainVerifier,
+  base: Base,
   dir: string | undefined,
   onProgress: (counts: Counts) => void,
 ): Promise<Replayed> {
-  let chain: RestoredChain | undefined;
-  let checked: Block | undefined;
-  let newestSpoiled: number | undefined;
-  try {
-    chain = dir === undefined ? undefined : new RestoredChain(dir);
-    let spoiled: Replayed["spoiled"];
-    const tolerate = (height: number) => (): void => {
-      newestSpoiled = Math.max(newestSpoiled ?? height, height);
-      spoiled = { blocks: (spoiled?.blocks ?? 0) + 1, firstHeight: Math.min(spoiled?.firstHeight ?? height, height) };
-    };
-    const check = async (block: Block, certificate?: Uint8Array, onSpoiled?: () => void): Promise<void> => {
-      checked = block;
-      verifier.add(block, onSpoiled);
-      if (certificate !== undefined) verifier.addCertificate(certificate);
-      verifier.execute();
+  const lowest = base.start?.height ?? base.anchor?.block.header.height ?? 0;
+  if (log.trusted !== undefined && log.trusted.height < lowest)
+    throw new FaultFound("chain row", `the blocks begin after the trusted block ${log.trusted.height}`, {
+      height: lowest,
+    });
+  const chain = dir === undefined ? undefined : new RestoredChain(dir);
+  const uncommitted: ReadBlock[] = [];
+  let spoiled: Replayed["spoiled"];
+  let end!: Omit<Replayed, keyof Counts | "checks">;
+  const onSpoiled = (height: number): void => {
+    spoiled = { blocks: (spoiled?.blocks ?? 0) + 1, firstHeight: Math.min(spoiled?.firstHeight ?? height, height) };
+  };
+  const { ok: _, ...report } = await replay(base, (from) => committedBlocks(log, base, from, uncommitted), {
+    onSpoiled: log.mayBeSpoiled === true ? onSpoiled : undefined,
+    onStart: ({ verifier }) => refuseUntrusted(log, verifier.block),
+    onBlock({ verifier }, { block, certificate }) {
       refuseUntrusted(log, block);
-      // The code that a block names runs only when the signatures of its approvals have been checked.
-      if (block.nextConfiguration?.code !== undefined) await verifier.signaturesChecked();
-    };
-    refuseUntrusted(log, verifier.block);
-    const uncommitted: Block[] = [];
-    for await (const { block, certificate } of committedBlocks(log, uncommitted)) {
-      await check(block, certificate, log.mayBeSpoiled === true ? tolerate(block.header.height) : undefined);
       chain?.irreversible(verifier, certificate);
-      if (verifier.isBusy) await verifier.pause();
       onProgress(verifier.counts);
-    }
-    const irreversibleHeight = verifier.block.header.height;
-    // The state is written before the uncommitted blocks are executed, because state.db has only irreversible blocks.
-    await verifier.reexecution.settled();
-    for (const block of uncommitted) await check(block);
-    await verifier.signaturesChecked();
-    const { id, header } = verifier.block;
-    if (log.trusted !== undefined && log.trusted.height > header.height)
-      throw new FaultFound("chain row", `the blocks end before the trusted block ${log.trusted.height}`, {
-        height: header.height,
-      });
-    const evidenceRows = () => log.evidence.map((piece) => ({ ...piece, isIntact: true }));
-    const evidence = checkStoredEvidence({ file: log.name, evidenceRows }, verifier.kit);
-    chain?.end(uncommitted, log.evidence);
-    const record = readProducerSetRecord(verifier.reexecution.read(PRODUCER_SET_KEY));
-    const signers = [...verifier.signers].map((key) => ({ key, name: producerEntryOf(key, record, log.genesis).name }));
-    return {
-      ...verifier.counts,
-      id,
-      time: header.time,
-      irreversibleHeight,
-      evidence,
-      signers,
-      ...(spoiled && { spoiled }),
-    };
-  } catch (error) {
-    if (!(error instanceof FaultFound)) throw error;
-    const first = await verifier.firstOf(error);
-    const { id, height = 0 } = first.fault;
-    const isRefused = checked !== undefined && id === checked.id && verifier.block !== checked;
-    const below = isRefused ? verifier.block.header.height : height - 1;
-    // A block with a changed header passes for a spoiled copy, until the next block does not link to it.
-    first.lastGood = below === newestSpoiled ? below - 1 : below;
-    throw first;
-  } finally {
-    chain?.close();
-    await verifier.close();
-  }
+    },
+    async onEnd(run) {
+      const { verifier, execution } = run;
+      const irreversibleHeight = verifier.height;
+      for (const read of uncommitted) await run.add(read, false);
+      const { id, header } = verifier.block;
+      for (const { height } of listTrusted(log))
+        if (height > header.height)
+          throw new FaultFound("chain row", `the blocks end before the trusted block ${height}`, {
+            height: header.height,
+          });
+      const evidenceRows = () => log.evidence.map((piece) => ({ ...piece, isIntact: true }));
+      const evidence = checkStoredEvidence({ file: log.name, evidenceRows }, verifier.kit);
+      chain?.end(
+        uncommitted.map(({ block }) => block),
+        log.evidence,
+      );
+      const record = readProducerSetRecord(execution?.read(PRODUCER_SET_KEY));
+      const signers = [...verifier.signers].map((key) => ({
+        key,
+        name: producerEntryOf(key, record, log.genesis).name,
+      }));
+      end = { id, time: header.time, irreversibleHeight, evidence, signers };
+    },
+  }).finally(() => chain?.close());
+  return { ...report, ...end, ...(spoiled && { spoiled }) };
 }
 
-function refuseUntrusted({ trusted }: Log, { id, header: { height } }: Block): void {
-  if (trusted?.height === height && trusted.id !== id)
-    throw new FaultFound("block id", "it is not the trusted block", { height, expected: trusted.id, found: id });
+function listTrusted({ trusted, proven }: Log): NonNullable<Log["trusted"]>[] {
+  return [trusted, proven].filter((each) => each !== undefined);
+}
+
+function refuseUntrusted(log: Log, { id, header: { height } }: Block): void {
+  for (const trusted of listTrusted(log))
+    if (trusted.height === height && trusted.id !== id)
+      throw new FaultFound("block id", "it is not the trusted block", { height, expected: trusted.id, found: id });
 }
 
 /**
@@ -167,34 +174,43 @@ function refuseUntrusted({ trusted }: Log, { id, header: { height } }: Block): v
  * many wait. Then a later proof must cover it.
  * @param waiting has the blocks that were not passed on
  */
-async function* committedBlocks(log: Log, waiting: Block[]): AsyncGenerator<ReadBlock, void, undefined> {
-  const { blocks, trusted, waitingMaxBytes = WAITING_MAX_BYTES } = log;
-  const sizeOf = ({ body }: Block): number => body.length + BLOCK_OVERHEAD_BYTES;
-  let [bytes, passed, proven] = [0, 0, trusted?.height ?? 0];
+async function* committedBlocks(
+  log: Log,
+  { anchor }: Base,
+  from: number,
+  waiting: ReadBlock[],
+): AsyncGenerator<ReadBlock, void, undefined> {
+  const { blocks, waitingMaxBytes = WAITING_MAX_BYTES } = log;
+  const countBytes = ({ block, receipts }: ReadBlock): number =>
+    block.body.length + (receipts?.length ?? 0) + BLOCK_OVERHEAD_BYTES;
+  // An audit may have stopped between two certificates. Then the proof of its blocks is still due.
+  let passed = anchor?.block.header.height ?? 0;
+  let proven = Math.max(anchor?.certifiedHeight ?? 0, ...listTrusted(log).map(({ height }) => height));
+  let bytes = 0;
   let isFirst = true;
-  for await (const read of blocks) {
+  for await (const read of typeof blocks === "function" ? blocks(from) : blocks) {
     const { block } = read;
     const { height, irreversibleHeight } = block.header;
-    if (isFirst && height > 1 && log.base === undefined) {
+    if (height === 0 || (isFirst && height < from)) continue; // block 0 follows from the genesis
+    if (isFirst && height > 1 && from === 1 && anchor === undefined) {
       const detail = "the blocks begin here, and a node is made from all blocks from height 1 on";
       throw new FaultFound("chain row", detail, { height });
     }
     isFirst = false;
-    if (height === 0) continue; // it follows from the genesis
     const certificate = ownCertificate(read);
     if (block.proof !== undefined) proven = Math.max(proven, irreversibleHeight);
     if (certificate !== undefined) proven = Math.max(proven, height);
-    waiting.push(block);
-    bytes += sizeOf(block);
+    waiting.push({ ...read, certificate });
+    bytes += countBytes(read);
     for (let first = waiting[0]; first !== undefined; first = waiting[0]) {
-      if (first.header.height > proven && bytes <= waitingMaxBytes) break;
+      if (first.block.header.height > proven && bytes <= waitingMaxBytes) break;
       waiting.shift();
-      bytes -= sizeOf(first);
-      passed = first.header.height;
-      yield { block: first, certificate: first === block ? certificate : undefined };
+      bytes -= countBytes(first);
+      passed = Math.max(passed, first.block.header.height);
+      yield first;
     }
   }
-  if (passed <= proven) return;
+  if (passed <= proven || isFirst) return;
   const remedy = "name the last block with --trust HEIGHT:ID, if a node that you trust shows it as irreversible";
   throw new FaultFound("certificate", `no certificate covers this block and the many after it; ${remedy}`, {
     height: proven + 1,

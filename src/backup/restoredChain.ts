@@ -2,7 +2,7 @@
 import type { Block } from "../../chain/block/block.ts";
 import { encodeFrontier } from "../../chain/history/merkle.ts";
 import { type ChainWrite, type StoredEvidence, toStoredBlock } from "../../chain/stored.ts";
-import type { ChainVerifier } from "../inspect/chainVerifier.ts";
+import type { ChainVerifier } from "../inspect/replay/chainVerifier.ts";
 import { packChainWrite, unpackChainWrite } from "../storage/chain/chainMessage.ts";
 import { CHAIN_WRITER, chainFile } from "../storage/chain/chainSchema.ts";
 import { ChainTables } from "../storage/chain/chainTables.ts";

@@ -65,6 +65,9 @@ export const BASE_PORT = "26600";
 /** The help of `--application`. */
 export const APPLICATION = "file or package of the chain's application, or kv (default: from package.json, else kv)";
 
+/** The help of `--audit`. */
+export const AUDIT = "keep the progress of execution in this folder, and continue from it";
+
 /** The help of `--producers` where it names a file. */
 export const CHANGES_FILE =
   "output of producers prove; needed if the producers have changed and the file lacks that proof";

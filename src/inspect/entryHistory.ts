@@ -6,9 +6,10 @@ import { equalBytes } from "../../base/bytes.ts";
 import type { Block } from "../../chain/block/block.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import type { Genesis } from "../../chain/genesis.ts";
-import { Reexecution } from "./reexecution.ts";
 import { FaultFound, faultText } from "./report.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { withBase } from "./replay/base.ts";
+import { type Replay, replay } from "./replay/replay.ts";
 
 export interface EntryChange {
   readonly block: Block;
@@ -35,29 +36,27 @@ interface Chain {
  * @returns an error if the application gives other results than the blocks have
  */
 export async function followEntry(
-  { genesis, application, firstState, blocks }: Chain,
+  { blocks, ...chain }: Chain,
   key: string,
   changed: (change: EntryChange) => void,
 ): Promise<Result<undefined, string>> {
-  const reexecution = await Reexecution.start(genesis, application, firstState);
   let last: Uint8Array | undefined;
-  const look = (block: Block, index: number | undefined): void => {
-    const value = reexecution.read(key);
+  const onTransaction = ({ verifier, execution }: Replay, index?: number): void => {
+    const value = execution?.read(key);
     if (value === undefined || last === undefined ? value === last : equalBytes(value, last)) return;
     last = value;
-    changed({ block, index, value, read: (other) => reexecution.read(other) });
+    changed({ block: verifier.block, index, value, read: (other) => execution?.read(other) });
+  };
+  const read = async function* () {
+    for await (const block of blocks) yield { block, certificate: undefined };
   };
   try {
-    look(reexecution.genesisBlock, undefined);
-    for await (const block of blocks) {
-      reexecution.execute(block, (index) => look(block, index));
-      if (reexecution.runIsFull) await reexecution.endRun();
-    }
+    await withBase(chain, (base) =>
+      replay(base, read, { ignoresSignatures: true, onStart: onTransaction, onTransaction }),
+    );
     return ok(undefined);
   } catch (error) {
     if (!(error instanceof FaultFound)) throw error;
     return err(faultText(error.fault));
-  } finally {
-    await reexecution.close();
   }
 }

@@ -4,17 +4,28 @@ import { StorageError } from "../storage/types.ts";
 
 /** Height up to which all irreversible blocks of a directory can be read; undefined if not even the first can. */
 export function lastGoodBlock(dir: string): number | undefined {
-  let chain: ChainReader | undefined;
   let good: number | undefined;
-  try {
-    chain = ChainReader.open(dir, undefined, "salvage");
+  salvage(dir, (chain) => {
     for (let height = chain.firstHeight() ?? 1; chain.byHeight(height) !== undefined; height++) good = height;
+  });
+  return good;
+}
+
+/** Reads the height of the first block; 1 if there is none, or it cannot be read. */
+export function readFirstHeight(dir: string): number {
+  return salvage(dir, (chain) => chain.firstHeight()) ?? 1;
+}
+
+function salvage<T>(dir: string, read: (chain: ChainReader) => T): T | undefined {
+  let chain: ChainReader | undefined;
+  try {
+    return read((chain = ChainReader.open(dir, undefined, "salvage")));
   } catch (error) {
-    if (!(error instanceof StorageError)) throw error;
+    if (error instanceof StorageError) return undefined;
+    throw error;
   } finally {
     chain?.close();
   }
-  return good;
 }
 
 /** The message of an error, and for damage to the chain.db of a directory also what can be saved. */

@@ -6,6 +6,7 @@ const SPOILED_REMEDY =
 /** The stored thing that is wrong. */
 export type FaultKind =
   | "database file"
+  | "snapshot"
   | "vote record"
   | "evidence"
   | "irreversible pointer"
@@ -58,6 +59,8 @@ export class FaultFound extends Error {
   readonly fault: Fault;
   /** Height up to which the blocks are right, if the check knows it. A damaged block may claim any height. */
   lastGood: number | undefined;
+  /** The report of the replay that this fault has ended. */
+  report: Report | undefined;
   constructor(kind: FaultKind, detail: string, place: FaultPlace = {}) {
     super(detail);
     this.fault = { kind, detail, ...place };
@@ -94,14 +97,43 @@ export interface Counts {
   readonly certifiedHeight: number;
 }
 
+const CHECK_TEXTS = {
+  hashes: "hashes and links, without execution",
+  signatures: "hashes, signatures and certificates, without execution",
+  snapshot: "the state is that of a signed snapshot",
+  audited: "executed by earlier runs of this audit, and not read again",
+  executed: "hashes, signatures, certificates and execution",
+} as const;
+
+/** A kind of check, and the heights that have passed it. */
+export interface Check {
+  readonly kind: keyof typeof CHECK_TEXTS;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Lists one check, or none if the range is empty. */
+export function listCheck(kind: Check["kind"], from: number, to: number): Check[] {
+  return from <= to ? [{ kind, from, to }] : [];
+}
+
+/** Makes a name and a text for each check. */
+export function checkLines(checks: readonly Check[]): [string, string][] {
+  return checks.map(({ kind, from, to }) => [
+    "checked",
+    `${from === to ? `block ${from}` : `blocks ${from} to ${to}`}: ${CHECK_TEXTS[kind]}`,
+  ]);
+}
+
 /** The last five members are absent for a node over HTTP. */
 export interface Report extends Counts {
   readonly ok: boolean;
+  readonly checks: readonly Check[];
   /** Absent if `ok`. */
   readonly fault?: Fault;
   /** Keys of the producers that signed the certificates; absent unless `ok`. */
   readonly signers?: readonly string[];
-  /** Height of the first block, if earlier blocks are not kept. Then nothing was executed again. */
+  /** Height of the first block, if earlier blocks are not kept. */
   readonly firstHeight?: number;
   /** Height of the first receipts in state.db, if it lacks earlier ones. */
   readonly firstReceiptHeight?: number;
@@ -109,6 +141,8 @@ export interface Report extends Counts {
   readonly archived?: readonly { readonly from: number; readonly to: number }[];
   readonly stateHeight?: number;
   readonly stateRows?: number;
+  /** The state was compared with the result of execution, or with the root in a header. Old rules have no such root. */
+  readonly stateCheck?: "executed" | "root" | "none";
   readonly indexHeight?: number;
   readonly indexEntries?: number;
   /** Number of blocks above the irreversible one. */

@@ -111,10 +111,9 @@ function genesisOf(dir: string): GenesisFile {
 
 /**
  * Reads the present state and the newest blocks.
- * @param isWhole includes all blocks that the node has, not only those that another node needs
  * @throws SnapshotError for a node that has no state yet, StorageError
  */
-export async function* takeSnapshot(dir: string, isWhole = false): AsyncGenerator<SnapshotRecord, void, undefined> {
+export async function* takeSnapshot(dir: string): AsyncGenerator<SnapshotRecord, void, undefined> {
   const genesis = genesisOf(dir);
   const state = StateReader.open(dir, genesis.chainId);
   try {
@@ -127,8 +126,8 @@ export async function* takeSnapshot(dir: string, isWhole = false): AsyncGenerato
       const { irreversible } = chain.meta();
       if (applied === undefined || applied.height === 0 || irreversible === undefined)
         throw new SnapshotError("the node has no blocks yet; there is nothing to keep");
-      const firstHeight = isWhole ? (chain.firstHeight() ?? 1) : firstOfSnapshot(chain, applied.height, genesis);
-      const history = isWhole || firstHeight === 1 ? undefined : historyBelow(chain, firstHeight);
+      const firstHeight = firstOfSnapshot(chain, applied.height, genesis);
+      const history = firstHeight === 1 ? undefined : historyBelow(chain, firstHeight);
       yield {
         kind: "head",
         head: {

@@ -42,6 +42,8 @@ function changeRow(table: Table, where: string, column: string, fixed: boolean, 
 test("Verification accepts a valid chain, and counts everything in it", async () => {
   expect(await verify(original)).toEqual({
     ok: true,
+    checks: [{ kind: "executed", from: 1, to: 20 }],
+    stateCheck: "executed",
     signers: PRODUCER_KEYS.raft.slice(0, 2).map(({ publicKey }) => publicKey),
     blocks: 20,
     transactions: 100,

@@ -57,9 +57,9 @@ export const BACKUPS: readonly MutationSpec[] = [
   {
     tag,
     name: "an import ends before its signatures are checked",
-    file: "src/backup/replayLog.ts",
-    find: "await verifier.signaturesChecked();\n    const { id, header }",
-    replace: "const { id, header }",
+    file: "src/inspect/replay/replay.ts",
+    find: "await verifier.signaturesChecked();\n    return {",
+    replace: "return {",
     tests: IMPORT,
   },
 ];

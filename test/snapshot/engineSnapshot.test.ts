@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
-import { verifyKept } from "../../src/inspect/verifyKept.ts";
+import { verifyNode } from "../inspect/verifyNode.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { installSnapshot } from "../../src/snapshot/installSnapshot.ts";
 import { takeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
@@ -41,7 +41,7 @@ describe.each([
     const node = { key: generateNodeKey(), settings };
     const options = { node, applicationOf: () => kv, onProgress: () => undefined };
     expect(await installSnapshot(dir, takeSnapshot(source), options)).toMatchObject({ ok: true });
-    expect(await verifyKept(dir, kv, () => undefined)).toMatchObject({ ok: true, stateHeight: blocks });
+    expect(await verifyNode(dir)).toMatchObject({ ok: true, stateHeight: blocks });
     const started = await startIn(dir);
     try {
       const { consensus, irreversible } = started.api.status();

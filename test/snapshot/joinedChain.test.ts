@@ -8,8 +8,7 @@ import type { Header } from "../../chain/block/header.ts";
 import { firstSets } from "../../chain/producers/producerSets.ts";
 import { signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { LightClient } from "../../src/client/light/index.ts";
-import { verifyKept } from "../../src/inspect/verifyKept.ts";
-import { createKvApplication } from "../../src/kv/kv.ts";
+import { verifyNode } from "../inspect/verifyNode.ts";
 import { encodeBlocks, fillDatabases } from "../../src/snapshot/fillDatabases.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { StateCheck } from "../../src/snapshot/stateCheck.ts";
@@ -119,7 +118,7 @@ it("a state that is not the header's is refused since version 3 of the rules, wh
     const { file } = make(dir, 16);
     if (rulesVersion === 2) join_(file, dir);
     else expect(() => join_(file, dir)).toThrow("false state of block 16");
-    const verified = await verifyKept(dir, createKvApplication(), () => undefined);
+    const verified = await verifyNode(dir);
     expect(JSON.stringify(verified).includes("its state is not the one")).toBe(rulesVersion === 3);
   }
 });

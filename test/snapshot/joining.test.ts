@@ -4,13 +4,12 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { toHex, utf8 } from "../../base/bytes.ts";
-import { createKvApplication } from "../../src/kv/kv.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import type { RunningNode } from "../../src/node/startTypes.ts";
-import { verifyKept } from "../../src/inspect/verifyKept.ts";
+import { verifyNode } from "../inspect/verifyNode.ts";
 import { directoryOf, fillNode, startIn, transactionOf } from "../node/filledNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
@@ -76,7 +75,7 @@ it("a new node begins with the snapshot within the same process, and gives it to
   expect(answers).not.toContain("/v1/status 503");
   expect(existsSync(join(dir, "joining"))).toBe(false);
   expect(readdirSync(join(dir, "snapshots")).filter((name) => name.endsWith(".proof")).length).toBeGreaterThan(0);
-  expect(await verifyKept(dir, createKvApplication(), () => undefined)).toMatchObject({ ok: true });
+  expect(await verifyNode(dir)).toMatchObject({ ok: true });
 
   // It has no first blocks to execute again, but a snapshot.
   rmSync(join(dir, "state.db"));

@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import { verifyKept } from "../../src/inspect/verifyKept.ts";
+import { verifyNode } from "../inspect/verifyNode.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { generateNodeKey, type NodeKey } from "../../src/directory/keys.ts";
 import { beginCheck, installSnapshot } from "../../src/snapshot/installSnapshot.ts";
@@ -59,7 +59,7 @@ it("a node that is made of a proven snapshot continues the chain, and gives the 
   const node = { key: generateNodeKey(), settings: { "p2p.listen": "127.0.0.1:0" } };
   const options = { node, applicationOf: () => kv, onProgress: () => undefined };
   expect(await installSnapshot(dir, from(await recordsOf()), options)).toMatchObject({ ok: true });
-  expect(await verifyKept(dir, kv, () => undefined)).toMatchObject({ ok: true, blocks: 122 });
+  expect(await verifyNode(dir)).toMatchObject({ ok: true, blocks: 122 });
   expect(await recordsOf(dir)).toEqual(await recordsOf());
   const running = await startIn(dir);
   expect(running.api.status()).toMatchObject({ irreversible: { height: BLOCKS }, node: { role: "follower" } });

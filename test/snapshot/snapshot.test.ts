@@ -11,7 +11,8 @@ import { installSnapshot } from "../../src/snapshot/installSnapshot.ts";
 import { withLength } from "../../src/system/messageStream.ts";
 import { readSnapshot, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
 import { takeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
-import { firstKept, verifyKept } from "../../src/inspect/verifyKept.ts";
+import { verifyNode } from "../inspect/verifyNode.ts";
+import { readFirstHeight } from "../../src/inspect/lastGoodBlock.ts";
 import { packChainWrite, unpackChainWrite } from "../../src/storage/chain/chainMessage.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { CHAIN_WRITER, chainFile } from "../../src/storage/chain/chainSchema.ts";
@@ -50,8 +51,8 @@ it("A snapshot has the state, and the blocks whose transactions have not expired
   const { dir, result } = await install(snapshot);
   // Blocks of the last 60 s, and one before them.
   expect(result).toMatchObject({ ok: true, value: { entries: 3 * BLOCKS + 1, blocks: 122, trustsProducers: false } });
-  expect(firstKept(dir)).toBe(BLOCKS - 121);
-  expect(await verifyKept(dir, kv, () => undefined)).toMatchObject({ ok: true, stateHeight: BLOCKS, blocks: 122 });
+  expect(readFirstHeight(dir)).toBe(BLOCKS - 121);
+  expect(await verifyNode(dir)).toMatchObject({ ok: true, stateHeight: BLOCKS, blocks: 122 });
 });
 
 it("A node continues from a snapshot, and says which old transactions it cannot know", async () => {
@@ -92,7 +93,7 @@ it("A snapshot has the newest certificate of its node, also if that is of a lowe
   const made = join(root, "uncertified-copy");
   const installed = await installSnapshot(made, takeSnapshot(dir), options);
   expect(installed).toMatchObject({ ok: true, value: { certified: { height: BLOCKS - 5 } } });
-  expect(await verifyKept(made, kv, () => undefined)).toMatchObject({ ok: true, stateHeight: BLOCKS });
+  expect(await verifyNode(made)).toMatchObject({ ok: true, stateHeight: BLOCKS });
 });
 
 it("A backup of a damaged state.db names that file", async () => {

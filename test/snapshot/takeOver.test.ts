@@ -3,10 +3,9 @@ import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, truncateSync } 
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { partHash, SNAPSHOT_PART_BYTES, snapshotRootOf } from "../../chain/snapshot.ts";
-import { createKvApplication } from "../../src/kv/kv.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
-import { verifyKept } from "../../src/inspect/verifyKept.ts";
+import { verifyNode } from "../inspect/verifyNode.ts";
 import { type JoinEffect, Joining } from "../../src/snapshot/joining.ts";
 import { StoredSnapshot } from "../../src/storage/storedSnapshot.ts";
 import { finishTakeOver, takeOver } from "../../src/snapshot/takeOver.ts";
@@ -81,7 +80,7 @@ async function build(dir: string): Promise<string> {
 }
 
 async function expectJoined(dir: string): Promise<void> {
-  expect(await verifyKept(dir, createKvApplication(), () => undefined)).toMatchObject({
+  expect(await verifyNode(dir)).toMatchObject({
     ok: true,
     stateHeight: BLOCKS,
   });

@@ -32,6 +32,7 @@ type ImportFlags = RestoreFlags & { readonly genesis: string };
 
 /** A log, and how much of it has been read: `done` of `total`; a total of 0 is unknown. */
 interface OpenLog extends Log, LogCode {
+  readonly blocks: AsyncIterable<ReadBlock>;
   /** Height of the last block that is wanted; default: all. */
   readonly to: number | undefined;
   readonly share: (counts: Counts) => readonly [done: number, total: number];

@@ -1,6 +1,6 @@
 /** Declares `cairn inspect`. Users name the node before the subcommand: `cairn inspect WHERE blocks`. */
 import { Argument, type Command, Option, type OptionValues } from "@commander-js/extra-typings";
-import { examples, type Runs } from "../flags.ts";
+import { AUDIT, examples, type Runs } from "../flags.ts";
 
 export function addCommands(program: Command, runs: Runs): void {
   const commands = () => import("./inspect.ts");
@@ -83,8 +83,9 @@ export function addCommands(program: Command, runs: Runs): void {
   );
   subcommand(
     "verify",
-    "verify the whole chain from the genesis",
+    "verify all blocks, and execute them from the genesis or, on a pruned node, from its snapshot",
     "node0 verify",
+    "node0 verify --audit audit",
     "node0 verify --against node1",
     "http://127.0.0.1:26601 verify --genesis genesis.json",
   )
@@ -93,6 +94,7 @@ export function addCommands(program: Command, runs: Runs): void {
       "directory of another node; finds the transaction that its application executes differently",
     )
     .option("--to <height>", "verify only the blocks up to this height, for example those before a damage")
+    .addOption(new Option("--audit <folder>", AUDIT).conflicts("against"))
     .action(runs(commands, "verifyCommand"));
   withRange(
     subcommand(

@@ -14,7 +14,7 @@ const ADVICE = "The node does not give it as isolated code; name a node's direct
 export interface SourceCode {
   readonly application: Application;
   /** Fetches the code that a block names. To be called before the block is executed. */
-  readonly follow: (block: Block) => Promise<void>;
+  readonly follow: (block: Pick<Block, "nextConfiguration">) => Promise<void>;
 }
 
 /**
@@ -31,7 +31,7 @@ export async function codeOfSource(
   );
   const fetch = async (hash: string | undefined): Promise<Packed | undefined> =>
     hash === undefined ? undefined : installed.fetch(hash, () => source.code(hash));
-  const follow = async ({ nextConfiguration }: Block): Promise<void> => void (await fetch(nextConfiguration?.code));
+  const follow: SourceCode["follow"] = async ({ nextConfiguration }) => void (await fetch(nextConfiguration?.code));
   const { code } = genesis.terms;
   if (given !== undefined) {
     if (given.withCode !== undefined || (code !== undefined && code !== given.code)) return undefined;

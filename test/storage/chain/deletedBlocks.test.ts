@@ -5,8 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { toHex } from "../../../base/bytes.ts";
 import { openSource } from "../../../src/cli/inspect/openSource.ts";
-import { verifyKept } from "../../../src/inspect/verifyKept.ts";
-import { createKvApplication } from "../../../src/kv/kv.ts";
+import { verifyNode } from "../../inspect/verifyNode.ts";
 import type { RunningNode } from "../../../src/node/startTypes.ts";
 import { checksum } from "../../../src/storage/chain/chainChecksum.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
@@ -40,7 +39,7 @@ it("a node tells its first block, and proves the blocks that it has", async () =
   expect([node.api.status().firstHeight, node.api.firstHeight()]).toEqual([FIRST, FIRST]);
   expect([node.api.block("118"), node.api.blocks(118, 5)]).toEqual([undefined, []]);
   expect(await node.api.blockProof(node.api.block("119") as never)).toMatchObject({ proof: { height: 119 } });
-  expect(await verifyKept(dir, createKvApplication(), () => undefined)).toMatchObject({ ok: true });
+  expect(await verifyNode(dir)).toMatchObject({ ok: true });
 });
 
 it("cairn inspect names the first block, and says so when an older one is asked for", async () => {
@@ -86,6 +85,6 @@ it("the summary of deleted blocks is verified", async () => {
   changed[changed.length - 1]! ^= 1;
   database.prepare("UPDATE deleted SET frontier = ?, crc = ?").run(changed, checksum(height, changed, path));
   database.close();
-  const report = await verifyKept(dir, createKvApplication(), () => undefined);
+  const report = await verifyNode(dir);
   expect(report).toMatchObject({ ok: false, fault: { kind: "history root", height: FIRST } });
 });

@@ -1,54 +1,47 @@
 /**
- * Executes a chain again from its genesis, by the code that a node uses. The state is written to a state.db in a temporary
- * directory, so that memory does not grow with it. Blocks are written in runs: one is written while the next is executed.
- * A restore names a directory of its own instead, which gets the receipts and the index, too.
+ * Executes blocks again, by the code that a node uses. The state is written to a state.db, so that memory does not grow
+ * with it. Blocks are written in runs: one is written while the next is executed.
  */
 import { randomInt } from "node:crypto";
-import { ok, type Result } from "../../base/result.ts";
-import type { Application } from "../../chain/execution/application.ts";
-import { type Block, hashOf } from "../../chain/block/block.ts";
-import { elementAt } from "../../chain/block/byteList.ts";
-import { DuplicateWindow } from "../../chain/execution/duplicateWindow.ts";
+import { ok, type Result } from "../../../base/result.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import { type Block, hashOf } from "../../../chain/block/block.ts";
+import { elementAt } from "../../../chain/block/byteList.ts";
+import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import {
   BlockExecution,
   type Difference,
   type ExecutionOutcome,
   type ExecutionSetting,
   locateBlock,
-} from "../../chain/execution/execution.ts";
-import { type Genesis, stateFileOf } from "../../chain/genesis.ts";
-import { makeGenesisBlock } from "../../chain/genesisBlock.ts";
-import type { Frontier } from "../../chain/history/merkle.ts";
-import { keptLongerMs } from "../../chain/producers/clauses.ts";
-import {
-  type ProducerSets,
-  setsAfterIrreversible,
-  setsAt,
-  type SetsFrom,
-  singleSet,
-} from "../../chain/producers/producerSets.ts";
-import { type BlockUndo, State } from "../../chain/state/state.ts";
-import { lackText, lackUnder, otherCodeText } from "../../chain/execution/code.ts";
-import { differenceText } from "../application/faultMessages.ts";
-import { applicationByName } from "../application/loading/applicationByName.ts";
-import { fillFirstState } from "../node/disk/firstState.ts";
-import { DerivedStore } from "../storage/derived/derivedStore.ts";
-import { StateReader, stateReader } from "../storage/derived/stateDatabase.ts";
-import type { DerivedWrite, StorageError } from "../storage/types.ts";
-import { FaultFound, type FaultKind, type FaultPlace } from "./report.ts";
-import { makeScratch, removeScratch } from "./scratch.ts";
+} from "../../../chain/execution/execution.ts";
+import { type Genesis, stateFileOf } from "../../../chain/genesis.ts";
+import type { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
+import { keptLongerMs } from "../../../chain/producers/clauses.ts";
+import { type ProducerSets, setsAfterIrreversible, setsAt, firstSets } from "../../../chain/producers/producerSets.ts";
+import { type BlockUndo, State } from "../../../chain/state/state.ts";
+import { lackText, lackUnder, otherCodeText } from "../../../chain/execution/code.ts";
+import { differenceText } from "../../application/faultMessages.ts";
+import { applicationByName } from "../../application/loading/applicationByName.ts";
+import { DerivedStore } from "../../storage/derived/derivedStore.ts";
+import { StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
+import type { DerivedWrite, StorageError } from "../../storage/types.ts";
+import { FaultFound, type FaultKind, type FaultPlace } from "../report.ts";
+import { growTree } from "../../../chain/state/stateRoot.ts";
+import type { Anchor } from "./chainVerifier.ts";
 
 /** Number of transactions, and of bytes, after which a run is written. */
 const RUN_TRANSACTIONS = 20_000;
 const RUN_BYTES = 32 * 1024 * 1024;
 
-/** An irreversible block after which execution begins. */
-export interface Base {
-  readonly block: Block;
-  readonly frontier: Frontier;
-  readonly producerSets: readonly SetsFrom[];
-  /** The blocks whose transactions could come again, oldest first, up to `block`. */
-  readonly recent: () => Iterable<Block>;
+interface Start {
+  readonly genesis: Genesis;
+  readonly application: Application;
+  /** The directory with the state of the anchor, or with the first state if the genesis names a file. */
+  readonly dir: string;
+  readonly anchor?: Anchor | undefined;
+  /** Whether the directory gets the receipts, too, and the index if there is no anchor. */
+  readonly keepsReceipts?: boolean;
 }
 
 interface Run {
@@ -57,11 +50,10 @@ interface Run {
 }
 
 export class Reexecution {
-  readonly genesisBlock: Block;
   readonly #dir: string;
   readonly #isKept: boolean;
-  readonly #store: DerivedStore;
-  readonly #setting: ExecutionSetting;
+  #store!: DerivedStore;
+  #setting!: ExecutionSetting;
   #parent: Block;
   /** Producer sets for the next block, and those of the last one. */
   #sets: ProducerSets;
@@ -73,108 +65,80 @@ export class Reexecution {
   #bytes = 0;
   #difference: Difference | undefined;
   #writing: Run | undefined;
-  #applied = 0;
+  #applied = -1;
   #failure: StorageError | undefined;
   #wake: () => void = () => undefined;
 
-  private constructor(
-    { dir, isKept }: { readonly dir: string; readonly isKept: boolean },
-    store: DerivedStore,
-    genesis: Genesis,
-    genesisBlock: Block,
-    setting: ExecutionSetting,
-  ) {
+  private constructor({ genesis, dir, anchor, keepsReceipts = false }: Start, genesisBlock: Block) {
     this.#dir = dir;
-    this.#isKept = isKept;
-    this.#store = store;
-    this.genesisBlock = this.#parent = genesisBlock;
-    this.#setting = setting;
-    this.#sets = this.#setsBefore = singleSet(genesis.configuration);
+    this.#isKept = keepsReceipts;
+    this.#parent = anchor?.block ?? genesisBlock;
+    const history = anchor?.producerSets ?? firstSets(genesis.configuration);
+    this.#setsBefore = setsAt(history, this.height);
+    this.#sets = setsAt(history, this.height + 1);
   }
 
-  /**
-   * Rejects with a StorageError if the temporary directory cannot be written.
-   * @param firstState the file with the first state, if the genesis names one
-   * @param keptIn the directory that keeps the databases; default: a temporary directory
-   * @param base the block whose state that directory has already, if execution does not begin with the genesis
-   */
-  static async start(
-    genesis: Genesis,
-    application: Application,
-    firstState: string,
-    keptIn?: string,
-    base?: Base,
-  ): Promise<Reexecution> {
-    const isKept = keptIn !== undefined;
-    const dir = keptIn ?? makeScratch("cairn-verify-");
-    try {
-      if (base === undefined) await fillFirstState(dir, genesis, application, firstState);
-      const made: { reexecution?: Reexecution } = {};
-      const store = await DerivedStore.open(
-        dir,
-        {
-          onApplied: (height) => made.reexecution?.written(height),
-          onError: (error) => made.reexecution?.failed(error),
-        },
-        { chainId: genesis.chainId, index: isKept && base === undefined },
-      );
-      const { block, changes } = makeGenesisBlock(genesis, application);
-      const setting: ExecutionSetting = {
-        application,
-        engine: genesis.engine,
-        limits: genesis.limits,
-        versions: genesis.versions,
-        terms: genesis.terms,
-        applicationHeight: genesis.continues?.applicationHeight,
-        state: new State(stateReader(store), base?.block.header.height ?? 0),
-        duplicates: new DuplicateWindow(randomInt(2 ** 47)),
-        // Built-in applications are known to give the same result each time.
-        differs:
-          applicationByName(application.name) === undefined
-            ? (difference) => (made.reexecution as Reexecution).differed(difference)
-            : undefined,
-      };
-      const reexecution = new Reexecution({ dir, isKept }, store, genesis, block, setting);
-      made.reexecution = reexecution;
-      if (base !== undefined) return reexecution.#after(base);
-      if (stateFileOf(genesis) !== undefined) return reexecution;
-      store.apply({ height: 0, id: block.id, changes, blocks: [] });
-      reexecution.#writing = { height: 0, undos: [] };
-      reexecution.#applied = -1;
-      await reexecution.#awaitWritten();
-      return reexecution;
-    } catch (error) {
-      if (!isKept) removeScratch(dir);
-      throw error;
-    }
+  /** Rejects with a StorageError if the directory cannot be written. */
+  static async start(start: Start, { block, changes }: ReturnType<typeof makeGenesisBlock>): Promise<Reexecution> {
+    const execution = new Reexecution(start, block);
+    await execution.#open(start);
+    if (start.anchor !== undefined || stateFileOf(start.genesis) !== undefined) return execution;
+    execution.#store.apply({ height: 0, id: block.id, changes, blocks: [] });
+    execution.#writing = { height: 0, undos: [] };
+    await execution.#awaitWritten();
+    return execution;
   }
 
-  #after({ block, producerSets, recent }: Base): this {
-    const { height } = block.header;
-    this.#parent = block;
-    this.#setsBefore = setsAt(producerSets, height);
-    this.#sets = setsAt(producerSets, height + 1);
-    for (const { header, transactionIds: ids } of recent()) {
-      const time = header.time + keptLongerMs(setsAt(producerSets, header.height).current);
-      this.#setting.duplicates.push({ height: header.height, time, ids });
-    }
-    return this;
+  async #open({ genesis, application, dir, anchor }: Start): Promise<void> {
+    const { chainId, engine, limits, versions, terms, continues } = genesis;
+    const duplicates = new DuplicateWindow(randomInt(2 ** 47));
+    if (anchor !== undefined)
+      for (const { header, transactionIds: ids } of anchor.recent()) {
+        const time = header.time + keptLongerMs(setsAt(anchor.producerSets, header.height).current);
+        duplicates.push({ height: header.height, time, ids });
+      }
+    const onApplied = (height: number): void => {
+      this.#applied = height;
+      this.#wake();
+    };
+    const onError = (error: StorageError): void => {
+      this.#failure = error;
+      this.#wake();
+    };
+    const index = this.#isKept && anchor === undefined;
+    this.#store = await DerivedStore.open(dir, { onApplied, onError }, { chainId, index });
+    // Built-in applications are known to give the same result each time.
+    const isBuiltIn = applicationByName(application.name) !== undefined;
+    this.#setting = {
+      application,
+      engine,
+      limits,
+      versions,
+      terms,
+      applicationHeight: continues?.applicationHeight,
+      state: new State(stateReader(this.#store), this.height),
+      duplicates,
+      differs: isBuiltIn ? undefined : (difference) => void (this.#difference ??= difference),
+    };
   }
 
-  /** Called when the store has written a run. */
-  written(height: number): void {
-    this.#applied = height;
-    this.#wake();
+  /** Height of the state. */
+  get height(): number {
+    return this.#parent.header.height;
   }
 
-  /** Called when the second execution of a transaction had another result. */
-  differed(difference: Difference): void {
-    this.#difference ??= difference;
+  /** Computes the root of the state tree, under any rules. The first call reads the whole state. */
+  hashState(): string {
+    const { state } = this.#setting;
+    while (!growTree(state));
+    return state.tree.stateHash;
   }
 
-  failed(error: StorageError): void {
-    this.#failure = error;
-    this.#wake();
+  /** Forgets the transactions that have expired. @returns the height of the first block with others */
+  trimWindow(): number {
+    const { duplicates, limits } = this.#setting;
+    duplicates.expireBelow(this.#parent.header.time - limits.expiryAheadMs, this.height);
+    return duplicates.firstHeight ?? this.height;
   }
 
   /** Reads the state as execution has left it. */
@@ -241,14 +205,14 @@ export class Reexecution {
   async endRun(): Promise<void> {
     await this.#awaitWritten();
     if (this.#undos.length === 0) return;
-    const { height, time } = this.#parent.header;
+    const { height } = this;
     const changes = this.#setting.state.netChanges(this.#undos, [], height);
     this.#store.apply({ height, id: this.#parent.id, changes, blocks: this.#blocks });
     this.#writing = { height, undos: this.#undos };
     this.#undos = [];
     this.#blocks = [];
     this.#transactions = this.#bytes = 0;
-    this.#setting.duplicates.expireBelow(time - this.#setting.limits.expiryAheadMs, height);
+    this.trimWindow();
   }
 
   /** Opens the state after the last block; call {@link settled} before. The caller closes it. */
@@ -262,12 +226,14 @@ export class Reexecution {
     await this.#awaitWritten();
   }
 
-  async close(): Promise<void> {
-    try {
-      await this.#store.close();
-    } finally {
-      if (!this.#isKept) removeScratch(this.#dir);
-    }
+  /** Resolves when the whole state survives a power loss. */
+  async makeDurable(): Promise<void> {
+    await this.settled();
+    await this.#store.makeDurable();
+  }
+
+  close(): Promise<void> {
+    return this.#store.close();
   }
 
   async #awaitWritten(): Promise<void> {

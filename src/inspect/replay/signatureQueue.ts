@@ -1,7 +1,7 @@
 /** Checks signatures in batches on other threads. Of the wrong ones it keeps the first. */
-import type { SignatureClaim } from "../../chain/block/signing.ts";
-import { verifySignatures } from "../system/signatures.ts";
-import type { FaultFound } from "./report.ts";
+import type { SignatureClaim } from "../../../chain/block/signing.ts";
+import { verifySignatures } from "../../system/signatures.ts";
+import type { FaultFound } from "../report.ts";
 
 /** Number of signatures that a thread checks together, which takes some milliseconds. */
 const BATCH = 256;

@@ -1,0 +1,272 @@
+/**
+ * The folder in which an audit keeps its checkpoint, so that a later run continues there. state/state.db has the state.
+ * audit.db has the rest of an anchor: the producer sets, and the blocks whose transactions could come again.
+ *
+ * A checkpoint is durable before its state is written, and the one before it is deleted when that state is durable. So
+ * after any crash audit.db has the checkpoint of the block that state.db names.
+ */
+import { mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { basename, join } from "node:path";
+import { hexBytes, toHex } from "../../../base/bytes.ts";
+import { assembleBlock, type Block } from "../../../chain/block/block.ts";
+import type { Genesis } from "../../../chain/genesis.ts";
+import { append, encodeFrontier, frontierRoot, leafHash } from "../../../chain/history/merkle.ts";
+import { encodeProducerSets, setsAt, versionsOf } from "../../../chain/producers/producerSets.ts";
+import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
+import type { StoredBlock, StoredSets } from "../../../chain/stored.ts";
+import { decodeStoredFrontier, decodeStoredSets } from "../../storage/chain/storedBlocks.ts";
+import { type Connection, openWriter } from "../../storage/connection.ts";
+import { StateReader } from "../../storage/derived/stateDatabase.ts";
+import { toStorageError } from "../../storage/errors.ts";
+import { acquireLock, type Lock } from "../../storage/lock.ts";
+import { snapshotDir } from "../../storage/storedSnapshot.ts";
+import { whyNotWritten } from "../../system/systemError.ts";
+import { listCheck } from "../report.ts";
+import type { Anchor, ChainVerifier } from "./chainVerifier.ts";
+import type { Reexecution } from "./reexecution.ts";
+
+const FORMAT = "cairn-audit/1";
+const DATABASE = "audit.db";
+const SCHEMA = `
+CREATE TABLE IF NOT EXISTS audit (one INTEGER PRIMARY KEY, format TEXT NOT NULL, chainId TEXT NOT NULL) STRICT;
+CREATE TABLE IF NOT EXISTS checkpoints (height INTEGER PRIMARY KEY, baseHeight INTEGER NOT NULL,
+  firstHeight INTEGER NOT NULL, certifiedHeight INTEGER NOT NULL, frontier BLOB NOT NULL, root TEXT NOT NULL) STRICT;
+CREATE TABLE IF NOT EXISTS producers (height INTEGER PRIMARY KEY, sets BLOB NOT NULL) STRICT;
+CREATE TABLE IF NOT EXISTS blocks (height INTEGER PRIMARY KEY, header BLOB NOT NULL, signature BLOB NOT NULL,
+  body BLOB NOT NULL) STRICT;
+`;
+
+interface Checkpoint {
+  readonly height: number;
+  /** Height of the snapshot with which the audit began; 0: the genesis. */
+  readonly baseHeight: number;
+  /** Height of the first block whose transactions could come again. */
+  readonly firstHeight: number;
+  readonly certifiedHeight: number;
+  /** Frontier of the history tree below the block. */
+  readonly frontier: Uint8Array;
+  /** Root of the state tree. Headers have it only from version 3 of the rules on. */
+  readonly root: string;
+}
+
+/** An audit cannot go on. The message says why, and what to do. */
+export class AuditError extends Error {
+  override readonly name = "AuditError";
+}
+
+/** Reads the height of an audit's checkpoint; undefined for a new audit. Throws AuditError. */
+export function readAuditedHeight(folder: string, genesis: Genesis): number | undefined {
+  const audit = Audit.open(folder, genesis);
+  audit.close();
+  return audit.anchor?.block.header.height;
+}
+
+/** All methods throw AuditError. */
+export class Audit {
+  readonly folder: string;
+  readonly stateDir: string;
+  /** The block that earlier runs have reached; undefined for a new audit. */
+  anchor: Anchor | undefined;
+  #lock: Lock | undefined;
+  #connection!: Connection;
+  #checkpoint: Checkpoint | undefined;
+  #baseHeight = 0;
+  /** The blocks since the last checkpoint. */
+  #blocks: Block[] = [];
+
+  private constructor(folder: string) {
+    this.folder = folder;
+    this.stateDir = join(folder, "state");
+  }
+
+  /**
+   * Makes the folder if it is missing.
+   * @param gapEnd the last block that the source lacks. An audit that has not reached it moves aside, and a new one begins
+   */
+  static open(folder: string, genesis: Genesis, gapEnd = 0): Audit {
+    const audit = new Audit(folder);
+    try {
+      audit.#connect(genesis.chainId);
+      audit.#resume(genesis, gapEnd);
+      return audit;
+    } catch (error) {
+      audit.close();
+      throw audit.#explain(error);
+    }
+  }
+
+  /** Begins a new audit with the snapshot that was installed in {@link stateDir}. */
+  beginAfter({ block, recent }: Anchor): void {
+    this.#baseHeight = block.header.height;
+    this.#write(() => this.#putBlocks(recent()));
+    rmSync(snapshotDir(this.stateDir), { recursive: true, force: true });
+  }
+
+  /** Reads the whole state, and compares its root with that of the checkpoint. */
+  checkState(execution: Reexecution): void {
+    try {
+      const root = execution.hashState();
+      if (root !== (this.#checkpoint?.root ?? root)) throw this.#damaged("its state is not that of its block");
+    } catch (error) {
+      throw this.#explain(error);
+    }
+  }
+
+  addBlock(block: Block): void {
+    this.#blocks.push(block);
+  }
+
+  /** Makes the last block the checkpoint. It has been executed, and all signatures up to it have been checked. */
+  async save(verifier: ChainVerifier, execution: Reexecution): Promise<void> {
+    const { blocks: height, certifiedHeight } = verifier.counts;
+    if (this.#blocks.length === 0) return;
+    const firstHeight = execution.trimWindow();
+    const [frontier, root] = [encodeFrontier(verifier.frontierBelow), execution.hashState()];
+    const checkpoint = { height, baseHeight: this.#baseHeight, firstHeight, certifiedHeight, frontier, root };
+    const savedSets = (this.#checkpoint?.height ?? 0) + 1;
+    this.#write(() => {
+      this.#putBlocks(this.#blocks.filter(({ header }) => header.height >= firstHeight));
+      const putSets = this.#connection.prepare("INSERT INTO producers VALUES (?, ?)");
+      for (const { from, sets } of verifier.producerSets)
+        if (from > savedSets) putSets.run(from, encodeProducerSets(sets));
+      this.#connection
+        .prepare(
+          "INSERT INTO checkpoints VALUES (:height, :baseHeight, :firstHeight, :certifiedHeight, :frontier, :root)",
+        )
+        .run(checkpoint);
+    });
+    this.#blocks = [];
+    await execution.makeDurable().catch((error: unknown) => Promise.reject(this.#explain(error)));
+    this.#keepOnly(checkpoint);
+  }
+
+  close(): void {
+    this.#connection?.close();
+    this.#lock?.release();
+  }
+
+  #connect(chainId: string): void {
+    const { folder } = this;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    const names = readdirSync(folder);
+    if (!names.includes(DATABASE) && names.some((name) => !/^(?:lock(?:-journal)?|lost\+found)$/.test(name)))
+      throw new AuditError(`${folder} has other files than those of an audit; name a new or empty folder`);
+    this.#lock = acquireLock(folder);
+    this.#connection = openWriter(join(folder, DATABASE), { durable: true, pageBytes: 4_096, cacheBytes: 2 ** 21 });
+    this.#write(() => {
+      this.#connection.exec(SCHEMA).prepare("INSERT OR IGNORE INTO audit VALUES (1, ?, ?)").run(FORMAT, chainId);
+      const own = this.#connection.prepare<[], { format: string; chainId: string }>("SELECT * FROM audit").get();
+      if (own?.format !== FORMAT)
+        throw new AuditError(`${folder} is in the format of another release; use that release, or a new folder`);
+      if (own.chainId !== chainId)
+        throw new AuditError(`${folder} is an audit of chain ${own.chainId}, not of ${chainId}; name a new folder`);
+    });
+  }
+
+  #resume(genesis: Genesis, gapEnd: number): void {
+    const saved = this.#connection.prepare<[], Checkpoint>("SELECT * FROM checkpoints").all();
+    const state = saved.length === 0 ? undefined : StateReader.open(this.stateDir, genesis.chainId);
+    const applied = state?.applied();
+    state?.close();
+    const checkpoint = saved.find(({ height }) => height === applied?.height);
+    if (checkpoint === undefined && applied?.height !== saved[0]?.baseHeight)
+      throw this.#damaged("its state is of another height");
+    this.#keepOnly(checkpoint);
+    if (checkpoint !== undefined && checkpoint.height < gapEnd) this.#moveAside(checkpoint);
+    else if (checkpoint !== undefined) {
+      this.#baseHeight = checkpoint.baseHeight;
+      this.anchor = this.#readAnchor(genesis, checkpoint, applied?.id);
+      return;
+    }
+    rmSync(this.stateDir, { recursive: true, force: true });
+    mkdirSync(this.stateDir, { mode: 0o700 });
+  }
+
+  /** Keeps the audit in a folder of its own, where it can continue with blocks from elsewhere. */
+  #moveAside({ height }: Checkpoint): void {
+    const aside = join(this.folder, `until-${height}`);
+    rmSync(aside, { recursive: true, force: true });
+    mkdirSync(aside, { mode: 0o700 });
+    this.#connection.prepare("VACUUM INTO ?").run(join(aside, DATABASE));
+    this.#keepOnly(undefined);
+    renameSync(this.stateDir, join(aside, basename(this.stateDir)));
+  }
+
+  /** Checks every part against the block with this id. The replay compares that id with the chain. */
+  #readAnchor(genesis: Genesis, checkpoint: Checkpoint, id: string | undefined): Anchor {
+    const { height, baseHeight, firstHeight, certifiedHeight, root } = checkpoint;
+    const select = this.#connection.prepare<[number], StoredBlock>("SELECT * FROM blocks WHERE height = ?");
+    const readBlock = (at: number): Block => {
+      const row = select.get(at);
+      const read = row && assembleBlock(row.header, row.signature, row.body);
+      if (read?.ok === true) return read.value;
+      throw this.#damaged(`its copy of block ${at} cannot be read`);
+    };
+    for (let [at, expected] = [height, id]; at >= Math.min(firstHeight, height); at--) {
+      const each = readBlock(at);
+      if (each.id !== expected) throw this.#damaged(`its copy of block ${at} is wrong`);
+      expected = each.header.parent;
+    }
+    const block = readBlock(height);
+    const { historyRoot, configuration, stateHash } = block.header;
+    const below = decodeStoredFrontier(DATABASE, checkpoint.frontier);
+    const rows = this.#connection.prepare<[], StoredSets>('SELECT height AS "from", sets FROM producers ORDER BY 1');
+    const producerSets = decodeStoredSets(DATABASE, genesis, rows.all());
+    const sets = setsAt(producerSets, height);
+    const hasRoot = versionsOf(sets, genesis.versions).rules >= TREE_RULES;
+    if (toHex(frontierRoot(below)) !== historyRoot || sets.hash !== configuration || (hasRoot && root !== stateHash))
+      throw this.#damaged(`its checkpoint does not match the header of block ${height}`);
+    return {
+      block,
+      frontier: append(below, leafHash(hexBytes(block.id))),
+      producerSets,
+      certifiedHeight,
+      signers: [],
+      checks: listCheck("audited", baseHeight + 1, height),
+      *recent() {
+        for (let at = firstHeight; at <= height; at++) yield readBlock(at);
+      },
+    };
+  }
+
+  #putBlocks(blocks: Iterable<Block>): void {
+    const put = this.#connection.prepare("INSERT INTO blocks VALUES (?, ?, ?, ?)");
+    for (const { header, headerBytes, signature, body } of blocks) put.run(header.height, headerBytes, signature, body);
+  }
+
+  #keepOnly(checkpoint: Checkpoint | undefined): void {
+    const { height = 0, firstHeight = 0 } = checkpoint ?? {};
+    this.#checkpoint = checkpoint;
+    this.#write(() =>
+      this.#connection.exec(`DELETE FROM checkpoints WHERE height != ${height};
+        DELETE FROM producers WHERE height > ${height + 1};
+        DELETE FROM blocks WHERE height < ${firstHeight}; DELETE FROM blocks WHERE height > ${height}`),
+    );
+  }
+
+  #write(write: () => void): void {
+    try {
+      this.#connection.transaction(write)();
+    } catch (error) {
+      throw this.#explain(error);
+    }
+  }
+
+  /** The advice in errors of the storage is for nodes, so it is replaced. */
+  #explain(error: unknown): AuditError {
+    const { folder } = this;
+    if (error instanceof AuditError) return error;
+    if (error instanceof Error && "syscall" in error) return new AuditError(whyNotWritten(folder, error));
+    const { code, file } = toStorageError(error, join(folder, DATABASE), "derived");
+    if (code === "LOCKED") return new AuditError(`another command is using ${folder}; wait until it has ended`);
+    if (code === "DISK_FULL")
+      return new AuditError(`the disk of ${folder} is full; an audit needs about as much space as state.db`);
+    if (code === "CANNOT_OPEN")
+      return new AuditError(`${file} is missing or not writable; correct that, or begin again in a new folder`);
+    return this.#damaged(`${file} cannot be read`);
+  }
+
+  #damaged(why: string): AuditError {
+    return new AuditError(`the audit in ${this.folder} is damaged: ${why}. Delete that folder to begin again`);
+  }
+}

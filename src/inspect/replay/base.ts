@@ -1,0 +1,106 @@
+/** Prepares the base of a replay: the genesis, a snapshot that producers have signed, or the checkpoint of an audit. */
+import type { Block } from "../../../chain/block/block.ts";
+import type { Application } from "../../../chain/execution/application.ts";
+import type { Genesis } from "../../../chain/genesis.ts";
+import type { StoredBlock, StoredIrreversible } from "../../../chain/stored.ts";
+import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
+import { fillFirstState } from "../../node/disk/firstState.ts";
+import { beginCheck, install } from "../../snapshot/installSnapshot.ts";
+import { ProvenCheck } from "../../snapshot/snapshotCheck.ts";
+import { SnapshotError, type SnapshotRecord } from "../../snapshot/snapshotFile.ts";
+import { ChainReader } from "../../storage/chain/chainReader.ts";
+import { createChainDatabase } from "../../storage/chain/chainSchema.ts";
+import { decodeStored, decodeStoredFrontier, decodeStoredSets } from "../../storage/chain/storedBlocks.ts";
+import { makeScratch, removeScratch } from "../scratch.ts";
+import { Audit, AuditError } from "./audit.ts";
+import type { Anchor, ChainStart } from "./chainVerifier.ts";
+
+interface Chain {
+  readonly genesis: Genesis;
+  readonly application: Application;
+}
+
+export interface BaseOptions extends Chain {
+  /** File with the first state, if the genesis names one. */
+  readonly firstState?: string | undefined;
+  /** The state on which blocks are executed; "none": they are checked without execution. Default: "genesis". */
+  readonly state?: "genesis" | "none" | AsyncIterableIterator<SnapshotRecord> | undefined;
+  /** A directory whose chain.db has no blocks, and which keeps state, receipts and index. Default: a temporary one. */
+  readonly dir?: string | undefined;
+  /** The folder of an audit. Its checkpoint, if it has one, takes the place of `state`. */
+  readonly audit?: string | undefined;
+  /** See {@link Audit.open}. */
+  readonly gapEnd?: number | undefined;
+}
+
+export interface Base extends Chain {
+  /** The directory with state.db; undefined: nothing is executed. */
+  readonly dir: string | undefined;
+  readonly keepsReceipts?: boolean;
+  /** The block whose state that is; undefined: block 0. */
+  readonly anchor?: Anchor | undefined;
+  /** Lets the blocks begin below the anchor, or without one. They are not executed up to it. */
+  readonly start?: ChainStart | undefined;
+  readonly audit?: Audit | undefined;
+}
+
+/** The base lasts as long as `use` runs. Rejects with an AuditError, a SnapshotError or a StorageError. */
+export async function withBase<T>(options: BaseOptions, use: (base: Base) => Promise<T>): Promise<T> {
+  const { genesis, application, state = "genesis", firstState = FIRST_STATE_FILE } = options;
+  const audit = options.audit === undefined ? undefined : Audit.open(options.audit, genesis, options.gapEnd);
+  const base = { genesis, application, audit, keepsReceipts: options.dir !== undefined };
+  let scratch: string | undefined;
+  try {
+    if (audit?.anchor !== undefined) return await use({ ...base, dir: audit.stateDir, anchor: audit.anchor });
+    if (state === "none") {
+      if (audit === undefined) return await use({ ...base, dir: undefined });
+      throw new AuditError("an audit begins with block 1 or a signed snapshot; use a node or backup that has one");
+    }
+    const dir = options.dir ?? audit?.stateDir ?? (scratch = makeScratch("cairn-verify-"));
+    if (state === "genesis") {
+      await fillFirstState(dir, genesis, application, firstState);
+      return await use({ ...base, dir });
+    }
+    if (options.dir === undefined) createChainDatabase(dir, { chainId: genesis.chainId });
+    const check = await beginCheck(state, () => application);
+    // Only a quorum's signatures show that the producers and the code that it names are the chain's.
+    if (!(check instanceof ProvenCheck) || check.genesis.chainId !== genesis.chainId)
+      throw new SnapshotError("the producers of this chain have not signed it");
+    await install(dir, check, state, application, () => undefined);
+    const anchor = readAnchor(dir, genesis, check);
+    audit?.beginAfter(anchor);
+    return await use({ ...base, dir, anchor });
+  } finally {
+    audit?.close();
+    if (scratch !== undefined) removeScratch(scratch);
+  }
+}
+
+function readAnchor(dir: string, genesis: Genesis, { signers, height }: ProvenCheck): Anchor {
+  const chain = ChainReader.open(dir, genesis.chainId);
+  try {
+    const { firstHeight = 1, irreversible } = chain.meta();
+    const [block] = readBlocks(dir, height, height);
+    return {
+      block: block as Block,
+      frontier: decodeStoredFrontier(chain.file, (irreversible as StoredIrreversible).frontier),
+      producerSets: decodeStoredSets(chain.file, genesis, chain.producerSets()),
+      certifiedHeight: height,
+      signers: signers.map(({ key }) => key),
+      checks: [{ kind: "snapshot", from: height, to: height }],
+      recent: () => readBlocks(dir, firstHeight, height),
+    };
+  } finally {
+    chain.close();
+  }
+}
+
+function* readBlocks(dir: string, from: number, to: number): Generator<Block, void, undefined> {
+  const chain = ChainReader.open(dir);
+  try {
+    for (let height = from; height <= to; height++)
+      yield decodeStored(chain.file, chain.byHeight(height) as StoredBlock);
+  } finally {
+    chain.close();
+  }
+}

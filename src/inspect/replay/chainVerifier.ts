@@ -1,0 +1,321 @@
+/** Verifies consecutive blocks without executing them: links, rules of headers, history, signatures and certificates. */
+import { hexBytes, toHex } from "../../../base/bytes.ts";
+import type { Block } from "../../../chain/block/block.ts";
+import { type EngineFrom, engineHistory } from "../../../chain/producers/engineHistory.ts";
+import type { Genesis } from "../../../chain/genesis.ts";
+import { type BlockRef, headerMessage, refOf } from "../../../chain/block/header.ts";
+import type { RuleChain } from "../../../chain/headerRules.ts";
+import { append, EMPTY_FRONTIER, type Frontier, frontierRoot, leafHash } from "../../../chain/history/merkle.ts";
+import {
+  firstSets,
+  isMember,
+  type ProducerLookup,
+  type ProducerSets,
+  setsAfterIrreversible,
+  setsAt,
+  type SetsFrom,
+  startsEngine,
+  versionsOf,
+} from "../../../chain/producers/producerSets.ts";
+import { type StoredSets, toStoredSets } from "../../../chain/stored.ts";
+import { blockClaims, brokenRule } from "../../../chain/validity.ts";
+import { eraAbove } from "../../../consensus/engineChange.ts";
+import { type EngineKit, engineKit, firstEra } from "../../../consensus/engines.ts";
+import { type Check, type Counts, FaultFound, type FaultKind, type FaultPlace, spoiledText } from "../report.ts";
+import { SignatureQueue } from "./signatureQueue.ts";
+import type { InvalidReason } from "../../../chain/forkDatabase.ts";
+import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
+import { certificateMessage } from "../../../consensus/certificate.ts";
+import { genesisFrontier } from "../../storage/chain/storedBlocks.ts";
+
+/** Number of blocks whose ids are kept. What the engine attaches to a block refers to no older one. */
+const RECENT_BLOCKS = 4_096;
+
+/** A block that has been verified, with everything that the next one is checked by. */
+export interface Anchor {
+  readonly block: Block;
+  /** Frontier of the history tree up to and including the block. */
+  readonly frontier: Frontier;
+  readonly producerSets: readonly SetsFrom[];
+  /** The blocks whose transactions could come again, oldest first, up to `block`. */
+  readonly recent: () => Iterable<Block>;
+  readonly certifiedHeight: number;
+  /** Keys of the producers that have signed its state. */
+  readonly signers: readonly string[];
+  /** The checks on which it rests. */
+  readonly checks: readonly Check[];
+}
+
+/** The place of a first block whose parent is missing. Its header confirms the frontier and its own producers. */
+export interface ChainStart {
+  readonly height: number;
+  /** Frontier of the history tree below the block; undefined: it is unknown, so no `historyRoot` is checked. */
+  readonly frontier: Frontier | undefined;
+  /** Sets that begin above the block are ignored. */
+  readonly producerSets: readonly SetsFrom[];
+}
+
+export class ChainVerifier {
+  readonly genesis: Genesis;
+  readonly #genesisId: string;
+  readonly #ignoresSignatures: boolean;
+  /** Whether the ids of all earlier blocks are in {@link frontier}. */
+  readonly hasFrontier: boolean;
+  /** Height of the block that the next one follows. */
+  height: number;
+  /** Frontier of the history tree below the last block that was added. */
+  frontierBelow = EMPTY_FRONTIER;
+  /** Rules of the engine that commits the next block. */
+  kit: EngineKit;
+  readonly #signatures = new SignatureQueue();
+  /** Ids of the last blocks, by height. */
+  readonly #recentIds = new Map<number, string>();
+  #block: Block;
+  #frontier: Frontier;
+  /** Producer sets of the whole chain. */
+  readonly #setsFrom: SetsFrom[];
+  readonly #lookup: ProducerLookup = {
+    findProducerSets: (hash, height) => {
+      const sets = setsAt(this.#setsFrom, height);
+      return sets.hash === hash ? sets : undefined;
+    },
+    isProducer: (key) => this.isProducer(key),
+    inForce: () => [],
+  };
+  readonly #chain: RuleChain = {
+    idAt: (height) => this.#recentIds.get(height),
+    findProducerSets: this.#lookup.findProducerSets,
+  };
+  #transactions = 0;
+  #certificates = 0;
+  #certifiedHeight = 0;
+  /** Keys of the producers that signed a certificate. */
+  readonly signers = new Set<string>();
+
+  /** @param from default: the blocks follow block 0 */
+  constructor(genesis: Genesis, genesisBlock: Block, from?: Anchor | ChainStart, ignoresSignatures = false) {
+    const anchor = from !== undefined && "block" in from ? from : undefined;
+    this.genesis = genesis;
+    this.#genesisId = genesisBlock.id;
+    this.#ignoresSignatures = ignoresSignatures;
+    this.#block = anchor?.block ?? genesisBlock;
+    const height = (this.height = from !== undefined && "height" in from ? from.height - 1 : this.#block.header.height);
+    this.hasFrontier = from?.frontier !== undefined || height === 0;
+    this.#frontier = from?.frontier ?? genesisFrontier(genesisBlock);
+    this.#setsFrom = (from?.producerSets ?? firstSets(genesis.configuration)).filter((each) => each.from <= height + 1);
+    const refs = new Map<number, BlockRef>();
+    for (const { id, header } of anchor?.recent() ?? [genesisBlock]) {
+      if (header.closing) refs.set(header.height, refOf({ ...header, id }));
+      if (header.height > height - RECENT_BLOCKS) this.#recentIds.set(header.height, id);
+    }
+    const era = eraAbove(height, firstEra(genesis, genesisBlock.id), this.#setsFrom, (at) => refs.get(at));
+    this.kit = engineKit(genesis, genesisBlock.id, this.#lookup, era);
+    if (anchor !== undefined) this.addAnchor(anchor);
+  }
+
+  get producerSets(): readonly SetsFrom[] {
+    return this.#setsFrom;
+  }
+
+  /** The last block that was added; block 0 at first. */
+  get block(): Block {
+    return this.#block;
+  }
+
+  /** Frontier of the history tree up to and including {@link block}. */
+  get frontier(): Frontier {
+    return this.#frontier;
+  }
+
+  /** The producer sets that begin above {@link block}, as chain.db stores them; undefined: the block changes nothing. */
+  get setsBegun(): StoredSets | undefined {
+    const { from, sets: setsAfter } = this.#setsFrom.at(-1) as SetsFrom;
+    const { height } = this.#block.header;
+    return from === height + 1 ? toStoredSets({ height, block: this.#block, setsAfter }) : undefined;
+  }
+
+  get counts(): Counts {
+    return {
+      blocks: this.height,
+      transactions: this.#transactions,
+      signatures: this.#signatures.count,
+      certificates: this.#certificates,
+      certifiedHeight: this.#certifiedHeight,
+    };
+  }
+
+  /** Producer sets that vote on {@link block}. */
+  get #judging(): ProducerSets {
+    return setsAt(this.#setsFrom, this.#block.header.height);
+  }
+
+  /** Engines of the chain so far. */
+  get engines(): readonly EngineFrom[] {
+    return engineHistory(this.genesis.engine, this.#setsFrom);
+  }
+
+  /** Whether a key is in any producer set of the chain so far. */
+  isProducer(key: string): boolean {
+    return this.#setsFrom.some(({ sets }) => isMember(sets, key));
+  }
+
+  /**
+   * Adds the next block. Its own hashes have been checked, and its signatures are checked later. Throws FaultFound.
+   * @param onSpoiled is called, in place of a fault, if the producer's signature is wrong. Only for a block that the caller
+   *   proves irreversible
+   */
+  add(block: Block, onSpoiled?: () => void): void {
+    const { id } = block;
+    const { height, historyRoot } = block.header;
+    const { sets } = this.#setsFrom.at(-1) as SetsFrom;
+    const hasParent = this.#block.header.height === this.height;
+    const broken = hasParent ? this.#checkChild(block, sets) : this.#checkFirst(block, sets);
+    if (broken !== undefined && broken.code !== "HISTORY_ROOT")
+      throw new FaultFound("header rule", `${broken.code}: ${broken.detail}`, { height, id });
+    if (broken !== undefined && this.hasFrontier) {
+      const detail = "its historyRoot is not the root over the ids of the blocks below it";
+      const values = { expected: toHex(frontierRoot(this.#frontier)), found: historyRoot };
+      throw new FaultFound("history root", detail, { height, id, ...values });
+    }
+    // The entry of an engine's first block can be decoded only with its parent. The ids of later blocks cover it.
+    const { entry: _, ...withoutEntry } = block;
+    if (!this.#ignoresSignatures) this.addSignatures(hasParent ? block : withoutEntry, false, onSpoiled);
+    this.height = height;
+    this.frontierBelow = this.#frontier;
+    this.#block = block;
+    const following = setsAfterIrreversible(sets, block.header, block.nextConfiguration);
+    if (following !== sets) this.#setsFrom.push({ from: height + 1, sets: following });
+    if (startsEngine({ sets, setsAfter: following })) {
+      const { engine = this.genesis.engine } = following.current;
+      const root = refOf({ ...block.header, id });
+      this.kit = engineKit(this.genesis, this.#genesisId, this.#lookup, { engine, root });
+    }
+    this.#recentIds.set(height, id);
+    this.#recentIds.delete(height - RECENT_BLOCKS);
+    this.#frontier = append(this.#frontier, leafHash(hexBytes(id)));
+    this.#transactions += block.transactions.count;
+  }
+
+  #checkChild(block: Block, sets: ProducerSets): InvalidReason | undefined {
+    const { height, parent } = block.header;
+    if (parent !== this.#block.id) {
+      const values = { expected: this.#block.id, found: parent };
+      throw new FaultFound("link", "its parent is not the block below it", { height, id: block.id, ...values });
+    }
+    const place = { block: this.#block, frontier: this.#frontier, sets: this.#judging, setsAfter: sets };
+    const broken = brokenRule(block, place, this.genesis, this.kit.headerRule, this.#chain);
+    return broken?.code === "HISTORY_ROOT" && !this.hasFrontier
+      ? this.kit.headerRule(block, place, this.#chain)
+      : broken;
+  }
+
+  #checkFirst({ header }: Block, sets: ProducerSets): InvalidReason | undefined {
+    const { height, configuration, producer, historyRoot } = header;
+    if (height !== this.height + 1) return { code: "WRONG_HEIGHT", detail: `block ${this.height + 1} is missing` };
+    if (configuration !== sets.hash) return { code: "WRONG_CONFIGURATION", detail: configuration };
+    if (!isMember(sets, producer)) return { code: "NOT_THE_LEADER", detail: `${producer} is no producer` };
+    return historyRoot === toHex(frontierRoot(this.#frontier)) ? undefined : { code: "HISTORY_ROOT", detail: "" };
+  }
+
+  /**
+   * Adds all signatures of a block: its producer's, those of authors, and those in what the engine attached.
+   * @param isReversible the block is above the chain, so producers of later sets may have signed the attachments
+   */
+  addSignatures(block: Block, isReversible = false, onSpoiled?: () => void): void {
+    const { id } = block;
+    const { height } = block.header;
+    const { chainId } = this.genesis;
+    const attached = this.kit.attachmentClaims(block);
+    if (!attached.ok && !(isReversible && attached.error.code === "PRODUCERS_UNKNOWN"))
+      throw new FaultFound("header rule", attached.error.detail, { height, id });
+    for (const claim of attached.ok ? attached.value : []) {
+      const detail = `one in its entry or proof is not of producer ${claim.key}`;
+      this.#signatures.add(claim, () => new FaultFound("signature", detail, { height, id }));
+    }
+    const { rules } = versionsOf(setsAt(this.#setsFrom, height), this.genesis.versions);
+    for (const claim of blockClaims(chainId, block, rules)) {
+      const { key, transaction: index } = claim;
+      this.#signatures.add(claim, () => {
+        if (index !== undefined) {
+          const detail = `it is not one of ${key}, its author or a producer who approves, over this transaction`;
+          return new FaultFound("transaction signature", detail, { height, id, index });
+        }
+        if (claim.isVoucher) return new FaultFound("signature", `a voucher is not of producer ${key}`, { height, id });
+        if (onSpoiled === undefined) return new FaultFound("signature", spoiledText(key), { height, id });
+        onSpoiled();
+        return undefined;
+      });
+    }
+  }
+
+  /** Adds a certificate, which has to be one of {@link block}. Throws FaultFound. */
+  addCertificate(
+    encoded: Uint8Array,
+    { kind = "certificate", ...where }: { kind?: FaultKind } & FaultPlace = {},
+  ): void {
+    const { id } = this.#block;
+    const { height } = this.#block.header;
+    const fault = (detail: string, place: FaultPlace = {}): FaultFound =>
+      new FaultFound(kind, detail, { height, id, ...where, ...place });
+    const certificate = this.kit.decodeCertificate(encoded);
+    if (!certificate.ok) throw fault(certificate.error.detail);
+    if (!certificate.value.isFinal) throw fault("it does not prove its block irreversible");
+    if (certificate.value.id !== id)
+      throw fault("it certifies another block", { expected: id, found: certificate.value.id });
+    for (const claim of certificate.value.claims)
+      this.#signatures.add(claim, () => fault(`a signature in it is not of producer ${claim.key}`));
+    for (const { key } of certificate.value.claims) this.signers.add(key);
+    this.#certificates++;
+    this.#certifiedHeight = height;
+  }
+
+  /** Adds the certificate that came with {@link block}, unless it is of a higher block. Then it comes again with that one. */
+  offerCertificate(encoded: Uint8Array): void {
+    const header = headerMessage.decode(findCertifiedHeader(encoded) ?? this.#block.headerBytes);
+    if (!header.ok || header.value.height <= this.height) this.addCertificate(encoded);
+  }
+
+  /** Adds the proof of an anchor, which has to be {@link block}. Throws FaultFound. */
+  addAnchor({ block: { id }, certifiedHeight, signers }: Pick<Anchor, "block" | "certifiedHeight" | "signers">): void {
+    const values = { height: this.height, expected: id, found: this.#block.id };
+    if (id !== this.#block.id) throw new FaultFound("block id", "it is not the block of the signed snapshot", values);
+    this.#certifiedHeight = certifiedHeight;
+    for (const key of signers) this.signers.add(key);
+  }
+
+  /** True when {@link pause} has something to wait for. */
+  get isBusy(): boolean {
+    return !this.#signatures.hasRoom;
+  }
+
+  /** Waits for signatures, so that memory stays bounded. Throws FaultFound for a wrong one. */
+  async pause(): Promise<void> {
+    await this.#signatures.whenRoom();
+    this.#throwSignatureFault();
+  }
+
+  /** Waits until every signature is checked. Throws FaultFound for a wrong one. */
+  async signaturesChecked(): Promise<void> {
+    await this.#signatures.whenChecked();
+    this.#throwSignatureFault();
+  }
+
+  /** Waits until every signature is checked, and finds the first wrong one. */
+  async findSignatureFault(): Promise<FaultFound | undefined> {
+    await this.#signatures.whenChecked();
+    return this.#signatures.fault;
+  }
+
+  #throwSignatureFault(): void {
+    const { fault } = this.#signatures;
+    if (fault !== undefined) throw fault;
+  }
+}
+
+/** Finds the header of a certificate's block, without knowing its producers or its engine. */
+export function findCertifiedHeader(encoded: Uint8Array): Uint8Array | undefined {
+  const ofAcks = certificateMessage.decode(encoded);
+  if (ofAcks.ok) return ofAcks.value.path[0];
+  const ofCommits = quorumCertificateMessage.decode(encoded);
+  return ofCommits.ok ? (ofCommits.value.below[0] ?? ofCommits.value.header) : undefined;
+}
