@@ -67,8 +67,8 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "accounts",
     name: "the order of approvals decides whether they count",
     file: "src/accounts/v2/parties.ts",
-    find: "if (taken !== undefined || tried.has(at)) continue;",
-    replace: "if (at >= 0) continue;",
+    find: "if (tried.has(party)) return false;",
+    replace: "if (tried.size >= 0) return false;",
     tests: MODEL,
   },
   {

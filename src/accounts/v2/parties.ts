@@ -97,6 +97,20 @@ export function belongsTo(party: NamedParty, caller: Caller): boolean {
   return organisations.includes(caller.organisation) && account === caller.name && hasRole(caller, roles);
 }
 
+/** Makes a function that finds the parties of an account, without a look at those of other organisations and accounts. */
+export function indexParties(parties: readonly NamedParty[]): (caller: Caller) => NamedParty[] {
+  const byName = new Map<string, NamedParty[]>();
+  for (const party of parties)
+    for (const name of party.account === undefined ? party.organisations : [party.account]) {
+      if (!byName.has(name)) byName.set(name, []);
+      byName.get(name)?.push(party);
+    }
+  return (caller) =>
+    [...(byName.get(caller.organisation) ?? []), ...(byName.get(caller.name) ?? [])].filter((party) =>
+      belongsTo(party, caller),
+    );
+}
+
 /** Number of approvals that these parties can give. */
 export function seatsOf(parties: readonly NamedParty[]): number {
   return parties.reduce((sum, { organisations, count }) => sum + (organisations.length > 0 ? count : 0), 0);
@@ -108,19 +122,31 @@ export function seatsOf(parties: readonly NamedParty[]): number {
  * @param signers different accounts. The first is the requester, who keeps a seat of the first party
  */
 export function countApprovals(parties: readonly NamedParty[], signers: readonly Caller[]): number {
-  const seats = parties.flatMap((party) => Array.from({ length: party.count }, () => party)).slice(1);
-  const holders: (Caller | undefined)[] = [];
-  const seat = (signer: Caller, tried: Set<number>): boolean => {
-    const fitting = seats.flatMap((party, at) => (belongsTo(party, signer) ? at : []));
-    let taken = fitting.find((at) => holders[at] === undefined);
-    for (const at of fitting) {
-      if (taken !== undefined || tried.has(at)) continue;
-      if (seat(holders[at] as Caller, tried.add(at))) taken = at;
-    }
-    if (taken !== undefined) holders[taken] = signer;
-    return taken !== undefined;
+  if (signers.length <= 1) return 1;
+  const findParties = indexParties(parties);
+  const holders = new Map(parties.map((party) => [party, [] as NamedParty[][]]));
+  // A search that has failed would fail again, until somebody has got a seat.
+  const tried = new Set<NamedParty>();
+  const getHolders = (party: NamedParty) => holders.get(party) as NamedParty[][];
+  /** Seats an account, for which the list of its parties stands. */
+  const seat = (fitting: NamedParty[]): boolean => {
+    const free = fitting.find((party) => getHolders(party).length < party.count - (party === parties[0] ? 1 : 0));
+    if (free !== undefined) return getHolders(free).push(fitting) > 0;
+    return fitting.some((party) => {
+      if (tried.has(party)) return false;
+      tried.add(party);
+      const moved = getHolders(party).findIndex(seat);
+      if (moved >= 0) getHolders(party)[moved] = fitting;
+      return moved >= 0;
+    });
   };
-  return 1 + signers.slice(1).filter((signer) => seat(signer, new Set())).length;
+  let count = 1;
+  for (const signer of signers.slice(1)) {
+    if (!seat(findParties(signer))) continue;
+    count++;
+    tried.clear();
+  }
+  return count;
 }
 
 /** Describes a party for a message: "trader of north". */

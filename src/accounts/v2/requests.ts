@@ -5,7 +5,7 @@
  * for the transaction that removes it. These ends follow from facts that never change back, so they are final, too.
  */
 import { accountOf, removalOf, rolesKept } from "./members.ts";
-import { belongsTo, countApprovals, seatsOf } from "./parties.ts";
+import { belongsTo, countApprovals, indexParties, seatsOf } from "./parties.ts";
 import {
   type Account,
   ANY_PARTY,
@@ -92,7 +92,7 @@ export function waitingRequest(id: string, state: View, now: Moment): OpenReques
  * An approval with the roles that it has left; undefined if it has lost its key, or a role that its party names. Other roles
  * do not matter: one administrator can give and take those, and could so block the request for their own removal.
  */
-function standing(signer: Signer, { parties }: OpenRequest, state: View): Signer | undefined {
+function standing(signer: Signer, parties: readonly NamedParty[], state: View): Signer | undefined {
   const roles = rolesKept(state, signer);
   if (roles === undefined) return undefined;
   const named = parties.flatMap((party) => (belongsTo(party, signer) ? (party.roles ?? []) : []));
@@ -101,8 +101,9 @@ function standing(signer: Signer, { parties }: OpenRequest, state: View): Signer
 
 /** The approvals that count at present. */
 export function approvalsOf(request: OpenRequest, parties: readonly NamedParty[], state: View): Signer[] {
-  const ofParties = request.approvals.filter((signer) => parties.some((party) => belongsTo(party, signer)));
-  return ofParties.flatMap((signer) => standing(signer, request, state) ?? []);
+  const [findLeft, findNamed] = [indexParties(parties), indexParties(request.parties)];
+  const ofParties = request.approvals.filter((signer) => findLeft(signer).length > 0);
+  return ofParties.flatMap((signer) => standing(signer, findNamed(signer), state) ?? []);
 }
 
 /** Whether the approval of an account brings a request nearer to its end. */
@@ -128,7 +129,7 @@ function settle(requester: string, state: State, block: Block): number {
   for (const [id, request] of [...state.operationRequests.by("requester", requester).entries()] as Entry[]) {
     const status = statusOf(request, state, block);
     if (status !== "waiting") end(id, request, status, state, block);
-    else if (standing(request.approvals[0] as Signer, request, state) !== undefined) waiting++;
+    else if (standing(request.approvals[0] as Signer, request.parties, state) !== undefined) waiting++;
     else end(id, request, "void", state, block);
   }
   return waiting;
