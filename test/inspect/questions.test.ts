@@ -149,6 +149,18 @@ test("The producer history takes no names from a proposal that the chain refused
   expect(producers).toContainEqual({ key: ALL_KEYS[3]?.publicKey, name: "" });
 });
 
+test("The producer history is made once, and again with further names when older blocks have arrived", async () => {
+  const chain = ChainDirectory.open(join(root, "stopped"));
+  const history = new ProducerHistory(chain);
+  const firstHeight = vi.spyOn(chain, "firstHeight").mockReturnValue(1_000);
+  const [first, second] = [await history.answer(), await history.answer()];
+  firstHeight.mockRestore();
+  const whole = await history.answer();
+  chain.close();
+  expect(second).toBe(first);
+  expect([first, whole].map(({ producers }) => producers.some(({ name }) => name === ""))).toEqual([true, false]);
+});
+
 test("A short id of decimal digits alone is not taken for a height", async () => {
   const dir = join(root, "decimal");
   const filler = await openFiller(dir, {});

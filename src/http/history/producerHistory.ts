@@ -7,6 +7,7 @@ import {
   type ProducerSetRecord,
   readProducerSetRecord,
 } from "../../../chain/producers/producerChange.ts";
+import type { SetsFrom } from "../../../chain/producers/producerSets.ts";
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
@@ -32,8 +33,8 @@ export class ProducerHistory {
   readonly #search: TransactionSearch;
   /** Names that were searched for in blocks, by key. */
   readonly #searched = new Map<string, Promise<string>>();
-  /** Differences of the changes, and the number of sets that they were made of. */
-  #differences: { readonly sets: number; readonly byHeight: ReadonlyMap<number, ProducerDifference> } | undefined;
+  /** The last answer, and the first block that was here at its time. */
+  #known: { readonly firstHeight: number; readonly answer: ProducerHistoryAnswer } | undefined;
 
   constructor(source: HistorySource) {
     this.#source = source;
@@ -41,20 +42,32 @@ export class ProducerHistory {
   }
 
   async answer(): Promise<ProducerHistoryAnswer> {
+    const history = this.#source.producerSets();
+    const [known, firstHeight] = [this.#known, this.#source.firstHeight()];
+    // Older blocks that have arrived since may have further names.
+    if (firstHeight < (known?.firstHeight ?? 0)) this.#searched.clear();
+    else if (known?.answer.sets.length === history.length) return known.answer;
+    const answer = await this.#makeAnswer(history);
+    this.#known = { answer, firstHeight };
+    return answer;
+  }
+
+  async #makeAnswer(history: readonly SetsFrom[]): Promise<ProducerHistoryAnswer> {
     const { genesis } = this.#source;
-    const sets = this.#source.producerSets().map(({ from, sets: { current, next, members } }) => {
+    const sets = history.map(({ from, sets: { current, next, members } }) => {
       return { from, engine: current.engine ?? genesis.engine, members: [...members], changing: next !== undefined };
     });
     const record = readProducerSetRecord(this.#source.read(EMPTY_BYTES, "irreversible"));
     const producers = [];
-    for (const key of new Set(sets.flatMap(({ members }) => members))) {
-      const joined = sets.find(({ members }) => members.includes(key))?.from ?? 0;
+    const joinedAt = new Map<string, number>();
+    for (const { from, members } of sets) for (const key of members) if (!joinedAt.has(key)) joinedAt.set(key, from);
+    for (const [key, joined] of joinedAt) {
       producers.push({
         key,
         name: producerEntryOf(key, record, genesis).name || (await this.#nameInBlocks(key, joined)),
       });
     }
-    const differences = this.#differencesOf(record, producers);
+    const differences = this.#findDifferences(history, record, producers);
     const withDifference = (set: (typeof sets)[number]): ProducerHistoryAnswer["sets"][number] => {
       const difference = differences.get(set.from);
       return difference === undefined ? set : { ...set, difference };
@@ -62,14 +75,13 @@ export class ProducerHistory {
     return { sets: sets.map(withDifference), producers };
   }
 
-  #differencesOf(
+  #findDifferences(
+    history: readonly SetsFrom[],
     record: ProducerSetRecord,
     named: ProducerHistoryAnswer["producers"],
   ): ReadonlyMap<number, ProducerDifference> {
     const source = this.#source;
-    const history = source.producerSets();
-    if (this.#differences?.sets === history.length) return this.#differences.byHeight;
-    const byHeight = pastDifferences(
+    return pastDifferences(
       history,
       source.genesis,
       (key) => ({ ...producerEntryOf(key, record, source.genesis), ...named.find((each) => each.key === key) }),
@@ -78,8 +90,6 @@ export class ProducerHistory {
         return typeof view === "object" ? view : undefined;
       },
     );
-    this.#differences = { sets: history.length, byHeight };
-    return byHeight;
   }
 
   /** The state has only the names of the last change. Earlier ones are in the transactions that proposed the producers. */

@@ -7,6 +7,9 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { createChainDatabase } from "../../../src/storage/chain/chainSchema.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import type { ChainStore } from "../../../src/storage/chain/chainStore.ts";
+import { decodeStoredSets } from "../../../src/storage/chain/storedBlocks.ts";
+import { encodeProducerSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { testGenesis } from "../../fixtures/naiveChain.ts";
 import type { ChainWrite } from "../../../chain/stored.ts";
 import {
   block,
@@ -70,6 +73,24 @@ describe("writing and reading", () => {
     await persist({ blocks: blocks(1, 9), irreversible: { ...irreversible(9), producerSets: [change] } });
     expect(store.reader.producerSets()).toEqual([change]);
     expect([3, 4].map((height) => store.reader.changeProving(height)?.from)).toEqual([9, undefined]);
+  });
+
+  test("each change of the producer set is read and decoded once, however often the history is asked for", async () => {
+    const { configuration } = testGenesis();
+    const sets = encodeProducerSets(singleSet(configuration));
+    const decode = (rows = store.reader.producerSets()) => decodeStoredSets("chain.db", { configuration }, rows);
+    const change = (from: number) =>
+      persist({
+        blocks: [block(from)],
+        irreversible: { ...irreversible(from), producerSets: [{ from, provenHeight: 0, sets }] },
+      });
+    await change(1);
+    const before = decode();
+    expect(decode()).toBe(before);
+    await change(2);
+    expect(decode().map(({ from }) => from)).toEqual([0, 1, 2]);
+    expect(decode()[1]).toBe(before[1]);
+    expect(decode(store.reader.producerSets().slice(0, 1))).toEqual(before);
   });
 
   test("the caller's buffers are copied: changing them after persist changes nothing", async () => {
