@@ -203,6 +203,10 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
   state: ["--keys 1 --bytes 1 --runs 1", /\d/],
   tables: ["--entries 500 --versions 500 --repeat 1 PORT", /as of a random time \| [\d.]+ \| \d/],
   votes: ["--producers 4 --blocks 1 --together 1", /\d/],
+  years: [
+    "--blocks 2000 --sizes small --seconds 1 PORT",
+    /restore, until it has all history +\d.*join, until it has all history +\d/s,
+  ],
 };
 
 test("Every benchmark that the help lists is run here", async () => {

@@ -209,7 +209,8 @@ async function awaitProgress(ask: () => Promise<boolean | number>): Promise<bool
 }
 
 async function hasFirstReceipts(node: NodeProcess): Promise<boolean> {
-  return (await readRoute(node, "/v1/blocks/1")).includes('"receipt":{"ok":true');
+  const { transactions } = JSON.parse(await readRoute(node, "/v1/blocks/1")) as { transactions?: { id: string }[] };
+  return (await readRoute(node, `/v1/transactions/${transactions?.[0]?.id}`)).includes('"receipt":{"ok":true');
 }
 
 async function readRoute({ url }: NodeProcess, path: string): Promise<string> {
