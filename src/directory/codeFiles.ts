@@ -28,12 +28,21 @@ export function codeFoldersIn(dir: string): string[] {
   return Object.values(FOLDERS).map((folder) => join(dir, folder));
 }
 
-/** Hashes of the files, the oldest file first. */
-export function codesIn(dir: string, state: CodeState): string[] {
+/** The hash by which a file is named, if it is named by one. */
+export function parseCodeName(name: string): string | undefined {
+  return /^([0-9a-f]{64})\.cairn$/.exec(name)?.[1];
+}
+
+/** Lists the hashes of the files, without looking at any file. */
+export function listCodes(dir: string, state: CodeState): string[] {
   const folder = join(dir, FOLDERS[state]);
   if (!existsSync(folder)) return [];
-  return readdirSync(folder)
-    .flatMap((name) => /^([0-9a-f]{64})\.cairn$/.exec(name)?.[1] ?? [])
+  return readdirSync(folder).flatMap((name) => parseCodeName(name) ?? []);
+}
+
+/** Hashes of the files, the oldest file first. */
+export function codesIn(dir: string, state: CodeState): string[] {
+  return listCodes(dir, state)
     .map((code) => ({ code, at: statSync(codeFile(dir, state, code), { throwIfNoEntry: false })?.mtimeMs ?? 0 }))
     .sort((a, b) => a.at - b.at)
     .map(({ code }) => code);

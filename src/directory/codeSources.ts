@@ -1,15 +1,35 @@
 /** The places from which a node or a command takes packed applications, and which of them it trusts how far. */
 import { readdirSync } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
-import { isPackedFile, type Packed, PACKED_SUFFIX, packedAs, readPacked } from "../application/loading/packedFile.ts";
-import { CODE_FOLDER, codeFoldersIn, codesIn, installAdvice, listedIn, readCode } from "./codeFiles.ts";
+import {
+  isPackedFile,
+  type Packed,
+  PACKED_SUFFIX,
+  packedAs,
+  type PackedHead,
+  readPacked,
+  readPackedHead,
+} from "../application/loading/packedFile.ts";
+import {
+  CODE_FOLDER,
+  codeFile,
+  codeFoldersIn,
+  codesIn,
+  installAdvice,
+  listCodes,
+  listedIn,
+  parseCodeName,
+  readCode,
+} from "./codeFiles.ts";
 
 /** Packed files, each of which may run for the blocks for which the chain names it. */
 export interface CodeSource {
   /** Their hashes, the oldest file first. */
   codes(): readonly string[];
   read(code: string): Result<Packed, string>;
+  /** The first line of a file, if that is cheaper than {@link read}. No hash vouches for it. */
+  readHead?(code: string): PackedHead | undefined;
   /** Whether a file may run in the place of a missing earlier one. A file contains all earlier versions. */
   mayStandIn(code: string): boolean;
   /** A file to which nobody has consented. It runs only if it is isolated, and only where its own hash is named. */
@@ -28,12 +48,17 @@ export function openNodeCode(dir: string, module: string | undefined): CodeSourc
   const read = file !== undefined && isPackedFile(file) ? readPacked(file) : undefined;
   const ofSetting = read?.ok === true ? read.value : undefined;
   let named: readonly string[] | undefined;
+  let installed = new Set<string>();
   return {
     codes() {
       named = listedIn(dir, "named");
-      return [...(ofSetting ? [ofSetting.code] : []), ...codesIn(dir, "installed")];
+      const listed = listCodes(dir, "installed");
+      if (listed.length !== installed.size || !listed.every((code) => installed.has(code)))
+        installed = new Set(codesIn(dir, "installed"));
+      return [...(ofSetting ? [ofSetting.code] : []), ...installed];
     },
     read: (code) => (ofSetting?.code === code ? ok(ofSetting) : readCode(dir, "installed", code)),
+    readHead: (code) => readPackedHead(codeFile(dir, "installed", code)),
     mayStandIn: (code) => named?.includes(code) ?? true,
     received(code) {
       const received = readCode(dir, "received", code);
@@ -43,19 +68,40 @@ export function openNodeCode(dir: string, module: string | undefined): CodeSourc
   };
 }
 
+/** A packed file in a folder. Its name and its first line are taken at their word until {@link readListed} has read it. */
+export interface ListedFile extends PackedHead {
+  readonly path: string;
+  readonly code: string;
+}
+
+/** Lists the packed files in some folders. Only those that are not named by a hash are read whole. */
+export function listPacked(folders: readonly string[]): ListedFile[] {
+  const paths = folders.flatMap((folder) => namesIn(folder).map((name) => join(folder, name)));
+  return paths.flatMap((path) => {
+    const code = parseCodeName(basename(path));
+    const head = code === undefined ? undefined : readPackedHead(path);
+    if (code !== undefined && head !== undefined) return { ...head, path, code };
+    const read = path.endsWith(PACKED_SUFFIX) ? readPacked(path) : undefined;
+    if (read?.ok !== true) return [];
+    const { bytes: _, modules: __, ...listed } = read.value;
+    return { ...listed, path };
+  });
+}
+
 /** A packed file and its path. */
 export interface PackedAt {
   readonly path: string;
   readonly packed: Packed;
 }
 
-/** The intact packed files in some folders. */
-export function packedIn(folders: readonly string[]): PackedAt[] {
-  const paths = folders.flatMap((folder) => namesIn(folder).map((name) => join(folder, name)));
-  return paths.flatMap((path) => {
-    const read = path.endsWith(PACKED_SUFFIX) ? readPacked(path) : undefined;
-    return read?.ok === true ? { path, packed: read.value } : [];
-  });
+/** Reads the first intact file with a hash. */
+export function readListed(files: readonly ListedFile[], code: string | undefined): PackedAt | undefined {
+  for (const { path, isIsolated } of files.filter((each) => each.code === code)) {
+    const read = readPacked(path);
+    if (read.ok && read.value.code === code && read.value.isIsolated === isIsolated)
+      return { path, packed: read.value };
+  }
+  return undefined;
 }
 
 /** A folder that is missing or cannot be listed has no names. */
@@ -73,24 +119,29 @@ export function codeFolderOf(file: string): string {
 }
 
 /** The packed files that come with some files: beside them, in the node's directory that holds them, or in their own folders. */
-export function packedBeside(files: readonly (string | undefined)[]): PackedAt[] {
+export function packedBeside(files: readonly (string | undefined)[]): ListedFile[] {
   const folders = files.flatMap((file) =>
     file === undefined ? [] : [dirname(file), ...codeFoldersIn(dirname(file)), codeFolderOf(file)],
   );
-  return packedIn([...new Set(folders.map((folder) => resolve(folder)))]);
+  return listPacked([...new Set(folders.map((folder) => resolve(folder)))]);
 }
 
 /** The file with this hash among those that come with some files. */
 export function findBeside(files: readonly (string | undefined)[], code: string): PackedAt | undefined {
-  return packedBeside(files).flatMap(({ path, packed }) => {
-    const named = packedAs(packed, code);
-    return named === undefined ? [] : { path, packed: named };
-  })[0];
+  const listed = packedBeside(files);
+  const named = listed.filter((each) => each.code === code);
+  // A file whose last line end has changed is listed with another hash, unless a hash is its name.
+  for (const { path } of [...named, ...listed.filter((each) => parseCodeName(basename(each.path)) === undefined)]) {
+    const read = readPacked(path);
+    const packed = read.ok ? packedAs(read.value, code) : undefined;
+    if (packed !== undefined) return { path, packed };
+  }
+  return undefined;
 }
 
 interface OfferedFiles {
   /** Files to which the user has consented. */
-  readonly files?: readonly Packed[];
+  readonly files?: readonly ListedFile[];
   /** The file that the user has named. Only this one may stand in for others. */
   readonly given?: Packed | undefined;
   readonly received?: (code: string) => Packed | undefined;
@@ -104,10 +155,14 @@ export function offerFiles({
   received = () => undefined,
   advice = () => "",
 }: OfferedFiles): CodeSource {
-  const byCode = new Map([...files, ...(given ? [given] : [])].map((packed) => [packed.code, ok(packed)]));
+  const byCode = new Map([...files, ...(given ? [given] : [])].map((file) => [file.code, file]));
   return {
     codes: () => [...byCode.keys()],
-    read: (code) => byCode.get(code) ?? err(`there is no file with the hash ${code}`),
+    read(code) {
+      const packed = code === given?.code ? given : readListed(files, code)?.packed;
+      return packed === undefined ? err("there is no intact file with that hash") : ok(packed);
+    },
+    readHead: (code) => byCode.get(code),
     mayStandIn: (code) => code === given?.code,
     received,
     advice,

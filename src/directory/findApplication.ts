@@ -13,7 +13,7 @@ import type { GenesisFile } from "./genesisFile.ts";
 import { CONFIG_FILE, loadConfig } from "./config.ts";
 import { loadApplication, type SourceKind } from "../application/loading/loadApplication.ts";
 import { InstalledCode, facadeOf } from "./installedCode.ts";
-import { openNodeCode, packedIn } from "./codeSources.ts";
+import { listPacked, openNodeCode, readListed } from "./codeSources.ts";
 
 /** File by which `cairn dev` tells all other commands that the source files of its node are isolated code. */
 const ISOLATED_SOURCE_FILE = "isolated-source.txt";
@@ -37,7 +37,7 @@ export function chooseSourceKind(genesis: GenesisFile, dir?: string): SourceKind
   const code = fetchableCode(genesis);
   if (code === undefined) return dir === undefined ? "trusted" : readSourceKind(dir);
   const stored = dir === undefined ? undefined : findCode(dir, code);
-  const first = stored ?? packedIn(["."]).find(({ packed }) => packed.code === code)?.packed;
+  const first = stored ?? readListed(listPacked(["."]), code)?.packed;
   return first?.isIsolated === false ? "trusted" : "isolated";
 }
 

@@ -1,6 +1,7 @@
 /**
  * The store in which nodes and commands find code by the hash that a chain names, and which decides whether it may run. A file is
- * evaluated when a block needs it, so a node goes on with approved code without a restart.
+ * read and evaluated when a block needs it, so a node goes on with approved code without a restart, and earlier upgrades take no
+ * memory.
  */
 import { err, ok, type Result } from "../../base/result.ts";
 import type { Application, ApplicationDescription, ApplicationRefusal } from "../../chain/execution/application.ts";
@@ -12,6 +13,14 @@ import type { CodeSource } from "./codeSources.ts";
 type Found = Result<Application, string>;
 type Answer = Result<unknown, ApplicationRefusal>;
 
+/** An installed file. Until it is checked against its hash, only its first line is known. */
+interface Listed extends Pick<Packed, "code" | "name" | "version"> {
+  readonly isChecked: boolean;
+}
+
+/** Most isolated applications that stay loaded. Node.js cannot unload trusted code. */
+export const LOADED_MAX = 8;
+
 export class InstalledCode {
   /** Stands for all of this code. Blocks choose theirs by `withCode`; anything else goes to {@link current}. */
   readonly application: Application;
@@ -22,8 +31,11 @@ export class InstalledCode {
   readonly #loadModule: () => Found;
   #module: Found | undefined;
   /** Installed files by hash, the oldest first. A damaged file is here with its fault. */
-  readonly #files = new Map<string, Result<Packed, string>>();
-  readonly #loaded = new Map<string, Found>();
+  readonly #files = new Map<string, Result<Listed, string>>();
+  /** Applications by hash, the one that was used last at the end. */
+  readonly #loaded = new Map<string, { readonly file: Packed; readonly found: Found }>();
+  /** Hashes of all files that were ever loaded. */
+  readonly #evaluated = new Set<string>();
   /** The source's answers about received files since the folder was last read. */
   readonly #received = new Map<string, Packed | undefined>();
   /** Files that a command has fetched from a node. */
@@ -46,20 +58,37 @@ export class InstalledCode {
     this.refresh();
   }
 
-  /** Hashes of the intact files, the oldest first. */
+  /** Hashes of the files in which no damage was found, the oldest first. */
   get codes(): string[] {
     return this.#packed().map(({ code }) => code);
   }
 
   /** The files that have been evaluated. */
   get evaluated(): Packed[] {
-    return this.#packed().filter(({ code }) => this.#loaded.has(code));
+    return this.codes.filter((code) => this.#evaluated.has(code)).flatMap((code) => this.file(code) ?? []);
   }
 
   /** An intact installed file. */
   file(code: string): Packed | undefined {
-    const file = this.#files.get(code);
-    return file?.ok === true ? file.value : undefined;
+    if (this.#files.get(code)?.ok !== true) return undefined;
+    return this.#loaded.get(code)?.file ?? this.#read(code);
+  }
+
+  /** Whether an intact file is installed. Only the first call reads it. */
+  has(code: string): boolean {
+    const listed = this.#files.get(code);
+    return listed?.ok === true && (listed.value.isChecked || this.#read(code) !== undefined);
+  }
+
+  /** Checks the newest file that nothing has needed yet, so that damage is found before a backup needs the file. */
+  checkNext(): void {
+    const next = this.#packed().findLast(({ isChecked }) => !isChecked);
+    if (next !== undefined) this.#read(next.code);
+  }
+
+  /** Whether there is a {@link runnable} file. */
+  mayRun(code: string): boolean {
+    return this.has(code) || this.runnable(code) !== undefined;
   }
 
   /** The file that may run where this hash is named: an installed one, or an isolated one, which needs no consent. */
@@ -72,7 +101,7 @@ export class InstalledCode {
 
   /** Like {@link runnable}, but asks another place for a file that is not here. */
   async fetch(code: string, download: (code: string) => Promise<Packed | undefined>): Promise<Packed | undefined> {
-    const fetched = this.runnable(code) === undefined ? keepIsolated(await download(code)) : undefined;
+    const fetched = this.mayRun(code) ? undefined : keepIsolated(await download(code));
     if (fetched !== undefined) this.#fetched.set(fetched.code, fetched);
     return this.runnable(code);
   }
@@ -80,7 +109,7 @@ export class InstalledCode {
   /** Makes an application that leaves to this store the blocks whose files it has, and executes the others with given code. */
   withFallback(given: Application): Application {
     const withCode: Application["withCode"] = (code, version) =>
-      code !== undefined && this.runnable(code) !== undefined ? this.withCode(code, version) : ok(given);
+      code !== undefined && this.mayRun(code) ? this.withCode(code, version) : ok(given);
     return { ...given, withCode };
   }
 
@@ -89,31 +118,37 @@ export class InstalledCode {
     return this.#missed.has(code);
   }
 
-  /** Reads the folder again. Code that has run stays, so that a deleted file does not interrupt a block. */
+  /** Reads the folder again. Loaded code stays, so that a deleted file does not interrupt a block. */
   refresh(): void {
-    const codes = this.#source.codes();
+    const codes = new Set(this.#source.codes());
     this.#received.clear();
-    for (const code of this.#files.keys())
-      if (!codes.includes(code) && !this.#loaded.has(code)) this.#files.delete(code);
-    for (const code of codes) if (this.file(code) === undefined) this.#files.set(code, this.#source.read(code));
+    for (const code of this.#files.keys()) if (!codes.has(code) && !this.#loaded.has(code)) this.#files.delete(code);
+    for (const code of codes) {
+      const known = this.#files.get(code);
+      if (known?.ok === true) continue;
+      const head = known === undefined ? this.#source.readHead?.(code) : undefined;
+      if (head === undefined) this.#read(code);
+      else this.#files.set(code, ok({ code, name: head.name, version: head.version, isChecked: false }));
+    }
   }
 
   /** Calls a listener with each application that is loaded, and with each that will be. */
   onLoad(listener: (application: Application) => void): void {
     this.#listeners.push(listener);
-    for (const each of [this.#module, ...this.#loaded.values()]) if (each?.ok === true) listener(each.value);
+    for (const each of [this.#module, ...Array.from(this.#loaded.values(), ({ found }) => found)])
+      if (each?.ok === true) listener(each.value);
   }
 
   /** See {@link Application.withCode}. */
   withCode(code: string | undefined, version: number): Found {
     if (code === undefined) return this.#unnamed(version);
     const loaded = this.#loaded.get(code);
-    if (loaded !== undefined) return loaded;
+    if (loaded !== undefined) return this.#load(loaded.file);
     if (!this.#sought.has(code)) this.refresh();
     this.#sought.add(code);
     const named = this.runnable(code);
     if (named === undefined) this.#missed.add(code);
-    const file = named ?? this.#standIns().find((each) => each.version > version);
+    const file = named ?? this.#readFirst(this.#standIns().filter((each) => each.version > version));
     if (file !== undefined) return this.#load(file);
     const damaged = this.#files.get(code);
     const why = damaged?.ok === false ? damaged.error : "there is no such file here";
@@ -122,34 +157,61 @@ export class InstalledCode {
 
   /** The application of the highest version, among the files that may stand in for others. */
   newest(): Found {
-    const file = this.#standIns().at(-1);
+    const file = this.#readFirst(this.#standIns().reverse());
     return file === undefined ? this.#unnamed(1) : this.#load(file);
   }
 
   #unnamed(version: number): Found {
     this.#module ??= this.#announced(this.#loadModule());
-    const file = this.#module.ok ? undefined : this.#standIns().find((each) => each.version >= version);
+    const file = this.#module.ok
+      ? undefined
+      : this.#readFirst(this.#standIns().filter((each) => each.version >= version));
     return file === undefined ? this.#module : this.#load(file);
   }
 
   /** The files that may stand in for others, the lowest version first. */
-  #standIns(): Packed[] {
+  #standIns(): Listed[] {
     return this.#packed()
       .filter(({ code }) => this.#source.mayStandIn(code))
       .sort((a, b) => a.version - b.version);
   }
 
-  #packed(): Packed[] {
+  #packed(): Listed[] {
     return [...this.#files.values()].flatMap((each) => (each.ok && each.value.name === this.#name ? [each.value] : []));
   }
 
+  /** Reads a whole file, and notes whether it is intact. */
+  #read(code: string): Packed | undefined {
+    const read = this.#source.read(code);
+    this.#files.set(
+      code,
+      read.ok ? ok({ code, name: read.value.name, version: read.value.version, isChecked: true }) : read,
+    );
+    return read.ok ? read.value : undefined;
+  }
+
+  /** Reads the first intact one of these files. */
+  #readFirst(files: readonly Listed[]): Packed | undefined {
+    for (const { code } of files) {
+      const file = this.file(code);
+      if (file !== undefined) return file;
+    }
+    return undefined;
+  }
+
   #load(file: Packed): Found {
-    const isForeign = file.name !== this.#name;
-    const loaded =
-      this.#loaded.get(file.code) ??
-      this.#announced(isForeign ? err(`code ${file.code} has the application ${file.name}`) : loadPacked(file));
+    const loaded = this.#loaded.get(file.code) ?? { file, found: this.#evaluate(file) };
+    this.#loaded.delete(file.code);
     this.#loaded.set(file.code, loaded);
-    return loaded;
+    return loaded.found;
+  }
+
+  #evaluate(file: Packed): Found {
+    const isolated = [...this.#loaded.values()].filter((each) => each.file.isIsolated);
+    for (const old of isolated.slice(0, 1 - LOADED_MAX)) this.#loaded.delete(old.file.code);
+    this.#evaluated.add(file.code);
+    const isForeign = file.name !== this.#name;
+    return this.#announced(isForeign ? err(`code ${file.code} has the application ${file.name}`) : loadPacked(file));
   }
 
   #announced(found: Found): Found {

@@ -59,6 +59,12 @@ export interface Packed extends PackedContent {
   readonly bytes: Uint8Array;
 }
 
+/** The facts in the first line of a packed file. */
+export type PackedHead = Omit<PackedContent, "modules">;
+
+/** A longer first line is read with its whole file. */
+const HEAD_BYTES = 1_024;
+
 const pathSchema = z.string().refine((path) => path.split("/").every((part) => !/^\.{0,2}$|[\\\p{Cc}]/u.test(part)));
 const headSchema = z.strictObject({
   name: z.string().regex(/^[\w-]{1,64}$/),
@@ -92,9 +98,7 @@ export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
   if (!isUtf8(bytes)) return err("it is damaged: it has bytes that are not UTF-8");
   if (whole.includes("\r")) return err("its line endings were changed; copy it as a binary file");
   const [head = "", ...sections] = whole.slice(FIRST_LINE.length).split(`\n${MARK}file `);
-  const isIsolated = head.startsWith(ISOLATED_FORMAT);
-  if (!isIsolated && !head.startsWith(TRUSTED_FORMAT))
-    return err("a later release has packed it; install that release");
+  if (!isKnownFormat(head)) return err("a later release has packed it; install that release");
   try {
     const modules = sections.map((section) => {
       const end = section.indexOf("\n") < 0 ? section.length : section.indexOf("\n");
@@ -104,10 +108,31 @@ export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
     });
     // A reader who has found a file must not have to look for a second file with the same path.
     if (new Set(modules.map(({ path }) => path)).size < modules.length) return err("it has two files with one path");
-    const content = (isIsolated ? isolatedHeadSchema : headSchema).parse(JSON.parse(head.slice(TRUSTED_FORMAT.length)));
-    return ok({ ...content, isIsolated, modules, code: sha256Hex(bytes), bytes });
+    return ok({ ...parseHead(head), modules, code: sha256Hex(bytes), bytes });
   } catch {
     return err(`it is damaged: a line that begins with "${MARK}" cannot be read`);
+  }
+}
+
+function isKnownFormat(head: string): boolean {
+  return head.startsWith(ISOLATED_FORMAT) || head.startsWith(TRUSTED_FORMAT);
+}
+
+/** Throws if the line is damaged. */
+function parseHead(head: string): PackedHead {
+  const isIsolated = head.startsWith(ISOLATED_FORMAT);
+  const json: unknown = JSON.parse(head.slice(TRUSTED_FORMAT.length));
+  return { ...(isIsolated ? isolatedHeadSchema : headSchema).parse(json), isIsolated };
+}
+
+/** Reads only the first line of a packed file. If that fails, {@link readPacked} tells why. */
+export function readPackedHead(file: string): PackedHead | undefined {
+  try {
+    const { text = "" } = readFirstLine(file, HEAD_BYTES);
+    const head = text.slice(FIRST_LINE.length);
+    return text.startsWith(FIRST_LINE) && isKnownFormat(head) ? parseHead(head) : undefined;
+  } catch {
+    return undefined;
   }
 }
 

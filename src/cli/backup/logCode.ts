@@ -8,7 +8,14 @@ import { CODE_FOLDER, codeFile, fetchableCode } from "../../directory/codeFiles.
 import { findApplicationOf, isNodeDirectory } from "../../directory/findApplication.ts";
 import { type GenesisFile, parseGenesis } from "../../directory/genesisFile.ts";
 import { InstalledCode } from "../../directory/installedCode.ts";
-import { codeFolderOf, type PackedAt, packedBeside, packedIn, offerFiles } from "../../directory/codeSources.ts";
+import {
+  codeFolderOf,
+  type ListedFile,
+  listPacked,
+  offerFiles,
+  packedBeside,
+  readListed,
+} from "../../directory/codeSources.ts";
 import type { Source } from "../../inspect/source/source.ts";
 import { copyIsolated } from "../../inspect/source/sourceCode.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
@@ -42,12 +49,12 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
   if (given !== undefined && isNodeDirectory(given))
     return { application: orThrow(findApplicationOf(name, given), EXIT.usage), module: given, files: () => [] };
   const { code } = genesis.terms;
-  const inBackup = packedIn(backup ? [resolve(backup.folder, CODE_FOLDER)] : []);
+  const inBackup = listPacked(backup ? [resolve(backup.folder, CODE_FOLDER)] : []);
   const allowed = [
-    ...inBackup.filter(({ packed }) => packed.isIsolated || backup?.isTrusted === true),
-    ...packedBeside(beside).filter(({ packed }) => packed.isIsolated),
+    ...inBackup.filter(({ isIsolated }) => isIsolated || backup?.isTrusted === true),
+    ...packedBeside(beside).filter(({ isIsolated }) => isIsolated),
   ];
-  const isAllowed = (hash: string | undefined): boolean => allowed.some(({ packed }) => packed.code === hash);
+  const isAllowed = (hash: string | undefined): boolean => allowed.some((file) => file.code === hash);
   const [firstPacked] = backup?.manifest.code ?? [];
   const isPacked = firstPacked !== undefined;
   const needsNone = given === undefined && (isPacked || isAllowed(code));
@@ -55,14 +62,13 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
   // Unpacked code executes the blocks whose files are not here.
   if (!needsNone && chosen?.packed === undefined && !(isPacked && backup?.manifest.code.every(isAllowed) === true))
     return withUnpacked(applicationOfChain(genesis, given, backup?.folder), given, allowed);
-  const found = [...allowed, ...packedIn(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
+  const found = [...allowed, ...listPacked(chosen?.packed === undefined ? [] : [dirname(chosen.module)])];
   const advice = (hash: string): string => {
     const fetch = `Get it from a member (cairn code fetch ${hash} --url URL), and name it or a file beside it with --application`;
     if (backup?.isTrusted !== false || !backup.manifest.code.includes(hash)) return fetch;
     const file = codeFile(resolve(backup.folder), "installed", hash);
     return `Trusted code does not run from a backup alone. Name the chain's genesis with --genesis FILE. If you trust that code and the files beside it, --application ${file} lets them run, too`;
   };
-  const files = found.map(({ packed }) => packed);
   const unpacked = (): Result<Application, string> => {
     if (given !== undefined || backup === undefined || firstPacked === undefined)
       return ok(applicationOfChain(genesis, given));
@@ -70,10 +76,10 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
     const remedy = `Name that code with --application. If you trust the code that came after it, --application ${file} stands in`;
     return err(`the chain began with unpacked code, which its first blocks need, and which no backup holds. ${remedy}`);
   };
-  const installed = new InstalledCode(name, offerFiles({ files, given: chosen?.packed, advice }), unpacked);
+  const installed = new InstalledCode(name, offerFiles({ files: found, given: chosen?.packed, advice }), unpacked);
   const first = orThrow(installed.withCode(code, version), EXIT.usage);
   installed.current = () => ok(first);
-  const module = found.find(({ packed }) => packed.code === first.code)?.path ?? given;
+  const module = readListed(found, first.code)?.path ?? given;
   return {
     application: installed.application,
     module,
@@ -82,8 +88,8 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
 }
 
 /** Unpacked or built-in code, which leaves to isolated files the blocks for which the chain names them. */
-function withUnpacked(unpacked: Application, module: string | undefined, found: readonly PackedAt[]): LogCode {
-  const files = found.flatMap(({ packed }) => (packed.isIsolated && packed.name === unpacked.name ? packed : []));
+function withUnpacked(unpacked: Application, module: string | undefined, found: readonly ListedFile[]): LogCode {
+  const files = found.filter(({ isIsolated, name }) => isIsolated && name === unpacked.name);
   if (files.length === 0) return { application: unpacked, module, files: () => [] };
   const installed = new InstalledCode(unpacked.name, offerFiles({ files }));
   return { application: installed.withFallback(unpacked), module, files: () => installed.evaluated };

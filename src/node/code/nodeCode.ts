@@ -2,9 +2,7 @@
 import type { Application } from "../../../chain/execution/application.ts";
 import { applicationUnder, codeOf } from "../../../chain/execution/code.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import type { Configuration } from "../../../chain/producers/configuration.ts";
-import { type ProducerSets, versionsOf } from "../../../chain/producers/producerSets.ts";
-import { ISOLATION_RULES } from "../../../chain/versions.ts";
+import { type ProducerSets, type SetsFrom } from "../../../chain/producers/producerSets.ts";
 import { decodePacked, type Packed } from "../../application/loading/packedFile.ts";
 import {
   codesIn,
@@ -22,6 +20,7 @@ import { messageOf } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";
 import type { Halt } from "../../../consensus/reasons.ts";
 import type { CodeFacts, Wanted } from "./codeProblems.ts";
+import { NamedCode } from "./namedCode.ts";
 import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
 
 /** Most hashes of installed files in a report. */
@@ -40,8 +39,8 @@ export interface CodeHost {
   proposed(): readonly string[];
   /** Producer sets that vote on the next block. */
   sets(): ProducerSets;
-  /** Configurations of the irreversible chain. */
-  earlier(): readonly Configuration[];
+  /** Producer sets of the irreversible chain. */
+  history(): readonly SetsFrom[];
   /** Hashes of the code that so many producers say they run that one of them is honest. */
   reported(): readonly string[];
   /** Opens the node again within the process. */
@@ -62,6 +61,7 @@ export class NodeCode implements CodeStore {
   readonly #genesis: Genesis;
   readonly #installed: InstalledCode | undefined;
   readonly #host: CodeHost;
+  readonly #named: NamedCode;
   /** Hash of the code for lack of which the node has halted. */
   #awaited: string | undefined;
   /** True while the node opens again. It shows its last status meanwhile, so the code still counts as awaited. */
@@ -82,6 +82,7 @@ export class NodeCode implements CodeStore {
     this.#genesis = genesis;
     this.#installed = installed;
     this.#host = host;
+    this.#named = new NamedCode(genesis, () => host.history());
     this.#readReceived();
   }
 
@@ -116,16 +117,17 @@ export class NodeCode implements CodeStore {
   get running(): RunningCode | undefined {
     const { code, version } = (this.#installed?.application ?? {}) as Partial<Application>;
     if (code === undefined || version === undefined) return undefined;
-    return { version, code, installed: this.#installed?.codes.slice(-REPORTED_CODES_MAX) ?? [] };
+    const newest = this.#installed?.codes.slice(-REPORTED_CODES_MAX) ?? [];
+    return { version, code, installed: newest.filter((each) => this.isInstalled(each)) };
   }
 
   isInstalled(code: string): boolean {
-    return this.#installed?.file(code) !== undefined;
+    return this.#installed?.has(code) === true;
   }
 
   /** Whether a file is here, and is installed or isolated. */
   mayRun(code: string): boolean {
-    return this.#installed?.runnable(code) !== undefined;
+    return this.#installed?.mayRun(code) === true;
   }
 
   /** A file that this node holds, whether it is installed or not. */
@@ -187,7 +189,8 @@ export class NodeCode implements CodeStore {
     const { dir } = this.#options;
     const [known, reported] = [listedIn(dir, "named"), this.#host.reported()];
     const named = codes.filter((code) => this.wasNamed(code) || reported.includes(code));
-    const added = named.filter((code) => known?.includes(code) !== true);
+    const noted = new Set(known);
+    const added = named.filter((code) => !noted.has(code));
     if (added.length === 0 && (known !== undefined || !this.#beganUnpacked)) return false;
     writeList(dir, "named", [...(known ?? []), ...added]);
     return true;
@@ -204,6 +207,7 @@ export class NodeCode implements CodeStore {
   tick(): void {
     if (this.#installed === undefined) return;
     this.refresh();
+    this.#installed.checkNext();
     if (this.#awaited === undefined || this.#isResuming) return;
     if (!this.mayRun(this.#awaited) && !(this.#awaitsAnyFile && this.#installed.current().ok))
       return this.#tell(this.#awaited);
@@ -254,16 +258,13 @@ export class NodeCode implements CodeStore {
   }
 
   wasNamed(code: string): boolean {
-    return code === this.#genesis.terms?.code || this.#host.earlier().some((each) => each.code === code);
+    return this.#named.has(code);
   }
 
   /** A node that began with a snapshot, or with a later file, lacks these. Backups and new nodes need them. */
   earlier(): string[] {
-    const first = this.#genesis;
-    return [first.configuration, ...this.#host.earlier()]
-      .filter((current) => versionsOf({ current }, first.versions).rules >= ISOLATION_RULES)
-      .flatMap((current) => codeOf({ current }, first) ?? [])
-      .reverse();
+    const held = new Set(this.#installed?.codes);
+    return this.#named.listFetchable().filter((code) => !held.has(code));
   }
 
   /** Stores a received file, and deletes old ones that nothing names. */

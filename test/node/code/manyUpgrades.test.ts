@@ -1,0 +1,123 @@
+/** The files and changes of earlier upgrades cost a node neither memory nor repeated work. */
+import { appendFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { setsAt, singleSet } from "../../../chain/producers/producerSets.ts";
+import type { Packed } from "../../../src/application/loading/packedFile.ts";
+import { CODE_FOLDER, codeFile, writeCode } from "../../../src/directory/codeFiles.ts";
+import { findBeside, listPacked, offerFiles, openNodeCode } from "../../../src/directory/codeSources.ts";
+import { InstalledCode, LOADED_MAX } from "../../../src/directory/installedCode.ts";
+import { SILENT } from "../../../src/index.ts";
+import { NodeCode } from "../../../src/node/code/nodeCode.ts";
+import type { StartOptions } from "../../../src/node/startTypes.ts";
+import { testGenesis } from "../../fixtures/naiveChain.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+import { isolatedToy } from "./packedToy.ts";
+
+const FILES = Array.from({ length: 30 }, (_, index) => isolatedToy(index + 1, 0));
+const [FIRST, SECOND, THIRD] = FILES as [Packed, Packed, Packed];
+const LAST = FILES.at(-1) as Packed;
+
+function installFiles(): string {
+  const dir = scratchDirectory();
+  for (const file of FILES) writeCode(dir, "installed", file);
+  return dir;
+}
+
+/** Opens the code of a node whose chain has named each file, and counts the looks at the entries of its history. */
+function openNode(dir: string) {
+  const genesis = { ...testGenesis(), versions: { rules: 6, application: 1 }, terms: { code: FIRST.code } };
+  const entries = FILES.map(({ code, version }, from) => {
+    return {
+      from,
+      sets: singleSet(
+        makeConfiguration(genesis.configuration.producers, { application: version }, undefined, { code }),
+      ),
+    };
+  });
+  const looks = { count: 0 };
+  const history = new Proxy(entries, {
+    get(target, name) {
+      if (/^\d/.test(String(name))) looks.count++;
+      return Reflect.get(target, name) as unknown;
+    },
+  });
+  const source = openNodeCode(dir, undefined);
+  const read = vi.spyOn(source, "read");
+  const installed = new InstalledCode("toy", source);
+  const node = new NodeCode({ dir, log: SILENT } as StartOptions, genesis, installed, {
+    now: () => 0,
+    isSynced: () => true,
+    decided: () => undefined,
+    proposed: () => [],
+    sets: () => setsAt(entries, FILES.length),
+    history: () => history,
+    reported: () => [],
+    startAgain: () => undefined,
+  });
+  node.begin();
+  return { node, installed, history, looks, read };
+}
+
+test("a starting node reads only the file in force", () => {
+  const { node, installed, read } = openNode(installFiles());
+  expect(installed.application.code).toBe(LAST.code);
+  expect(node.earlier()).toEqual([]);
+  expect(read).toHaveBeenCalledTimes(1);
+});
+
+test("an idle node reads each file and each change once", () => {
+  const { node, looks, read } = openNode(installFiles());
+  for (let second = 0; second < 2 * FILES.length; second++) node.tick();
+  expect(read).toHaveBeenCalledTimes(FILES.length);
+  expect(looks.count).toBe(FILES.length);
+});
+
+test("the producers of an old block are found without a walk over the later changes", () => {
+  const { history, looks } = openNode(installFiles());
+  looks.count = 0;
+  expect(setsAt(history, 1).current.code).toBe(SECOND.code);
+  expect(looks.count).toBeLessThan(2 + Math.log2(FILES.length));
+});
+
+test("a node finds a damaged file that no block needs, and replaces it with a peer's copy", () => {
+  const dir = installFiles();
+  appendFileSync(codeFile(dir, "installed", SECOND.code), "damage");
+  const { node } = openNode(dir);
+  FILES.forEach(() => node.tick());
+  expect(node.earlier()).toEqual([SECOND.code]);
+  node.keep(SECOND.code, SECOND.bytes, []);
+  node.tick();
+  expect(node.isInstalled(SECOND.code)).toBe(true);
+});
+
+test("a damaged file does not stand in for another one", () => {
+  const dir = installFiles();
+  for (const { code } of [FIRST, SECOND]) appendFileSync(codeFile(dir, "installed", code), "damage");
+  expect(openNode(dir).installed.withCode(FIRST.code, 1)).toMatchObject({ value: { code: THIRD.code } });
+});
+
+test("only the applications that were used last stay loaded, and an earlier one is loaded again", () => {
+  const { installed } = openNode(installFiles());
+  const inUse = installed.current();
+  for (const { code, version } of [...FILES.slice(0, LOADED_MAX + 1), FIRST]) {
+    expect(installed.withCode(code, version)).toMatchObject({ value: { code } });
+    expect(installed.current()).toBe(inUse);
+  }
+  const onLoad = vi.fn();
+  installed.onLoad(onLoad);
+  expect(onLoad).toHaveBeenCalledTimes(LOADED_MAX);
+  expect(installed.evaluated).toHaveLength(LOADED_MAX + 2);
+});
+
+test("a command reads only the files that it needs from a folder, and refuses a damaged one", () => {
+  const dir = installFiles();
+  appendFileSync(codeFile(dir, "installed", FIRST.code), "// damage");
+  const store = new InstalledCode("toy", offerFiles({ files: listPacked([join(dir, CODE_FOLDER)]) }));
+  expect(store.withCode(SECOND.code, 2).ok).toBe(true);
+  expect(findBeside([join(dir, "genesis.json")], THIRD.code)?.packed.code).toBe(THIRD.code);
+  // The damage is still unknown, because nothing has read that file.
+  expect(store.codes).toContain(FIRST.code);
+  expect(store.withCode(FIRST.code, 1).ok).toBe(false);
+});
