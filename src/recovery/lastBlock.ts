@@ -107,7 +107,7 @@ export async function withLastState<T>(
       write: (level: string, layer: string, text: string) =>
         level === "error" && layer === "storage" && damaged.push(text),
     };
-    const restored = await restoreFromDisk(genesis, application, disk, log);
+    const restored = await restoreFromDisk(genesis, application, disk, log, { checksWholeState: true });
     const { height } = restored.oldest.block.header;
     if (derived.appliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
     const lookup: ProducerLookup = {

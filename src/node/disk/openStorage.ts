@@ -53,14 +53,10 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
   try {
     installed?.onLoad((each) => disk.derived.addCollections(each.describe?.().collections ?? []));
     await dropForeignRecord(disk, options);
-    const restored = await restoreFromDisk(
-      genesis,
-      application,
-      disk,
-      log,
-      (doing) => onProgress(doing, true),
-      (next) => wasRunning || mayFetch(dir, genesis, next),
-    );
+    const restored = await restoreFromDisk(genesis, application, disk, log, {
+      onProgress: (doing) => onProgress(doing, true),
+      mayLackCode: (next) => wasRunning || mayFetch(dir, genesis, next),
+    });
     const { reader } = disk.chain;
     requireTrusted(reader, options);
     const { record, oldest } = restored;
