@@ -1,6 +1,9 @@
 /**
  * DIR/snapshots/HEIGHT.snapshot has the parts of a snapshot (`chain/snapshot.ts`), the hashes of all parts, an end that
  * describes them as JSON, and the length of that in 4 bytes. So a file is complete if its end is.
+ *
+ * In format 2, each part is a zstd frame, and the lengths of the frames follow the hashes, in 4 bytes each. Hashes are always
+ * those of the plain parts. Format 1 has plain parts: a download writes them in any order, and every release reads them.
  */
 import {
   closeSync,
@@ -27,12 +30,14 @@ import {
 import { utf8 } from "../../base/bytes.ts";
 import { HASH_BYTES } from "../../base/hash.ts";
 import { join } from "node:path";
+import { compress, decompress } from "../system/zstd.ts";
 
 const count = z.int().nonnegative();
 const hash = z.string().regex(/^[0-9a-f]{64}$/);
 const endSchema = z.object({
+  format: z.literal(2).optional(),
   root: z.object({ height: count, id: hash, parts: count, root: hash }),
-  /** Bytes of all parts. */
+  /** Bytes of all plain parts. */
   bytes: count,
   firstHeight: count,
   time: count,
@@ -63,39 +68,59 @@ export function writeStoredSnapshot(
   place: SnapshotPlace,
   parts: Iterable<Uint8Array>,
   goesOn: () => boolean,
+  { isCompressed = false } = {},
 ): SnapshotRoot | undefined {
   const descriptor = openSync(file, "w");
   try {
     const hashes: Uint8Array[] = [];
-    let bytes = 0;
+    const frames: number[] = [];
+    let [bytes, at] = [0, 0];
     for (const part of parts) {
       if (!goesOn()) return undefined;
       hashes.push(partHash(part));
-      writeAt(descriptor, part, bytes);
+      const stored = isCompressed ? compress(part) : part;
+      writeAt(descriptor, stored, at);
+      frames.push(stored.length);
+      at += stored.length;
       bytes += part.length;
       if (bytes % SYNC_BYTES === 0) fdatasyncSync(descriptor);
     }
-    return writeEnd(descriptor, place, bytes, Buffer.concat(hashes));
+    return writeEnd(descriptor, place, bytes, Buffer.concat(hashes), isCompressed ? frames : undefined);
   } finally {
     closeSync(descriptor);
   }
 }
 
-/** Completes a file that has all parts. */
+/** Completes a file that has all parts. @param frames their lengths, if they are compressed */
 export function writeEnd(
   descriptor: number,
   { height, id, firstHeight, time }: SnapshotPlace,
   bytes: number,
   hashes: Uint8Array,
+  frames?: readonly number[],
 ): SnapshotRoot {
   const root = snapshotRootOf(height, id, hashes);
-  const end = utf8(JSON.stringify({ root, bytes, firstHeight, time } satisfies z.input<typeof endSchema>));
-  const length = Buffer.alloc(LENGTH_BYTES);
-  length.writeUInt32BE(end.length);
-  ftruncateSync(descriptor, bytes);
-  writeAt(descriptor, Buffer.concat([hashes, end, length]), bytes);
+  const end = utf8(
+    JSON.stringify({ format: frames && 2, root, bytes, firstHeight, time } satisfies z.input<typeof endSchema>),
+  );
+  const at = frames?.reduce((sum, length) => sum + length, 0) ?? bytes;
+  ftruncateSync(descriptor, at);
+  writeAt(descriptor, Buffer.concat([hashes, encodeLengths(frames ?? []), end, encodeLengths([end.length])]), at);
   fdatasyncSync(descriptor);
   return root;
+}
+
+function encodeLengths(lengths: readonly number[]): Uint8Array {
+  const bytes = Buffer.alloc(LENGTH_BYTES * lengths.length);
+  lengths.forEach((length, index) => bytes.writeUInt32BE(length, LENGTH_BYTES * index));
+  return bytes;
+}
+
+/** Turns the lengths of the frames into their offsets, followed by the end of the last frame. */
+function decodeOffsets(lengths: Buffer): number[] {
+  const offsets = [0];
+  for (let at = 0, sum = 0; at < lengths.length; at += LENGTH_BYTES) offsets.push((sum += lengths.readUInt32BE(at)));
+  return offsets;
 }
 
 /** Throws the system's error. */
@@ -127,7 +152,9 @@ export class StoredSnapshot {
   /** Size of the file. */
   readonly bytes: number;
   readonly #descriptor: number;
-  /** Length of all parts. */
+  /** Undefined: the parts are plain. */
+  readonly #offsets: readonly number[] | undefined;
+  /** Length of all plain parts. */
   readonly partsBytes: number;
   readonly hashes: Uint8Array;
 
@@ -139,9 +166,13 @@ export class StoredSnapshot {
     const endAt = lengthAt - length;
     if (length > END_MAX_BYTES || endAt < 0) throw new Error("it has no end");
     const end = JSON.parse(Buffer.from(readAt(descriptor, endAt, length)).toString()) as unknown;
-    const { root, bytes, firstHeight, time } = endSchema.parse(end);
-    this.hashes = readAt(descriptor, bytes, endAt - bytes);
-    if (this.hashes.length !== root.parts * HASH_BYTES || !areHashesOf(root, this.hashes))
+    const { format, root, bytes, firstHeight, time } = endSchema.parse(end);
+    const lengthsAt = endAt - (format === 2 ? root.parts * LENGTH_BYTES : 0);
+    const hashesAt = lengthsAt - root.parts * HASH_BYTES;
+    if (hashesAt < 0) throw new Error("its hashes are damaged");
+    this.#offsets = format && decodeOffsets(Buffer.from(readAt(descriptor, lengthsAt, endAt - lengthsAt)));
+    this.hashes = readAt(descriptor, hashesAt, lengthsAt - hashesAt);
+    if (hashesAt !== (this.#offsets?.at(-1) ?? bytes) || !areHashesOf(root, this.hashes))
       throw new Error("its hashes are damaged");
     this.root = root;
     this.firstHeight = firstHeight;
@@ -171,8 +202,14 @@ export class StoredSnapshot {
   part(index: number): Uint8Array | undefined {
     const length = partLength(index, this.partsBytes);
     if (index < 0 || length === 0) return undefined;
-    const part = readAt(this.#descriptor, index * SNAPSHOT_PART_BYTES, length);
-    return isPart(this.hashes, index, part) ? part : undefined;
+    const part = this.#readPart(index, length);
+    return part && isPart(this.hashes, index, part) ? part : undefined;
+  }
+
+  #readPart(index: number, length: number): Uint8Array | undefined {
+    if (this.#offsets === undefined) return readAt(this.#descriptor, index * SNAPSHOT_PART_BYTES, length);
+    const [from = 0, to = from] = this.#offsets.slice(index, index + 2);
+    return decompress(readAt(this.#descriptor, from, Math.min(to - from, 2 * SNAPSHOT_PART_BYTES)), length);
   }
 
   /** Throws if it is damaged. */

@@ -1,5 +1,5 @@
 /** What a node that joined by a snapshot knows of the chain before it. The producers have changed often there. */
-import { copyFileSync, cpSync, mkdirSync, truncateSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
 import { compareBytes, toBinaryString, utf8 } from "../../base/bytes.ts";
@@ -51,11 +51,10 @@ function join_(file: string, from = whole): string {
   mkdirSync(dir);
   copyFileSync(join(from, "genesis.json"), join(dir, "genesis.json"));
   const snapshot = StoredSnapshot.open(file);
-  const { root: signedRoot, hashes, partsBytes, firstHeight } = snapshot;
-  snapshot.close();
+  const { root: signedRoot, hashes, firstHeight } = snapshot;
   const parts = `${file}.parts`;
-  copyFileSync(file, parts);
-  truncateSync(parts, partsBytes);
+  writeFileSync(parts, Buffer.concat([...snapshot.parts()]));
+  snapshot.close();
   const chain = ChainReader.open(from);
   const blocks = `${file}.blocks`;
   writeFileSync(blocks, encodeBlocks(chain.range(firstHeight, signedRoot.height)));

@@ -7,6 +7,7 @@ import {
   mkdtempSync,
   openSync,
   readdirSync,
+  readFileSync,
   truncateSync,
   writeFileSync,
   writeSync,
@@ -57,6 +58,35 @@ it("a snapshot has the state of its block, and is the same where old blocks were
   );
   state.close();
   expect(reader.end()).toMatchObject({ ok: true });
+});
+
+it("a node compresses its snapshots", () => {
+  const { bytes, partsBytes } = make(source);
+  expect(bytes).toBeLessThan(partsBytes / 2);
+});
+
+it("a compressed snapshot has the root of a plain one, and no damaged byte gives a wrong part", () => {
+  const parts = [Buffer.alloc(SNAPSHOT_PART_BYTES, 1), Buffer.from("the last part")];
+  const [file, place] = [join(root, "compressed"), { height: 1, id: "ab".repeat(32), firstHeight: 1, time: 1 }];
+  const plain = writeStoredSnapshot(file, place, parts, () => true);
+  expect(writeStoredSnapshot(file, place, parts, () => true, { isCompressed: true })).toEqual(plain);
+  const read = (): string => {
+    let snapshot: StoredSnapshot | undefined;
+    try {
+      snapshot = StoredSnapshot.open(file);
+      return Buffer.concat([...snapshot.parts()]).equals(Buffer.concat(parts)) ? "right" : "wrong";
+    } catch {
+      return "refused";
+    } finally {
+      snapshot?.close();
+    }
+  };
+  expect(read()).toBe("right");
+  const whole = readFileSync(file);
+  for (const [at, byte] of whole.entries()) {
+    writeFileSync(file, whole.with(at, byte ^ 1));
+    expect(read()).not.toBe("wrong");
+  }
 });
 
 it("no snapshot can be made where an earlier release deleted blocks, because it kept nothing of them", () => {
