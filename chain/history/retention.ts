@@ -21,3 +21,10 @@ export function wantsBlock(retention: Retention, block: DatedHeight, newest: Dat
   if (keepsAll(retention) || newest.height - block.height < keepBlocks) return true;
   return keepDays !== undefined && newest.time - block.time <= keepDays * DAY_MS;
 }
+
+/** Estimates the number of wanted blocks from the chain's average rate. */
+export function countWanted(retention: Retention, newest: DatedHeight, genesisTime: number): number {
+  if (keepsAll(retention)) return newest.height;
+  const { keepBlocks = 0, keepDays = 0 } = retention;
+  return Math.max(keepBlocks, (newest.height * keepDays * DAY_MS) / Math.max(1, newest.time - genesisTime));
+}

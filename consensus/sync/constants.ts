@@ -102,8 +102,12 @@ export const ANCHOR_PATIENCE_MS = 20_000;
 
 /** Time for neighbours to offer their snapshots, ms. */
 export const OFFERS_AWAITED_MS = 2_000;
-/** Number of blocks that are fetched faster than a snapshot: some minutes of a busy chain. */
+/** Number of missing blocks from which a node asks for a snapshot before it has measured its replay. */
 export const JOIN_BLOCKS = 4_096;
+/** Such a node takes the snapshot unless replay is cheaper by more than this, ms. The estimates are rough. */
+export const JOIN_TIE_MS = 1_000;
+/** Time that a snapshot must save any other node, ms. Its peers may be unable to send the skipped history. */
+export const JOIN_GAIN_MS = 30_000;
 /**
  * Cost of one part of a snapshot, as time of the chain, ms. Fetching it and writing it to a database takes a quarter of
  * that, and executing the blocks of so much time mostly takes less.

@@ -50,6 +50,7 @@ function make() {
     links: () => seen.links,
     linkPeers: () => seen.linkPeers,
     droppedLines: () => 0,
+    snapshotOverdueMs: () => 4_000,
     snapshot: () => ({ height: 1, time: 2_000, bytes: 3 }),
     queuedBytes: () => ({ chain: 0, derived: 0 }),
     operations: () => [{ name: "open", executed: 3, failed: 1, seconds: 0.5 }],

@@ -57,6 +57,7 @@ export class SnapshotDisk {
     return {
       everyMs,
       joinBlocks,
+      partMebibytes: 1 / 1024,
       made: () => this.#kept.map(({ root }) => root),
       proven: (height) =>
         height === undefined ? this.#kept.findLast(({ proof }) => proof !== undefined)?.proof : at(height)?.proof,

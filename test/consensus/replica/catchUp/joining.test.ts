@@ -6,6 +6,7 @@ import {
   ANCHOR_PATIENCE_MS,
   BLOCKS_AWAITED_MS,
   JOIN_STUCK_MS,
+  OFFERS_AWAITED_MS,
   PART_WORTH_MS,
   PIECE_LOST_MS,
   SYNC_LIMITS,
@@ -43,17 +44,22 @@ function begin({
   everyMs = 1,
   isProducer = true,
   chains = {},
+  kept,
+  isStarved = false,
+  /** Takes the place of the offer and all that follows it. */
+  instead,
 } = {}) {
   const effects = [];
   const sent = [];
   const clock = { now: 0 };
   const core = {
     start: {
-      genesis: { limits: { expiryAheadMs: EXPIRY_AHEAD_MS } },
-      snapshots: { joinBlocks, everyMs },
+      genesis: { time: -5 * 365 * 86_400_000, limits: { expiryAheadMs: EXPIRY_AHEAD_MS } },
+      snapshots: { joinBlocks, everyMs, kept },
     },
     syncLimits: SYNC_LIMITS,
     now: () => clock.now,
+    time: () => block.header.time,
     ledger: {
       isFormerSet: () => false,
       findKeptLongerMs: () => undefined,
@@ -84,9 +90,10 @@ function begin({
     { connections: () => new Map([[PEER, { peerHeight: 20 }]]) },
     shown,
   );
+  if (instead !== undefined) return instead({ joining, ledger: core.ledger, clock, sent });
   if (deniedMs !== undefined) joining.consider(4, true);
   clock.now += deniedMs ?? 0;
-  joining.consider(20, deniedMs !== undefined);
+  joining.consider(20, deniedMs !== undefined, isStarved);
   joining.offered(PEER, { height: 0, piece: PIECE.offer }, offerOf(firstHeight));
   joining.pieceArrived(PEER, { height: 20, piece: PIECE.hashes, content: partHash(PART) });
   if (effects.includes("join")) joining.ready(Uint8Array.of(0));
@@ -228,4 +235,48 @@ it("A snapshot is given up when its block is not proven to be on the chosen chai
   unknown.joining.tick();
   expect([unknown.clock.now, left]).toEqual([ANCHOR_PATIENCE_MS, 1]);
   expect(unknown.asked()).toMatchObject({ height: 0, piece: PIECE.offer });
+});
+
+it.each([
+  ["a new node, light blocks, a small state", true, { held: 0, lacks: 5_000, parts: 5 }],
+  ["a new node, many light blocks, a huge state", false, { held: 0, lacks: 100_000, parts: 5_000 }],
+  ["few heavy blocks, a small state", true, { held: 100, lacks: 1_000, parts: 5, blockMs: 100 }],
+  ["few heavy blocks, a huge state", false, { held: 100, lacks: 1_000, parts: 5_000, blockMs: 100 }],
+  ["a gain of seconds", false, { held: 100, lacks: 200, parts: 5, blockMs: 100 }],
+  ["a slow peer", false, { held: 100, lacks: 1_000, parts: 5, blockMs: 100, isIdle: true }],
+  ["an archive of years", false, { held: 5e7, lacks: 30_000, parts: 5, blockMs: 100 }],
+  ["a node that keeps few blocks", true, { held: 5e7, lacks: 30_000, parts: 5, blockMs: 100, keepBlocks: 1e5 }],
+  ["a node that keeps few days", true, { held: 5e7, lacks: 30_000, parts: 5, blockMs: 100, keepDays: 30 }],
+])("With %s, the costs favour the snapshot: %s", (_, takes, { held, lacks, parts, blockMs, isIdle, ...retention }) => {
+  const height = held + lacks;
+  const instead = ({ joining, ledger, clock, sent }) => {
+    if (blockMs === undefined) joining.consider(height, false);
+    else
+      for (let at = held - 30; at <= held && !joining.isActive; at++, clock.now += blockMs) {
+        Object.assign(ledger, { head: { height: at }, isCommittedExecuted: isIdle });
+        joining.onReplay(height);
+      }
+    const offer = { ...offerOf(1), signed: { root: { ...root, height, parts } }, header: { ...block.header, height } };
+    joining.offered(PEER, { height: 0, piece: PIECE.offer }, offer);
+    return sent.at(-1)?.piece === PIECE.hashes;
+  };
+  const kept = { firstHeight: 1, ...retention };
+  expect(begin({ own: { committed: blockAt(held) }, joinBlocks: 4_096, kept, instead })).toBe(takes);
+});
+
+it("A new node soon takes a snapshot of the present producers if no neighbour has block 1", () => {
+  const denied = { own: { committed: blockAt(0) }, joinBlocks: 4_096, kept: { firstHeight: 1 }, isStarved: true };
+  const joins = (other) => begin({ ...denied, deniedMs: OFFERS_AWAITED_MS, ...other }).effects.includes("join");
+  expect(joins({})).toBe(true);
+  for (const other of [{ deniedMs: 1 }, { isStarved: false }, { own: OWN }, { chains: { hasReplaced: () => true } }])
+    expect(joins(other)).toBe(false);
+});
+
+it("A snapshot is not installed if the replay has passed it during the download", () => {
+  const node = begin({ own: { ...OWN } });
+  giveBlocks(node);
+  Object.assign(node.own, { committed: blockAt(25), greatest: { view, height: 25 } });
+  node.chains.anchor = { view, height: 31 };
+  givePart(node);
+  expect(node.effects).not.toContain("install");
 });

@@ -21,7 +21,7 @@ const node = (height, time, sets = SETS, setsAfter = sets) => ({
   height,
   sets,
   setsAfter,
-  block: { header: { time } },
+  block: { header: { time }, transactions: { count: 0 }, body: [] },
 });
 const signatureOf = (signer) => ({ signer, signature: new Uint8Array(64) });
 
@@ -209,4 +209,14 @@ describe("Signed roots of snapshots", () => {
     roots.received({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, KEYS[1]);
     expect(done.proven).toEqual([3]);
   });
+});
+
+it("A large state that hardly changes skips periods, and its snapshot is overdue until a quorum signs", () => {
+  const { roots } = make({ made: [{ ...rootOf(2), parts: 1_000 }] });
+  roots.executed([node(3, 128_000), node(4, 128_700)]);
+  expect([roots.isDue(node(3)), roots.schedule.overdueMs]).toEqual([true, 700]);
+  roots.made(rootOf(3));
+  roots.received({ root: rootOf(3), signatures: [signatureOf(KEYS[1])] }, NEIGHBOUR);
+  roots.executed([node(5, 129_000)]);
+  expect([roots.isDue(node(5)), roots.schedule.overdueMs]).toEqual([false, 0]);
 });

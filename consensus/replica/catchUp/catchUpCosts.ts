@@ -1,0 +1,62 @@
+/** Estimates of what replay and a snapshot cost, in ms of an ordinary machine. Only their rough proportions matter. */
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import { countWanted, type DatedHeight, type Retention } from "../../../chain/history/retention.ts";
+
+/** Fetching and installing one part of a snapshot. */
+export const PART_MS = 50;
+/** Copying one block of history in the background. */
+const COPY_MS = 0.2;
+/** Fetching, checking and storing a block, without its transactions. */
+const BLOCK_MS = 0.5;
+/** Executing a block, as long as nothing is measured. */
+const ASSUMED_EXECUTION_MS = 0.5;
+const TRANSACTION_MS = 0.02;
+const BYTES_PER_MS = 50_000;
+const STEPS_PER_MS = 80_000;
+
+/** Estimates the replay of an executed block. All nodes get the same result. */
+export function estimateReplayMs({ block, execution }: Pick<BlockNode, "block" | "execution">): number {
+  const stepsMs = (execution?.steps ?? 0) / STEPS_PER_MS;
+  return BLOCK_MS + TRANSACTION_MS * block.transactions.count + block.body.length / BYTES_PER_MS + stepsMs;
+}
+
+/** The blocks that a node keeps. */
+export interface KeptHistory extends Retention {
+  /** The first block that it had at its start. */
+  readonly firstHeight: number;
+}
+
+/** Estimates the copying after a snapshot: the wanted ones of the skipped blocks and of the node's own. */
+export function estimateCopyMs(kept: KeptHistory, snapshot: DatedHeight, genesisTime: number): number {
+  return COPY_MS * Math.min(snapshot.height - kept.firstHeight, countWanted(kept, snapshot, genesisTime));
+}
+
+/** A longer pause between two samples is a migration or a stopped process, and says nothing about other blocks. */
+const SAMPLE_MAX_MS = 500;
+/** The pace is known after this much work. Beyond ten times as much, older samples fade. */
+const MEASURED_MS = 2_000;
+const MEASURED_BLOCKS_MIN = 8;
+
+/** Measures replay. Only time with blocks to execute counts, so a slow peer cannot make replay look expensive. */
+export class ReplayPace {
+  #last: { readonly now: number; readonly height: number; readonly isBusy: boolean } | undefined;
+  #ms = 0;
+  #blocks = 0;
+
+  get blockMs(): number {
+    const isKnown = this.#ms >= MEASURED_MS && this.#blocks >= MEASURED_BLOCKS_MIN;
+    return BLOCK_MS + (isKnown ? this.#ms / this.#blocks : ASSUMED_EXECUTION_MS);
+  }
+
+  /** @param height of the last executed block @param isBusy whether committed blocks wait for their execution */
+  sample(now: number, height: number, isBusy: boolean): void {
+    const last = this.#last;
+    this.#last = { now, height, isBusy };
+    if (last === undefined) return;
+    if (last.isBusy) this.#ms += Math.min(SAMPLE_MAX_MS, now - last.now);
+    this.#blocks += Math.max(0, height - last.height);
+    if (this.#ms < 10 * MEASURED_MS || this.#blocks < 2 * MEASURED_BLOCKS_MIN) return;
+    this.#ms /= 2;
+    this.#blocks /= 2;
+  }
+}
