@@ -117,6 +117,7 @@ it("a state that is not the header's is refused since version 3 of the rules, wh
     const { file } = make(dir, 16);
     if (rulesVersion === 2) join_(file, dir);
     else expect(() => join_(file, dir)).toThrow("false state of block 16");
+    deleteBlocks(dir, 3);
     const verified = await verifyNode(dir);
     expect(JSON.stringify(verified).includes("its state is not the one")).toBe(rulesVersion === 3);
   }

@@ -1,6 +1,7 @@
 /** What a node writes to its disk when it joins by a snapshot. The test gives the effects of the replica. */
 import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, truncateSync } from "node:fs";
 import { join } from "node:path";
+import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { partHash, SNAPSHOT_PART_BYTES, snapshotRootOf } from "../../chain/snapshot.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
@@ -163,6 +164,8 @@ describe("a node that is killed while it changes its databases", () => {
 
   it.each([0, 1, 2, 3])("begins with the snapshot after it, when %i files are in their place", async (count) => {
     const dir = copy();
+    const joined = new Database(join(dir, "joining", "chain.db"));
+    joined.exec(`ATTACH '${join(dir, "chain.db")}' AS old; INSERT INTO record SELECT * FROM old.record`).close();
     renameSync(join(dir, "joining"), join(dir, "joined"));
     mkdirSync(join(dir, "snapshots"));
     const files = ["state.db", `snapshots/${BLOCKS}.proof`, "chain.db"];

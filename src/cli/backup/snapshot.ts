@@ -35,6 +35,7 @@ import { applicationOfChain, chosenApplication } from "../setup/project.ts";
 import { durationText, fields, print, printError, printJson, printResult } from "../terminal.ts";
 // oxlint-disable-next-line no-restricted-imports -- A snapshot is binary.
 import { readChunks } from "../../system/textFile.ts";
+import { checkLines, listCheck } from "../../inspect/report.ts";
 
 type SnapshotFlags = Omit<ClientFlags, "url">;
 type CreateFlags = SnapshotFlags & { readonly out?: string; readonly signed?: boolean };
@@ -298,6 +299,8 @@ function report(check: AnyCheck, { json, genesis }: VerifyFlags, end: string): E
   const proven = check instanceof ProvenCheck;
   const height = proven ? check.height : check.head.state.height;
   const irreversible = proven ? height : check.head.irreversible.height;
+  const checks = listCheck("hashes", irreversible - blocks + 1, irreversible);
+  if (proven) checks.push({ kind: "snapshot", from: height, to: height });
   if (json) {
     printJson({
       name,
@@ -307,6 +310,7 @@ function report(check: AnyCheck, { json, genesis }: VerifyFlags, end: string): E
       entries,
       stateBytes,
       blocks,
+      checks,
       proven,
       signers: signers.map(({ key }) => key),
       givesProofs: proven || check.givesProofs,
@@ -317,6 +321,7 @@ function report(check: AnyCheck, { json, genesis }: VerifyFlags, end: string): E
     ["chain", `${name} (${chainId})`],
     ["state", `${entries} entries, ${stateBytes} bytes, at height ${height}`],
     ["blocks", `${blocks}, up to height ${irreversible}`],
+    ...checkLines(checks),
   ];
   const names = signers.map(({ key, name: signer }) => printable(signer) || key).join(", ");
   lines.push(proven ? ["signed by", `${signers.length} producers: ${names}`] : ["certified by", names]);

@@ -7,10 +7,10 @@
  */
 import { mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
-import { hexBytes, toHex } from "../../../base/bytes.ts";
+import { toHex } from "../../../base/bytes.ts";
 import { assembleBlock, type Block } from "../../../chain/block/block.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import { append, encodeFrontier, frontierRoot, leafHash } from "../../../chain/history/merkle.ts";
+import { encodeFrontier, frontierRoot } from "../../../chain/history/merkle.ts";
 import { encodeProducerSets, setsAt, versionsOf } from "../../../chain/producers/producerSets.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import type { StoredBlock, StoredSets } from "../../../chain/stored.ts";
@@ -119,7 +119,7 @@ export class Audit {
   /** Makes the last block the checkpoint. It has been executed, and all signatures up to it have been checked. */
   async save(verifier: ChainVerifier, execution: Reexecution): Promise<void> {
     const { blocks: height, certifiedHeight } = verifier.counts;
-    if (this.#blocks.length === 0) return;
+    if (height < execution.height || height === (this.#checkpoint?.height ?? 0)) return;
     const firstHeight = execution.trimWindow();
     const [frontier, root] = [encodeFrontier(verifier.frontierBelow), execution.hashState()];
     const checkpoint = { height, baseHeight: this.#baseHeight, firstHeight, certifiedHeight, frontier, root };
@@ -173,6 +173,8 @@ export class Audit {
       throw this.#damaged("its state is of another height");
     this.#keepOnly(checkpoint);
     if (checkpoint !== undefined && checkpoint.height < gapEnd) this.#moveAside(checkpoint);
+    // An audit that is still at the source's snapshot reads it again, because there may be no block to compare.
+    else if (checkpoint?.height === gapEnd && checkpoint.baseHeight === gapEnd) this.#keepOnly(undefined);
     else if (checkpoint !== undefined) {
       this.#baseHeight = checkpoint.baseHeight;
       this.anchor = this.#readAnchor(genesis, checkpoint, applied?.id);
@@ -218,11 +220,14 @@ export class Audit {
       throw this.#damaged(`its checkpoint does not match the header of block ${height}`);
     return {
       block,
-      frontier: append(below, leafHash(hexBytes(block.id))),
+      frontier: below,
       producerSets,
       certifiedHeight,
       signers: [],
-      checks: listCheck("audited", baseHeight + 1, height),
+      checks: [
+        ...listCheck("snapshot", Math.max(1, baseHeight), baseHeight),
+        ...listCheck("audited", baseHeight + 1, height),
+      ],
       *recent() {
         for (let at = firstHeight; at <= height; at++) yield readBlock(at);
       },

@@ -2,7 +2,7 @@
 import type { Block } from "../../../chain/block/block.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
-import type { StoredBlock, StoredIrreversible } from "../../../chain/stored.ts";
+import type { StoredBlock } from "../../../chain/stored.ts";
 import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
 import { fillFirstState } from "../../node/disk/firstState.ts";
 import { beginCheck, install } from "../../snapshot/installSnapshot.ts";
@@ -10,10 +10,12 @@ import { ProvenCheck } from "../../snapshot/snapshotCheck.ts";
 import { SnapshotError, type SnapshotRecord } from "../../snapshot/snapshotFile.ts";
 import { ChainReader } from "../../storage/chain/chainReader.ts";
 import { createChainDatabase } from "../../storage/chain/chainSchema.ts";
-import { decodeStored, decodeStoredFrontier, decodeStoredSets } from "../../storage/chain/storedBlocks.ts";
+import { decodeStored, decodeStoredSets, deletedIds } from "../../storage/chain/storedBlocks.ts";
 import { makeScratch, removeScratch } from "../scratch.ts";
 import { Audit, AuditError } from "./audit.ts";
 import type { Anchor, ChainStart } from "./chainVerifier.ts";
+import { hexBytes } from "../../../base/bytes.ts";
+import { type DeletedIds, deletedWith } from "../../../chain/history/historyTree.ts";
 
 interface Chain {
   readonly genesis: Genesis;
@@ -79,11 +81,12 @@ export async function withBase<T>(options: BaseOptions, use: (base: Base) => Pro
 function readAnchor(dir: string, genesis: Genesis, { signers, height }: ProvenCheck): Anchor {
   const chain = ChainReader.open(dir, genesis.chainId);
   try {
-    const { firstHeight = 1, irreversible } = chain.meta();
+    const firstHeight = chain.firstHeight() ?? 1;
+    const ids = chain.idsFrom(firstHeight, height - firstHeight).map((id) => hexBytes(id));
     const [block] = readBlocks(dir, height, height);
     return {
       block: block as Block,
-      frontier: decodeStoredFrontier(chain.file, (irreversible as StoredIrreversible).frontier),
+      frontier: deletedWith(deletedIds(chain) as DeletedIds, ids).frontier,
       producerSets: decodeStoredSets(chain.file, genesis, chain.producerSets()),
       certifiedHeight: height,
       signers: signers.map(({ key }) => key),

@@ -26,7 +26,6 @@ import { SignatureQueue } from "./signatureQueue.ts";
 import type { InvalidReason } from "../../../chain/forkDatabase.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
-import { genesisFrontier } from "../../storage/chain/storedBlocks.ts";
 
 /** Number of blocks whose ids are kept. What the engine attaches to a block refers to no older one. */
 const RECENT_BLOCKS = 4_096;
@@ -34,7 +33,7 @@ const RECENT_BLOCKS = 4_096;
 /** A block that has been verified, with everything that the next one is checked by. */
 export interface Anchor {
   readonly block: Block;
-  /** Frontier of the history tree up to and including the block. */
+  /** Frontier of the history tree below the block. */
   readonly frontier: Frontier;
   readonly producerSets: readonly SetsFrom[];
   /** The blocks whose transactions could come again, oldest first, up to `block`. */
@@ -64,7 +63,7 @@ export class ChainVerifier {
   /** Height of the block that the next one follows. */
   height: number;
   /** Frontier of the history tree below the last block that was added. */
-  frontierBelow = EMPTY_FRONTIER;
+  frontierBelow: Frontier;
   /** Rules of the engine that commits the next block. */
   kit: EngineKit;
   readonly #signatures = new SignatureQueue();
@@ -101,7 +100,11 @@ export class ChainVerifier {
     this.#block = anchor?.block ?? genesisBlock;
     const height = (this.height = from !== undefined && "height" in from ? from.height - 1 : this.#block.header.height);
     this.hasFrontier = from?.frontier !== undefined || height === 0;
-    this.#frontier = from?.frontier ?? genesisFrontier(genesisBlock);
+    this.frontierBelow = from?.frontier ?? EMPTY_FRONTIER;
+    this.#frontier =
+      this.frontierBelow.size > height
+        ? this.frontierBelow
+        : append(this.frontierBelow, leafHash(hexBytes(this.#block.id)));
     this.#setsFrom = (from?.producerSets ?? firstSets(genesis.configuration)).filter((each) => each.from <= height + 1);
     const refs = new Map<number, BlockRef>();
     for (const { id, header } of anchor?.recent() ?? [genesisBlock]) {

@@ -127,6 +127,11 @@ export class Reexecution {
     return this.#parent.header.height;
   }
 
+  /** Takes the tree that was stored with the state, which saves reading all entries. */
+  openTree(): void {
+    this.#setting.state.openTree(this.#parent.header.stateHash);
+  }
+
   /** Computes the root of the state tree, under any rules. The first call reads the whole state. */
   hashState(): string {
     const { state } = this.#setting;
@@ -207,7 +212,8 @@ export class Reexecution {
     if (this.#undos.length === 0) return;
     const { height } = this;
     const changes = this.#setting.state.netChanges(this.#undos, [], height);
-    this.#store.apply({ height, id: this.#parent.id, changes, blocks: this.#blocks });
+    const tree = this.#setting.state.saveTree();
+    this.#store.apply({ height, id: this.#parent.id, changes, tree, blocks: this.#blocks });
     this.#writing = { height, undos: this.#undos };
     this.#undos = [];
     this.#blocks = [];

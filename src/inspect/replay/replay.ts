@@ -46,6 +46,7 @@ export async function replay(base: Base, blocks: ReadBlocks, sink: Sink): Promis
   const execution = dir === undefined ? undefined : await Reexecution.start({ ...base, dir }, genesisBlock);
   const run = new Replay(base, verifier, execution, sink);
   try {
+    if (base.audit?.anchor === undefined) execution?.openTree();
     if (execution !== undefined) base.audit?.checkState(execution);
     await sink.onStart?.(run);
     await run.addAll(blocks);
