@@ -74,7 +74,7 @@ export function decodeBlock(bytes: Uint8Array): Result<Block, BlockError> {
 }
 
 /** Splits an encoded block into its three parts, as views. Their content is not checked. */
-function splitBlock(bytes: Uint8Array): Result<Pick<Block, "headerBytes" | "signature" | "body">, DecodeError> {
+export function splitBlock(bytes: Uint8Array): Result<Pick<Block, "headerBytes" | "signature" | "body">, DecodeError> {
   const header = scanLengthDelimited(bytes, 0, HEADER_TAG);
   if (header === undefined) return err(undecodable("header"));
   const signature = scanLengthDelimited(bytes, header.end, SIGNATURE_TAG);

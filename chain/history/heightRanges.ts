@@ -25,6 +25,7 @@ export function listGaps(firstHeight: number, archived: readonly HeightRange[]):
 export interface KeptBlocks {
   firstHeight(): number;
   archived(): readonly HeightRange[];
+  isBackfilling?(): boolean;
 }
 
 /** Finds the missing range around a height. Block 0 counts with block 1. */

@@ -124,7 +124,7 @@ export const PROBLEMS = {
     "More is submitted than the chain can take. [What to do](../guides/monitoring.md#the-chain-is-busy).",
   ),
   HISTORY_GAP: warning(
-    "The node has skipped blocks that it should keep. [What to do](../guides/operate.md#a-gap-in-the-history).",
+    "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",
   ),
   CLOCK_WRONG: warning("The clock is over a second off. Run NTP; the node needs no restart."),
   PEER_PORT_OPEN: warning(`HTTP needs a token, but the peer port lets anybody read and write. ${PORTS}`),

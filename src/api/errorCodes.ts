@@ -406,7 +406,7 @@ export const ERRORS = {
   },
   BLOCKS_GONE: {
     status: 410,
-    meaning: "The node has pruned the block, or began with a later snapshot.",
+    meaning: "The node has pruned the block or, with `backfilling`, has not copied it yet.",
     example: "block 5 is not kept here any more; the first is 100",
     details: { first: 100 },
   },

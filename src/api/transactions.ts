@@ -157,5 +157,5 @@ export const searchTransactionsRoute = route({
   query: searchQuery,
   answer: searchSchema as z.ZodType<SearchAnswer>,
   example: { transactions: [{ ...TRANSACTION, time: TIME }], looked: { from: 1, to: 2 }, next: null },
-  errors: ["NO_KV"],
+  errors: ["NO_KV", "BLOCKS_GONE"],
 });

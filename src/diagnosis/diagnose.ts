@@ -14,9 +14,10 @@ import { otherNodes, ownAddresses } from "./addresses.ts";
 import { type Finding, findingOf } from "./finding.ts";
 import { ownStatus, tryLinks, WITHOUT_TLS } from "./handshakes.ts";
 import { ownKey } from "./ownKey.ts";
+import { listGaps } from "../../chain/history/heightRanges.ts";
 import { ChainDirectory } from "../inspect/chainDirectory.ts";
 import { accessOf } from "../node/health/access.ts";
-import { accessProblems, historyProblems } from "../node/health/health.ts";
+import { accessProblems, describeHistoryGap } from "../node/health/health.ts";
 import { acquireLock, findHolder } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
 import { clock, disk, nodeVersion, openFiles } from "./machine.ts";
@@ -162,11 +163,18 @@ function chainOf({
     chain = ChainDirectory.open(dir);
     const newest = chain.block("irreversible");
     const time = typeof newest === "object" ? newest.block.header.time : 0;
-    const history = { firstHeight: chain.firstHeight(), archived: chain.archived(), config };
+    // Pruning deletes a segment that is not wanted, so a gap above one is.
+    const archived = chain.archived();
+    const gap = listGaps(chain.firstHeight(), archived).findLast(({ from }) => from > 1);
     return {
-      gaps: [...historyProblems(history, chain.status().irreversible.height)].map((each) =>
-        findingOf("databases", each),
-      ),
+      gaps: gap
+        ? [
+            findingOf(
+              "databases",
+              describeHistoryGap({ height: gap.to, firstHeight: gap.to + 1, archived }, "it has not copied them yet"),
+            ),
+          ]
+        : [],
       producers: chain.producers(),
       sets: chain.nextSets(),
       time,

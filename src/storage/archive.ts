@@ -1,15 +1,22 @@
 /**
  * The blocks that a node had before it installed a snapshot. Each folder DIR/archive/FROM-TO is a segment: the databases
- * of that time, in their usual formats, with the irreversible blocks FROM to TO. A segment is never written again.
+ * of that time, in their usual formats, with the irreversible blocks FROM to TO. A segment is never written again, and is
+ * deleted when the backfill has copied it.
  */
 import { existsSync, lstatSync, readdirSync } from "node:fs";
 import { realpath, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { setImmediate as eventLoop } from "node:timers/promises";
 import { type HeightRange, findRange } from "../../chain/history/heightRanges.ts";
+import type { HistoryPage } from "../../chain/history/historyPage.ts";
+import type { HistoryTree } from "../../chain/history/historyTree.ts";
+import { type PageSource, readEntries } from "../../consensus/sync/bulk/historyServer.ts";
+import { HISTORY_CHUNKS_A_STEP, SYNC_LIMITS } from "../../consensus/sync/constants.ts";
 import type { StoredBlock, StoredCertificate } from "../../chain/stored.ts";
 import type { TransactionPlace } from "../../consensus/replica/types.ts";
 import { ChainReader } from "./chain/chainReader.ts";
 import { chainFile } from "./chain/chainSchema.ts";
+import { makeHistoryTree } from "./chain/storedBlocks.ts";
 import { IndexReader } from "./derived/indexReader.ts";
 import { indexFile } from "./derived/indexSegments.ts";
 import { stateFile, StateReader } from "./derived/stateDatabase.ts";
@@ -38,31 +45,59 @@ export function listSegments(dir: string): HeightRange[] {
   );
 }
 
+/** History within a node's directory, which the backfill copies and then deletes. */
+export interface LocalSource extends HeightRange {
+  /** The file or folder. */
+  readonly path: string;
+  /** Reads a page with the block at a height; undefined if there is none. Throws StorageError, or the system's error. */
+  readPage(height: number): Promise<HistoryPage | undefined>;
+  remove(): Promise<void>;
+}
+
 /** A segment opens each database at its first use, so that a damaged one does not prevent a start. */
-class Segment implements HeightRange {
+class Segment implements LocalSource {
   readonly from: number;
   readonly to: number;
-  readonly #dir: string;
+  readonly path: string;
   readonly #chainId: string;
   #chain: ChainReader | undefined;
   #state: StateReader | undefined;
   #index: IndexReader | undefined;
+  #tree: HistoryTree | undefined;
+  isRemoved = false;
 
   constructor(dir: string, chainId: string, range: HeightRange) {
     this.from = range.from;
     this.to = range.to;
-    this.#dir = segmentDir(dir, range);
+    this.path = segmentDir(dir, range);
     this.#chainId = chainId;
   }
 
   get chain(): ChainReader {
-    return (this.#chain ??= ChainReader.open(this.#dir, this.#chainId));
+    return (this.#chain ??= ChainReader.open(this.path, this.#chainId));
   }
   get state(): StateReader | undefined {
-    return (this.#state ??= ifThere(() => StateReader.open(this.#dir, this.#chainId)));
+    return (this.#state ??= ifThere(() => StateReader.open(this.path, this.#chainId)));
   }
   get index(): IndexReader | undefined {
-    return (this.#index ??= ifThere(() => IndexReader.open(this.#dir, this.#chainId)));
+    return (this.#index ??= ifThere(() => IndexReader.open(this.path, this.#chainId)));
+  }
+
+  async readPage(height: number): Promise<HistoryPage | undefined> {
+    const { chain, state } = this;
+    // The id of block 0 is needed only with block 1, which names it.
+    const tree = (this.#tree ??= makeHistoryTree(chain, { id: chain.byHeight(1)?.parent ?? "" }));
+    while (!tree.extend(height, HISTORY_CHUNKS_A_STEP)) await eventLoop();
+    const source: PageSource = {
+      readBlock: (at) => {
+        const stored = chain.byHeight(at);
+        return stored && { ...stored, headerBytes: stored.header };
+      },
+      readReceipts: (at) => state?.receipts(at),
+    };
+    const entries = readEntries(source, height, SYNC_LIMITS);
+    const frontier = entries.length === 0 ? undefined : tree.frontier(height + 1 - entries.length);
+    return frontier && { frontier, entries };
   }
 
   close(): void {
@@ -71,21 +106,30 @@ class Segment implements HeightRange {
 
   /** Deletes chain.db last, so that the next start finds a half deleted segment. A database can be a link to another disk. */
   async remove(): Promise<void> {
+    this.isRemoved = true;
     this.close();
-    for (const file of [indexFile, stateFile, chainFile].map((locate) => locate(this.#dir)).filter(existsSync)) {
+    for (const file of [indexFile, stateFile, chainFile].map((locate) => locate(this.path)).filter(existsSync)) {
       const target = await realpath(file);
       for (const suffix of ["-wal", "-shm", ""]) await rm(target + suffix, { force: true });
     }
-    await rm(this.#dir, { recursive: true, force: true });
+    await rm(this.path, { recursive: true, force: true });
   }
 }
 
 /** Reads by height throw StorageError for a damaged segment. */
 export class Archive {
-  #segments: readonly Segment[];
+  readonly #all: readonly Segment[];
 
   constructor(dir: string, chainId: string) {
-    this.#segments = listSegments(dir).map((range) => new Segment(dir, chainId, range));
+    this.#all = listSegments(dir).map((range) => new Segment(dir, chainId, range));
+  }
+
+  get #segments(): Segment[] {
+    return this.#all.filter(({ isRemoved }) => !isRemoved);
+  }
+
+  get sources(): readonly LocalSource[] {
+    return this.#segments;
   }
 
   get ranges(): HeightRange[] {
@@ -129,7 +173,6 @@ export class Archive {
   /** Deletes the segments whose blocks are all below a height. Rejects with the system's error. */
   async pruneBelow(height: number): Promise<void> {
     const old = this.#segments.filter(({ to }) => to < height);
-    this.#segments = this.#segments.filter((segment) => !old.includes(segment));
     await Promise.all(old.map((segment) => segment.remove()));
   }
 

@@ -5,7 +5,19 @@ import { CairnClient } from "../../src/client/index.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { makeChain } from "../fixtures/makeChain.ts";
 import { reserveAddress, reservePorts } from "../fixtures/resources.ts";
-import { at, cairn, followerOn, reached, root, running, signSnapshot, start, startJoining, stop } from "./nodes.ts";
+import {
+  at,
+  cairn,
+  followerOn,
+  reached,
+  root,
+  running,
+  signSnapshot,
+  start,
+  startJoining,
+  stop,
+  withholdHistory,
+} from "./nodes.ts";
 
 const GAP = /blocks 7 to 21/i;
 const url = (name = "node"): string => running.get(name)!.url;
@@ -13,6 +25,7 @@ const run = (line: string) => answerOf(line.split(" "), root);
 const json = async (line: string) => JSON.parse((await run(`${line} --json`)).out);
 
 beforeAll(async () => {
+  withholdHistory();
   const firstPort = await reservePorts();
   const shape = {
     transactionsPerBlock: 2,
@@ -67,7 +80,7 @@ test.for([
 ])("inspect %s fails, because it needs the gap", async (question) => {
   for (const where of [url(), "stopped"]) {
     const { status, out, err } = await run(`inspect ${where} ${question}`);
-    expect(out + err).toMatch(/not kept here|does not hold all/);
+    expect(out + err).toMatch(/not kept here|not here yet|does not hold all/);
     expect(status).toBe(1);
   }
 });
@@ -77,7 +90,7 @@ test("A stream gives the archived blocks, and then fails with the gap", async ()
   const read = async (): Promise<void> => {
     for await (const { height } of new CairnClient(url()).stream({ from: 0 })) heights.push(height);
   };
-  await expect(read()).rejects.toThrow(GAP);
+  await expect(read()).rejects.toThrow("block 7 is not here yet");
   expect(heights).toEqual([0, 1, 2, 3, 4, 5, 6]);
 });
 

@@ -6,6 +6,7 @@ import { rootDigest, signedRootMessage } from "../../consensus/snapshotProof.ts"
 import { SILENT, startHttp } from "../../src/index.ts";
 import type { NodeApi } from "../../src/node/api.ts";
 import { NodeSnapshots } from "../../src/node/disk/snapshots.ts";
+import { NodeBackfill } from "../../src/node/disk/nodeBackfill.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { SnapshotFolder } from "../../src/snapshot/snapshotFolder.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -177,6 +178,11 @@ export const ROWS: readonly Row[] = [
     },
   },
 ];
+
+/** Lets no node of this process give history pages, like those of release 0.4.0. */
+export function withholdHistory() {
+  return vi.spyOn(NodeBackfill.prototype, "readReceipts").mockReturnValue(undefined);
+}
 
 /** Starts a node that takes a snapshot although the chain is short. */
 export async function startJoining(name: string): Promise<void> {

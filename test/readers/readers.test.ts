@@ -22,6 +22,7 @@ import {
   startJoining,
   stop,
   writeApplication,
+  withholdHistory,
 } from "./nodes.ts";
 
 /** The shared history. A snapshot has the blocks of the last minute, which are none of the old ones. */
@@ -110,6 +111,7 @@ async function refer(full: string, old = HEIGHTS.old): Promise<void> {
 let source: string;
 
 beforeAll(async () => {
+  withholdHistory();
   for (const name of ["earlier", "middle", "idle", "later"] as const)
     await makeChain(at(name), { ...SHAPE, blocks: HEIGHTS[name] });
   // With the later change to BFT, this chain would get evidence, which is invalid under Raft.

@@ -69,6 +69,7 @@ export class Pruning {
   /** The first block to be kept, and the first that is there. */
   #target = 0;
   #first = 0;
+  #deletedBelow: number | undefined;
   #newest: DatedHeight | undefined;
 
   /** @param stepBlocks blocks that one write deletes at most */
@@ -96,7 +97,9 @@ export class Pruning {
     );
     this.#newest = { height: applied, time: newest };
     const isOld = (height: number): boolean => !this.wants({ height, time: timeAt(height) ?? newest });
-    this.#target = lowestKept(findLast(this.#first - 1, applied, isOld) + 1, {
+    // The newest block that is too old stays. Its time shows the backfill that no wanted block is missing.
+    const wanted = findLast(this.#first - 1, applied, isOld) + (this.#host.keepDays === undefined ? 1 : 0);
+    this.#target = lowestKept(wanted, {
       expired,
       asked: lowestAsked(),
       proven: lowestProven(),
@@ -106,7 +109,7 @@ export class Pruning {
   /** Height for the next write, which deletes the blocks below it; undefined: none are deleted. */
   next(): number | undefined {
     if (this.#target <= this.#first) return undefined;
-    return (this.#first = Math.min(this.#target, this.#first + this.#stepBlocks));
+    return (this.#deletedBelow = this.#first = Math.min(this.#target, this.#first + this.#stepBlocks));
   }
 
   /** Whether the operator wants a block. Nothing else needs the blocks in the archive. */
@@ -114,8 +117,8 @@ export class Pruning {
     return this.#newest === undefined || wantsBlock(this.#host, block, this.#newest);
   }
 
-  /** The first block that is kept; undefined while all are. */
+  /** Height below which this process has deleted the blocks; undefined: it has deleted none. */
   get first(): number | undefined {
-    return this.#first > 1 ? this.#first : undefined;
+    return this.#deletedBelow;
   }
 }

@@ -8,6 +8,7 @@ import { HASH_BYTES } from "../../../base/hash.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Transport } from "../../../net/transport/types.ts";
 import { encodeSnapshotRequest } from "../../messages.ts";
+import { RequestTable } from "../../sync/requests.ts";
 import type { Sync } from "../../sync/sync.ts";
 import { DIFFERENCE_AWAITED_MS } from "../constants.ts";
 import type { Core } from "../core.ts";
@@ -15,35 +16,41 @@ import type { Core } from "../core.ts";
 interface Difference {
   readonly mine: SnapshotRoot;
   readonly theirs: SnapshotRoot;
-  readonly until: number;
 }
+
+/** Only the first difference is examined. */
+const KEY = "hashes";
 
 export class StateDifference {
   readonly #core: Core;
-  readonly #transport: Transport;
-  readonly #sync: Sync;
-  #found: Difference | undefined;
+  readonly #requests: RequestTable<Difference>;
 
   constructor(core: Core, transport: Transport, sync: Sync) {
     this.#core = core;
-    this.#transport = transport;
-    this.#sync = sync;
+    this.#requests = new RequestTable({
+      now: core.now,
+      listPeers: () => sync.connections().keys(),
+      send: (peer, { theirs: { height } }) =>
+        transport.toNeighbour(peer, "bulk", encodeSnapshotRequest({ height, piece: PIECE.hashes, above: height })),
+      timeoutMs: DIFFERENCE_AWAITED_MS,
+      asksAll: true,
+      onUnanswered: (difference) => this.#halt(difference, undefined),
+    });
   }
 
   get deadline(): number {
-    return this.#found?.until ?? Number.POSITIVE_INFINITY;
+    return this.#requests.deadline;
+  }
+  get #found(): Difference | undefined {
+    return this.#requests.open.get(KEY)?.subject;
   }
 
   found(mine: SnapshotRoot, theirs: SnapshotRoot): void {
-    if (this.#found !== undefined) return;
-    this.#found = { mine, theirs, until: this.#core.now() + DIFFERENCE_AWAITED_MS };
-    const { height } = theirs;
-    const question = encodeSnapshotRequest({ height, piece: PIECE.hashes, above: height });
-    for (const peer of this.#sync.connections().keys()) this.#transport.toNeighbour(peer, "bulk", question);
+    this.#requests.request(KEY, { mine, theirs });
   }
 
   tick(): void {
-    if (this.#found !== undefined && this.#core.now() >= this.#found.until) this.#halt(undefined);
+    this.#requests.tick();
   }
 
   /** True if this piece has the hashes that were asked for. */
@@ -57,12 +64,11 @@ export class StateDifference {
     let part = 0;
     const hashAt = (hashes: Uint8Array): Uint8Array => hashes.subarray(part * HASH_BYTES, (part + 1) * HASH_BYTES);
     while (part < this.#found.theirs.parts && equalBytes(hashAt(mine), hashAt(content))) part++;
-    this.#halt(part);
+    this.#halt(this.#found, part);
   }
 
-  #halt(part: number | undefined): void {
-    const { mine, theirs } = this.#found as Difference;
-    this.#found = undefined;
+  #halt({ mine, theirs }: Difference, part: number | undefined): void {
+    this.#requests.end(KEY);
     this.#core.effects.halt({ code: "STATE_DIFFERS", height: mine.height, own: mine.root, other: theirs.root, part });
   }
 }

@@ -5,6 +5,7 @@
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import type { PeerKey } from "../../../base/key.ts";
+import { RequestTable } from "../../sync/requests.ts";
 import type { GossipHost } from "./host.ts";
 import { encodeGossip, type GossipOf } from "./messages.ts";
 
@@ -36,16 +37,26 @@ export interface CodeHost extends GossipHost {
 export class CodeExchange {
   readonly #host: CodeHost;
   readonly #peers = new Set<PeerKey>();
-  /** The request that is not answered yet. There is one at a time. */
-  #asked: { readonly peer: PeerKey; readonly code: string; readonly at: number } | undefined;
-  /** Pairs of hash and neighbour that are left in this round. */
-  #round: { readonly peer: PeerKey; readonly code: string }[] = [];
+  /** There is one request at a time. */
+  readonly #requests: RequestTable<string>;
+  /** Hashes that are left in this round. */
+  #round: string[] = [];
+  /** Neighbours that have not answered. They are not asked for the other files of this round. */
+  readonly #silent = new Set<PeerKey>();
 
   constructor(host: CodeHost) {
     this.#host = host;
+    this.#requests = new RequestTable({
+      now: host.now,
+      listPeers: () => [...this.#peers].filter((peer) => !this.#silent.has(peer)),
+      send: (peer, code) => host.send(peer, encodeGossip({ kind: "codeRequest", code })),
+      timeoutMs: ANSWER_MS,
+      onLate: (peer) => this.#silent.add(peer),
+      onUnanswered: () => this.#requestNext(),
+    });
   }
 
-  /** Number of requests that are left in this round. */
+  /** Number of files that are left in this round. */
   get size(): number {
     return this.#round.length;
   }
@@ -56,21 +67,20 @@ export class CodeExchange {
 
   peerDown(peer: PeerKey): void {
     this.#peers.delete(peer);
-    this.#round = this.#round.filter((each) => each.peer !== peer);
-    if (this.#asked?.peer === peer) this.#asked = undefined;
+    this.#requests.peerDown(peer);
+    this.#requests.endTurns(peer);
   }
 
   /** Asks for a missing file, unless an answer is awaited. */
   tick(): void {
-    const now = this.#host.now();
-    const asked = this.#asked;
-    if (asked !== undefined && now < asked.at + ANSWER_MS) return;
-    // A silent neighbour is not asked for the other files of this round.
-    this.#round = this.#round.filter(({ peer }) => peer !== asked?.peer);
+    if (this.#requests.open.size > 0) return this.#requests.tick();
     const wanted = this.#wanted();
-    if (this.#round.length === 0)
-      this.#round = [...this.#peers].flatMap((peer) => wanted.map((code) => ({ peer, code })));
-    this.#askNext(wanted);
+    this.#round = this.#round.filter((code) => wanted.includes(code));
+    if (this.#round.length === 0) {
+      this.#round = wanted;
+      this.#silent.clear();
+    }
+    this.#requestNext();
   }
 
   requested(from: PeerKey, { code }: GossipOf<"codeRequest">): void {
@@ -79,22 +89,19 @@ export class CodeExchange {
   }
 
   arrived(from: PeerKey, { code, file }: GossipOf<"codeResponse">): void {
-    if (this.#asked?.peer !== from || this.#asked.code !== code)
-      return this.#host.fault(from, "unrequested", `the code ${code}`);
+    if (!this.#requests.awaits(code, from)) return this.#host.fault(from, "unrequested", `the code ${code}`);
     if (sha256Hex(file) !== code) {
       if (file.length > 0) this.#host.fault(from, "refusedMessage", `another file than the code ${code}`);
-      return this.#askNext(this.#wanted());
+      return this.#requests.onRefused(code, from);
     }
     // The next file waits for the next tick: a Byzantine producer can propose new files without end.
-    this.#asked = undefined;
+    this.#requests.end(code);
     this.#host.keep(code, file);
   }
 
-  #askNext(wanted: readonly string[]): void {
-    this.#round = this.#round.filter(({ code }) => wanted.includes(code));
-    const next = this.#round.shift();
-    this.#asked = next && { ...next, at: this.#host.now() };
-    if (next !== undefined) this.#host.send(next.peer, encodeGossip({ kind: "codeRequest", code: next.code }));
+  #requestNext(): void {
+    const code = this.#round.shift();
+    if (code !== undefined) this.#requests.request(code, code);
   }
 
   #wanted(): string[] {

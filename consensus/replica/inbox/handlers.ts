@@ -177,6 +177,16 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
         takeForged: () => catchUp.arrived(source, { ...response, hasSpoiled: true }),
       };
     },
+    historyRequest: (request) => ({ claims: [], take: (source) => catchUp.requested(source, request) }),
+    historyPiece({ piece }, { source }) {
+      const { backfill } = parts;
+      if (!backfill.wasAsked(source, piece)) return { fault: "unrequested", detail: `history up to ${piece.to}` };
+      return {
+        claims: [],
+        take: () => backfill.onPiece(source, piece),
+        isAwaited: () => backfill.awaits(source, piece),
+      };
+    },
     snapshotRoot(payload) {
       const signed = snapshotRoots.newsIn(payload.signed);
       if (signed === undefined) return "drop";

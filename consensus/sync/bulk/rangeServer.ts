@@ -1,6 +1,6 @@
 /** Sends ranges of irreversible blocks to peers that are far behind. */
 import type { PeerKey } from "../../../base/key.ts";
-import { type DeletedIds, HistoryTree } from "../../../chain/history/historyTree.ts";
+import { type DeletedIds, type FindChunkRoot, HistoryTree } from "../../../chain/history/historyTree.ts";
 import type { BestChain } from "../bestChain.ts";
 import type { Served } from "./bulkServer.ts";
 import { HISTORY_CHUNKS_A_STEP, type SyncLimits } from "../constants.ts";
@@ -13,6 +13,7 @@ export interface RangeLog {
   idsFrom(height: number, count: number): readonly string[];
   /** Summary of the deleted blocks; undefined if unknown. */
   deletedIds(): DeletedIds | undefined;
+  readonly findChunkRoot?: FindChunkRoot;
   /** Blocks `from` to `to` in order, ending when they reach `maxBytes`. There is at least one, unless it is missing. */
   range(from: number, to: number, maxBytes: number): readonly BlockParts[];
 }
@@ -27,20 +28,21 @@ export interface RangeServerHost {
 
 export class RangeServer {
   readonly #host: RangeServerHost;
-  readonly #history: HistoryTree;
+  readonly history: HistoryTree;
 
   constructor(host: RangeServerHost) {
     this.#host = host;
-    this.#history = new HistoryTree(
+    this.history = new HistoryTree(
       (height, count) => host.log.idsFrom(height, count),
       () => host.log.deletedIds(),
+      host.log.findChunkRoot,
     );
   }
 
   serve(peer: PeerKey, request: RangeRequest): Served {
     if (this.#isEarly(request)) return "early";
     if (!this.#isKnown(request)) return this.#refuse(peer, request);
-    if (!this.#history.extend(request.anchorHeight, HISTORY_CHUNKS_A_STEP)) return "begun";
+    if (!this.history.extend(request.anchorHeight, HISTORY_CHUNKS_A_STEP, request.from)) return "begun";
     return this.#answer(peer, request);
   }
 
@@ -60,7 +62,7 @@ export class RangeServer {
     const { rangeBlocks, rangeBytes } = this.#host.limits;
     const blocks = this.#host.log.range(from, Math.min(to, from + rangeBlocks - 1), rangeBytes);
     const last = from + blocks.length - 1;
-    const path = last === anchorHeight ? [] : this.#history.proof(last, anchorHeight);
+    const path = last === anchorHeight ? [] : this.history.proof(last, anchorHeight);
     // The blocks are damaged or were deleted.
     if (blocks.length === 0 || path === undefined) return this.#refuse(peer, request);
     return this.#host.send(peer, blocks, { from, anchorHeight, path });

@@ -6,6 +6,7 @@ import type { ForkView } from "../../api/chain.ts";
 import type { SearchAnswer, SearchQuery } from "../../api/transactions.ts";
 import { SEARCH_LIMIT } from "../../directory/limits.ts";
 import { wantedOf } from "../../http/routes/searchRoutes.ts";
+import { ClientError } from "../../client/errors.ts";
 import { SourceError } from "./error.ts";
 import { missingHistory, missingReceipts } from "./gaps.ts";
 import type { Source } from "./source.ts";
@@ -75,6 +76,9 @@ async function* pagesOf(
       before = page.next;
       onSearch?.(Number.parseInt(before));
     }
+  } catch (error) {
+    // The node has not copied the next blocks yet. The caller names what is missing, as for a pruned node.
+    if (!(error instanceof ClientError) || error.details.nodeCode !== "BLOCKS_GONE") throw error;
   } finally {
     onSearch?.(undefined);
   }

@@ -2,7 +2,7 @@
 import { setImmediate as eventLoop } from "node:timers/promises";
 import type { Block } from "../../../chain/block/block.ts";
 import { encodeList } from "../../../chain/block/byteList.ts";
-import { type DeletedIds, HistoryTree, type IdsFrom } from "../../../chain/history/historyTree.ts";
+import { type DeletedIds, type FindChunkRoot, HistoryTree, type IdsFrom } from "../../../chain/history/historyTree.ts";
 import { decodeProducerSets } from "../../../chain/producers/producerSets.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import {
@@ -30,6 +30,7 @@ const CHUNKS_AT_ONCE = 4;
 
 export interface ProofSource {
   readonly idsFrom: IdsFrom;
+  readonly findChunkRoot?: FindChunkRoot;
   /** The first certificate at or above a height. */
   certificateFor(height: number): StoredCertificate | undefined;
   newestCertificate(): StoredCertificate | undefined;
@@ -47,6 +48,7 @@ export interface ProofSource {
 export function storedProofs(chain: ChainReader, genesis: Block): ProofSource {
   return {
     idsFrom: (height, count) => idsFrom(chain, genesis, height, count),
+    findChunkRoot: (index) => chain.findChunkRoot(index),
     deletedIds: () => deletedIds(chain),
     deletedChange: (began) => deletedChange(chain, began),
     certificateFor: (height) => chain.certificateFor(height),
@@ -87,10 +89,10 @@ export class Proofs {
   constructor(chainId: string, source: ProofSource) {
     this.#chainId = chainId;
     this.#source = source;
-    this.#history = new HistoryTree(source.idsFrom, () => source.deletedIds());
+    this.#history = new HistoryTree(source.idsFrom, () => source.deletedIds(), source.findChunkRoot);
   }
 
-  /** Proves a transaction in its block. The first proof reads the ids of all blocks, in slices. */
+  /** Proves a transaction in its block. The first proof reads the history tree, in slices. */
   async transaction({ block, status, receipts }: BlockView, index: number): Promise<ProofAnswer<TransactionProof>> {
     const { height } = block.header;
     if (status !== "irreversible") return NOT_FINAL;
@@ -169,7 +171,7 @@ export class Proofs {
   /** Merkle path from a block to the historyRoot of the block at height `size`; empty if that is the same block. */
   async #pathOf(height: number, size: number): Promise<Uint8Array[] | undefined> {
     if (height === size) return [];
-    while (!this.#history.extend(size, CHUNKS_AT_ONCE)) await eventLoop();
+    while (!this.#history.extend(size, CHUNKS_AT_ONCE, height)) await eventLoop();
     return this.#history.proof(height, size);
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Followers that misbehave, and a producer that signs wrongly. A Byzantine follower answers requests for ranges of
- * blocks with another block, a flipped byte, a false signature, "not held", or nothing. It spoils parts of snapshots in
- * the same ways, and some certificates that it passes on name a block that nobody signed. Some also attract messages
+ * blocks with another block, a flipped byte, a false signature, "not held", or nothing. It spoils parts of snapshots and
+ * history pages in the same ways, and some certificates that it passes on name a block that nobody signed. Some also attract messages
  * for the producers and drop them. In everything else it is correct.
  */
 import { concatBytes } from "../../../base/bytes.ts";
@@ -23,6 +23,7 @@ import { PIECE, snapshotOfferMessage, type SnapshotPiece } from "../../../consen
 import { decodeEnvelope, encodeEnvelope } from "../../../net/transport/envelope.ts";
 import { decodeRouting, encodeRouteUpdates } from "../../../net/transport/routeMessages.ts";
 import type { Lane } from "../../../net/types.ts";
+import { forgeHistory } from "./falseHistory.ts";
 import type { Dice } from "../world/dice.ts";
 import { featureOf } from "../../../consensus/replica/gossip/messages.ts";
 
@@ -78,6 +79,10 @@ export class ByzantineFollower implements HostileNode {
     }
     if (payload.kind === "snapshotPiece") {
       const forgery = falsePiece(payload.piece, this.#dice);
+      return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
+    }
+    if (payload.kind === "historyPiece") {
+      const forgery = forgeHistory(payload.piece, this.#dice);
       return forgery === undefined ? [] : [encodeEnvelope(opened.envelope, forgery)];
     }
     if (payload.kind === "certificate" && this.#dice.chance(FORGED_CERTIFICATES))

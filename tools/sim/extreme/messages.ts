@@ -15,6 +15,7 @@ import { encodeGossip, type GossipMessage, reportShape } from "../../../consensu
 import * as proposals from "../../../consensus/replica/gossip/signedProposal.ts";
 import type { MessageKind } from "../../../consensus/replica/inbox/access.ts";
 import { signedRootMessage } from "../../../consensus/snapshotProof.ts";
+import { historyPieceMessage, historyRequestMessage } from "../../../consensus/sync/bulk/historyMessages.ts";
 import { rangeProofMessage, rangeRequestMessage } from "../../../consensus/sync/bulk/range.ts";
 import { snapshotPieceMessage, snapshotRequestMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
 import { proofRequestMessage, proofResponseMessage } from "../../../consensus/sync/missingProof.ts";
@@ -162,6 +163,8 @@ export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
   snapshotRoot: enveloped("urgent", encoding(signedRootMessage, wire.encodeSnapshotRoot)),
   snapshotRequest: enveloped("urgent", encoding(snapshotRequestMessage, wire.encodeSnapshotRequest)),
   snapshotPiece: enveloped("bulk", encoding(snapshotPieceMessage, wire.encodeSnapshotPiece)),
+  historyRequest: enveloped("bulk", encoding(historyRequestMessage, wire.encodeHistoryRequest)),
+  historyPiece: enveloped("bulk", encoding(historyPieceMessage, wire.encodeHistoryPiece)),
   addresses: enveloped("urgent", prefixed(ADDRESSES_KIND, addressRecordsMessage)),
   updates: enveloped("urgent", prefixed(routes.KIND.updates, routes.routeUpdatesMessage)),
   routeRequest: enveloped("urgent", prefixed(routes.KIND.routeRequest, routes.routeRequestMessage)),
@@ -208,6 +211,7 @@ export function readAnswer(
       return { kind: payload.kind, content: payload };
     case "snapshotRoot":
       return { kind: payload.kind, content: payload.signed };
+    case "historyPiece":
     case "snapshotPiece":
       return { kind: payload.kind, content: toolkit.dice.chance(0.5) ? payload.piece : undefined };
     default:

@@ -1,0 +1,196 @@
+/**
+ * Fetches the blocks and receipts below a snapshot from neighbours, the newest first (docs/design/protocol.md, section 8,
+ * "History"). The lowest stored block names its parent, so each page is proven by the one above it, and nothing is executed.
+ * The shell says which block it wants next, and stores the pages.
+ */
+import { concatBytes } from "../../../base/bytes.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import { blockClaim, splitBlock } from "../../../chain/block/block.ts";
+import { historyPageMessage, openPageInSteps, PAGE_MAX_BYTES } from "../../../chain/history/historyPage.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import { encodeHistoryRequest } from "../../messages.ts";
+import { HISTORY_FEATURE, type HistoryPiece } from "../../sync/bulk/historyMessages.ts";
+import { GARBAGE_SHUN_MS, LACKS_SHUN_MS } from "../../sync/constants.ts";
+import { RequestTable } from "../../sync/requests.ts";
+import type { Core } from "../core.ts";
+import type { PeerScore } from "../peers/peerScore.ts";
+import type { TrustedRef } from "../start.ts";
+
+/** Time that a neighbour first gets for a page, and the most, ms. It doubles whenever that neighbour is late. */
+const PAGE_TIMEOUT_MS = { first: 3_000, max: 3_600_000 } as const;
+/** Weight of the time of a turn that brings no page, and the least time that such a turn counts, ms. */
+const WASTED_WEIGHT = 16;
+const WASTED_MIN_MS = 50;
+/** Blocks that are checked in one step, which takes about 3 ms. */
+const CHECKED_BLOCKS = 32;
+
+interface Source {
+  /**
+   * Time that this neighbour has taken, ms. The one with the least is asked next, so a slow or Byzantine one takes no more
+   * time than an honest one.
+   */
+  usedMs: number;
+  timeoutMs: number;
+  /** Time until which it is not asked, because its page has failed the check, ms. */
+  shunnedUntil?: number;
+}
+
+/** A neighbour's turn to send a page. */
+interface Turn {
+  readonly peer: PeerKey;
+  readonly beganAt: number;
+  readonly pieces: Uint8Array[];
+  bytes: number;
+}
+
+export class Backfill {
+  readonly #core: Core;
+  readonly #transport: Transport;
+  readonly #peerScore: PeerScore;
+  readonly #requests: RequestTable<TrustedRef>;
+  readonly #sources = new Map<PeerKey, Source>();
+  #turn: Turn | undefined;
+  #check: Generator<void, void, undefined> | undefined;
+
+  constructor(core: Core, peerScore: PeerScore, transport: Transport) {
+    this.#core = core;
+    this.#transport = transport;
+    this.#peerScore = peerScore;
+    this.#requests = new RequestTable({
+      now: core.now,
+      listPeers: () =>
+        [...this.#sources]
+          .filter(([, { shunnedUntil = 0 }]) => core.now() >= shunnedUntil)
+          .sort(([, a], [, b]) => a.usedMs - b.usedMs)
+          .map(([peer]) => peer),
+      send: (peer, { height }) => {
+        this.#turn = { peer, beganAt: core.now(), pieces: [], bytes: 0 };
+        this.#requestPiece(this.#turn, height);
+      },
+      timeoutMs: (peer) => (this.#sources.get(peer) as Source).timeoutMs,
+      pauseMs: LACKS_SHUN_MS,
+      onLate: (peer) => {
+        const source = this.#sources.get(peer);
+        if (source !== undefined) source.timeoutMs = Math.min(PAGE_TIMEOUT_MS.max, 2 * source.timeoutMs);
+        this.#endTurn(false);
+      },
+    });
+  }
+
+  get deadline(): number {
+    return this.#requests.deadline;
+  }
+  /** Bytes of the page that is arriving. */
+  get bytes(): number {
+    return this.#turn?.bytes ?? 0;
+  }
+
+  tick(): void {
+    this.#requests.tick();
+  }
+
+  /** A new link ranks last, so that nobody gains a turn by connecting again. */
+  peerUp(peer: PeerKey, _scope: unknown, _outbound: boolean, features: readonly string[]): void {
+    if (!features.includes(HISTORY_FEATURE)) return;
+    const usedMs = Math.max(0, ...Array.from(this.#sources.values(), (source) => source.usedMs));
+    const headStartMs = this.#core.ledger.isVoter(peer) ? WASTED_MIN_MS : PAGE_TIMEOUT_MS.first;
+    this.#sources.set(peer, { usedMs: usedMs + headStartMs, timeoutMs: PAGE_TIMEOUT_MS.first });
+    for (const [key, { isPaused }] of this.#requests.open) if (isPaused) this.#requests.end(key);
+  }
+
+  peerDown(peer: PeerKey): void {
+    this.#sources.delete(peer);
+    this.#requests.peerDown(peer);
+    if (this.#turn?.peer === peer) this.#turn = undefined;
+    this.#requests.endTurns(peer);
+  }
+
+  wasAsked(peer: PeerKey, { to }: HistoryPiece): boolean {
+    return this.#requests.wasAsked(String(to), peer);
+  }
+
+  awaits(peer: PeerKey, { to, offset }: HistoryPiece): boolean {
+    return this.#requests.awaits(String(to), peer) && this.#turn?.bytes === offset;
+  }
+
+  onPiece(peer: PeerKey, piece: HistoryPiece): void {
+    const { to, pageBytes, content } = piece;
+    const [turn, key] = [this.#turn, String(to)];
+    const wanted = this.#requests.open.get(key)?.subject;
+    if (turn === undefined || wanted === undefined || !this.awaits(peer, piece)) return;
+    turn.bytes += content.length;
+    turn.pieces.push(content);
+    const isWhole = turn.bytes === pageBytes;
+    const isUseful = isWhole ? pageBytes > 0 : content.length >= this.#core.syncLimits.rangeBytes;
+    if (!isUseful || turn.bytes > pageBytes || pageBytes > PAGE_MAX_BYTES) {
+      this.#endTurn(false);
+      return this.#requests.onRefused(key, peer);
+    }
+    if (!isWhole) return this.#requestPiece(turn, to);
+    this.#requests.end(key);
+    this.#check = this.#checkPage(peer, wanted, concatBytes(...turn.pieces.splice(0)));
+  }
+
+  /**
+   * Asks for the next page, or checks some blocks of it.
+   * @param isBusy true while the node catches up, which comes first
+   * @returns whether there is more to do at once
+   */
+  work(isBusy: boolean): boolean {
+    if (this.#check?.next().done === false) return true;
+    const wasChecking = this.#check !== undefined;
+    this.#check = undefined;
+    // The shell takes the page first, and so knows the next one.
+    if (wasChecking) return true;
+    const wanted = this.#core.start.history?.findWanted();
+    for (const [key, { subject }] of this.#requests.open) {
+      if (subject.height === wanted?.height) return false;
+      this.#requests.end(key);
+      this.#turn = undefined;
+    }
+    if (wanted !== undefined && !isBusy && this.#sources.size > 0)
+      this.#requests.request(String(wanted.height), wanted);
+    return false;
+  }
+
+  #requestPiece({ peer, bytes: offset }: Turn, to: number): void {
+    this.#transport.toNeighbour(peer, "bulk", encodeHistoryRequest({ to, offset }));
+  }
+
+  #endTurn(hasDelivered: boolean): void {
+    const turn = this.#turn;
+    this.#turn = undefined;
+    const source = turn && this.#sources.get(turn.peer);
+    if (turn === undefined || source === undefined) return;
+    const tookMs = this.#core.now() - turn.beganAt;
+    source.usedMs += hasDelivered ? Math.max(1, tookMs) : WASTED_WEIGHT * Math.max(WASTED_MIN_MS, tookMs);
+  }
+
+  *#checkPage(peer: PeerKey, wanted: TrustedRef, bytes: Uint8Array): Generator<void, void, undefined> {
+    const { start, effects } = this.#core;
+    const refuse = (why: string): void => {
+      // A disk can have spoiled copies, and state.db has no checksums, so the neighbour may be honest.
+      this.#peerScore.fault(peer, "refusedMessage", `history up to block ${wanted.height}: ${why}`);
+      const source = this.#sources.get(peer);
+      if (source !== undefined) source.shunnedUntil = this.#core.now() + GARBAGE_SHUN_MS;
+      this.#endTurn(false);
+    };
+    const page = historyPageMessage.decode(bytes);
+    if (!page.ok) return refuse(page.error.detail);
+    const { entries } = page.value;
+    const last = splitBlock(entries.at(-1)?.block ?? new Uint8Array(0));
+    if (!last.ok || sha256Hex(last.value.headerBytes) !== wanted.id) return refuse("it ends with another block");
+    if (entries.some(({ receipts }) => receipts === undefined)) return refuse("it lacks receipts");
+    const steps = openPageInSteps(page.value);
+    let step = steps.next();
+    for (let checked = 1; step.done !== true; step = steps.next(), checked++) {
+      if (!start.verify(blockClaim(start.genesis.chainId, step.value)))
+        return refuse(`block ${step.value.header.height} has a wrong signature`);
+      if (checked % CHECKED_BLOCKS === 0 || this.#core.stepTime.isLong()) yield;
+    }
+    if (!step.value.ok) return refuse(step.value.error);
+    this.#endTurn(true);
+    effects.add({ kind: "keepHistory", page: step.value.value });
+  }
+}

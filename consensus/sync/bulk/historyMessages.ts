@@ -1,0 +1,25 @@
+/** Messages by which a node fetches history pages (docs/design/protocol.md, section 8, "History"). */
+import { bytes, type Decoded, message, uint } from "../../../base/codec.ts";
+
+/** Feature in the Init of a node that answers these requests. */
+export const HISTORY_FEATURE = "history/1";
+
+/** Maximum size of a piece. Only a page of one large block needs more than one. */
+export const HISTORY_PIECE_BYTES = 4 * 1024 * 1024;
+
+/** Requests a piece of the page that ends with block `to`. */
+export const historyRequestMessage = message("HistoryRequest", {
+  to: uint(1),
+  /** Place of the piece in the encoded page. */
+  offset: uint(2),
+});
+export type HistoryRequest = Decoded<typeof historyRequestMessage>;
+
+export const historyPieceMessage = message("HistoryPiece", {
+  to: uint(1),
+  offset: uint(2),
+  /** Size of the whole encoded page; 0 if the neighbour lacks the block or its receipts. */
+  pageBytes: uint(3),
+  content: bytes(4, HISTORY_PIECE_BYTES),
+});
+export type HistoryPiece = Decoded<typeof historyPieceMessage>;

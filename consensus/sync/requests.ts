@@ -1,0 +1,147 @@
+/**
+ * The table of requests to neighbours: who was asked for what, when the next one is asked, and which answers may still
+ * come. A request asks each neighbour at most once, and then ends. An owner that still needs the answer makes it again.
+ */
+import type { PeerKey } from "../../base/key.ts";
+import { ASKED_MAX } from "./constants.ts";
+
+/** How one kind of request is made. */
+export interface RequestPolicy<Subject> {
+  readonly now: () => number;
+  /** Lists the neighbours that may have the answer, the best first. */
+  listPeers(subject: Subject): Iterable<PeerKey>;
+  send(peer: PeerKey, subject: Subject): void;
+  /** Time that a neighbour gets for its answer, ms. */
+  readonly timeoutMs: number | ((peer: PeerKey) => number);
+  /** True to ask all neighbours at once, for small answers that are urgent. Default: one after the other. */
+  readonly asksAll?: boolean;
+  /** Time for which a request that nobody has answered is not made again, ms. Default 0. */
+  readonly pauseMs?: number;
+  /** Called when the neighbour whose turn it was has not answered in time. */
+  onLate?(peer: PeerKey): void;
+  /** Called when a request ends without an answer. */
+  onUnanswered?(subject: Subject): void;
+}
+
+export interface OpenRequest<Subject> {
+  readonly subject: Subject;
+  readonly tried: Set<PeerKey>;
+  /** The neighbour whose turn it is; undefined during the pause, and when all were asked at once. */
+  peer: PeerKey | undefined;
+  /** Time at which the turn or the pause ends, ms. */
+  dueAt: number;
+  isPaused: boolean;
+}
+
+/** The owner bounds the number of requests. */
+export class RequestTable<Subject> {
+  readonly #policy: RequestPolicy<Subject>;
+  readonly #open = new Map<string, OpenRequest<Subject>>();
+  /** Keys for which each neighbour was asked, the newest last. An answer may come after its request has ended. */
+  readonly #asked = new Map<PeerKey, Set<string>>();
+
+  constructor(policy: RequestPolicy<Subject>) {
+    this.#policy = policy;
+  }
+
+  /** Requests by their keys, the oldest first. */
+  get open(): ReadonlyMap<string, Readonly<OpenRequest<Subject>>> {
+    return this.#open;
+  }
+
+  get deadline(): number {
+    let earliest = Number.POSITIVE_INFINITY;
+    for (const { dueAt } of this.#open.values()) earliest = Math.min(earliest, dueAt);
+    return earliest;
+  }
+
+  /**
+   * Opens a request, unless one has this key.
+   * @param peer is asked at once, also beside others: Byzantine neighbours may have been first, to be the ones that are asked
+   */
+  request(key: string, subject: Subject, peer?: PeerKey): void {
+    const known = this.#open.get(key);
+    if (known !== undefined) {
+      if (peer !== undefined && !known.tried.has(peer)) this.#ask(key, known, peer);
+      return;
+    }
+    const request: OpenRequest<Subject> = { subject, tried: new Set(), peer, dueAt: 0, isPaused: false };
+    this.#open.set(key, request);
+    this.#askNext(key, request, peer === undefined ? undefined : [peer]);
+  }
+
+  /** Asks a neighbour once, and nobody else if it does not answer. */
+  askOnce(key: string, subject: Subject, peer: PeerKey): void {
+    const keys = this.#asked.get(peer) ?? new Set();
+    this.#asked.set(peer, keys);
+    keys.delete(key);
+    if (keys.add(key).size > ASKED_MAX) keys.delete(keys.values().next().value as string);
+    this.#policy.send(peer, subject);
+  }
+
+  /** Whether a neighbour was recently asked for a key; without `peer`, whether any was. */
+  wasAsked(key: string, peer?: PeerKey): boolean {
+    if (peer !== undefined) return this.#asked.get(peer)?.has(key) === true;
+    return [...this.#asked.values()].some((keys) => keys.has(key));
+  }
+
+  /** Whether it is this neighbour's turn to answer. */
+  awaits(key: string, peer: PeerKey): boolean {
+    return this.#open.get(key)?.peer === peer;
+  }
+
+  /** Ends a request that is answered, or not needed any more. */
+  end(key: string): void {
+    this.#open.delete(key);
+  }
+
+  /** Ends the turn of a neighbour that has no answer, or a false one. */
+  onRefused(key: string, peer: PeerKey): void {
+    const request = this.#open.get(key);
+    if (request?.peer === peer) this.#askNext(key, request);
+  }
+
+  /** Ends all turns of a neighbour, without waiting for their timeouts. */
+  endTurns(peer: PeerKey): void {
+    for (const key of this.#open.keys()) this.onRefused(key, peer);
+  }
+
+  peerDown(peer: PeerKey): void {
+    this.#asked.delete(peer);
+  }
+
+  tick(): void {
+    const now = this.#policy.now();
+    for (const [key, request] of this.#open) {
+      if (now < request.dueAt) continue;
+      if (request.peer !== undefined) this.#policy.onLate?.(request.peer);
+      if (this.#policy.asksAll === true || request.isPaused) this.#giveUp(key, request);
+      else this.#askNext(key, request);
+    }
+  }
+
+  #askNext(key: string, request: OpenRequest<Subject>, peers = this.#policy.listPeers(request.subject)): void {
+    const { now, timeoutMs, asksAll = false, pauseMs = 0 } = this.#policy;
+    const untried = [...peers].filter((peer) => !request.tried.has(peer));
+    const [next] = untried;
+    request.peer = asksAll ? undefined : next;
+    request.isPaused = next === undefined;
+    if (next === undefined) {
+      request.dueAt = now() + pauseMs;
+      if (pauseMs === 0) this.#giveUp(key, request);
+      return;
+    }
+    request.dueAt = now() + (typeof timeoutMs === "number" ? timeoutMs : timeoutMs(next));
+    for (const peer of asksAll ? untried : [next]) this.#ask(key, request, peer);
+  }
+
+  #ask(key: string, request: OpenRequest<Subject>, peer: PeerKey): void {
+    request.tried.add(peer);
+    this.askOnce(key, request.subject, peer);
+  }
+
+  #giveUp(key: string, { subject }: OpenRequest<Subject>): void {
+    this.#open.delete(key);
+    this.#policy.onUnanswered?.(subject);
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Completes the history of a running node in the background (docs/design/storage.md, "Backfill"). It copies what the node's
+ * directory has, and tells the replica which block to fetch otherwise. One loop does all writes.
+ */
+import { statfs } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { OpenedPage } from "../../../chain/history/historyPage.ts";
+import { type DatedHeight, type Retention, wantsBlock } from "../../../chain/history/retention.ts";
+import type { HistoryStore } from "../../../consensus/replica/start.ts";
+import { LocalBackfill } from "../../storage/history/localBackfill.ts";
+import { type MissingBlock, StoredHistory } from "../../storage/history/storedHistory.ts";
+import { StorageError } from "../../storage/types.ts";
+import type { Logger } from "../../system/logging.ts";
+import { messageOf } from "../../system/systemError.ts";
+import { type BackfillFacts, isNearlyFull } from "../health/health.ts";
+import type { NodeDisk } from "./disk.ts";
+
+/** Time between two looks for new page files and for room on the disk, ms. */
+const LOOK_EVERY_MS = 2_000;
+/** Time without a page after which the backfill counts as stalled, ms. */
+const STALLED_AFTER_MS = 30_000;
+
+export interface BackfillHost {
+  readonly dir: string;
+  readonly chainId: string;
+  readonly retention: Retention;
+  readonly log: Logger;
+  /** The newest irreversible block. */
+  readonly newest: () => DatedHeight;
+  readonly isCatchingUp: () => boolean;
+  /** Called when a block is wanted from peers. */
+  readonly onWanted: () => void;
+}
+
+export class NodeBackfill implements HistoryStore {
+  readonly #disk: NodeDisk;
+  readonly #host: BackfillHost;
+  readonly #history: StoredHistory;
+  readonly #local: LocalBackfill;
+  /** The next block that the settings want; undefined: the history is complete. */
+  #missing: MissingBlock | undefined;
+  /** The same block, while no page is being written and the directory has none for it. */
+  #wanted: MissingBlock | undefined;
+  #fetched: OpenedPage | undefined;
+  /** The last reason why a page could not be read or written. */
+  #fault: string | undefined;
+  #movedAt = performance.now();
+  #looksAt = 0;
+  #hasRoom = true;
+  #indexes = true;
+  #isStopped = false;
+  #pause = new AbortController();
+  #running: Promise<void> | undefined;
+
+  constructor(disk: NodeDisk, host: BackfillHost) {
+    this.#disk = disk;
+    this.#host = host;
+    this.#history = new StoredHistory(disk);
+    const onFault = (message: string): void => this.#onFault(message);
+    this.#local = new LocalBackfill(this.#history, { ...host, archive: disk.archive, takesSpoiled: false, onFault });
+  }
+
+  /** Undefined if the node has all that its settings want. */
+  get facts(): BackfillFacts | undefined {
+    if (this.#missing === undefined) return undefined;
+    const isStalled = performance.now() >= this.#movedAt + STALLED_AFTER_MS;
+    return {
+      height: this.#missing.height,
+      firstHeight: this.#history.firstBlock,
+      archived: this.#disk.archive.ranges,
+      isStalled,
+      fault: this.#hasRoom ? this.#fault : "the disk is nearly full",
+    };
+  }
+
+  findWanted(): MissingBlock | undefined {
+    return this.#wanted;
+  }
+
+  readReceipts(height: number): Uint8Array | undefined {
+    try {
+      return this.#disk.derived.receipts(height);
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error;
+      this.#disk.tellDamaged(error);
+      return undefined;
+    }
+  }
+
+  onFetched(page: OpenedPage): void {
+    this.#wanted = undefined;
+    this.#fetched = page;
+    this.#pause.abort();
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#pause.abort();
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      const { signal } = (this.#pause = new AbortController());
+      const isMore = await this.#work().catch((error: unknown) => this.#onFault(messageOf(error)));
+      if (isMore !== true) await sleep(LOOK_EVERY_MS, undefined, { signal, ref: false }).catch(() => undefined);
+    }
+  }
+
+  /** @returns whether there is more to do at once */
+  async #work(): Promise<boolean> {
+    this.#updateMissing();
+    if (await this.#fillIndex()) return true;
+    if (performance.now() >= this.#looksAt) await this.#look();
+    const fetched = this.#fetched;
+    this.#fetched = undefined;
+    if (fetched !== undefined) await this.#history.add(fetched);
+    const mayCopy = this.#missing !== undefined && this.#hasRoom;
+    if (fetched !== undefined || (mayCopy && (await this.#local.copyPage(this.#wants)))) {
+      [this.#wanted, this.#fault, this.#movedAt] = [undefined, undefined, performance.now()];
+      return true;
+    }
+    if (this.#fetched !== undefined) return true;
+    this.#wanted = mayCopy ? this.#missing : undefined;
+    if (mayCopy && !this.#isStopped) this.#host.onWanted();
+    return false;
+  }
+
+  readonly #wants = (block: MissingBlock): boolean => wantsBlock(this.#host.retention, block, this.#host.newest());
+
+  #updateMissing(): void {
+    const { firstWhole } = this.#history;
+    const next = this.#history.findBelow(firstWhole);
+    const before = this.#missing;
+    this.#missing = next !== undefined && this.#wants(next) ? next : undefined;
+    if ((before === undefined) === (this.#missing === undefined)) return;
+    this.#looksAt = 0;
+    const { log } = this.#host;
+    if (before === undefined)
+      log.write("info", "storage", "copies its history in the background", { below: firstWhole });
+    else log.write("info", "storage", "has copied its history", { from: firstWhole });
+  }
+
+  async #look(): Promise<void> {
+    const { newest, isCatchingUp } = this.#host;
+    this.#looksAt = performance.now() + LOOK_EVERY_MS;
+    await this.#local.pages.refresh();
+    await this.#local.removeCopied(newest().height);
+    if (this.#missing === undefined) return this.#local.pages.removeFiles(newest().height);
+    if (isCatchingUp()) this.#movedAt = performance.now();
+    // A full disk would stop the node's votes.
+    const { bavail, blocks, bsize } = await statfs(this.#disk.chain.reader.file);
+    this.#hasRoom = !isNearlyFull({ freeBytes: bavail * bsize, totalBytes: blocks * bsize });
+  }
+
+  async #fillIndex(): Promise<boolean> {
+    try {
+      if (!this.#indexes || !(await this.#history.fillIndex())) return false;
+    } catch (error) {
+      this.#indexes = false;
+      this.#host.log.write("error", "storage", `the transaction index is incomplete: ${String(error)}`);
+    }
+    await sleep(this.#disk.derived.hasRoom ? 0 : 100);
+    return true;
+  }
+
+  #onFault(message: string): void {
+    if (message !== this.#fault) this.#host.log.write("warn", "storage", `cannot copy history: ${message}`);
+    this.#fault = message;
+  }
+}

@@ -1,0 +1,52 @@
+/** Copies the history of a stopped node from its archive and from DIR/history, as the running node does in the background. */
+import { existsSync } from "node:fs";
+import { Archive } from "../storage/archive.ts";
+import { ChainStore } from "../storage/chain/chainStore.ts";
+import { DerivedStore } from "../storage/derived/derivedStore.ts";
+import { indexFile } from "../storage/derived/indexSegments.ts";
+import { StateReader } from "../storage/derived/stateDatabase.ts";
+import { LocalBackfill } from "../storage/history/localBackfill.ts";
+import { findFirstIndexed, StoredHistory } from "../storage/history/storedHistory.ts";
+import { finishTakeOver } from "./takeOver.ts";
+
+export interface CopiedHistory {
+  /** Heights from which on the node has every block, and every block with its receipts; 1: it has all. */
+  readonly firstHeight: number;
+  readonly firstReceiptHeight: number;
+  /** Messages about pages that are damaged, false or spoiled. */
+  readonly faults: readonly string[];
+}
+
+/**
+ * Can be interrupted at any time, and repeated. The caller holds the directory's lock. Rejects with a StorageError.
+ * @param onProgress gets the lowest height so far
+ */
+export async function copyHistory(
+  dir: string,
+  chainId: string,
+  onProgress: (height: number) => void = () => undefined,
+): Promise<CopiedHistory> {
+  finishTakeOver(dir);
+  // Only a start may make a missing state.db.
+  StateReader.open(dir, chainId).close();
+  const faults: string[] = [];
+  const onFault = (message: string): void => void faults.push(message);
+  const events = { onError: ({ message }: Error) => onFault(message), onPersisted: () => {}, onApplied: () => {} };
+  const archive = new Archive(dir, chainId);
+  const chain = await ChainStore.open(dir, events, { chainId });
+  let derived: DerivedStore | undefined;
+  try {
+    const index = { index: existsSync(indexFile(dir)), indexFrom: findFirstIndexed(chain.reader) };
+    derived = await DerivedStore.open(dir, events, { chainId, ...index });
+    const history = new StoredHistory({ chain, derived });
+    const local = new LocalBackfill(history, { dir, chainId, archive, takesSpoiled: true, onFault });
+    await local.pages.refresh();
+    while (await local.copyPage(() => true)) onProgress(history.firstBlock);
+    while (await history.fillIndex());
+    await local.removeCopied(chain.reader.meta().irreversible?.height ?? 0);
+    return { firstHeight: history.firstBlock, firstReceiptHeight: history.firstWhole, faults };
+  } finally {
+    archive.close();
+    await Promise.all([derived?.close(), chain.close()]);
+  }
+}

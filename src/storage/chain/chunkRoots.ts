@@ -1,0 +1,95 @@
+/**
+ * The table `chunks`: the root of the history tree over each 256 block ids. Without it, the first proof or range after a
+ * start reads the ids of all blocks. It is only a cache: readers compute a root that is missing or damaged.
+ */
+import Database from "better-sqlite3";
+import { concatBytes } from "../../../base/bytes.ts";
+import { CHUNK_LEAVES } from "../../../chain/history/historyTree.ts";
+import { leafHash, rootOfLeafHashes } from "../../../chain/history/merkle.ts";
+import type { Connection } from "../connection.ts";
+import { checksum } from "./chainChecksum.ts";
+import { idReader } from "./deletedBlocks.ts";
+
+export const CHUNKS_TABLE = `CREATE TABLE IF NOT EXISTS chunks (number INTEGER PRIMARY KEY, root BLOB NOT NULL,
+  crc INTEGER NOT NULL)`;
+
+/** Roots that are written together. They take about 20 ms and an fsync, so fewer wait for more. */
+const SLICE_CHUNKS = 16;
+
+interface Extent {
+  readonly firstHeight: number | null;
+  readonly lastHeight: number | null;
+  readonly lowest: number | null;
+  readonly highest: number | null;
+}
+
+/** Keeps the rows consecutive, and adds to them at both ends. */
+export class ChunkRoots {
+  readonly #connection: Connection;
+  readonly #statements: ReturnType<typeof prepareStatements>;
+  #hasFailed = false;
+
+  constructor(connection: Connection) {
+    this.#connection = connection;
+    this.#statements = prepareStatements(connection);
+  }
+
+  /** Writes a slice of missing roots, between two transactions. @returns whether there may be more */
+  fill(): boolean {
+    try {
+      return !this.#hasFailed && this.#fillSlice();
+    } catch (error) {
+      // A node goes on with a damaged old block, and so it does without this cache.
+      const isDamage = error instanceof Database.SqliteError && error.code.startsWith("SQLITE_CORRUPT");
+      if (!isDamage) throw error;
+      this.#hasFailed = true;
+      return false;
+    }
+  }
+
+  #fillSlice(): boolean {
+    const { extent, idsFrom, put, deleteBelow } = this.#statements;
+    const { firstHeight, lastHeight, lowest, highest } = extent.get() as Extent;
+    const [first, end] = [Math.ceil((firstHeight ?? 1) / CHUNK_LEAVES), Math.floor((lastHeight ?? 0) / CHUNK_LEAVES)];
+    const next = Math.max(first, (highest ?? 0) + 1);
+    const start = next + SLICE_CHUNKS <= end ? next : (lowest ?? 0) - SLICE_CHUNKS;
+    if (start < first) return false;
+    const ids = idsFrom(start * CHUNK_LEAVES, SLICE_CHUNKS * CHUNK_LEAVES);
+    this.#hasFailed = ids.length < SLICE_CHUNKS * CHUNK_LEAVES || !this.#areLinked(start * CHUNK_LEAVES, ids);
+    if (this.#hasFailed) return false;
+    this.#connection
+      .transaction(() => {
+        deleteBelow.run(first);
+        for (let number = start; number < start + SLICE_CHUNKS; number++) {
+          const root = rootOfLeafHashes(concatBytes(...ids.splice(0, CHUNK_LEAVES).map((id) => leafHash(id))));
+          put.run(number, root, checksum(number, root));
+        }
+      })
+      .immediate();
+    return true;
+  }
+
+  /** Compares ids with the parents that the next blocks name. A damaged id must not outlast the repair of its block. */
+  #areLinked(height: number, ids: readonly Buffer[]): boolean {
+    const parents = this.#statements.parents.all(height + 1, height + ids.length);
+    return ids.every((id, index) => Buffer.isBuffer(id) && id.toString("hex") === parents[index]);
+  }
+}
+
+function prepareStatements(connection: Connection) {
+  return {
+    extent: connection.prepare<[], Extent>(
+      `SELECT (SELECT min(height) FROM chain) AS firstHeight, (SELECT max(height) FROM chain) AS lastHeight,
+         (SELECT min(number) FROM chunks) AS lowest, (SELECT max(number) FROM chunks) AS highest`,
+    ),
+    idsFrom: idReader(connection),
+    parents: connection
+      .prepare<[number, number], string>(
+        `SELECT lower(hex(b.parent)) FROM chain c JOIN blocks b ON b.number = c.block
+         WHERE c.height BETWEEN ? AND ? ORDER BY c.height`,
+      )
+      .pluck(),
+    put: connection.prepare("INSERT OR REPLACE INTO chunks (number, root, crc) VALUES (?, ?, ?)"),
+    deleteBelow: connection.prepare("DELETE FROM chunks WHERE number < ?"),
+  };
+}

@@ -1,0 +1,111 @@
+/** Copies history from the pages within a node's directory, which are trusted no more than those of peers. */
+import { setImmediate as eventLoop } from "node:timers/promises";
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { blockClaim } from "../../../chain/block/block.ts";
+import { type OpenedPage, openPageInSteps } from "../../../chain/history/historyPage.ts";
+import { verifySignatures } from "../../system/signatures.ts";
+import { messageOf } from "../../system/systemError.ts";
+import type { Archive, LocalSource } from "../archive.ts";
+import { LocalPages } from "./localPages.ts";
+import type { MissingBlock, StoredHistory } from "./storedHistory.ts";
+
+/** Longest work between two turns of the event loop, ms. */
+const TURN_EVERY_MS = 3;
+
+export interface LocalBackfillOptions {
+  readonly dir: string;
+  readonly chainId: string;
+  readonly archive: Archive;
+  /**
+   * Whether a block with a wrong signature of its producer is stored. A node replaces only the spoiled copies that it finds
+   * at its start, so a running one takes none.
+   */
+  readonly takesSpoiled: boolean;
+  /** Called once for each page that is damaged or false. */
+  readonly onFault: (message: string) => void;
+}
+
+interface CheckedPage {
+  readonly page: OpenedPage;
+  readonly spoiledFrom: number | undefined;
+}
+
+export class LocalBackfill {
+  readonly #history: StoredHistory;
+  readonly #options: LocalBackfillOptions;
+  readonly pages: LocalPages;
+  /** Heights at which each source has last failed to give receipts and blocks. It is not read again for those. */
+  readonly #failedAt = { receipts: new WeakMap<LocalSource, number>(), blocks: new WeakMap<LocalSource, number>() };
+
+  constructor(history: StoredHistory, options: LocalBackfillOptions) {
+    this.#history = history;
+    this.#options = options;
+    this.pages = new LocalPages(options.dir, options.archive, (error) => options.onFault(messageOf(error)));
+  }
+
+  /**
+   * Copies the next page. Where no source has the next receipts, the blocks go on without them. Rejects with a StorageError
+   * of the node's databases. @returns false if no source has anything that is wanted next
+   */
+  async copyPage(wants: (block: MissingBlock) => boolean): Promise<boolean> {
+    const history = this.#history;
+    for (const need of ["receipts", "blocks"] as const) {
+      const missing = history.findBelow(need === "receipts" ? history.firstWhole : history.firstBlock);
+      if (missing === undefined || !wants(missing)) continue;
+      const { height } = missing;
+      for (const source of this.pages.sources) {
+        if (height < source.from || height > source.to || this.#failedAt[need].get(source) === height) continue;
+        const checked = await this.#check(source, missing).catch((error: unknown) => {
+          this.#failedAt.blocks.set(source, height);
+          this.#options.onFault(messageOf(error));
+        });
+        if (checked !== undefined && (need === "blocks" || checked.page.entries.at(-1)?.receipts !== undefined)) {
+          await history.add(checked.page, checked.spoiledFrom);
+          return true;
+        }
+        this.#failedAt[need].set(source, height);
+      }
+    }
+    return false;
+  }
+
+  /** Deletes the sources whose blocks and receipts are all stored. @param height of the newest irreversible block */
+  async removeCopied(height: number): Promise<void> {
+    const { firstWhole } = this.#history;
+    const copied = this.pages.sources.filter(({ from, to }) => from >= firstWhole && to <= height);
+    if (copied.length > 0) await this.#history.makeDurable();
+    for (const source of copied) await source.remove();
+  }
+
+  /** Reads and checks a page up to a block. Rejects if it is damaged or false. */
+  async #check(source: LocalSource, { height, id }: MissingBlock): Promise<CheckedPage | undefined> {
+    const read = await source.readPage(height);
+    if (read === undefined) return undefined;
+    const steps = openPageInSteps({ ...read, entries: read.entries.slice(0, height + 1 - read.frontier.size) });
+    let step = steps.next();
+    for (let turnAt = 0; step.done !== true; step = steps.next()) {
+      if (performance.now() < turnAt) continue;
+      await eventLoop();
+      turnAt = performance.now() + TURN_EVERY_MS;
+    }
+    if (!step.value.ok) throw new Error(`${source.path} is damaged: ${step.value.error}`);
+    const { frontier, entries } = step.value.value;
+    if (entries.at(-1)?.block.id !== id)
+      throw new Error(`${source.path} is of another chain: block ${height} is not ${id}`);
+    const { chainId, takesSpoiled } = this.#options;
+    const { firstBlock } = this.#history;
+    const news = entries.filter(({ block }) => block.header.height < firstBlock);
+    const spoiled = (await verifySignatures(news.map(({ block }) => blockClaim(chainId, block)))).indexOf(false);
+    const spoiledFrom = spoiled === -1 ? undefined : frontier.size + spoiled;
+    if (spoiledFrom !== undefined) {
+      const what = `${source.path} has block ${spoiledFrom} with a wrong signature`;
+      if (!takesSpoiled)
+        throw new Error(`${what}; if no peer has a good copy, run cairn backup fill on the stopped node`);
+      this.#options.onFault(`${what}; the node asks its peers for a good copy`);
+    }
+    const completed = entries.map((entry) =>
+      entry.block.transactions.count === 0 ? { ...entry, receipts: EMPTY_BYTES } : entry,
+    );
+    return { page: { frontier, entries: completed }, spoiledFrom };
+  }
+}

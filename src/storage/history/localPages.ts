@@ -1,0 +1,70 @@
+/** The history pages within a node's directory: the segments of its archive, and the files in DIR/history. */
+import { readdirSync, statSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { setImmediate as eventLoop } from "node:timers/promises";
+import { findRange } from "../../../chain/history/heightRanges.ts";
+import type { Archive, LocalSource } from "../archive.ts";
+import { HISTORY_FOLDER, listPages, PAGE_FILE_SUFFIX, type PagePlace, readPage } from "./pageFile.ts";
+
+export class LocalPages {
+  readonly #folder: string;
+  readonly #archive: Archive;
+  readonly #onDamaged: (error: unknown) => void;
+  /** Files by name, inode, size and time, so that a replaced file is read again. */
+  #files = new Map<string, LocalSource>();
+
+  constructor(dir: string, archive: Archive, onDamaged: (error: unknown) => void) {
+    this.#folder = join(dir, HISTORY_FOLDER);
+    this.#archive = archive;
+    this.#onDamaged = onDamaged;
+  }
+
+  get sources(): LocalSource[] {
+    return [...this.#files.values(), ...this.#archive.sources];
+  }
+
+  /** Looks for new files. Rejects with the system's error. */
+  async refresh(): Promise<void> {
+    const files = new Map<string, LocalSource>();
+    const isThere = statSync(this.#folder, { throwIfNoEntry: false })?.isDirectory() === true;
+    for (const name of isThere ? readdirSync(this.#folder) : []) {
+      const path = join(this.#folder, name);
+      const stats = name.endsWith(PAGE_FILE_SUFFIX) ? statSync(path, { throwIfNoEntry: false }) : undefined;
+      if (stats?.isFile() !== true) continue;
+      const key = [name, stats.ino, stats.size, stats.mtimeMs].join(" ");
+      files.set(key, this.#files.get(key) ?? (await this.#open(path, key)));
+    }
+    this.#files = files;
+  }
+
+  /** Deletes the files that end at a height or below. */
+  async removeFiles(height: number): Promise<void> {
+    for (const file of this.#files.values()) if (file.to <= height) await file.remove();
+  }
+
+  async #open(path: string, key: string): Promise<LocalSource> {
+    const places: PagePlace[] = [];
+    try {
+      for (const place of listPages(path)) if (places.push(place) % LISTED_AT_ONCE === 1) await eventLoop();
+    } catch (error) {
+      this.#onDamaged(error);
+    }
+    return {
+      path,
+      from: places[0]?.from ?? 1,
+      to: places.at(-1)?.to ?? 0,
+      readPage: async (height) => {
+        const place = findRange(places, height);
+        return place && readPage(path, place);
+      },
+      remove: async () => {
+        this.#files.delete(key);
+        await rm(path, { force: true });
+      },
+    };
+  }
+}
+
+/** Heads of pages that are read before the event loop gets a turn. */
+const LISTED_AT_ONCE = 64;

@@ -1,0 +1,117 @@
+/**
+ * The lower end of a node's history, which checked pages extend (docs/design/storage.md, "Backfill"). Blocks, receipts and
+ * index each cover consecutive heights up to the newest block. So after any crash, their lowest rows say where to go on.
+ */
+import type { OpenedPage } from "../../../chain/history/historyPage.ts";
+import { toStoredBlock } from "../../../chain/stored.ts";
+import type { ChainStore } from "../chain/chainStore.ts";
+import type { ChainReader } from "../chain/chainReader.ts";
+import type { IndexedFrom } from "../derived/indexSegments.ts";
+import { decodeStored, timeOf } from "../chain/storedBlocks.ts";
+import type { DerivedStore } from "../derived/derivedStore.ts";
+import { StorageError } from "../types.ts";
+
+/** A block that is missing, or whose receipts are. */
+export interface MissingBlock {
+  readonly height: number;
+  readonly id: string;
+  /** Its time if the block is stored, else that of the next block, ms. */
+  readonly time: number;
+}
+
+/** All methods throw StorageError. */
+export class StoredHistory {
+  readonly #chain: ChainStore;
+  readonly #derived: DerivedStore;
+
+  constructor({ chain, derived }: { readonly chain: ChainStore; readonly derived: DerivedStore }) {
+    this.#chain = chain;
+    this.#derived = derived;
+  }
+
+  get firstBlock(): number {
+    return Math.max(1, this.#chain.reader.firstHeight() ?? 1);
+  }
+
+  /** Height from which on every block is stored with its receipts. */
+  get firstWhole(): number {
+    return Math.max(this.firstBlock, this.#derived.firstReceiptHeight());
+  }
+
+  /** Describes the block below a height that is {@link firstBlock} or {@link firstWhole}; undefined below block 1. */
+  findBelow(first: number): MissingBlock | undefined {
+    if (first <= 1) return undefined;
+    const { reader } = this.#chain;
+    const stored = reader.byHeight(first - 1) ?? reader.byHeight(first);
+    if (stored === undefined) return undefined; // pruned meanwhile
+    const { id, header } = decodeStored(reader.file, stored);
+    return { height: first - 1, id: header.height === first ? header.parent : id, time: header.time };
+  }
+
+  /**
+   * Stores what a page adds. Its last block must be one that {@link findBelow} has named. Receipts and index come first, so
+   * that readers find a block whole.
+   * @param spoiledFrom height of the first block whose producer's signature is wrong, which the node replaces after a start
+   */
+  async add({ frontier, entries }: OpenedPage, spoiledFrom?: number): Promise<void> {
+    const [firstBlock, firstReceipts] = [this.firstBlock, this.#derived.firstReceiptHeight()];
+    const lacking = firstReceipts > frontier.size + entries.length ? [] : sliceBelow(entries, firstReceipts);
+    const receipts = lacking
+      .slice(lacking.findLastIndex((entry) => entry.receipts === undefined) + 1)
+      .map(({ block, receipts: bytes }) => ({ height: block.header.height, receipts: bytes as Uint8Array }));
+    await this.#derived.addEarlier(
+      receipts,
+      entries.map(({ block }) => block),
+    );
+    const blocks = sliceBelow(entries, firstBlock).map(({ block }) => toStoredBlock(block));
+    if (blocks.length > 0) await this.#chain.addEarlier(blocks, frontier, spoiledFrom);
+  }
+
+  /** Indexes some stored blocks that the index lacks, the newer ones first. @returns false if it lacks none */
+  async fillIndex(): Promise<boolean> {
+    const derived = this.#derived;
+    const { reader } = this.#chain;
+    const [height, from] = [derived.indexedHeight(), derived.indexedFrom];
+    if (height === undefined || from === undefined) return false;
+    const isBehind = height < derived.queuedHeight;
+    if (!isBehind && from <= this.firstBlock) return false;
+    const [start, end, step] = isBehind
+      ? [height + 1, derived.queuedHeight + 1, 1]
+      : [from - 1, this.firstBlock - 1, -1];
+    const blocks = [];
+    for (let at = start, bytes = 0; at !== end && blocks.length < INDEXED.blocks && bytes < INDEXED.bytes; at += step) {
+      const stored = reader.byHeight(at);
+      if (stored === undefined)
+        throw new StorageError("REFUSED", reader.file, `${reader.file}: block ${at} is missing`);
+      blocks.push(decodeStored(reader.file, stored));
+      bytes += stored.body.length;
+    }
+    if (isBehind) derived.fillIndex(blocks.map(({ header, transactionIds }) => ({ ...header, transactionIds })));
+    else await derived.addEarlier([], blocks.reverse());
+    return true;
+  }
+
+  /** Makes the receipts survive a power loss, as the blocks do. */
+  async makeDurable(): Promise<void> {
+    await this.#derived.makeDurable();
+  }
+}
+
+/** The first block that can be indexed; undefined: no block is missing. */
+export function findFirstIndexed(chain: ChainReader): IndexedFrom | undefined {
+  const { firstHeight: height = 1 } = chain.meta();
+  if (height === 1) return undefined;
+  try {
+    return { height, time: timeOf(chain, height) };
+  } catch (error) {
+    if (error instanceof StorageError) return { height, time: undefined }; // reading the damaged block reports it
+    throw error;
+  }
+}
+
+/** Bounds of the blocks that are indexed together. */
+const INDEXED = { blocks: 100, bytes: 1024 * 1024 } as const;
+
+function sliceBelow(entries: OpenedPage["entries"], height: number): OpenedPage["entries"] {
+  return entries.filter(({ block }) => block.header.height < height);
+}

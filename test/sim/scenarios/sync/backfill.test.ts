@@ -1,0 +1,92 @@
+/** A node that has begun with a snapshot fetches the older blocks and their receipts. The oracles judge every page. */
+import { expect, test } from "vitest";
+import { concatBytes } from "../../../../base/bytes.ts";
+import { historyPageMessage } from "../../../../chain/history/historyPage.ts";
+import { decodePayload, encodeHistoryPiece } from "../../../../consensus/messages.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../../net/transport/envelope.ts";
+import { PAGE_FORGERIES } from "../../../../tools/sim/byzantine/falseHistory.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+const LIMITS = { farBehindBlocks: 8, rangeBlocks: 2, rangeBytes: 16 * 1024, pullRanges: 8 };
+
+/** Makes a chain whose last node has just installed a snapshot. @param answer replaces the pieces of producer 0 */
+function join(producers: number, answer?, options = {}) {
+  const cluster = Cluster.open(producers, { followers: 1, syncLimits: LIMITS, snapshots: true, ...options });
+  cluster.crash(producers);
+  cluster.grow(cluster.leader, 60);
+  for (const ms of [61_000, 5_000, 5_000]) {
+    cluster.advance(ms);
+    cluster.grow(cluster.leader, 2);
+  }
+  const { oracles } = cluster.simulation;
+  const asked = [];
+  oracles.distrust(cluster.node(0).key);
+  cluster.intercept(0, (lane, parts) => {
+    const opened = lane === "bulk" ? decodeEnvelope(concatBytes(...parts)) : undefined;
+    const piece = opened && decodePayload("", opened.payload).value?.piece;
+    if (piece?.pageBytes === undefined) return [parts];
+    asked.push(piece);
+    const said = answer === undefined ? piece : answer(piece, asked.length);
+    return said === undefined ? [] : [encodeEnvelope(opened.envelope, encodeHistoryPiece(said))];
+  });
+  cluster.start(producers);
+  cluster.until("it has joined", () => oracles.snapshots.joined === 1, 30_000);
+  const node = cluster.node(producers);
+  const complete = (boundMs) =>
+    cluster.until("it has its history", () => node.isUp && node.history.isComplete, boundMs);
+  return { cluster, node, complete, asked };
+}
+
+function changePage(piece, change) {
+  const content = historyPageMessage.encode(change(historyPageMessage.decode(piece.content).value));
+  return { ...piece, pageBytes: content.length, content };
+}
+
+test("A node gets all blocks and receipts, although it crashes after every page", () => {
+  const { cluster, node } = join(3);
+  let crashes = 0;
+  for (; !node.history.isComplete; crashes++) {
+    const { firstWhole } = node.history;
+    cluster.until("a page is stored", () => node.history.firstWhole < firstWhole, 10_000);
+    cluster.crash(3);
+    cluster.start(3);
+  }
+  expect([node.disk.firstHeight, crashes > 3]).toEqual([1, true]);
+  cluster.settle();
+});
+
+test.for(Object.keys(PAGE_FORGERIES))("A page with %s is refused, in any place", (name) => {
+  const places = [0, 3, 7];
+  const { complete, asked } = join(1, (piece, count) =>
+    count > places.length ? piece : changePage(piece, (page) => PAGE_FORGERIES[name](page, places[count - 1])),
+  );
+  complete(240_000);
+  expect(asked.filter(({ to }) => to === asked[0].to)).toHaveLength(places.length + 1);
+});
+
+test("A true page of other heights is refused", () => {
+  let first;
+  const { complete, asked } = join(1, (piece, count) => (count === 2 ? { ...first, to: piece.to } : (first = piece)));
+  complete(90_000);
+  expect(asked[2].to).toBe(asked[1].to);
+});
+
+test.for([
+  ["is silent", () => undefined],
+  ["refuses", (piece) => ({ ...piece, pageBytes: 0, content: new Uint8Array(0) })],
+  ["never ends its page", (piece) => ({ ...piece, pageBytes: 2 ** 28, content: new Uint8Array(LIMITS.rangeBytes) })],
+])("A neighbour that %s costs at most one timeout", ([, answer]) => {
+  const { cluster, complete, asked } = join(3, answer);
+  for (const other of [1, 2]) cluster.crash(other);
+  cluster.until("it is asked", () => asked.length > 0, 10_000);
+  for (const other of [1, 2]) cluster.start(other);
+  complete(8_000);
+  expect(asked.filter(({ offset }) => offset === 0).length).toBeLessThanOrEqual(2);
+});
+
+test("A pruning node fetches only the page that its settings need", () => {
+  const { cluster, node, complete } = join(1, undefined, { prunes: (index) => (index === 1 ? 30 : undefined) });
+  complete(10_000);
+  const kept = cluster.height(1) + 1 - node.history.firstWhole;
+  expect(kept >= 30 && kept < 38).toBe(true);
+});

@@ -1,0 +1,60 @@
+/** False answers to requests for history pages. */
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { type Block, decodeBlock } from "../../../chain/block/block.ts";
+import { encodeList } from "../../../chain/block/byteList.ts";
+import { headerMessage } from "../../../chain/block/header.ts";
+import {
+  type HistoryPage,
+  historyPageMessage,
+  makePageEntry,
+  type PageEntry,
+} from "../../../chain/history/historyPage.ts";
+import { encodeHistoryPiece } from "../../../consensus/messages.ts";
+import type { HistoryPiece } from "../../../consensus/sync/bulk/historyMessages.ts";
+import type { Dice } from "../world/dice.ts";
+
+/** Changes a true page at the entry with an index. */
+type Forgery = (page: HistoryPage, at: number) => HistoryPage;
+
+const flip = (bytes: Uint8Array): Uint8Array => bytes.map((byte, index) => (index === 0 ? byte ^ 1 : byte));
+
+function changeEntry(change: (entry: PageEntry, block: Block) => PageEntry): Forgery {
+  return ({ frontier, entries }, at) => ({
+    frontier,
+    entries: entries.map((entry, index) => {
+      const block = index === at ? decodeBlock(entry.block) : undefined;
+      return block?.ok === true ? change(entry, block.value) : entry;
+    }),
+  });
+}
+
+export const PAGE_FORGERIES: Readonly<Record<string, Forgery>> = {
+  "another block": changeEntry(({ receipts }, block) =>
+    makePageEntry({ ...block, headerBytes: headerMessage.encode({ ...block.header, time: 1 }) }, receipts),
+  ),
+  "another body": changeEntry(({ receipts }, block) =>
+    makePageEntry({ ...block, body: encodeList([block.signature]).buffer }, receipts),
+  ),
+  "a wrong signature": changeEntry(({ receipts }, block) =>
+    makePageEntry({ ...block, signature: flip(block.signature) }, receipts),
+  ),
+  "other receipts": changeEntry((entry, block) => ({ ...entry, receipts: encodeList([block.signature]).buffer })),
+  "no receipts": changeEntry((entry) => ({ ...entry, receipts: undefined })),
+  "a missing block": ({ frontier, entries }, at) => ({ frontier, entries: entries.toSpliced(at, 1) }),
+  "another frontier": ({ frontier, entries }) => ({
+    frontier: { ...frontier, peaks: frontier.peaks.map(flip) },
+    entries,
+  }),
+};
+
+/** Draws an answer. Some are true, so that other nodes go on asking. @returns undefined to send no answer */
+export function forgeHistory(piece: HistoryPiece, dice: Dice): Uint8Array | undefined {
+  const kind = dice.below(10);
+  if (kind === 0) return undefined;
+  if (kind === 1) return encodeHistoryPiece({ ...piece, pageBytes: dice.pick([0, 2 ** 28]), content: EMPTY_BYTES });
+  const page = historyPageMessage.decode(piece.content);
+  if (kind < 4 || !page.ok || page.value.entries.length === 0) return encodeHistoryPiece(piece);
+  const forge = dice.pick(Object.values(PAGE_FORGERIES));
+  const content = historyPageMessage.encode(forge(page.value, dice.below(page.value.entries.length)));
+  return encodeHistoryPiece({ ...piece, pageBytes: content.length, content });
+}

@@ -1,0 +1,49 @@
+/** Checks that the backfill stores the chain's own blocks and receipts. */
+import { equalBytes, hexBytes } from "../../../base/bytes.ts";
+import { type Block, blockClaim } from "../../../chain/block/block.ts";
+import type { SignatureClaim } from "../../../chain/block/signing.ts";
+import type { OpenedPage } from "../../../chain/history/historyPage.ts";
+import { append, EMPTY_FRONTIER, encodeFrontier, type Frontier, leafHash } from "../../../chain/history/merkle.ts";
+import type { StateFlush } from "../../../consensus/replica/types.ts";
+import { RuleBroken } from "../violation.ts";
+
+/** Compares pages with the committed blocks, and with the receipts that their execution has given. */
+export class HistoryOracle {
+  readonly #genesis: Block;
+  readonly #verify: (claim: SignatureClaim) => boolean;
+  readonly #receipts = new Map<number, Uint8Array>();
+  /** The frontier below each height, as far as it was needed. */
+  readonly #frontiers: Frontier[] = [EMPTY_FRONTIER];
+  /** Number of blocks in all checked pages. */
+  blocks = 0;
+
+  constructor(genesis: Block, verify: (claim: SignatureClaim) => boolean) {
+    this.#genesis = genesis;
+    this.#verify = verify;
+  }
+
+  onFlush({ blocks }: StateFlush): void {
+    for (const { height, receipts } of blocks) this.#receipts.set(height, receipts);
+  }
+
+  /** @param committed the committed blocks from height 1 on */
+  checkPage(node: number, { frontier, entries }: OpenedPage, committed: readonly Block[]): void {
+    const fail = (what: string): never => {
+      throw new RuleBroken("snapshots", "a node copies only true history", `node ${node} stores ${what}`, [node]);
+    };
+    for (const [index, { block, receipts }] of entries.entries()) {
+      const height = frontier.size + index;
+      const [right, executed = receipts] = [committed[height - 1], this.#receipts.get(height)];
+      if (block.id !== right?.id || !equalBytes(block.body, right.body)) fail(`another block ${height}`);
+      if (!this.#verify(blockClaim(this.#genesis.header.parent, block))) fail(`a spoiled copy of block ${height}`);
+      if (!receipts || !executed || !equalBytes(receipts, executed)) fail(`other receipts of block ${height}`);
+      this.blocks++;
+    }
+    for (let height = this.#frontiers.length - 1; height < frontier.size; height++) {
+      const { id } = committed[height - 1] ?? this.#genesis;
+      this.#frontiers.push(append(this.#frontiers[height] as Frontier, leafHash(hexBytes(id))));
+    }
+    if (!equalBytes(encodeFrontier(frontier), encodeFrontier(this.#frontiers[frontier.size] as Frontier)))
+      fail(`another history below block ${frontier.size}`);
+  }
+}
