@@ -14,6 +14,8 @@ export interface GateLink {
   readonly isDialed: boolean;
   /** True if the peer has a gate. Commands have none, and get no frames of the gate. */
   readonly hasGate: boolean;
+  /** True if the peer's gate asks for proofs in pages. Releases up to 0.4.0 do not. */
+  readonly hasPages: boolean;
   /** True if one of the two nodes withholds its description, because it takes the chain for private. */
   readonly isVeiled: boolean;
   /** Sends a frame to the peer's gate. Frames arrive in order, or the connection ends. */

@@ -8,13 +8,8 @@
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import type { EngineName } from "../../chain/producers/engineName.ts";
 import type { Header } from "../../chain/block/header.ts";
-import {
-  configurationsOf,
-  type FindProducerSets,
-  jointSets,
-  type ProducerSets,
-  singleSet,
-} from "../../chain/producers/producerSets.ts";
+import { configurationsOf, type FindProducerSets } from "../../chain/producers/producerSets.ts";
+import { applyHandover, countBelow, findSigners, type KnownSigners, trustSet } from "./nextSigners.ts";
 
 /** A change of the producers that an irreversible block began. */
 export interface ProvenChange {
@@ -26,20 +21,18 @@ export interface ProvenChange {
 
 /** Producer sets that may vote on a block at a height, found by the hash in its header. */
 export function provenSets(first: Configuration, changes: readonly ProvenChange[]): FindProducerSets {
-  const known: { readonly sets: ProducerSets; readonly from: number; readonly to: number }[] = [];
-  let current = first;
-  let from = 0;
-  changes.forEach(({ height, next }, index) => {
-    const to = changes[index + 1]?.height ?? Number.POSITIVE_INFINITY;
-    known.push({ sets: singleSet(current), from, to: height });
-    known.push({ sets: jointSets(current, next, height), from: height + 1, to });
-    current = next;
-    // Both sets vote on the block that ends the change, so the new set alone begins above it.
-    from = height + 2;
-  });
-  known.push({ sets: singleSet(current), from, to: Number.POSITIVE_INFINITY });
-  return (hash, height) =>
-    known.find((each) => each.sets.hash === hash && height >= each.from && height <= each.to)?.sets;
+  return (hash, height) => applyChanges(first, changes, countBelow(changes, height)).findProducerSets(hash, height);
+}
+
+/** Finds who may sign after the first `count` changes. */
+export function applyChanges(
+  first: Configuration,
+  changes: readonly ProvenChange[],
+  count = changes.length,
+): KnownSigners {
+  const last = changes[count - 1];
+  if (last === undefined) return trustSet(first, 0);
+  return applyHandover({ ...last, old: changes[count - 2]?.next ?? first, isJoint: false });
 }
 
 /** Producer set after all changes. */
@@ -90,7 +83,7 @@ export function setsProving(
   before: readonly ProvenChange[],
   claimed: Omit<ProvenChange, "id">,
 ): FindProducerSets {
-  const known = provenSets(first, before);
-  const joint = jointSets(newestSet(first, before), claimed.next, claimed.height);
-  return (hash, height) => (hash === joint.hash && height > claimed.height ? joint : known(hash, height));
+  const known = applyChanges(first, before);
+  return (hash, height) =>
+    (height > claimed.height ? findSigners(known, claimed.next) : provenSets(first, before))(hash, height);
 }

@@ -120,6 +120,10 @@ export const CHAINS_HEARD_MS = OFFERS_AWAITED_MS;
  * faults stay below it, and BFT passes as many views within some seconds.
  */
 export const DOUBTED_ABOVE_VIEWS = 4;
+/** Time that each proven change of the producers earns a neighbour for the rest of its proof, ms. */
+export const CHANGE_AWAITED_MS = 100;
+/** Number of changes beyond those of the best whole proof that still earn time. */
+export const CHANGES_AWAITED_BEYOND = 256;
 /** Time after which a neighbour that has not proven its chain is asked again, ms; it doubles with each attempt. */
 export const PROOF_AGAIN_MS = 3_000;
 export const PROOF_AGAIN_MAX_MS = 30_000;

@@ -69,6 +69,8 @@ export interface SyncLimits {
    * block.
    */
   readonly pullRanges: number;
+  /** Number of certificates at which a page of a proof of changes ends; default: as many as it can hold. */
+  readonly proofSteps?: number;
 }
 
 export const SYNC_LIMITS: SyncLimits = {

@@ -47,13 +47,15 @@ export function encodeInit(init: Init): Uint8Array {
 
 /** Feature of a node that has a gate. */
 export const GATE_FEATURE = "gate/1";
+/** Feature of a gate that asks for proofs in pages. */
+export const GATE_PAGES_FEATURE = "gate/2";
 /** Feature of an Init that says nothing about its node. The real Init follows when the peer is admitted. */
 export const VEILED_FEATURE = "veiled";
 
 /** Makes the Init for a peer that is not admitted yet. */
 export function veiled({ versionMajor, versionMinor, chainId, startNonce }: Init): Init {
   const nothing = { name: "", listenAddresses: [], firstHeight: 0, irreversibleHeight: 0, startedAt: 0 };
-  const features = [GATE_FEATURE, VEILED_FEATURE];
+  const features = [GATE_FEATURE, GATE_PAGES_FEATURE, VEILED_FEATURE];
   return { versionMajor, versionMinor, chainId, startNonce, features, role: "follower", ...nothing };
 }
 

@@ -18,7 +18,16 @@ import { encodeCredit, encodePing, maxPayloadBytes, PACED_LANES, readCredit, rea
 import { CreditGrants, CreditWindow } from "./credit.ts";
 import { FRAME, FrameReader } from "./frame.ts";
 import type { Fault, FrameType } from "./frame.ts";
-import { encodeClose, encodeInit, GATE_FEATURE, isVeiled, readClose, readInit, veiled } from "./init.ts";
+import {
+  encodeClose,
+  encodeInit,
+  GATE_FEATURE,
+  GATE_PAGES_FEATURE,
+  isVeiled,
+  readClose,
+  readInit,
+  veiled,
+} from "./init.ts";
 import { pauseWindow } from "./muxer.ts";
 import { Outbox } from "./outbox.ts";
 import { Pinger } from "./pinger.ts";
@@ -103,7 +112,8 @@ export class Session {
     this.connection = connection;
     this.peer = peer;
     this.direction = connection.direction;
-    this.#init = gate === undefined ? init : { ...init, features: [...init.features, GATE_FEATURE] };
+    this.#init =
+      gate === undefined ? init : { ...init, features: [...init.features, GATE_FEATURE, GATE_PAGES_FEATURE] };
     this.#shown = gate?.isPrivate === true ? veiled(init) : this.#init;
     this.#gate = gate;
     this.#hasPassed = gate === undefined;
@@ -415,6 +425,7 @@ export class Session {
       peer: this.peer,
       isDialed: this.direction === "outbound",
       hasGate: theirs.features.includes(GATE_FEATURE),
+      hasPages: theirs.features.includes(GATE_PAGES_FEATURE),
       isVeiled: isVeiled(theirs) || isVeiled(this.#shown),
       send: (frame) => {
         if (this.#isOver()) return;

@@ -9,7 +9,7 @@ import { parseJsonText, RepeatedName, repeatedName } from "../../base/jsonText.t
 import { Failure } from "./failure.ts";
 import { messageOf, whyNotRead } from "./systemError.ts";
 
-/** Longest file of a kind that has no limit of its own. A proof of a head with 1,000 changes of 100 producers fits. */
+/** Longest file of a kind that has no limit of its own. */
 export const FILE_MAX_BYTES = 16 * 1024 * 1024;
 /** A module of a package may be far larger than the part of it that is packed. */
 const SOURCE_MAX_BYTES = 256 * 1024 * 1024;

@@ -290,7 +290,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     file: "consensus/sync/missingProof.ts",
     find: "height <= (certificates.at(-1)?.height ?? -1)",
     replace: "height < 0",
-    tests: ["test/sim/scenarios/sync/falseNeighbours.test.ts"],
+    tests: ["test/consensus/sync/missingProof.test.ts"],
   },
   {
     tag: "J2",

@@ -31,7 +31,7 @@ export const PRIVATE_CHAINS: readonly MutationSpec[] = [
     tag,
     name: "a node shows no proof of the present producers",
     file: GATE,
-    find: "frames.push(...members.steps().map((step) => ({ step })));",
+    find: "frames.push(...page.map((step) => ({ step })));",
     replace: "",
     tests,
   },

@@ -696,7 +696,7 @@ def check_fork(chain, proof):
     ways = optional.get("producers", []), optional.get("secondProducers", optional.get("producers", []))
     shown = []
     for block, producers in zip((proof["first"], proof["second"]), ways):
-        demand(isinstance(producers, list) and len(producers) <= 256, "no list of proofs")
+        demand(isinstance(producers, list), "no list of proofs")
         own = Chain(chain.genesis)
         own.everybody = True
         for each in producers:

@@ -162,7 +162,12 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
         if (chain.ends.length > 0 && !kit().trustsProducers) publish(source, chain.newest.bytes);
         catchUp.shown(source, chain);
       };
-      return { claims: checks.unverified(claimsOf(certificates)), take, isAwaited: () => catchUp.isProofDue(source) };
+      return {
+        claims: checks.unverified(claimsOf(certificates)),
+        isCertified: true,
+        take,
+        isAwaited: () => catchUp.isProofDue(source),
+      };
     },
     rangeRequest: (request) => ({ claims: [], take: (source) => catchUp.requested(source, request) }),
     // Ranges that this node did not ask for are refused, because anybody could cause checks by the hundred.
@@ -203,9 +208,13 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       if (piece.piece !== PIECE.offer) return { claims: [], take, isAwaited: () => joining.isPieceDue(source, piece) };
       const request = { height: piece.height, piece: piece.piece };
       if (piece.content.length === 0) return { claims: [], take: () => joining.offered(source, request, undefined) };
-      const opened = openOffer(piece.content, { ...kit(), chainId, rootHeight: ledger.committed.height });
+      const rules = { ...kit(), chainId, rootHeight: ledger.committed.height };
+      const opened = openOffer(piece.content, rules, joining.findOfferBase(source));
       if (!opened.ok) return refusalOf("a snapshot's offer", opened.error);
-      return { claims: opened.value.claims, take: () => joining.offered(source, request, opened.value.offer) };
+      return {
+        claims: checks.unverified(opened.value.claims),
+        take: () => joining.offered(source, request, opened.value.offer),
+      };
     },
   };
 }

@@ -9,13 +9,27 @@
  * producers of every branch count. The replica then hears both chains, and halts or goes by its trusted block [J1].
  */
 import { bytes, type Decoded, message, nested, optional, uint } from "../../../base/codec.ts";
+import { HASH_BYTES } from "../../../base/hash.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { type Configuration, configurationMessage, configurationOf } from "../../../chain/producers/configuration.ts";
-import { configurationsOf, jointSets, type ProducerSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { configurationsOf, type ProducerSets } from "../../../chain/producers/producerSets.ts";
 import { CERTIFICATE_MAX_BYTES, type CertificateDecoder } from "../../certificate.ts";
+import {
+  applyHandover,
+  checkStep,
+  countBelow,
+  findSigners,
+  type KnownSigners,
+  trustSet,
+} from "../../proofs/nextSigners.ts";
 
-/** Maximum size of the certificates that a node holds or shows. A change of four producers takes less than 1 KB. */
-export const STEPS_MAX_BYTES = 2 * 1024 * 1024;
+/**
+ * Size from which the tree takes no more proofs, since former producers can sign any number. A branch may still grow to its
+ * share of this size, so that a false one cannot shut out the true one.
+ */
+const TREE_MAX_BYTES = 64 * 1024 * 1024;
+/** Memory of a stage beside its proofs. */
+const STAGE_BYTES = 1024;
 /** Maximum number of branches of the tree. */
 const BRANCHES_MAX = 4;
 
@@ -33,7 +47,10 @@ interface Stage {
   readonly height: number;
   /** The only set, or the old and the new set. */
   readonly sets: readonly Configuration[];
-  readonly parent?: Stage;
+  readonly known: KnownSigners;
+  readonly children: Stage[];
+  /** Size of the stages from the root to this one. */
+  pathBytes: number;
   /** Proofs that the change has begun, and that it has ended. */
   readonly begin?: ProducersStep;
   end?: ProducersStep;
@@ -44,12 +61,21 @@ export class LaterProducers {
   #ownSets: ProducerSets;
   /** The stage of the node's own chain, and the proven stages by height. */
   #stages: [Stage, ...Stage[]];
+  /** The last stage of each branch. */
+  #tips: Stage[];
+  #bytes = 0;
 
   /** @param sets the producers after the node's irreversible block, which has this height */
   constructor(decoderOf: CertificateDecoder, height: number, sets: ProducerSets) {
     this.#decoderOf = decoderOf;
     this.#ownSets = sets;
-    this.#stages = [{ height, sets: configurationsOf(sets) }];
+    this.#stages = [makeRoot(height, sets)];
+    this.#tips = [...this.#stages];
+  }
+
+  /** Whether any proof is held. */
+  get isAhead(): boolean {
+    return this.#stages.length > 1 || this.#stages[0].end !== undefined;
   }
 
   /** The proofs that are held, by height. */
@@ -63,18 +89,33 @@ export class LaterProducers {
     return this.#tips.map(({ sets, end }) => (end === undefined ? sets : sets.slice(-1)));
   }
 
-  get #tips(): Stage[] {
-    const parents = new Set(this.#stages.map(({ parent }) => parent));
-    return this.#stages.filter((stage) => !parents.has(stage));
-  }
-
   /** Follows the node's own chain, and forgets the proofs that this chain has passed or refuted. */
   follow(height: number, sets: ProducerSets): void {
-    const { steps } = this;
-    if (sets === this.#ownSets && steps[0] !== undefined && steps[0].height > height) return;
+    const [{ end }, first] = this.#stages;
+    const isPassed = [end, first].some((each) => each !== undefined && each.height <= height);
+    if (sets === this.#ownSets && this.isAhead && !isPassed) return;
     this.#ownSets = sets;
-    this.#stages = [{ height, sets: configurationsOf(sets) }];
+    const root = makeRoot(height, sets);
+    if (this.#moveRoot(root)) return;
+    const { steps } = this;
+    this.#stages = [root];
+    this.#tips = [root];
+    this.#bytes = 0;
     for (const step of steps) this.add(step, () => true);
+  }
+
+  /** Moves the root along the only branch, without reading its proofs again. @returns false if it does not lie on one */
+  #moveRoot(root: Stage): boolean {
+    const stages = this.#stages;
+    const isReached = (at: number): boolean => stages[at]?.sets.at(-1)?.hash === root.sets.at(-1)?.hash;
+    // The proof of a change that has begun here may be of a later block.
+    const passed = countBelow(stages, root.height + 1);
+    const at = isReached(passed - 1) ? passed - 1 : passed;
+    if (this.#tips.length > 1 || !isReached(at) || at === stages.length - 1) return false;
+    const { children, pathBytes } = stages[at] as Stage;
+    this.#bytes -= pathBytes - stages[0].pathBytes;
+    stages.splice(0, at + 1, { ...root, children, pathBytes });
+    return true;
   }
 
   /**
@@ -84,50 +125,84 @@ export class LaterProducers {
   add(step: ProducersStep, verify: (claim: SignatureClaim) => boolean): "new" | "useless" | "forged" {
     if (step.height <= this.#stages[0].height) return "useless";
     const next = step.producers && configurationOf(step.producers);
-    const certificate = this.#decoderOf((hash) => this.#signing(hash, step.height, next)?.sets)(step.certificate);
-    if (!certificate.ok || !certificate.value.isFinal || certificate.value.height !== step.height) return "useless";
-    const { header, claims } = certificate.value;
-    const signing = this.#signing(header.configuration, step.height, next);
-    if (signing === undefined) return "useless";
-    const { stage, sets } = signing;
-    const isChange = next !== undefined && (sets.next !== undefined || header.nextConfiguration === next.hash);
-    const isNews = isChange ? this.#mayBranch(stage, next) : stage.sets.length > 1 && stage.end === undefined;
-    if (!isNews || sizeOf([...this.steps, step]) > STEPS_MAX_BYTES) return "useless";
+    const stage = this.#findSigning(step, next);
+    const checked = stage && checkStep(stage.known, step.certificate, next, this.#decoderOf);
+    if (stage === undefined || !checked?.ok || checked.value.certificate.height !== step.height) return "useless";
+    const {
+      certificate: { header, claims },
+      handover,
+    } = checked.value;
+    const isEnd = stage.end === undefined && header.configuration === stage.sets[1]?.hash;
+    if (handover === undefined ? !isEnd : !this.#mayBranch(stage, handover.next)) return "useless";
+    const size = STAGE_BYTES + measureStep(step);
+    const hasShare =
+      (handover !== undefined || stage.children.length === 0) &&
+      stage.pathBytes - this.#stages[0].pathBytes + size <= TREE_MAX_BYTES / BRANCHES_MAX;
+    if (this.#bytes + size > TREE_MAX_BYTES && !hasShare) return "useless";
     if (!claims.every(verify)) return "forged";
-    if (isChange) this.#stages.push({ height: step.height, sets: [sets.current, next], parent: stage, begin: step });
-    else stage.end = step;
-    this.#stages.sort((a, b) => a.height - b.height);
+    this.#bytes += size;
+    if (handover === undefined) {
+      stage.end = step;
+      stage.pathBytes += size;
+      return "new";
+    }
+    const child = {
+      height: step.height,
+      sets: [handover.old, handover.next],
+      known: applyHandover(handover),
+      children: [],
+      pathBytes: stage.pathBytes + size,
+      begin: step,
+    };
+    stage.children.push(child);
+    this.#stages.splice(countBelow(this.#stages, step.height + 1), 0, child);
+    this.#tips = [...this.#tips.filter((tip) => tip !== stage), child];
     return "new";
   }
 
-  /** Finds the last stage below a height whose newest set has this hash, alone or together with `next`. */
-  #signing(
-    hash: string,
-    height: number,
-    next: Configuration | undefined,
-  ): { readonly stage: Stage; readonly sets: ProducerSets } | undefined {
-    for (const stage of this.#stages.toReversed()) {
-      if (stage.height >= height) continue;
-      const set = stage.sets.at(-1) as Configuration;
-      // The block that proposed the next set is unknown here, and certificates do not depend on it.
-      const sets = set.hash === hash || next === undefined ? singleSet(set) : jointSets(set, next, 0);
-      if (sets.hash === hash) return { stage, sets };
+  /** Finds the last stage below a proof whose producers may have signed it. */
+  #findSigning({ height, certificate }: ProducersStep, next: Configuration | undefined): Stage | undefined {
+    let named: string | undefined;
+    // The decoder asks for the sets that the certified header names.
+    this.#decoderOf((hash) => void (named = hash))(certificate);
+    if (named === undefined) return undefined;
+    for (let at = countBelow(this.#stages, height) - 1; at >= 0; at--) {
+      const stage = this.#stages[at] as Stage;
+      if (findSigners(stage.known, next)(named, height) !== undefined) return stage;
     }
     return undefined;
   }
 
   /** Whether a change to `next` after this stage is unknown, and the tree has room for it. */
-  #mayBranch(stage: Stage, next: Configuration): boolean {
-    const children = this.#stages.filter(({ parent }) => parent === stage);
+  #mayBranch({ children }: Stage, next: Configuration): boolean {
     if (children.some(({ sets }) => sets.at(-1)?.hash === next.hash)) return false;
     return children.length === 0 || this.#tips.length < BRANCHES_MAX;
   }
 }
 
-/** Size of the certificates and clauses of proofs. */
-export function sizeOf(steps: readonly ProducersStep[]): number {
-  return steps.reduce(
-    (sum, { certificate, producers }) => sum + certificate.length + (producers?.clauses?.length ?? 0),
-    0,
-  );
+function makeRoot(height: number, own: ProducerSets): Stage {
+  const known = trustSet(own.next?.configuration ?? own.current, height + 1);
+  return { height, sets: configurationsOf(own), known, children: [], pathBytes: 0 };
+}
+
+/** Size of the certificate, the keys and the clauses of a proof. */
+export function measureStep({ certificate, producers }: ProducersStep): number {
+  return certificate.length + HASH_BYTES * (producers?.producers.length ?? 0) + (producers?.clauses?.length ?? 0);
+}
+
+/** Takes proofs until they reach a size or a number. Those of one height stay together, because a height names the next page. */
+export function takePage(
+  steps: Iterable<ProducersStep>,
+  maxBytes: number,
+  maxSteps = Number.POSITIVE_INFINITY,
+): { readonly page: ProducersStep[]; readonly hasMore: boolean } {
+  const page: ProducersStep[] = [];
+  let size = 0;
+  for (const step of steps) {
+    if ((size >= maxBytes || page.length >= maxSteps) && step.height !== page.at(-1)?.height)
+      return { page, hasMore: true };
+    page.push(step);
+    size += measureStep(step);
+  }
+  return { page, hasMore: false };
 }

@@ -2,17 +2,25 @@
  * The gate of a node: it lets only admitted nodes have links, and tells them who else is admitted (docs/design/network.md,
  * "Private chains"). A node that admits its peer shows all its proofs and lists, and then says so. A peer that did not
  * know the node judges it by these. So both nodes know the same members before the first block crosses their link.
+ * Many proofs come in pages, for which the peer asks.
  */
-import { bool, type Decoded, message, nested, optional } from "../../../base/codec.ts";
+import { bool, type Decoded, message, nested, optional, uint } from "../../../base/codec.ts";
 import type { PeerKey } from "../../../base/key.ts";
+import { RecentMap } from "../../../base/recentMap.ts";
 import type { Gate, GateConnection, GateLink } from "../../../net/gate.ts";
 import type { CloseReason } from "../../../net/types.ts";
 import { type Decision, type FollowerList, followerListMessage } from "./followerList.ts";
-import { producersStepMessage } from "./laterProducers.ts";
-import { Members, type MembersHost } from "./members.ts";
+import { producersStepMessage, takePage } from "./laterProducers.ts";
+import { Members, type MembersHost, RECENT_STEPS_BYTES } from "./members.ts";
 
-/** Maximum number of bytes from a peer before its link is up. They hold the most proofs and lists that a node has. */
+/** Maximum number of bytes from a peer before its link is up. Pages may take half of them, and lists the rest. */
 const HANDSHAKE_BYTES = 8 * 1024 * 1024;
+/** Size at which a page of proofs ends. A change of four producers takes less than 1 KB. */
+const PAGE_BYTES = 64 * 1024;
+/** Size of the proofs that are written down. A node that starts again gets later ones from its peers. */
+const KEPT_STEPS_BYTES = 4 * 1024 * 1024;
+/** Number of peers whose unfinished proofs can go on in their next connection. */
+const CURSORS_KEPT = 256;
 /** Size with which a smaller frame counts towards that maximum. */
 const FRAME_MIN_BYTES = 256;
 /**
@@ -32,6 +40,10 @@ export const gateFrameMessage = message("GateFrame", {
   asks: bool(4),
   /** The list of a former producer, on the disk. Links carry it as `list`, which release 0.3.0 decodes. */
   formerList: optional(nested(5, followerListMessage)),
+  /** True if the sender has more proofs, and waits for `above`. */
+  hasMore: optional(bool(6)),
+  /** Asks for the page of proofs above this height. */
+  above: optional(uint(7)),
 });
 export type GateFrame = Decoded<typeof gateFrameMessage>;
 
@@ -40,6 +52,8 @@ export interface MemberGateHost extends MembersHost {
   readonly kept: readonly Uint8Array[];
   /** Writes down what the node must still know after a restart, before its links bring more blocks. */
   readonly keep: (frames: readonly Uint8Array[]) => void;
+  /** Number of proofs at which a page ends; default: only its size counts. */
+  readonly pageSteps?: number | undefined;
 }
 
 interface Connection {
@@ -51,6 +65,10 @@ interface Connection {
   /** The stage and the lists that the peer was told. */
   stage: string | undefined;
   readonly told: Map<PeerKey, FollowerList>;
+  /** Height up to which the peer was told the changes on this node's disk. */
+  toldHeight: number;
+  /** Height above which the next page begins, while the peer has to ask for it. */
+  nextPage: number | undefined;
   /** The producers whose lists this node has taken from the peer. */
   producersHash: string;
   hasAsked: boolean;
@@ -64,6 +82,8 @@ export class MemberGate implements Gate {
   readonly #connections = new Set<Connection>();
   /** Number of changes of each producer's list since the last tick. */
   readonly #listChanges = new Map<PeerKey, number>();
+  /** Height of the last proof of each peer that has more. A long proof outlasts the time of one handshake. */
+  readonly #cursors = new RecentMap<PeerKey, number>(CURSORS_KEPT);
   /** Versions of the members that the connections and the disk have. */
   #version = 0;
   #keptVersion: number;
@@ -77,6 +97,7 @@ export class MemberGate implements Gate {
       const frame = gateFrameMessage.decode(bytes);
       if (frame.ok) this.#learn(frame.value);
     }
+    this.members.applySteps();
     this.#keptVersion = hasSigned ? 0 : this.members.keptVersion;
     this.#listChanges.clear();
   }
@@ -93,6 +114,8 @@ export class MemberGate implements Gate {
       handshakeBytes: 0,
       stage: undefined,
       told: new Map(),
+      toldHeight: 0,
+      nextPage: undefined,
       producersHash: this.members.producersHash,
       hasAsked: false,
       deferred: new Map(),
@@ -117,7 +140,7 @@ export class MemberGate implements Gate {
     members.look();
     if (this.#keptVersion !== members.keptVersion) {
       this.#keptVersion = members.keptVersion;
-      const steps = members.laterSteps.map((step) => encodeFrame({ step }));
+      const steps = takePage(members.laterSteps, KEPT_STEPS_BYTES).page.map((step) => encodeFrame({ step }));
       const former = members.formerLists.map((formerList) => encodeFrame({ formerList }));
       this.#host.keep([...steps, ...former, ...members.lists.map((list) => encodeFrame({ list }))]);
     }
@@ -163,8 +186,13 @@ export class MemberGate implements Gate {
     const frame = gateFrameMessage.decode(new Uint8Array(bytes));
     if (!frame.ok) return this.#close(connection, "undecodable", `a frame of the gate: ${frame.error.detail}`);
     if (!this.#learn(frame.value, connection)) return this.#close(connection, "misbehaviour", FORGED);
-    const { admits, asks } = frame.value;
+    const { step, hasMore, above, admits, asks } = frame.value;
+    if (step !== undefined) this.#cursors.set(connection.link.peer, step.height);
+    if (hasMore === true) this.#requestPage(connection);
+    if (above !== undefined) this.#onPageRequest(connection, above);
     if (admits === undefined) return;
+    if (admits) this.#cursors.delete(connection.link.peer);
+    this.members.applySteps();
     this.look();
     if (!this.#connections.has(connection)) return;
     const refusal = this.members.refusal(connection.link.peer);
@@ -178,6 +206,28 @@ export class MemberGate implements Gate {
     if (admits && !connection.hasPassed) this.#pass(connection);
   }
 
+  #requestPage({ link, isAdmitted, hasPassed, handshakeBytes }: Connection): void {
+    // The handshake then runs out of time, and the next one goes on.
+    if (!hasPassed && handshakeBytes > HANDSHAKE_BYTES / 2) return;
+    // A stranger is not told the height of this node.
+    const own = isAdmitted ? this.#host.replica.ledger.irreversible.height : 0;
+    link.send(encodeFrame({ above: Math.max(own, this.#cursors.get(link.peer) ?? 0) }));
+  }
+
+  #onPageRequest(connection: Connection, above: number): void {
+    const { link, nextPage } = connection;
+    if (nextPage === undefined) return;
+    const { page, hasMore } = this.#readPage(Math.max(above, nextPage));
+    connection.nextPage = hasMore ? page.at(-1)?.height : undefined;
+    for (const step of page) link.send(encodeFrame({ step }));
+    if (hasMore) link.send(encodeFrame({ hasMore }));
+    else this.#tell(connection, true);
+  }
+
+  #readPage(above: number): ReturnType<typeof takePage> {
+    return takePage(this.members.proveAbove(above), PAGE_BYTES, this.#host.pageSteps);
+  }
+
   /** @returns false if a signature is wrong */
   #learn({ step, formerList, list = formerList }: GateFrame, from?: Connection): boolean {
     return (step === undefined || this.members.addStep(step)) && (list === undefined || this.#learnList(list, from));
@@ -186,6 +236,7 @@ export class MemberGate implements Gate {
   /** @returns false if a signature is wrong */
   #learnList(list: FollowerList, from: Connection | undefined): boolean {
     const { members } = this;
+    members.applySteps();
     const changes = this.#listChanges.get(list.producer) ?? 0;
     if (from !== undefined && changes >= LIST_CHANGES_PER_TICK) {
       from.deferred.set(list.producer, list);
@@ -216,11 +267,22 @@ export class MemberGate implements Gate {
   #tell(connection: Connection, isAwaited = false): void {
     const { members } = this;
     const { link, told } = connection;
-    if (!link.hasGate) return;
+    if (!link.hasGate || connection.nextPage !== undefined) return;
     const frames: Partial<GateFrame>[] = [];
     if ((members.isPrivate || link.isVeiled) && connection.stage !== members.stage) {
       connection.stage = members.stage;
-      frames.push(...members.steps().map((step) => ({ step })));
+      const { toldHeight } = connection;
+      const stored = members.readStored();
+      connection.toldHeight = stored.height;
+      const { page, hasMore } = link.hasPages
+        ? this.#readPage(toldHeight)
+        : takePage(members.proveAbove(Math.max(toldHeight, stored.above)), RECENT_STEPS_BYTES + 8 * PAGE_BYTES);
+      if (hasMore && link.hasPages) {
+        // Most peers have nearly all changes, so even the first page waits for a request.
+        connection.nextPage = toldHeight;
+        return link.send(encodeFrame({ hasMore }));
+      }
+      frames.push(...page.map((step) => ({ step })));
     }
     const { shownLists: lists, producersHash } = members;
     frames.push(...lists.filter((list) => told.get(list.producer) !== list).map((list) => ({ list })));

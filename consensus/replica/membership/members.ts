@@ -24,8 +24,11 @@ import {
   ROTATED_KEY_AT,
   type SignedDecision,
 } from "./followerList.ts";
-import { LaterProducers, type ProducersStep, sizeOf, STEPS_MAX_BYTES } from "./laterProducers.ts";
+import { LaterProducers, measureStep, type ProducersStep } from "./laterProducers.ts";
 import { formerProducers, predecessorsOf, type SetHistory, withRevocations } from "./succession.ts";
+
+/** Size of the newest proofs that stay in memory. A peer of a release up to 0.4.0 gets only these, and holds no more. */
+export const RECENT_STEPS_BYTES = 2.5 * 1024 * 1024;
 
 export interface MembersHost {
   readonly genesis: Pick<Genesis, "chainId" | "configuration" | "engine" | "terms">;
@@ -53,8 +56,11 @@ export class Members {
   #ownDecisions: readonly Decision[] = [];
   /** The list of this node's next key, while that key is not a producer here. */
   #nextList: FollowerList | undefined;
-  /** Proofs of the changes that the disk has, read once. */
-  readonly #stored: ProducersStep[] = [];
+  /** The newest proofs that the disk has, their size, and the height of the last proof before them. */
+  readonly #recent = { steps: [] as ProducersStep[], bytes: 0, above: 0 };
+  /** The keys of all sets on the disk. A set with the keys of the one before is left out. */
+  readonly #storedKeys: (readonly PeerKey[])[] = [];
+  #hasNewSteps = false;
   /** The parts of the ledger for which the fields below were computed. */
   #seen: readonly unknown[] = [];
   #isPrivate = false;
@@ -93,7 +99,7 @@ export class Members {
   get keptVersion(): number {
     return this.#keptVersion;
   }
-  /** A text that changes whenever {@link steps} prove more than before. */
+  /** A text that changes whenever {@link proveAbove} proves more than before. */
   get stage(): string {
     return this.#stage;
   }
@@ -164,14 +170,19 @@ export class Members {
     this.#signOwn();
   }
 
-  /** Takes a proof of a change. @returns false if a signature is wrong */
+  /** Takes a proof of a change, for {@link applySteps}. @returns false if a signature is wrong */
   addStep(step: ProducersStep): boolean {
     const outcome = this.#later.add(step, this.#host.verify);
-    if (outcome === "new") {
-      this.#keptVersion++;
-      this.#update();
-    }
+    this.#hasNewSteps ||= outcome === "new";
     return outcome !== "forged";
+  }
+
+  /** Admits nodes by the proofs that were added. This reads all changes, so it is done once for many proofs. */
+  applySteps(): void {
+    if (!this.#hasNewSteps) return;
+    this.#hasNewSteps = false;
+    this.#keptVersion++;
+    this.#update();
   }
 
   /**
@@ -198,17 +209,42 @@ export class Members {
     return true;
   }
 
-  /** Proves all changes of the producers since the genesis, as far as this node knows them. */
-  steps(): ProducersStep[] {
-    const { replica, changeProving } = this.#host;
-    const { ledger, newestCertificate: newest } = replica;
+  /** Reads the new changes on the disk. @returns the heights between which the proofs in memory lie */
+  readStored(): { readonly above: number; readonly height: number } {
+    const recent = this.#recent;
+    const { steps } = recent;
+    for (let held; (held = this.#host.changeProving(steps.at(-1)?.height ?? 0)) !== undefined;) {
+      const step = stepOf(held.height, held.certificate, held.producers);
+      const keys = held.producers?.producers;
+      if (keys !== undefined && keys.join() !== this.#storedKeys.at(-1)?.join()) this.#storedKeys.push(keys);
+      steps.push(step);
+      recent.bytes += measureStep(step);
+      while (recent.bytes > RECENT_STEPS_BYTES) {
+        const oldest = steps.shift() as ProducersStep;
+        recent.bytes -= measureStep(oldest);
+        recent.above = oldest.height;
+      }
+    }
+    return { above: recent.above, height: steps.at(-1)?.height ?? 0 };
+  }
+
+  /** Proves the changes of the producers above a height, as far as this node knows them, lowest first. */
+  *proveAbove(above: number): Generator<ProducersStep, void, undefined> {
+    const recent = this.readStored();
+    for (let height = above; height < recent.above;) {
+      const held = this.#host.changeProving(height);
+      if (held === undefined) break;
+      ({ height } = held);
+      yield stepOf(height, held.certificate, held.producers);
+    }
+    const steps = [...this.#recent.steps, ...this.#proveUnstored()];
+    yield* steps.filter(({ height }) => height > above).sort((a, b) => a.height - b.height);
+  }
+
+  #proveUnstored(): ProducersStep[] {
+    const { ledger, newestCertificate: newest } = this.#host.replica;
     const { oldest, irreversible } = ledger;
-    const stored = this.#stored;
-    for (let held; (held = changeProving(stored.at(-1)?.height ?? 0)) !== undefined;)
-      stored.push(stepOf(held.height, held.certificate, held.producers));
-    let size = sizeOf(stored);
-    while (size > STEPS_MAX_BYTES) size -= sizeOf(stored.splice(0, 1));
-    const steps = [...stored];
+    const steps: ProducersStep[] = [];
     // The disk may still lack the last block of a change.
     for (const { sets, block } of branch(oldest, irreversible)) {
       const { irreversibleHeight: height } = block.header;
@@ -272,9 +308,9 @@ export class Members {
     const certified = replica.newestCertificate?.configuration;
     this.#seen = [irreversible, irreversible.setsAfter, head.setsAfter, certified];
     this.#later.follow(irreversible.height, irreversible.setsAfter);
-    const { newest, steps } = this.#later;
-    if (this.#isAhead && steps.length === 0) this.#keptVersion++;
-    this.#isAhead = steps.length > 0;
+    const { newest, isAhead } = this.#later;
+    if (this.#isAhead && !isAhead) this.#keptVersion++;
+    this.#isAhead = isAhead;
     const hash = newest.map((sets) => sets.map((set) => set.hash).join("+")).join();
     const stage = this.#isAhead ? hash : `${hash} ${certified}`;
     // A proof has overtaken the changes that this node's own chain knows.
@@ -294,8 +330,10 @@ export class Members {
     const barred = newest.flat().flatMap((set) => subjectsOf(clausesUnder(set, genesis), CLAUSE.barred));
     this.#barred = new Set(barred.map(([key]) => key));
     this.#producers = new Set(newest.flat().flatMap(({ producers }) => producers));
-    const proven = this.steps().flatMap(({ producers }) => producers ?? []);
-    this.#history = [genesis.configuration, ...proven, ...newest.flat()].map(({ producers }) => producers);
+    this.readStored();
+    const proven = this.#proveUnstored().flatMap(({ producers }) => producers ?? []);
+    const later = [...proven, ...newest.flat()].map(({ producers }) => producers);
+    this.#history = [genesis.configuration.producers, ...this.#storedKeys, ...later];
     this.#former = formerProducers(this.#history, this.#producers);
     if (this.#lists.size > 0) this.#keptVersion++;
     for (const producer of this.#lists.keys())

@@ -23,8 +23,8 @@ import { Sources } from "./sources.ts";
 export interface SnapshotPullHost {
   now(): number;
   neighbours(): Iterable<PeerKey>;
-  /** Height since which the producers known here vote. Neighbours must prove later changes. */
-  producersSince(): number;
+  /** Notes that a neighbour is asked for an offer. @returns height above which it must prove the changes of the producers */
+  expectOffer(peer: PeerKey): number;
   /** Whether an offered snapshot belongs to the right chain, and is more useful than the blocks that are here. */
   isWorth(offer: SnapshotOffer): boolean;
   /** Whether the right chain is known, so that offers can be compared with it. */
@@ -358,7 +358,7 @@ export class SnapshotPull {
     // An offer is small, and a second answer may have a newer one.
     const deadline = piece === PIECE.offer ? undefined : this.#sources.awaitedUntil(peer, name);
     if (deadline !== undefined) return { peer, deadline };
-    this.#host.request(peer, { height, piece, above: this.#host.producersSince() });
+    this.#host.request(peer, { height, piece, above: piece === PIECE.offer ? this.#host.expectOffer(peer) : 0 });
     return { peer, deadline: this.#sources.asked(peer, name) };
   }
 

@@ -11,6 +11,7 @@ import type { OnStale } from "../../client/request/stale.ts";
 import { GENESIS_MAX_BYTES } from "../../directory/genesisFile.ts";
 import { shortId, timeText } from "../../system/shownText.ts";
 import { messageOf } from "../../system/systemError.ts";
+import { STATE_PROOF_BYTES } from "../../client/request/answerLimits.ts";
 import { readJson } from "../../system/textFile.ts";
 import { answerOf, resolveTokens } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
@@ -205,7 +206,7 @@ async function openLight(
   { token, onStale }: ClientOptions,
   file: string | undefined,
 ): Promise<LightClient> {
-  const state = file === undefined ? {} : { state: readJson(file) };
+  const state = file === undefined ? {} : { state: readJson(file, STATE_PROOF_BYTES) };
   try {
     return await LightClient.open(genesis, urls, { ...state, token, onStale });
   } catch (error) {
@@ -220,7 +221,7 @@ async function openLight(
  * @throws CliError 1 if the new chain begins below the proven head, or with another block
  */
 function leaveEarlierChain(genesis: unknown, log: AuditLog): string | undefined {
-  const earlier = earlierChainOf(genesis, readJson(log.headFile));
+  const earlier = earlierChainOf(genesis, readJson(log.headFile, STATE_PROOF_BYTES));
   if (earlier === undefined) return undefined;
   const { continues, height, id, verdict } = earlier;
   const begins = `this chain continues ${continues.chainId} from block ${continues.height}`;

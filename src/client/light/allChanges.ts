@@ -3,11 +3,10 @@ import { fromBase64Url } from "../../../base/base64url.ts";
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
-import type { ProducersProof } from "../../../consensus/proofs/producersProof.ts";
+import { ALL_PROOFS_MAX_BYTES, type ProducersProof } from "../../../consensus/proofs/producersProof.ts";
 
-/** Limits for a node that invents changes without end. An answer has up to 32 changes. */
-const ANSWERS_MAX = 1_024;
-const CHARACTERS_MAX = 128 * 1024 * 1024;
+/** Limit for a node that invents changes without end. An answer has up to 32 changes. */
+const ANSWERS_MAX = 4_096;
 
 /**
  * @param ask gets the node's proof of the changes that began above a height
@@ -17,7 +16,7 @@ export async function allChanges(
   ask: (above: number) => Promise<ProducersProof>,
 ): Promise<Result<readonly ProducersProof[], string>> {
   const proofs: ProducersProof[] = [];
-  for (let above = 0, characters = 0; proofs.length <= ANSWERS_MAX && characters <= CHARACTERS_MAX;) {
+  for (let above = 0, characters = 0; proofs.length <= ANSWERS_MAX && characters <= ALL_PROOFS_MAX_BYTES;) {
     const proof = await ask(above);
     const last = proof.changes.at(-1);
     if (last === undefined) return ok(proofs);

@@ -57,6 +57,8 @@ export function haltAdvice({ code }: Halt): string {
 }
 
 function endText({ height, id, signers, next }: SetEnd): string {
+  if (signers === undefined || next.producers === undefined)
+    return `block ${height} ${id} hands over to the producer set ${next.hash}`;
   return `block ${height} ${id}, signed by ${keysText(signers)}, makes ${keysText(next.producers)} the producers`;
 }
 

@@ -62,10 +62,10 @@ export function storedProofs(chain: ChainReader, genesis: Block): ProofSource {
 }
 
 function deletedChange(chain: ChainReader, began: number): ChangeMaterial | undefined {
-  const kept = chain.deletedChanges().find((change) => change.began === began);
-  const sets = chain.producerSets().find(({ from }) => from === began + 1)?.sets;
+  const kept = chain.deletedChangeUpTo(began);
+  const sets = chain.producerSetsAbove(began, 1)[0]?.sets;
   const next = sets && decodeProducerSets(sets)?.next?.configuration;
-  if (kept === undefined || next === undefined) return undefined;
+  if (kept?.began !== began || next === undefined) return undefined;
   return { headerBytes: kept.header, next, historyPath: hashesOf(kept.path), certificate: kept.certificate };
 }
 

@@ -27,7 +27,7 @@ it("The light client pages through producer changes, each request starting after
 });
 
 it.each([
-  ["small", "", 1_025],
+  ["small", "", 4_097],
   ["large", "x".repeat(16 * 1024 * 1024), 8],
 ])("The light client gives up on a node that invents %s producer changes without end", async (_, padding, asked) => {
   const node = nodeWith(Infinity, padding);

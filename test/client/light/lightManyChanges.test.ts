@@ -1,12 +1,24 @@
 /** Cost for a light client of following a chain whose producers have changed often (docs/proofs.md). */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { sha256Hex } from "../../../base/hash.ts";
+import { headerMessage } from "../../../chain/block/header.ts";
+import { signingDigest } from "../../../chain/block/signing.ts";
+import { makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { certificateMessage } from "../../../consensus/certificate.ts";
+import { ackMessage } from "../../../consensus/leading/messages.ts";
+import { makeProducersProof } from "../../../consensus/proofs/producersProof.ts";
+import { makeHeadProof } from "../../../consensus/proofs/proofs.ts";
+import { LightNode } from "../../../src/client/light/node.ts";
+import { Trust } from "../../../src/client/light/trust.ts";
+import { trustedGenesis } from "../../../src/client/light/trustedGenesis.ts";
+import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { makeGenesisBlock } from "../../../chain/genesisBlock.ts";
 import { createKvApplication } from "../../../src/kv/kv.ts";
-import { toGenesis } from "../../../src/directory/genesisFile.ts";
+import { parseGenesis, toGenesis } from "../../../src/directory/genesisFile.ts";
 import { ChainReader } from "../../../src/storage/chain/chainReader.ts";
 import { makeBlockLog } from "../../../src/storage/chain/storedBlocks.ts";
-import { LightClient } from "../../../src/client/light/index.ts";
+import { checkSaved, LightClient } from "../../../src/client/light/index.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { deleteBlocks } from "../../fixtures/deleteBlocks.ts";
 import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
@@ -130,4 +142,51 @@ it("Producers who left and returned prove the head and earlier blocks to a clien
     ["behind", 6],
   ]);
   chain.close();
+});
+
+/** A chain whose only producer changes the version in every second block, and a node that serves its proofs. */
+function serveChanges(count, changesAPage, onPage = () => undefined) {
+  const key = generateNodeKey();
+  const value = chainGenesis().value;
+  const file = parseGenesis({ ...value, producers: [{ ...value.producers[0], key: key.publicKey }] }).value;
+  const genesis = toGenesis(file);
+  const { chainId } = genesis;
+  const first = makeGenesisBlock(genesis, createKvApplication()).block.header;
+  const setAfter = (i) => (i === 0 ? genesis.configuration : makeConfiguration([key.publicKey], { application: i }));
+  const certify = (i) => {
+    const [height, next] = [2 * i + 2, setAfter(i + 1)];
+    const named = { height, view: 1, configuration: setAfter(i).hash, nextConfiguration: next.hash };
+    const headerBytes = headerMessage.encode({ ...first, ...named });
+    const ack = ackMessage.encode({ view: 1, height, id: sha256Hex(headerBytes) });
+    const acks = [{ signer: key.publicKey, position: 0, signature: key.sign(signingDigest("ack", chainId, ack)) }];
+    const certificate = certificateMessage.encode({ view: 1, path: [headerBytes], acks });
+    return { chainId, height, headerBytes, next, historyPath: [], certificate };
+  };
+  const last = certify(count);
+  const head = makeHeadProof({ ...last, from: last.height, fromHeaderBytes: last.headerBytes, consistencyPath: [] });
+  const fetch = async (url) => {
+    if (url.includes("/head")) return Response.json(head);
+    onPage();
+    const above = Number(new URL(url).searchParams.get("above"));
+    const page = Array.from({ length: Math.min(changesAPage, count - above / 2) }, (_, i) => certify(above / 2 + i));
+    return Response.json(makeProducersProof(chainId, above, page));
+  };
+  const ask = (now) =>
+    new LightNode(URL_OF_IT, { platform: { fetch, now } }, 10_000).block(
+      last.height,
+      new Trust(trustedGenesis(file.value)),
+    );
+  return { genesis: file.value, ask };
+}
+
+it("A client follows 10,000 changes, and the genesis is enough to check what it saves", async () => {
+  const { genesis, ask } = serveChanges(10_000, 32);
+  const { proof, trust } = await ask(() => 0);
+  expect(await checkSaved({ ...proof, producers: trust.proofs }, genesis)).toMatchObject({ changes: 10_000 });
+});
+
+it("A client gives up a node that drips its changes", async () => {
+  let now = 0;
+  const { why } = await serveChanges(100, 1, () => (now += 9_000)).ask(() => now);
+  expect([why, now]).toEqual([expect.stringContaining("too slowly"), 36_000]);
 });

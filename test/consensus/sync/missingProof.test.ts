@@ -3,67 +3,30 @@
  * certificate.
  */
 import { describe, expect, it } from "vitest";
-import { type Configuration, encodeConfiguration, makeConfiguration } from "../../../chain/producers/configuration.ts";
-import { type Header, headerMessage } from "../../../chain/block/header.ts";
-import { jointSets, lookupOf, type ProducerSets, singleSet } from "../../../chain/producers/producerSets.ts";
+import { contentOf, encodeConfiguration, makeConfiguration } from "../../../chain/producers/configuration.ts";
+import { configurationsOf, jointSets, lookupOf, singleSet } from "../../../chain/producers/producerSets.ts";
+import { SNAPSHOT_CHANGES_MAX } from "../../../chain/snapshot.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
-import { encodeQuorumCertificate } from "../../../consensus/bft/certificates.ts";
-import { certificateMessage, claimsOf } from "../../../consensus/certificate.ts";
-import { engineKit } from "../../../consensus/engines.ts";
+import { claimsOf } from "../../../consensus/certificate.ts";
+import { certificateDecoder, engineKit } from "../../../consensus/engines.ts";
+import { LaterProducers } from "../../../consensus/replica/membership/laterProducers.ts";
 import { encodeProofResponse } from "../../../consensus/messages.ts";
 import {
-  CHANGES_PROVEN_MAX,
   type HeldProof,
   PROOF_MAX_BYTES,
   PROOF_STEPS_MAX,
   proofAbove,
   type ProofStep,
+  proveProducers,
 } from "../../../consensus/sync/missingProof.ts";
-import { fakeSignature, KEYS, naiveGenesis, testGenesis } from "../../fixtures/naiveChain.ts";
+import { KEYS, testGenesis } from "../../fixtures/naiveChain.ts";
+import { certificateOf, change, plain } from "./heldProofs.ts";
 
 const genesis = testGenesis();
 const FIRST = genesis.configuration;
 const SECOND = makeConfiguration(KEYS.slice(1, 4));
 const THIRD = makeConfiguration(KEYS.slice(2, 5));
 const FOURTH = makeConfiguration(KEYS.slice(3, 6));
-
-/** Selects the producers that sign. */
-type Signers = (key: string) => boolean;
-
-function certificateOf(
-  engine: EngineName,
-  named: Pick<Header, "height" | "configuration"> & Partial<Header>,
-  { members }: ProducerSets,
-  signs: Signers = () => true,
-  commit = true,
-): Uint8Array {
-  const header = headerMessage.encode({ ...naiveGenesis(genesis).block.header, view: 1, ...named });
-  const signers = members.filter(signs);
-  if (engine === "bft") {
-    const signatures = signers.map((key) => ({ signer: members.indexOf(key), signature: fakeSignature(key) }));
-    return encodeQuorumCertificate(commit, header, signatures);
-  }
-  const acks = signers.map((signer) => ({ signer, position: 0, signature: fakeSignature(signer) }));
-  return certificateMessage.encode({ view: 1, path: [header], acks });
-}
-
-/** Proof of a change from one set to another: a block that both sets certify. */
-function change(
-  engine: EngineName,
-  height: number,
-  from: Configuration,
-  to: Configuration,
-  signs?: Signers,
-): HeldProof {
-  const joint = jointSets(from, to, height - 1);
-  const certificate = certificateOf(engine, { height, configuration: joint.hash }, joint, signs);
-  return { height, certificate, producers: to };
-}
-
-function plain(engine: EngineName, height: number, set: Configuration, signs?: Signers): HeldProof {
-  const certificate = certificateOf(engine, { height, configuration: set.hash }, singleSet(set), signs);
-  return { height, certificate, producers: undefined };
-}
 
 function changesOf(...held: readonly HeldProof[]): (above: number) => HeldProof | undefined {
   return (above) => held.find(({ height }) => height > above);
@@ -112,6 +75,7 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
   });
 
   it.each<[string, string, readonly HeldProof[]]>([
+    ["PRODUCERS_UNKNOWN", "with the same change twice", [one, one]],
     ["PRODUCERS_UNKNOWN", "with a change left out", [two, newest]],
     ["PRODUCERS_UNKNOWN", "with other producers than the header names", [{ ...one, producers: THIRD }, newest]],
     ["PRODUCERS_UNKNOWN", "by a set that has been replaced", [one, two, plain(engine, 90, FIRST)]],
@@ -130,6 +94,7 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
       "by a quorum of the old set alone",
       [change(engine, 20, FIRST, SECOND, (key) => KEYS.slice(0, 2).includes(key))],
     ],
+    ["CERTIFICATE_INVALID", "whose blocks descend", [plain(engine, 30, FIRST), one]],
     ["CERTIFICATE_INVALID", "without any certificate", []],
   ])("The error is %s for a proof %s", (code, _, held) => {
     expect(opened(engine, held.map(stepOf))).toBe(code);
@@ -153,19 +118,111 @@ describe.each(["raft", "bft"] as const)("a proof for a node that is far behind: 
     return { chains, kit, pageAbove };
   }
 
-  it("Each page continues the chain of the one before, and a repeated first page begins again", () => {
+  it("Each page continues the chain of the one before, and a repeated page is ignored", () => {
     const { chains, kit, pageAbove } = pagesOf(40);
     expect(chains.map(({ ends, newest }) => [ends.length, newest.height])).toEqual([
       [16, 155],
       [32, 315],
       [40, 405],
     ]);
-    expect(kit.openProof(pageAbove(0), chains[1]).value.chain.ends).toEqual(chains[0].ends);
+    expect(kit.openProof(pageAbove(0), chains[1]).error.code).toBe("PRODUCERS_UNKNOWN");
   });
 
-  it("Pages cannot make a node hold changes without a bound", () => {
-    const { chains } = pagesOf(2 * CHANGES_PROVEN_MAX);
-    expect(chains.at(-1).ends).toHaveLength(CHANGES_PROVEN_MAX + PROOF_STEPS_MAX);
+  it("Pages prove 1,000 changes, and leave a checkpoint from which the rest fits into an offer", () => {
+    const { ends, newest, checkpoints } = pagesOf(1_000).chains.at(-1);
+    expect([ends.length, newest.height]).toEqual([1_000, 10_005]);
+    expect(checkpoints.map(({ changes }) => changes)).toEqual([960, 864]);
+  });
+
+  it("A long proof keeps no keys, and pauses when it has more changes than a snapshot can have", () => {
+    const {
+      chains: [first],
+      kit,
+      pageAbove,
+    } = pagesOf(40);
+    const after = (changes) => {
+      const ends = Array.from({ length: changes }, () => first.ends[0]);
+      const before = { ...first, ends, continuation: { ...first.continuation, bytes: 500 * changes } };
+      return kit.openProof(pageAbove(first.newest.height), before).value.chain;
+    };
+    const longest = after(SNAPSHOT_CHANGES_MAX - PROOF_STEPS_MAX);
+    expect(JSON.stringify(longest.ends.at(-1))).not.toContain(KEYS[1]);
+    expect(longest.continuation).toBeDefined();
+    expect(after(SNAPSHOT_CHANGES_MAX).continuation).toBeUndefined();
+  });
+
+  describe.each(["sync", "the gate"])("who may sign next, as %s decides it", (reader) => {
+    const joint = jointSets(FIRST, SECOND, 10);
+    const propose = (height, from, to, named = to) => {
+      const header = { height, configuration: from.hash, nextConfiguration: named.hash };
+      return { height, certificate: certificateOf(engine, header, singleSet(from)), producers: to };
+    };
+
+    /** Whether proofs make the third set the producers, for a node with these sets after block 10. */
+    function reachesThird(own, held) {
+      const decoderOf = certificateDecoder({ ...genesis, engine });
+      if (reader === "sync") {
+        const sets = [own, singleSet(configurationsOf(own).at(-1))];
+        const known = {
+          inForce: configurationsOf(own),
+          findProducerSets: (hash) => sets.find((each) => each.hash === hash),
+        };
+        return proveProducers(held.map(stepOf), known, decoderOf).value?.known.inForce[0].hash === THIRD.hash;
+      }
+      const later = new LaterProducers(decoderOf, 10, own);
+      for (const each of held) later.add({ ...each, producers: contentOf(each.producers) }, () => true);
+      return later.newest.flat().some(({ hash }) => hash === THIRD.hash);
+    }
+
+    it.each([
+      ["proposes after a proposal", propose(20, FIRST, SECOND), (at) => propose(at, SECOND, THIRD), 22],
+      ["proposes after a block of both sets", one, (at) => propose(at, SECOND, THIRD), 21],
+      [
+        "signs with its successor after a proposal",
+        propose(20, FIRST, SECOND),
+        (at) => change(engine, at, SECOND, THIRD),
+        23,
+      ],
+    ])("A new set %s only where it can be in force", (_, first, second, lowest) => {
+      const reached = [lowest - 1, lowest].map((at) => reachesThird(singleSet(FIRST), [first, second(at)]));
+      expect(reached).toEqual([false, true]);
+    });
+
+    it("A set whose end is irreversible here cannot hand over to another set [P1]", () => {
+      expect(reachesThird(joint, [change(engine, 30, SECOND, THIRD)])).toBe(true);
+      expect(reachesThird(joint, [change(engine, 30, FIRST, THIRD)])).toBe(false);
+    });
+
+    it("A proposal introduces only the set that its header names", () => {
+      expect(reachesThird(singleSet(FIRST), [propose(20, FIRST, THIRD, SECOND)])).toBe(false);
+    });
+  });
+
+  it("A second certificate of one change is no second change", () => {
+    const kit = engineKit({ ...genesis, engine }, "00".repeat(32), lookupOf(FIRST));
+    expect(kit.proveProducers([one, change(engine, 21, FIRST, SECOND)].map(stepOf)).value.ends).toHaveLength(1);
+  });
+
+  it("The gate reads no proof again while its own chain passes the changes", () => {
+    let reads = 0;
+    const decoderOf = (find) => {
+      reads++;
+      return certificateDecoder({ ...genesis, engine })(find);
+    };
+    const setAfter = (i) => [FIRST, SECOND, THIRD][i % 3];
+    const later = new LaterProducers(decoderOf, 0, singleSet(FIRST));
+    for (let i = 1; i <= 50; i++)
+      later.add(
+        { ...change(engine, 10 * i, setAfter(i - 1), setAfter(i)), producers: contentOf(setAfter(i)) },
+        () => true,
+      );
+    reads = 0;
+    for (let i = 1; i < 50; i++) {
+      later.follow(10 * i - 1, jointSets(setAfter(i - 1), setAfter(i), 10 * i - 1));
+      later.follow(10 * i + 1, singleSet(setAfter(i)));
+      expect([later.steps.length, later.newest]).toEqual([50 - i, [[SECOND, THIRD]]]);
+    }
+    expect(reads).toBe(0);
   });
 
   it("The proof ends at its maximum size, and the next one continues from there", () => {

@@ -72,3 +72,17 @@ it("A proof may omit changes that lead back to the same set, and the ends after 
   const after = (next) => end(40, next, { of: THIRD });
   expect(found(chain(90, ...loop, after(SECOND)), chain(90, end(30, THIRD), after(FALSE)))).toBe("changes");
 });
+
+it("No choice of omitted changes makes the whole proof look false, or like another chain", () => {
+  const sets = [FIRST, SECOND, FIRST, SECOND, THIRD, SECOND, FIRST, THIRD, FIRST, SECOND];
+  const endAt = (i, isJoint) => end(10 * i + Number(isJoint), sets[i], { of: sets[i - 1], isJoint });
+  const wholes = [false, true].map((isJoint) => chain(200, ...sets.slice(1).map((_, i) => endAt(i + 1, isJoint))));
+  const verdicts = new Set();
+  const extend = (ends, last) => {
+    for (const whole of wholes) verdicts.add(found(whole, chain(10 * last + 5, ...ends)));
+    for (let i = last + 1; i < sets.length; i++)
+      if (sets[i - 1] === sets[last]) for (const isJoint of [false, true]) extend([...ends, endAt(i, isJoint)], i);
+  };
+  extend([], 0);
+  expect([...verdicts].filter((verdict) => verdict !== "second")).toEqual(["fits"]);
+});

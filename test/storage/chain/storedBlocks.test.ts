@@ -62,7 +62,7 @@ describe("the block log of the sync machine", () => {
       changeProving: () => undefined,
       firstHeight: () => 1,
       deletedIds: () => undefined,
-      deletedChanges: () => [],
+      deletedChangeUpTo: () => undefined,
       byId: (id: string) => found(all.find((each) => each.id === id)),
       byHeight: (height: number) => found(line.find((each) => each.height === height)),
       idAt: (height: number) => found(line.find((each) => each.height === height))?.id,

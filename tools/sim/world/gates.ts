@@ -27,7 +27,7 @@ interface Pair {
 }
 
 export class Gates implements LinkGuard {
-  readonly #world: Pick<World, "nodes" | "queue" | "keys" | "genesis" | "network">;
+  readonly #world: Pick<World, "nodes" | "queue" | "keys" | "genesis" | "network" | "drawn">;
   readonly #gates = new Map<number, MemberGate>();
   /** The two files of each node: the frames that its gate has kept, and the decisions of its operator. */
   readonly #kept = new Map<number, readonly Uint8Array[]>();
@@ -37,7 +37,7 @@ export class Gates implements LinkGuard {
   /** Keys that any operator has ever admitted. */
   readonly everAdmitted = new Set<string>();
 
-  constructor(world: Pick<World, "nodes" | "queue" | "keys" | "genesis" | "network">) {
+  constructor(world: Pick<World, "nodes" | "queue" | "keys" | "genesis" | "network" | "drawn">) {
     this.#world = world;
   }
 
@@ -99,6 +99,7 @@ export class Gates implements LinkGuard {
       },
       replica,
       changeProving: (height) => disk.log(() => false).changeProving(height),
+      pageSteps: this.#world.drawn.syncLimits.proofSteps,
       kept: this.#kept.get(index) ?? [],
       keep: (frames) => this.#kept.set(index, frames),
     });
@@ -158,6 +159,7 @@ export class Gates implements LinkGuard {
       peer: other.node.key,
       isDialed: own === pair.ends[0],
       hasGate: true,
+      hasPages: true,
       isVeiled,
       send: (frame) => this.#sendOn(pair, from, other, frame),
       unveil: () => undefined,

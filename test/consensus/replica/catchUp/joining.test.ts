@@ -76,7 +76,7 @@ function begin({
   };
   const shown = {
     anchor: block.header,
-    producersSince: 0,
+    expectOffer: () => 0,
     fits: () => true,
     has: () => true,
     hasReplaced: () => false,

@@ -312,3 +312,51 @@ it("A neighbour that proves its chain anew is asked for each page at once", () =
   bench.look(500);
   expect(bench.asked).toHaveLength(3);
 });
+
+/** The first `count` changes of a chain that has one in every tenth block. */
+function pagesUpTo(count) {
+  return { ...chainOf(10 * count, ...Array.from({ length: count }, (_, i) => 10 * i + 10)), continuation: {} };
+}
+
+/** One neighbour has shown a whole chain of 100 changes. The other one sends pages until a chain is chosen. */
+function raceWithPages(changesAPage, pageMs, newest) {
+  const bench = new Bench();
+  for (const peer of ["whole", "paging"]) bench.link(peer, 1e9);
+  bench.chains.received("whole", { ...chainOf(newest), ends: pagesUpTo(100).ends });
+  for (let page = 1; page <= 60 && bench.pass(pageMs) === undefined; page++) {
+    bench.chains.received("paging", pagesUpTo(page * changesAPage));
+    bench.look();
+  }
+  return bench;
+}
+
+it("A node waits for the pages that refute a chain of former producers, and takes no blocks meanwhile [J5]", () => {
+  const { chains } = raceWithPages(16, 1_000, 5_000);
+  expect([chains.anchor, chains.shownBy("whole"), chains.mayBeSuperseded]).toEqual([undefined, undefined, true]);
+});
+
+it.each([
+  ["drips its pages", 1, 3_000],
+  ["has pages without end", 16, 38_000],
+])("A neighbour that %s delays the choice only for a bounded time [J5]", (_, changesAPage, ms) => {
+  const { chains, now } = raceWithPages(changesAPage, 1_000, 1_005);
+  expect([chains.anchor?.height, now]).toEqual([1_005, ms]);
+});
+
+it.each([
+  ["does not halt if they show that it returned", true, 0],
+  ["halts if they show no return", false, 1],
+])("One set has two ends while pages still come: the node %s", (_, returns, halts) => {
+  const [first, third] = [makeConfiguration(KEYS.slice(0, 3)), makeConfiguration(KEYS.slice(2, 5))];
+  const ends = pagesUpTo(80).ends.map((end, i) => ({ ...end, of: i === 0 ? first.hash : SECOND.hash }));
+  const last = { ...ends[79], of: first.hash, next: third };
+  if (returns) ends.splice(78, 2, { ...ends[78], next: first }, last);
+  const bench = new Bench("omitting", "honest");
+  bench.chains.received("omitting", { ...chainOf(900), ends: [last] });
+  for (let count = 16; count < 80; count += 16) {
+    bench.chains.received("honest", { ...pagesUpTo(count), ends: ends.slice(0, count) });
+    expect([bench.pass(1_000), bench.halted]).toEqual([undefined, []]);
+  }
+  bench.chains.received("honest", { ...chainOf(900), ends });
+  expect([bench.look(), bench.halted.length]).toEqual([returns ? 900 : undefined, halts]);
+});

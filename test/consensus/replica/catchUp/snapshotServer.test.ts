@@ -7,8 +7,7 @@ import { encodeProducerSets, singleSet } from "../../../../chain/producers/produ
 import { partHash, snapshotParts, snapshotRootOf } from "../../../../chain/snapshot.ts";
 import { decodePayload } from "../../../../consensus/messages.ts";
 import { signedRootMessage } from "../../../../consensus/snapshotProof.ts";
-import { CHANGES_PROVEN_MAX } from "../../../../consensus/sync/missingProof.ts";
-import { PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
+import { OFFER_STEPS_MAX, PIECE } from "../../../../consensus/sync/bulk/snapshotMessages.ts";
 import { SnapshotServer } from "../../../../consensus/replica/catchUp/snapshotServer.ts";
 import { concatBytes } from "../../../../base/bytes.ts";
 import { KEYS } from "../../../fixtures/naiveChain.ts";
@@ -34,6 +33,6 @@ function offerAfter(changes, certificateBytes) {
 
 it("An offer shows the changes of the producers, and there is none when they do not fit into a message", () => {
   expect(offerAfter(3, 100).length).toBeGreaterThan(300);
-  expect(offerAfter(CHANGES_PROVEN_MAX + 1, 100)).toHaveLength(0);
-  expect(offerAfter(CHANGES_PROVEN_MAX, ATTACHMENTS_MAX_BYTES / 4)).toHaveLength(0);
+  expect(offerAfter(OFFER_STEPS_MAX + 1, 100)).toHaveLength(0);
+  expect(offerAfter(OFFER_STEPS_MAX, ATTACHMENTS_MAX_BYTES / 4)).toHaveLength(0);
 });

@@ -36,7 +36,7 @@ class Bench {
   pull = new SnapshotPull({
     now: () => this.now,
     neighbours: () => this.peers.keys(),
-    producersSince: () => 5,
+    expectOffer: () => 5,
     isWorth: ({ signed }) => signed.root.height > 5,
     isChainKnown: () => this.isChainKnown,
     request: (peer, request) => this.asked.push({ peer, ...request }),

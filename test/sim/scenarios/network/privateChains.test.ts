@@ -194,15 +194,11 @@ describe("Proofs of later producers", () => {
     cluster.propose(0, [next]);
     cluster.changed([next], 30_000, cluster.others(next));
     cluster.commit(next);
-    return gates.of(next).members.steps();
+    return [...gates.of(next).members.proveAbove(0)];
   };
   const admittedAfter = (steps: ReturnType<typeof handedTo>): number[] => {
     const { cluster, gates } = open(1, 3);
-    knock(
-      gates,
-      3,
-      steps.map((step) => ({ step })),
-    );
+    knock(gates, 3, [...steps.map((step) => ({ step })), { admits: true }]);
     return cluster.others().filter((index) => gates.of(3).members.isAdmitted(cluster.node(index).key));
   };
 

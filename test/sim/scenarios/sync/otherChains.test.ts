@@ -272,7 +272,6 @@ it.each([
 
 const SMALL_LIMITS = { farBehindBlocks: 8, rangeBlocks: 4, rangeBytes: 16 * 1024, pullRanges: 2 };
 const LATE_NODE = 5;
-const SLOW = 1;
 
 it("A node blames nobody for a proof that it read before a change of the producers and checked after it", () => {
   const cluster = Cluster.open(1, {
@@ -298,7 +297,8 @@ it("A node blames nobody for a proof that it read before a change of the produce
   let holds = true;
   cluster.simulation.listeners.push({
     stepped: (at, input, effects) => {
-      if (at.index !== LATE_NODE || input.kind !== "received" || input.from !== cluster.node(SLOW).key) return;
+      // Only the first proof is sure to need checks, since valid signatures are remembered.
+      if (at.index !== LATE_NODE || input.kind !== "received" || batches.size > 0) return;
       const payload = input.lane === "bulk" ? decodeEnvelope(input.frame)?.payload : undefined;
       const decoded = payload && decodePayload(cluster.simulation.genesis.chainId, payload);
       if (decoded?.ok !== true || decoded.value.kind !== "proofResponse") return;

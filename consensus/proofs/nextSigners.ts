@@ -1,0 +1,99 @@
+/**
+ * Decides which producers may sign next, for everybody who follows their changes without the blocks: a node that is far
+ * behind, the gate of a private chain, and a light client (docs/design/protocol.md, section 3, "Who signs next").
+ */
+import { err, ok, type Result } from "../../base/result.ts";
+import type { Header } from "../../chain/block/header.ts";
+import type { Configuration } from "../../chain/producers/configuration.ts";
+import { type FindProducerSets, jointSets, singleSet } from "../../chain/producers/producerSets.ts";
+import type { Certificate, CertificateDecoder, CertificateError } from "../certificate.ts";
+
+/** The producers that may sign, as far as their changes are proven. */
+export interface KnownSigners {
+  /** Sets whose handover is news, the newest last. A node whose own chain is within a change has two. */
+  readonly inForce: readonly Configuration[];
+  readonly findProducerSets: FindProducerSets;
+}
+
+/** An irreversible block that shows a change from one set to the next. */
+export interface Handover {
+  readonly height: number;
+  readonly old: Configuration;
+  readonly next: Configuration;
+  /** Whether both sets vote on the block. Otherwise it proposes the change. */
+  readonly isJoint: boolean;
+}
+
+/** Trusts one set from a height on. */
+export function trustSet(set: Configuration, from: number): KnownSigners {
+  return {
+    inForce: [set],
+    findProducerSets: (hash, height) => (hash === set.hash && height >= from ? singleSet(set) : undefined),
+  };
+}
+
+/** Above a handover both sets sign, and later the new set alone. The old set does not sign alone again [J1]. */
+export function applyHandover({ height: at, old, next, isJoint }: Handover): KnownSigners {
+  // Both sets vote on at least one block after the proposal.
+  const alone = trustSet(next, isJoint ? at + 1 : at + 2);
+  return {
+    inForce: alone.inForce,
+    findProducerSets: (hash, height) =>
+      alone.findProducerSets(hash, height) ?? (height > at ? findJoint(old, next, hash) : undefined),
+  };
+}
+
+/**
+ * Finds the sets that may sign a certificate which is said to introduce `next`. That set counts only together with the newest
+ * known one, and above a block in which that one can have proposed it.
+ */
+export function findSigners(
+  { inForce, findProducerSets }: KnownSigners,
+  next: Configuration | undefined,
+): FindProducerSets {
+  const newest = inForce.at(-1);
+  if (next === undefined || newest === undefined) return findProducerSets;
+  return (hash, height) =>
+    findProducerSets(hash, height) ?? (findProducerSets(newest.hash, height - 1) && findJoint(newest, next, hash));
+}
+
+/** Finds the handover to `next` that a header shows. The caller proves that its block is irreversible. */
+export function findHandover(known: KnownSigners, header: Header, next: Configuration): Handover | undefined {
+  const { height, configuration, nextConfiguration } = header;
+  const sets = findSigners(known, next)(configuration, height);
+  if (sets === undefined || !known.inForce.some(({ hash }) => hash === sets.current.hash)) return undefined;
+  if ((sets.next?.configuration.hash ?? nextConfiguration) !== next.hash) return undefined;
+  return { height, old: sets.current, next, isJoint: sets.next !== undefined };
+}
+
+/** Checks a certificate except for its signatures, and finds the handover to `next` that it proves, if any. */
+export function checkStep(
+  known: KnownSigners,
+  encoded: Uint8Array,
+  next: Configuration | undefined,
+  decoderOf: CertificateDecoder,
+): Result<{ readonly certificate: Certificate; readonly handover: Handover | undefined }, CertificateError> {
+  const decoded = decoderOf(findSigners(known, next))(encoded);
+  if (!decoded.ok) return decoded;
+  const certificate = decoded.value;
+  if (!certificate.isFinal)
+    return err({ code: "CERTIFICATE_INVALID", detail: "a certificate is of a block that is not irreversible" });
+  return ok({ certificate, handover: next && findHandover(known, certificate.header, next) });
+}
+
+function findJoint(old: Configuration, next: Configuration, hash: string): ReturnType<FindProducerSets> {
+  // The block that proposed the next set may be unknown, and certificates do not depend on it.
+  const joint = jointSets(old, next, 0);
+  return joint.hash === hash ? joint : undefined;
+}
+
+/** Counts the entries below a height in an ascending list. */
+export function countBelow(entries: readonly { readonly height: number }[], height: number): number {
+  let [low, high] = [0, entries.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((entries[middle]?.height ?? height) < height) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
