@@ -357,3 +357,14 @@ function countOnes(value: number): number {
   for (let rest = value; rest > 0; rest = Math.floor(rest / 2)) ones += rest % 2;
   return ones;
 }
+
+/** Takes the frontier of the leaves before a leaf from that leaf's inclusion proof, whose left siblings are its peaks. */
+export function extractFrontier(index: number, treeSize: number, proof: readonly Uint8Array[]): Frontier {
+  const path = new Path(index, treeSize - 1);
+  const peaks: Uint8Array[] = [];
+  for (const node of proof) {
+    if (path.siblingIsLeft()) peaks.unshift(node);
+    path.ascend();
+  }
+  return { size: index, peaks };
+}

@@ -138,6 +138,31 @@ export const blocksRoute = route({
   errors: ["BLOCKS_GONE"],
 });
 
+export const pageRoute = route({
+  method: "GET",
+  path: "/v1/pages",
+  right: "read",
+  operationId: "page",
+  tag: "chain",
+  summary: "Irreversible blocks and their receipts in the stored encoding, for backups",
+  description: "A page ends after 256 blocks or 1 MiB, and before the first block that is missing or not irreversible.",
+  query: z.strictObject({
+    from: wholeNumber(1, Number.MAX_SAFE_INTEGER).default(1).meta({ example: "2" }),
+    to: wholeNumber(1, Number.MAX_SAFE_INTEGER).optional().meta({ description: "the last block", example: "2" }),
+  }),
+  answer: z.object({
+    entries: z.array(
+      z.object({
+        block: base64url.describe("message Block of proto/chain.proto"),
+        receipts: base64url.optional().describe("the encoded list; absent if the node does not hold it"),
+        certificate: base64url.optional().describe("the first at or above this height"),
+      }),
+    ),
+  }),
+  example: { entries: [{ block: "CvsBCAISIBrFvHBx", receipts: "CgQIARAC", certificate: BLOCK.certificate }] },
+  errors: ["BLOCKS_GONE"],
+});
+
 export const blockParams = z.object({
   ref: z
     .string()

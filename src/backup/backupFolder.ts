@@ -1,63 +1,106 @@
 /**
- * The folder of a backup, in the format `cairn-backup/1` or `/2` (docs/guides/backup.md). Only damaged parts change. The manifest
- * lists them, and is replaced last, so a run that fails leaves the earlier backup whole.
+ * The folder of a backup (docs/guides/backup.md). The manifest lists its files. It is replaced after new files are on the disk,
+ * and before old ones are deleted, so a run that fails leaves a whole backup.
  */
 import { createHash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { z } from "zod";
-import { BLOCK_MAX_BYTES, decodeBlock } from "../../chain/block/block.ts";
+import { type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
+import { PAGE_FILE_SUFFIX } from "../storage/history/pageFile.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { issueOf } from "../directory/zodIssue.ts";
-import type { ReadBlock } from "../inspect/exportChain.ts";
-import { MessageStreamError, readMessages, withLength } from "../system/messageStream.ts";
 import { systemCode } from "../system/systemError.ts";
 // oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
 import { readChunks, readJsonValue } from "../system/textFile.ts";
 import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
 import { RepeatedName } from "../../base/jsonText.ts";
 
-export const BACKUP_FORMAT = "cairn-backup/1";
-/** Format of a backup that begins with a snapshot. Other backups keep the first format, which earlier releases read. */
-export const BASED_FORMAT = "cairn-backup/2";
+export const BACKUP_FORMAT = "cairn-backup/3";
+export const PART_NAME = /^(\d{10,16})-(\d{10,16})-[0-9a-f]{8}\.pages$/;
+export const OLD_PART_NAME = /^\d+\.blocks$/;
+export const SNAPSHOT_NAME = /^\d{10,16}\.snapshot$/;
 export const BASE_FILE = "base.snapshot";
 export const MANIFEST_FILE = "backup.json";
-/** Size limit of a manifest. A part takes about 300 bytes in it, so this is a backup every minute for a year and a half. */
+/** Size limit of a manifest. A part takes about 350 bytes in it, so this is a backup every minute for over a year. */
 const MANIFEST_MAX_BYTES = 256 * 1024 * 1024;
 
 const count = z.int().nonnegative();
 const hash = z.string().regex(/^[0-9a-f]{64}$/);
 
-const partSchema = z.strictObject({
+const entrySchema = z.strictObject({
   bytes: count,
   sha256: hash,
-  /** Height, id and time of the newest block up to the end of this part. */
+  /** Height, id and time of the newest block in the file. */
   height: count,
   id: hash,
   time: count,
-  /** Height of the newest certificate up to the end of this part; 0: there is none. */
+  /** Height of the newest certificate in the file; 0: there is none. */
   certifiedHeight: count,
+});
+
+const partSchema = entrySchema.extend({
+  file: z.string().regex(PART_NAME),
+  from: count.min(1),
+  /** The first and the last block whose receipts no node has given. */
+  lacksReceipts: z.strictObject({ from: count, to: count }).optional(),
 });
 
 /** Evidence against producers. `evidence` is the message `Evidence` of proto/bft.proto. Other fields are dropped. */
 export const evidenceSchema = z.array(z.object({ producer: hash, kind: z.string(), evidence: z.base64url() }));
 
-const manifestSchema = z.strictObject({
-  format: z.enum([BACKUP_FORMAT, BASED_FORMAT]),
+const commonSchema = z.strictObject({
   chainId: hash,
   /** Time at which the last run ended; null until the first run has ended. */
   completedAt: z.iso.datetime().nullable(),
-  /** The snapshot after which the parts begin. */
-  base: partSchema.optional(),
-  parts: z.array(partSchema),
   evidence: evidenceSchema,
   /** Hashes of the packed applications that the chain has named, oldest first. `code/` has the files that a node gave. */
   code: z.array(hash),
 });
 
+const manifestSchema = commonSchema.extend({
+  format: z.literal(BACKUP_FORMAT),
+  /** The snapshot with which a backup of a node without the first blocks began. Audits execute from it. */
+  base: entrySchema.extend({ file: z.literal(BASE_FILE) }).optional(),
+  /** The newest snapshot, unless that is the base. */
+  snapshot: entrySchema.extend({ file: z.string().regex(SNAPSHOT_NAME) }).optional(),
+  parts: z
+    .array(partSchema)
+    .refine(
+      (parts) => parts.every(({ from, height }, at) => from <= height && from > (parts[at - 1]?.height ?? 0)),
+      "must have ascending heights",
+    ),
+  /** The file with which the next run begins to check old files. */
+  rereadFrom: z.string().optional(),
+  /** Files that the last run could not repair. */
+  damaged: z.array(z.string()).optional(),
+});
+
+const oldManifestSchema = commonSchema
+  .extend({
+    format: z.enum(["cairn-backup/1", "cairn-backup/2"]),
+    base: entrySchema.optional(),
+    parts: z.array(entrySchema),
+  })
+  .transform(({ base, parts, ...rest }) => ({
+    ...rest,
+    base: base && { ...base, file: BASE_FILE },
+    parts: parts.map((part, at) => ({
+      ...part,
+      file: nameOldPart(at),
+      from: ((parts[at - 1] ?? base)?.height ?? 0) + 1,
+    })),
+  }));
+
+/** A part or a snapshot, as the manifest lists it. */
+export type Entry = z.output<typeof entrySchema> & { readonly file: string };
 export type Part = z.output<typeof partSchema>;
-export type Manifest = z.output<typeof manifestSchema>;
+
+export interface Manifest extends Omit<z.output<typeof manifestSchema>, "format" | "base"> {
+  readonly format: z.output<typeof manifestSchema | typeof oldManifestSchema>["format"];
+  readonly base?: Entry | undefined;
+}
 
 export interface Backup {
   readonly folder: string;
@@ -71,6 +114,9 @@ export interface Backup {
 export class BackupError extends Error {
   override readonly name = "BackupError";
 }
+
+/** A file that the manifest lists is damaged. */
+export class FileDamaged extends BackupError {}
 
 const REPAIR = "take that file from another copy of this backup, or make a new backup in another folder";
 const FROM_A_NODE = "cairn backup create repairs it from a node, or take that file from another copy of this backup";
@@ -97,11 +143,11 @@ export function readManifest(folder: string): Manifest {
     throw error instanceof SyntaxError ? new ManifestDamaged(file, "it is not JSON") : error;
   }
   const { format } = Object(value) as { readonly format?: unknown };
-  if (typeof format === "string" && /^cairn-backup\/(?![12]$)\d+$/.test(format))
+  if (typeof format === "string" && /^cairn-backup\/(?![123]$)\d+$/.test(format))
     throw new BackupError(
-      `${file} has the format ${format}, and this release reads up to ${BASED_FORMAT}: use a later release`,
+      `${file} has the format ${format}, and this release reads up to ${BACKUP_FORMAT}: use a later release`,
     );
-  const read = manifestSchema.safeParse(value);
+  const read = (format === BACKUP_FORMAT ? manifestSchema : oldManifestSchema).safeParse(value);
   if (read.success) return read.data;
   const { path, message } = issueOf(read.error, value);
   throw new ManifestDamaged(file, `${path}: ${message}`);
@@ -126,81 +172,74 @@ export function openBackup(folder: string): Backup {
   const genesis = readGenesisFile(file);
   if (!genesis.ok) throw new BackupError(`${genesis.error.message}; ${FROM_A_NODE}`);
   if (genesis.value.chainId !== manifest.chainId)
-    throw damaged(file, `it is not the genesis of chain ${manifest.chainId}`, FROM_A_NODE);
+    throw damaged(file, `it is not the genesis of chain ${manifest.chainId}`);
   return { folder, manifest, genesis: genesis.value };
 }
 
-export function partFile(folder: string, index: number): string {
-  return join(folder, `${String(index + 1).padStart(6, "0")}.blocks`);
+/** Names a part by its content, so that no other part ever replaces it. */
+export function namePart({ from, height, sha256 }: Pick<Part, "from" | "height" | "sha256">): string {
+  return `${padHeight(from)}-${padHeight(height)}-${sha256.slice(0, 8)}${PAGE_FILE_SUFFIX}`;
 }
 
-/** First byte of a record: a block as nodes send it, or the certificate of the block before the record. */
-export const TAGS = { block: "b".charCodeAt(0), certificate: "c".charCodeAt(0) } as const;
+export function nameSnapshot(height: number): string {
+  return `${padHeight(height)}.snapshot`;
+}
 
-export function encodeRecord(kind: keyof typeof TAGS, ...content: readonly Uint8Array[]): Uint8Array {
-  return withLength(Buffer.concat([Uint8Array.of(TAGS[kind]), ...content]));
+/** Names a part of the formats 1 and 2. */
+export function nameOldPart(index: number): string {
+  return `${String(index + 1).padStart(6, "0")}.blocks`;
+}
+
+function padHeight(height: number): string {
+  return String(height).padStart(10, "0");
 }
 
 /** The newest block of a backup; undefined if it has only the genesis. */
-export function endOf({ base, parts }: Manifest): Part | undefined {
+export function endOf({ base, parts }: Manifest): Entry | undefined {
   return parts.at(-1) ?? base;
 }
 
-/** Whether a file has the size and checksum of its entry. Rejects with the system's error. */
-export async function isIntact(file: string, part: Part, onRead: (bytes: number) => void): Promise<boolean> {
+/** Lists the snapshots, the older one first. */
+export function listSnapshots({ base, snapshot }: Manifest): Entry[] {
+  return [base, snapshot].filter((entry) => entry !== undefined);
+}
+
+/** Lists the ranges of consecutive blocks, the lowest first. A backup without parts has one empty range. */
+export function listRanges({ base, parts }: Manifest): HeightRange[] {
+  const ranges: { from: number; to: number }[] = [];
+  for (const { from, height } of parts) {
+    const last = ranges.at(-1);
+    if (last?.to === from - 1) last.to = height;
+    else ranges.push({ from, to: height });
+  }
+  return ranges.length > 0 ? ranges : [{ from: (base?.height ?? 0) + 1, to: base?.height ?? 0 }];
+}
+
+/** Lists the blocks that are missing between the first and the last block of a backup. */
+export function listBackupGaps(manifest: Manifest): HeightRange[] {
+  const ranges = listRanges(manifest);
+  return listGaps(ranges.at(-1)?.from ?? 1, ranges).filter(({ from }) => from > 1);
+}
+
+export function hasSize(folder: string, { file, bytes }: Entry): boolean {
+  return statSync(join(folder, file), { throwIfNoEntry: false })?.size === bytes;
+}
+
+/** Compares a file with the size and checksum of its entry. Rejects with the system's error. */
+export async function findDamage(folder: string, entry: Entry): Promise<BackupError | undefined> {
   try {
-    for await (const chunk of chunksOf(file, part)) onRead(chunk.length);
-    return true;
+    for await (const _ of readEntry(folder, entry));
+    return undefined;
   } catch (error) {
-    if (error instanceof BackupError) return false;
+    if (error instanceof BackupError) return error;
     throw error;
   }
 }
 
-/**
- * The blocks of a backup after its genesis or snapshot, each with its own certificate. The blocks before a damage come first.
- * Throws BackupError, or the system's error.
- */
-export async function* blocksOf({ folder, manifest, damage }: Backup): AsyncGenerator<ReadBlock, void, undefined> {
-  // A block waits for the next record, which may be its certificate, also in the next part.
-  let held: ReadBlock | undefined;
-  for (const [index, part] of manifest.parts.entries()) {
-    const file = partFile(folder, index);
-    try {
-      for await (const record of readMessages(chunksOf(file, part), BLOCK_MAX_BYTES + 1)) {
-        const content = record.subarray(1);
-        if (record[0] === TAGS.certificate && held !== undefined) {
-          held = { block: held.block, certificate: content };
-          continue;
-        }
-        const block = record[0] === TAGS.block ? decodeBlock(content) : undefined;
-        if (block?.ok !== true)
-          throw damaged(file, `the record after block ${held?.block.header.height ?? 0} is wrong`, FROM_A_NODE);
-        if (held !== undefined) yield held;
-        held = { block: block.value, certificate: undefined };
-      }
-      if (held?.block.id !== part.id || held.block.header.height !== part.height)
-        throw damaged(
-          file,
-          `it does not end with block ${part.height} ${part.id}, as ${MANIFEST_FILE} says`,
-          FROM_A_NODE,
-        );
-    } catch (error) {
-      if (held !== undefined) yield held;
-      throw error instanceof MessageStreamError ? damaged(file, error.message, FROM_A_NODE) : error;
-    }
-  }
-  if (held !== undefined) yield held;
-  if (damage !== undefined) throw damage;
-}
-
-/** The snapshot with which a backup begins. Throws BackupError, or the system's error. */
-export function baseOf({ folder }: Backup, base: Part): AsyncIterable<Uint8Array> {
-  return chunksOf(join(folder, BASE_FILE), base, REPAIR);
-}
-
-async function* chunksOf(file: string, part: Part, remedy = FROM_A_NODE): AsyncGenerator<Uint8Array, void, undefined> {
-  if (!existsSync(file)) throw new BackupError(`${file} is missing; ${remedy}`);
+/** Reads a file. Throws BackupError at its end unless it matches its entry, or the system's error. */
+export async function* readEntry(folder: string, entry: Entry): AsyncGenerator<Uint8Array, void, undefined> {
+  const file = join(folder, entry.file);
+  if (!existsSync(file)) throw new BackupError(`${file} is missing; ${adviseRepair(file)}`);
   const digest = createHash("sha256");
   let bytes = 0;
   try {
@@ -210,12 +249,23 @@ async function* chunksOf(file: string, part: Part, remedy = FROM_A_NODE): AsyncG
       yield chunk;
     }
   } catch (error) {
-    throw systemCode(error) === "EIO" ? damaged(file, `the disk cannot read it after ${bytes} bytes`, remedy) : error;
+    throw systemCode(error) === "EIO" ? damaged(file, `the disk cannot read it after ${bytes} bytes`) : error;
   }
-  if (bytes !== part.bytes) throw damaged(file, `it has ${bytes} bytes instead of ${part.bytes}`, remedy);
-  if (digest.digest("hex") !== part.sha256) throw damaged(file, "its checksum is wrong", remedy);
+  if (bytes !== entry.bytes) throw damaged(file, `it has ${bytes} bytes instead of ${entry.bytes}`);
+  if (digest.digest("hex") !== entry.sha256) throw damaged(file, "its checksum is wrong");
 }
 
-export function damaged(file: string, why: string, remedy = REPAIR): BackupError {
-  return new BackupError(`${file} is damaged: ${why}; ${remedy}`);
+/** Rejects with the system's error. */
+export async function measureFile(file: string): Promise<Pick<Entry, "bytes" | "sha256">> {
+  const digest = createHash("sha256");
+  for await (const chunk of readChunks(file)) digest.update(chunk);
+  return { bytes: statSync(file).size, sha256: digest.digest("hex") };
+}
+
+export function damaged(file: string, why: string): BackupError {
+  return new FileDamaged(`${file} is damaged: ${why}; ${adviseRepair(file)}`);
+}
+
+function adviseRepair(file: string): string {
+  return basename(file) === BASE_FILE ? REPAIR : FROM_A_NODE;
 }

@@ -10,7 +10,9 @@ import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { nodeWithin } from "../directory/nodeWithin.ts";
 import { refuseForeignFile } from "../inspect/chainDirectory.ts";
-import type { ReadBlock } from "../inspect/exportChain.ts";
+import { historyBelow } from "../snapshot/makeSnapshot.ts";
+import { newestProven } from "../snapshot/snapshotFolder.ts";
+import { StateReader } from "../storage/derived/stateDatabase.ts";
 import type { SnapshotRecord } from "../snapshot/snapshotFile.ts";
 import { bestSnapshot } from "../snapshot/takeSnapshot.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
@@ -20,8 +22,10 @@ import { replayJournalIfPossible } from "../storage/chain/journalReplay.ts";
 import { decodeStored } from "../storage/chain/storedBlocks.ts";
 import { StorageError } from "../storage/types.ts";
 import type { Manifest } from "./backupFolder.ts";
-import { listSegments } from "../storage/archive.ts";
-import type { HeightRange } from "../../chain/history/heightRanges.ts";
+import { Archive, segmentDir } from "../storage/archive.ts";
+import type { OpenedEntry } from "../../chain/history/historyPage.ts";
+import type { Frontier } from "../../chain/history/merkle.ts";
+import { findRange, type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
 
 export interface BackupSource {
   /** The directory or URL, for messages. */
@@ -29,18 +33,20 @@ export interface BackupSource {
   readonly genesis: GenesisFile;
   /** File with the first state, if the genesis names one. It may be missing. */
   readonly firstState: string | undefined;
-  /** Height from which on the node has every block; 1 if it has all blocks. */
-  readonly firstHeight: number;
-  /** Older blocks in the archive of the node, each range of which is a source of its own. */
-  readonly archived?: readonly HeightRange[] | undefined;
   readonly irreversibleHeight: number;
   /** Number of blocks above the irreversible one in the directory of a node that does not run. */
   readonly uncommitted?: number;
   /** True for the directory of a node that runs. It does not show whether the node is current. */
   readonly isRunning?: boolean;
   readonly evidence: Manifest["evidence"];
-  /** Irreversible blocks from a height on. The blocks end early if one is missing. */
-  blocks(from: number): AsyncIterable<ReadBlock> | Iterable<ReadBlock>;
+  /** Height of the newest snapshot that producers have signed; 0 if there is none. */
+  readonly snapshotHeight: number;
+  /** The blocks that the node lacks at this moment. It can prune and fetch old blocks during a backup. */
+  gaps(): Promise<readonly HeightRange[]>;
+  /** Irreversible blocks, with receipts as far as the node gives them. The blocks end early if one is missing. */
+  blocks(range: HeightRange): AsyncIterable<OpenedEntry> | Iterable<OpenedEntry>;
+  /** Frontier of the history tree over the blocks below a height, unchecked; undefined if the node cannot tell it. */
+  frontier(height: number): Promise<Frontier | undefined>;
   /** The newest snapshot that producers have signed, or else the present state. */
   snapshot(): AsyncIterable<SnapshotRecord>;
   /** A packed application by its hash; undefined if the node does not have it. */
@@ -59,35 +65,63 @@ export async function directorySource(dir: string): Promise<BackupSource> {
   const isRunning = journalsOf(dir).length > 0;
   if (isRunning) await sleep(2 * STORE_EVERY_MS);
   const chain = ChainReader.open(dir, genesis.value.chainId);
+  const state = readIfPossible(() => StateReader.open(dir, genesis.value.chainId));
   try {
-    // From here on, the blocks stay for this reader, even if the node deletes them.
-    chain.hold();
-    const { firstHeight = 1, irreversible } = chain.meta();
-    const irreversibleHeight = irreversible?.height ?? 0;
+    const irreversibleHeight = chain.meta().irreversible?.height ?? 0;
+    const archive = new Archive(dir, genesis.value.chainId);
+    const proven = newestProven(dir);
+    proven?.file.close();
     const firstState = join(dir, FIRST_STATE_FILE);
     return {
       name: dir,
       genesis: genesis.value,
       firstState: existsSync(firstState) ? firstState : undefined,
-      firstHeight,
-      archived: listSegments(dir),
+      snapshotHeight: proven?.signed.root.height ?? 0,
       irreversibleHeight,
       isRunning,
       uncommitted: isRunning ? 0 : [...chain.blocksAbove(irreversibleHeight)].length,
       evidence: chain.evidence().map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),
-      *blocks(from) {
-        for (let height = from; height <= irreversibleHeight; height++) {
-          const stored = chain.byHeight(height);
+      gaps: async () => listGaps(chain.firstHeight() ?? 1, archive.ranges),
+      *blocks({ from, to }) {
+        for (let height = from; height <= to; height++) {
+          const own = chain.byHeight(height);
+          const stored = own ?? archive.byHeight(height);
           if (stored === undefined) return;
-          yield { block: decodeStored(chain.file, stored), certificate: chain.certificateFor(height)?.certificate };
+          yield {
+            block: decodeStored(chain.file, stored),
+            receipts: readIfPossible(() => state?.receipts(height) ?? archive.receipts(height)),
+            certificate: (own ? chain : archive).certificateFor(height)?.certificate,
+          };
+        }
+      },
+      async frontier(height) {
+        const segment = height < (chain.firstHeight() ?? 1) ? findRange(archive.ranges, height) : undefined;
+        const reader = ChainReader.open(segment ? segmentDir(dir, segment) : dir);
+        try {
+          reader.hold();
+          return height < (reader.firstHeight() ?? 1) ? undefined : historyBelow(reader, height)?.frontier;
+        } finally {
+          reader.close();
         }
       },
       snapshot: () => bestSnapshot(dir),
       code: async (hash) => findCode(dir, hash),
-      close: () => chain.close(),
+      close() {
+        for (const reader of [chain, state, archive]) reader?.close();
+      },
     };
   } catch (error) {
-    chain.close();
+    for (const reader of [chain, state]) reader?.close();
+    throw error;
+  }
+}
+
+/** A missing or damaged state.db costs a backup only the receipts, which execution gives again. */
+function readIfPossible<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof StorageError) return undefined;
     throw error;
   }
 }

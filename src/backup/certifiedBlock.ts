@@ -12,3 +12,15 @@ export function ownCertificate({ block, certificate }: ReadBlock): Uint8Array | 
   // A certificate that does not decode stays, so that the verification names it.
   return header === undefined || sha256Hex(header) === block.id ? certificate : undefined;
 }
+
+/** Finds the certificates that BFT blocks carry for earlier blocks, by the id of the certified block. */
+export function findCarriedCertificates(entries: readonly Pick<ReadBlock, "block">[]): Map<string, Uint8Array> {
+  const carried = new Map<string, Uint8Array>();
+  for (const {
+    block: { proof },
+  } of entries) {
+    const header = proof && findCertifiedHeader(proof);
+    if (proof && header) carried.set(sha256Hex(header), proof);
+  }
+  return carried;
+}

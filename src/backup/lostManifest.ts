@@ -1,63 +1,85 @@
 /** Reads a backup whose manifest is damaged or missing. All but the evidence in a manifest follows from the other files. */
-import { createHash } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { BLOCK_MAX_BYTES, decodeBlock } from "../../chain/block/block.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { readGenesisFile } from "../directory/genesisFile.ts";
-import { laterCodeIn } from "../snapshot/snapshotCode.ts";
-import { readSnapshot, SnapshotError } from "../snapshot/snapshotFile.ts";
-import { MessageStreamError, readMessages } from "../system/messageStream.ts";
-// oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
-import { readChunks } from "../system/textFile.ts";
 import {
   type Backup,
   BACKUP_FORMAT,
   BackupError,
   BASE_FILE,
-  BASED_FORMAT,
+  type Entry,
+  type Manifest,
   MANIFEST_FILE,
   ManifestDamaged,
+  measureFile,
+  nameOldPart,
+  namePart,
+  OLD_PART_NAME,
   type Part,
-  partFile,
+  PART_NAME,
   readManifest,
-  TAGS,
+  SNAPSHOT_NAME,
 } from "./backupFolder.ts";
-
-type End = Omit<Part, "bytes" | "sha256">;
+import { checkSnapshot } from "./backupSnapshot.ts";
+import { readOldRecords, readPages } from "./readParts.ts";
+import { type PartContent, summarizeBlock } from "./writeParts.ts";
 
 /**
- * The backup as its files show it, up to the first part that is missing or does not continue the one before it. `isWhole`: no
- * part is left out. Undefined if the manifest can be read, or the folder has no backup. Rejects as {@link readManifest}.
+ * The backup as its files show it, up to the first damaged part. `isWhole`: no part is left out. Undefined if the manifest can
+ * be read, or the folder has no backup. Rejects as {@link readManifest}.
  */
 export async function withoutManifest(folder: string): Promise<(Backup & { readonly isWhole: boolean }) | undefined> {
-  const hasBase = existsSync(join(folder, BASE_FILE));
-  if (!hasBase && !existsSync(partFile(folder, 0))) return undefined;
+  const names = existsSync(`${folder}/.`) ? readdirSync(folder).sort() : [];
+  const isOld = names.includes(nameOldPart(0)) || !names.some((name) => PART_NAME.test(name));
+  const hasBase = names.includes(BASE_FILE);
+  if (isOld && !hasBase && !names.includes(nameOldPart(0))) return undefined;
   const why = whyUnreadable(folder);
   const genesis = why === undefined ? undefined : readGenesisFile(join(folder, NODE_FILES.genesis));
   if (genesis?.ok !== true) return undefined;
   const { chainId, terms } = genesis.value;
-  const code = terms.code === undefined ? [] : [terms.code];
-  const base = hasBase ? await entryOf(join(folder, BASE_FILE), (bytes) => endOfBase(bytes, code)) : undefined;
-  if (hasBase && base === undefined) return undefined;
+  const code = new Set(terms.code === undefined ? [] : [terms.code]);
+  const describeSnapshot = async (file: string): Promise<Entry | undefined> => {
+    const checked = await checkSnapshot(join(folder, file), chainId).catch(ignoreDamage);
+    for (const hash of checked?.code ?? []) code.add(hash);
+    return checked?.entry;
+  };
+  const base = hasBase ? await describeSnapshot(BASE_FILE) : undefined;
+  if (isOld && hasBase && base === undefined) return undefined;
+  const newest = isOld ? undefined : names.findLast((name) => SNAPSHOT_NAME.test(name));
+  const snapshot = newest === undefined ? undefined : await describeSnapshot(newest);
+  const files = isOld
+    ? names.filter((name) => OLD_PART_NAME.test(name)).map((_, at) => nameOldPart(at))
+    : choosePageFiles(names);
   const parts: Part[] = [];
-  while (existsSync(partFile(folder, parts.length))) {
-    const part = await entryOf(partFile(folder, parts.length), (bytes) => endOfPart(bytes, parts.at(-1) ?? base, code));
+  for (const file of files) {
+    const part = await (
+      isOld ? describeOldPart(folder, file, parts.at(-1) ?? base, code) : describePart(folder, file, code)
+    ).catch(ignoreDamage);
     if (part === undefined) break;
     parts.push(part);
   }
-  const format = hasBase ? BASED_FORMAT : BACKUP_FORMAT;
-  const completedAt = new Date().toISOString();
-  const isWhole = readdirSync(folder).filter((name) => /^\d+\.blocks$/.test(name)).length === parts.length;
-  const remedy = isWhole
-    ? "cairn backup create writes it again"
-    : `${partFile(folder, parts.length)} is damaged or missing, too. Take ${MANIFEST_FILE} from another copy of this backup, or make a new backup in another folder`;
+  const broken = files[parts.length];
+  const remedy =
+    broken === undefined
+      ? "cairn backup create writes it again"
+      : `${join(folder, broken)} is damaged or missing, too. Take ${MANIFEST_FILE} from another copy of this backup, or make a new backup in another folder`;
+  const manifest: Manifest = {
+    format: isOld ? `cairn-backup/${hasBase ? 2 : 1}` : BACKUP_FORMAT,
+    chainId,
+    completedAt: new Date().toISOString(),
+    base,
+    snapshot,
+    parts,
+    evidence: [],
+    code: [...code],
+  };
   return {
     folder,
     genesis: genesis.value,
-    manifest: { format, chainId, completedAt, ...(base && { base }), parts, evidence: [], code },
+    manifest,
     damage: new BackupError(`${why}; ${remedy}`),
-    isWhole,
+    isWhole: broken === undefined,
   };
 }
 
@@ -73,60 +95,44 @@ function whyUnreadable(folder: string): string | undefined {
   }
 }
 
-/** @returns undefined if the file is damaged */
-async function entryOf(
-  file: string,
-  endIn: (bytes: AsyncIterable<Uint8Array>) => Promise<End | undefined>,
-): Promise<Part | undefined> {
-  const digest = createHash("sha256");
-  let bytes = 0;
-  const chunks = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-    for await (const chunk of readChunks(file)) {
-      digest.update(chunk);
-      bytes += chunk.length;
-      yield chunk;
-    }
-  };
-  try {
-    const end = await endIn(chunks());
-    return end && { ...end, bytes, sha256: digest.digest("hex") };
-  } catch (error) {
-    if (error instanceof MessageStreamError || error instanceof SnapshotError) return undefined;
-    throw error;
-  }
+function ignoreDamage(error: unknown): undefined {
+  if (error instanceof BackupError) return undefined;
+  throw error;
 }
 
-/** @param code gets the hashes of the code that the snapshot names */
-async function endOfBase(bytes: AsyncIterable<Uint8Array>, code: string[]): Promise<End | undefined> {
-  let newest: Uint8Array | undefined;
-  for await (const record of readSnapshot(bytes)) {
-    if (record.kind === "offer") code.push(...laterCodeIn(record));
-    if (record.kind === "block") newest = record.block;
-  }
-  const block = newest && decodeBlock(newest);
-  if (block?.ok !== true) return undefined;
-  const { height, time } = block.value.header;
-  return { height, id: block.value.id, time, certifiedHeight: height };
+/** A run that was killed can leave parts that overlap others. Of those that begin together, the longest counts. */
+function choosePageFiles(sorted: readonly string[]): string[] {
+  const longest = new Map(sorted.filter((name) => PART_NAME.test(name)).map((name) => [Number.parseInt(name), name]));
+  let end = 0;
+  return [...longest].flatMap(([from, name]) => {
+    if (from <= end) return [];
+    end = Number(PART_NAME.exec(name)?.[2]);
+    return name;
+  });
 }
 
 /** @param code gets the hashes of the code that the blocks name */
-async function endOfPart(
-  bytes: AsyncIterable<Uint8Array>,
-  after: End | undefined,
-  code: string[],
-): Promise<End | undefined> {
-  let end = after;
-  for await (const record of readMessages(bytes, BLOCK_MAX_BYTES + 1)) {
-    if (record[0] === TAGS.certificate && end !== undefined) {
-      end = { ...end, certifiedHeight: end.height };
-      continue;
-    }
-    const block = record[0] === TAGS.block ? decodeBlock(record.subarray(1)) : undefined;
-    if (block?.ok !== true) return undefined;
-    const { id, header, nextConfiguration } = block.value;
-    if (header.height !== (end?.height ?? 0) + 1 || (end !== undefined && header.parent !== end.id)) return undefined;
-    end = { height: header.height, id, time: header.time, certifiedHeight: end?.certifiedHeight ?? 0 };
-    if (nextConfiguration?.code !== undefined) code.push(nextConfiguration.code);
+async function describePart(folder: string, file: string, code: Set<string>): Promise<Part | undefined> {
+  let content: PartContent | undefined;
+  for (const { entries } of readPages(join(folder, file)))
+    for (const entry of entries) content = summarizeBlock(content, entry, code);
+  const part = content && { file, ...content, ...(await measureFile(join(folder, file))) };
+  return part && namePart(part) === file ? part : undefined;
+}
+
+async function describeOldPart(
+  folder: string,
+  file: string,
+  after: Entry | undefined,
+  code: Set<string>,
+): Promise<Part | undefined> {
+  if (!existsSync(join(folder, file))) return undefined;
+  let content: PartContent | undefined = after && { ...after, from: after.height + 1 };
+  for await (const block of readOldRecords(join(folder, file))) {
+    if (block instanceof Uint8Array) continue;
+    const { height, parent } = block.header;
+    if (height !== (content?.height ?? 0) + 1 || (content !== undefined && parent !== content.id)) return undefined;
+    content = summarizeBlock(content, { block }, code);
   }
-  return end;
+  return content && { ...content, file, ...(await measureFile(join(folder, file))) };
 }

@@ -20,11 +20,13 @@ export interface CopiedHistory {
 /**
  * Can be interrupted at any time, and repeated. The caller holds the directory's lock. Rejects with a StorageError.
  * @param onProgress gets the lowest height so far
+ * @param makesIndex whether a directory without index.db gets one
  */
 export async function copyHistory(
   dir: string,
   chainId: string,
   onProgress: (height: number) => void = () => undefined,
+  makesIndex = false,
 ): Promise<CopiedHistory> {
   finishTakeOver(dir);
   // Only a start may make a missing state.db.
@@ -36,7 +38,7 @@ export async function copyHistory(
   const chain = await ChainStore.open(dir, events, { chainId });
   let derived: DerivedStore | undefined;
   try {
-    const index = { index: existsSync(indexFile(dir)), indexFrom: findFirstIndexed(chain.reader) };
+    const index = { index: makesIndex || existsSync(indexFile(dir)), indexFrom: findFirstIndexed(chain.reader) };
     derived = await DerivedStore.open(dir, events, { chainId, ...index });
     const history = new StoredHistory({ chain, derived });
     const local = new LocalBackfill(history, { dir, chainId, archive, takesSpoiled: true, onFault });

@@ -1,4 +1,6 @@
 /** Compression with zstd, and a bound on what a frame unpacks to. */
+// oxlint-disable-next-line no-restricted-imports -- Compressed files are binary.
+import { closeSync, openSync, readSync } from "node:fs";
 import { constants, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 
 /** Makes one frame with a checksum, at the default level. Higher levels gain little on hashes and signatures. */
@@ -11,10 +13,25 @@ export function compress(bytes: Uint8Array): Buffer {
  * @returns undefined if the frame is damaged, or unpacks to any other size
  */
 export function decompress(frame: Uint8Array, plainBytes: number): Buffer | undefined {
+  const plain = decompressUpTo(frame, plainBytes);
+  return plain?.length === plainBytes ? plain : undefined;
+}
+
+/** Unpacks a frame for a caller that checks the result by its hash. @returns undefined for other bytes, or too large a result */
+export function decompressUpTo(frame: Uint8Array, maxBytes: number): Buffer | undefined {
   try {
-    const plain = zstdDecompressSync(frame, { maxOutputLength: Math.max(1, plainBytes) });
-    return plain.length === plainBytes ? plain : undefined;
+    return zstdDecompressSync(frame, { maxOutputLength: Math.max(1, maxBytes), finishFlush: constants.ZSTD_e_flush });
   } catch {
     return undefined;
+  }
+}
+
+/** Unpacks the start of a compressed text file. Its first block of 128 KiB takes less than half of that. Throws the system's error. */
+export function decompressStart(file: string, maxBytes: number): Buffer | undefined {
+  const [descriptor, start] = [openSync(file, "r"), Buffer.alloc(64 * 1024)];
+  try {
+    return decompressUpTo(start.subarray(0, readSync(descriptor, start)), maxBytes);
+  } finally {
+    closeSync(descriptor);
   }
 }

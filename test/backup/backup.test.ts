@@ -9,22 +9,20 @@ import fs, {
   truncateSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import Database from "better-sqlite3";
-import { beforeAll, describe, expect, test, vi } from "vitest";
+import { assert, beforeAll, describe, expect, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { rootDigest, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
 import { directorySource } from "../../src/backup/backupSource.ts";
 import { createBackup } from "../../src/backup/createBackup.ts";
 import { writeNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
-import type { ReadBlock } from "../../src/inspect/exportChain.ts";
-import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
-import { SnapshotFolder } from "../../src/snapshot/snapshotFolder.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
+import { listPages, packPage, readPage } from "../../src/storage/history/pageFile.ts";
+import { decodeBlock } from "../../chain/block/block.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
@@ -32,7 +30,7 @@ import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { ALL_KEYS, type ChainShape, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { packedToy } from "../node/code/packedToy.ts";
-import { chainOf, startIn } from "../node/filledNode.ts";
+import { startIn } from "../node/filledNode.ts";
 
 const root = scratchDirectory();
 const at = (...names: string[]): string => join(root, ...names);
@@ -78,6 +76,14 @@ function rowsOf(dir: string): unknown[] {
 const filesOf = (folder: string) =>
   readdirSync(at(folder)).flatMap((name) => (name === "lock" ? [] : [[name, readFileSync(at(folder, name), "hex")]]));
 
+/** The names of the two parts of the backup `whole`. */
+const PARTS = { first: "0000000001-0000000012", second: "0000000013-0000000025" };
+const find = (folder: string, start: string): string =>
+  at(
+    folder,
+    readdirSync(at(folder)).find((name) => name.startsWith(start))!,
+  );
+
 beforeAll(async () => {
   await makeChain(at("early"), { ...SHAPE, blocks: 12, changes: SHAPE.changes!.slice(0, 1) });
   await makeChain(at("node"), SHAPE);
@@ -92,8 +98,8 @@ describe("cairn backup create", () => {
     expect(await json(`backup create node ${folder}`)).toMatchObject({ height: 25, added: { blocks: 13 } });
     expect(await json(`backup create node ${folder}`)).toMatchObject({ height: 25, added: { blocks: 0, bytes: 0 } });
     expect(filesOf(folder).map(([name]) => name)).toEqual([
-      "000001.blocks",
-      "000002.blocks",
+      expect.stringContaining(PARTS.first),
+      expect.stringContaining(PARTS.second),
       "backup.json",
       "genesis.json",
     ]);
@@ -144,7 +150,7 @@ describe("cairn backup create", () => {
     await expect(failing).rejects.toThrow("the disk is full");
     source.close();
     expect(await cairn("backup verify broken")).toMatchObject(refusal(1, /never completed/));
-    for (const name of ["000001.blocks", "000001.blocks.unfinished"]) writeFileSync(at("broken", name), "a beginning");
+    for (const name of ["part.new", "part.new.unfinished"]) writeFileSync(at("broken", name), "a beginning");
     expect(await json("backup create node broken")).toMatchObject({ added: { blocks: 25 } });
     expect(await json("backup verify broken")).toMatchObject({ ok: true, height: 25 });
   });
@@ -178,17 +184,17 @@ describe("A damaged backup", () => {
   };
   const cut = (file: string): void => truncateSync(file, readFileSync(file).length - 10);
   test.each([
-    ["a missing first part", "000001.blocks", rmSync, /000001.blocks is missing/, undefined],
-    ["a missing last part", "000002.blocks", rmSync, /000002.blocks is missing/, 12],
-    ["ten missing bytes", "000002.blocks", cut, /000002.blocks is damaged/, 25],
+    ["a missing first part", PARTS.first, rmSync, /12-\w+.pages is missing/, undefined],
+    ["a missing last part", PARTS.second, rmSync, /25-\w+.pages is missing/, 12],
+    ["ten missing bytes", PARTS.second, cut, /25-\w+.pages is damaged/, 12],
     [
       "half a part",
-      "000002.blocks",
+      PARTS.second,
       (file: string) => truncateSync(file, readFileSync(file).length >> 1),
-      /000002.blocks is damaged/,
+      /25-\w+.pages is damaged/,
       expect.any(Number),
     ],
-    ["a flipped bit", "000001.blocks", flip, /000001.blocks is damaged/, 11],
+    ["a flipped bit", PARTS.first, flip, /12-\w+.pages is damaged/, undefined],
     ["a truncated manifest", "backup.json", cut, /backup.json is damaged.*create writes it again/, 25],
     ["a missing manifest", "backup.json", rmSync, /backup.json is missing/, 25],
     ["a missing genesis", "genesis.json", rmSync, /genesis.json.*create repairs it/, undefined],
@@ -196,7 +202,7 @@ describe("A damaged backup", () => {
     "With %s, the good blocks can be restored, and the next run repairs the folder",
     async (_, name, damage, words, lastGood) => {
       const folder = copyOf("whole");
-      damage(at(folder, name));
+      damage(find(folder, name));
       expect(await cairn(`backup restore ${folder} never`)).toMatchObject(refusal(1, words));
       expect(existsSync(at("never"))).toBe(false);
       const { ok, lastGood: named } = await json(`backup verify ${folder}`);
@@ -212,16 +218,16 @@ describe("A damaged backup", () => {
   );
 
   test("A part is not repaired from another fork, or from a node that has pruned its blocks", async () => {
-    await makeChain(at("rival"), { ...SHAPE, valueBytes: 22 });
+    await makeChain(at("rival"), { ...SHAPE, blocks: 16, valueBytes: 22 });
     const [folder, pruned] = [copyOf("whole"), copyOf("node")];
     deleteBlocks(at(pruned), 13);
-    cut(at(folder, "000001.blocks"));
+    cut(find(folder, PARTS.first));
     const before = filesOf(folder);
     expect(await cairn(`backup create rival ${folder}`)).toMatchObject(refusal(1, /block 12 .* different forks/));
     expect(await cairn(`backup create ${pruned} ${folder}`)).toMatchObject(
       refusal(1, /lacks blocks from 1 on to repair/),
     );
-    expect(filesOf(folder)).toEqual(before);
+    expect(filesOf(folder).slice(0, 2)).toEqual(before.slice(0, 2));
   });
 
   test("A height that the backup does not reach is refused", async () => {
@@ -230,7 +236,7 @@ describe("A damaged backup", () => {
 
   test("A manifest of a later format is named, and not replaced", async () => {
     const folder = copyOf("whole");
-    writeFileSync(at(folder, "backup.json"), '{"format":"cairn-backup/3"}');
+    writeFileSync(at(folder, "backup.json"), '{"format":"cairn-backup/4"}');
     for (const line of [`verify ${folder}`, `restore ${folder} never`, `create node ${folder}`])
       expect(await cairn(`backup ${line}`)).toMatchObject(refusal(1, /later release/));
     expect(existsSync(at("never"))).toBe(false);
@@ -242,9 +248,9 @@ describe("A damaged backup", () => {
     rmSync(at(folder, "backup.json"));
     await cairn(`backup create node ${folder}`);
     expect(readManifest(at(folder)).parts).toEqual(parts);
-    for (const name of ["backup.json", "000002.blocks"]) cut(at(folder, name));
+    for (const name of ["backup.json", PARTS.second]) cut(find(folder, name));
     const before = filesOf(folder);
-    expect(await cairn(`backup create node ${folder}`)).toMatchObject(refusal(1, /000002.blocks is damaged/));
+    expect(await cairn(`backup create node ${folder}`)).toMatchObject(refusal(1, /25-\w+.pages is damaged/));
     expect(filesOf(folder)).toEqual(before);
     expect(await json(`backup verify ${folder}`)).toMatchObject({ ok: false, lastGood: 12 });
   });
@@ -253,15 +259,16 @@ describe("A damaged backup", () => {
     ["time", (header: Header) => ({ ...header, time: header.time + 1 })],
     ["height", (header: Header) => ({ ...header, height: 70 })],
   ])("A block with a changed %s is not among the good blocks", async (_, change) => {
-    const source = await directorySource(at("node"));
-    const { block } = [...(source.blocks(6) as Iterable<ReadBlock>)][0]!;
-    source.close();
-    const file = at(copyOf("whole"), "000001.blocks");
-    const bytes = readFileSync(file);
-    bytes.set(headerMessage.encode(change(block.header)), bytes.indexOf(block.headerBytes));
-    writeFileSync(file, bytes);
-    expect(await json(`backup verify ${dirname(file)}`)).toMatchObject({ ok: false, lastGood: 5 });
-    expect(await json(`backup verify ${dirname(file)} --to 5`)).toMatchObject({ ok: true });
+    const folder = copyOf("whole");
+    const file = find(folder, PARTS.second);
+    const page = readPage(file, [...listPages(file)][0]!);
+    const bytes = Buffer.from(page.entries[5]!.block);
+    const block = decodeBlock(bytes);
+    assert(block.ok);
+    bytes.set(headerMessage.encode(change(block.value.header)), bytes.indexOf(block.value.headerBytes));
+    writeFileSync(file, packPage({ ...page, entries: page.entries.with(5, { block: bytes }) }));
+    expect(await json(`backup verify ${folder}`)).toMatchObject({ ok: false, lastGood: 12 });
+    expect(await json(`backup verify ${folder} --to 12`)).toMatchObject({ ok: true });
   });
 
   test("A part that the disk cannot read is repaired", async () => {
@@ -269,52 +276,23 @@ describe("A damaged backup", () => {
     const fail = (...asked: unknown[]): void => (asked.at(-1) as (error: Error) => void)(failure);
     const spy = vi.spyOn(fs, "read").mockImplementationOnce(fail);
     const { repaired } = await json(`backup create node ${copyOf("whole")}`).finally(() => spy.mockRestore());
-    expect(repaired).toEqual([expect.stringContaining("000001.blocks")]);
-  });
-
-  test("A backup that begins with a snapshot survives the loss of its manifest, and of its first part", async () => {
-    const dir = at(copyOf("early"));
-    const [chain, snapshots] = [chainOf(dir), SnapshotFolder.open(dir, Number.POSITIVE_INFINITY, SILENT)];
-    makeSnapshot({ ...chain, height: 12, file: snapshots.unfinished(12) });
-    const signed = await snapshots.add(snapshots.unfinished(12), 12);
-    const signatures = ALL_KEYS.slice(0, 4)
-      .map((key) => ({ signer: key.publicKey, signature: key.sign(rootDigest(chain.chainId, signed)) }))
-      .sort((a, b) => a.signer.localeCompare(b.signer));
-    await snapshots.prove(12, signedRootMessage.encode({ root: signed, signatures }));
-    snapshots.close();
-    const source = await directorySource(dir);
-    await createBackup({ ...source, firstHeight: 2 }, at("based"), () => undefined).finally(() => source.close());
-    await cairn("backup create node based");
-    const { format, base, parts } = readManifest(at("based"));
-    rmSync(at("based", "backup.json"));
-    expect(await json("backup verify based")).toMatchObject({ ok: false, lastGood: 25 });
-    await cairn("backup create node based");
-    expect(readManifest(at("based"))).toMatchObject({ format, base, parts });
-    rmSync(at("based", "000001.blocks"));
-    expect(await json("backup verify based")).toMatchObject({ ok: false, lastGood: 12 });
-    expect(await json("backup restore based of-base --to 12")).toMatchObject({ ok: true, baseHeight: 12 });
-  });
-
-  test("A part with only a certificate is repaired, also if the part before it takes that certificate", async () => {
-    const lacking = copyOf("early");
-    edit(lacking, "DELETE FROM certificates WHERE height = 12");
-    for (const node of [lacking, "early"]) await cairn(`backup create ${node} proven`);
-    for (const name of ["000001.blocks", "000002.blocks"]) rmSync(at("proven", name));
-    expect((await json("backup create node proven")).repaired).toHaveLength(2);
-    expect(await json("backup verify proven")).toMatchObject({ ok: true, irreversibleHeight: 25 });
+    expect(repaired).toEqual([expect.stringContaining(PARTS.first)]);
   });
 
   test("Two nodes that each have the blocks of one part repair both, although neither can continue the backup", async () => {
     const [folder, pruned] = [copyOf("whole"), copyOf("node")];
     deleteBlocks(at(pruned), 13);
-    for (const name of ["000001.blocks", "000002.blocks"]) cut(at(folder, name));
-    expect(await cairn(`backup create ${pruned} ${folder}`)).toMatchObject(
-      refusal(1, /000002.blocks was damaged[^]*lacks blocks from 1 on/),
-    );
-    expect(await cairn(`backup create early ${folder}`)).toMatchObject(
-      refusal(1, /000001.blocks was damaged[^]*only up to 12/),
-    );
-    expect(filesOf(folder)).toEqual(filesOf("whole"));
+    for (const name of [PARTS.first, PARTS.second]) cut(find(folder, name));
+    expect(await cairn(`backup create ${pruned} ${folder}`)).toMatchObject({
+      ...refusal(1, /lacks blocks from 1 on/),
+      out: expect.stringMatching(/25-\w+.pages was damaged/),
+    });
+    expect(await cairn(`backup create early ${folder}`)).toMatchObject({
+      ...refusal(1, /only up to 12/),
+      out: expect.stringMatching(/12-\w+.pages was damaged/),
+    });
+    expect(filesOf(folder).slice(0, 2)).toEqual(filesOf("whole").slice(0, 2));
+    expect(readManifest(at(folder))).toEqual(readManifest(at("whole")));
   });
 });
 

@@ -153,6 +153,7 @@ test("Every command runs", limit, async () => {
   await cairn("backup create net/node0 backup");
   await cairn(`backup verify backup ${genesis}`);
   await cairn(`backup restore backup whole ${genesis}`);
+  await cairn("backup fill backup whole");
   await cairn("inspect net/node0 export --out blocks.jsonl");
   await cairn(`import blocks.jsonl imported ${genesis}`);
   expect(await cairn("producers confirm-lost-record net/node1 2>&1 || test $? = 1")).toContain("record is intact");

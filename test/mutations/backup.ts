@@ -3,32 +3,65 @@ import type { MutationSpec } from "./runner.ts";
 
 const tag = "backup";
 const BACKUP = ["test/backup/backup.test.ts"];
+const YEARS = ["test/backup/years.test.ts"];
 const IMPORT = ["test/backup/import.test.ts"];
 
 export const BACKUPS: readonly MutationSpec[] = [
   {
     tag,
     name: "a backup is continued from another fork",
-    file: "src/backup/writePart.ts",
-    find: "requireSame(id, isNew ? header.parent : block.id);",
+    file: "src/backup/createBackup.ts",
+    find: "await requireSameEnd(run);",
     replace: "",
     tests: BACKUP,
   },
   {
     tag,
     name: "a damaged part is repaired from another fork",
-    file: "src/backup/writePart.ts",
-    find: "requireSame(to.id, id);",
-    replace: "",
+    file: "src/backup/repairBackup.ts",
+    find: "requireSameBlock(run, height, id, entry.block.id);",
+    replace: "void id;",
     tests: BACKUP,
   },
   {
     tag,
     name: "a backup that ends at a missing block counts as complete",
-    file: "src/backup/writePart.ts",
-    find: "if (height < to.height)",
-    replace: "if (height < 0)",
+    file: "src/backup/addBlocks.ts",
+    find: "throw missingBlock(run, next);",
+    replace: "return;",
     tests: BACKUP,
+  },
+  {
+    tag,
+    name: "another fork continues a backup after a gap",
+    file: "src/backup/addBlocks.ts",
+    find: "if (end && snapshot)",
+    replace: "if (end && snapshot && target < 0)",
+    tests: YEARS,
+  },
+  {
+    tag,
+    name: "another fork fills the gap of a backup",
+    file: "src/backup/addBlocks.ts",
+    find: "if (after) require",
+    replace: "if (after && done < 0) require",
+    tests: YEARS,
+  },
+  {
+    tag,
+    name: "an unchecked snapshot replaces that of a backup",
+    file: "src/backup/backupSnapshot.ts",
+    find: "check?.end();",
+    replace: "",
+    tests: YEARS,
+  },
+  {
+    tag,
+    name: "a restore from a snapshot ignores an earlier trusted block",
+    file: "src/backup/replayPlan.ts",
+    find: "if (block.header.parent !== id) break;",
+    replace: "",
+    tests: YEARS,
   },
   {
     tag,

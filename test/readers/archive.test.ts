@@ -94,15 +94,13 @@ test("A stream gives the archived blocks, and then fails with the gap", async ()
   expect(heights).toEqual([0, 1, 2, 3, 4, 5, 6]);
 });
 
-test("A backup names the archived blocks that it lacks, and can be continued from their folder", async () => {
-  expect((await run("backup create stopped based")).err).toContain("lacks the archived blocks 1 to 6");
+test("A backup takes the archived blocks, and names the gap after them", async () => {
   await cairn("backup create chain2 whole");
   expect(await run("backup create stopped whole")).toMatchObject({
     status: 1,
-    err: expect.stringContaining("archive/1-6"),
+    out: expect.stringContaining("has blocks 1 to 6, "),
+    err: expect.stringMatching(GAP),
   });
-  await cairn("backup create stopped/archive/1-6 whole");
-  expect(await run("backup create stopped whole")).toMatchObject({ status: 1, err: expect.stringMatching(GAP) });
   await cairn("backup create chain27 whole");
   await cairn("backup verify whole");
 });

@@ -2,7 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
-import { blocksOf, openBackup } from "../../src/backup/backupFolder.ts";
+import { readBlocks } from "../../src/backup/readParts.ts";
+import { openBackup } from "../../src/backup/backupFolder.ts";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { checkSaved } from "../../src/client/light/savedProof.ts";
 import { readExport } from "../../src/inspect/exportChain.ts";
@@ -218,7 +219,7 @@ export const COLUMNS: readonly Column[] = [
     ["first blocks and a signed snapshot"],
     async (_, { out }) => {
       const backup = openBackup(String(out));
-      return (await idsOf(blocksOf(backup))).at(-1) ?? backup.manifest.base?.id;
+      return (await idsOf(readBlocks(backup, { from: 1, to: Infinity }))).at(-1);
     },
   ),
 

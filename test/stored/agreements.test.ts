@@ -1,5 +1,5 @@
 // This release reads the chain with isolated code that each release stored, and the files beside it (`makeAgreements.ts`).
-import { readFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { describe, expect, test } from "vitest";
@@ -38,6 +38,16 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
     } finally {
       await auditor.end("SIGKILL");
     }
+  });
+
+  test("That backup is converted by its next run, although a part is damaged, and keeps its first snapshot", async () => {
+    cpSync(join(dir, "backup"), join(dir, "continued"), { recursive: true });
+    cpSync(join(dir, "north"), join(dir, "source"), { recursive: true });
+    writeFileSync(join(dir, "continued/000001.blocks"), "");
+    expect(await cairn("backup create source continued")).toContain("000001.blocks was damaged");
+    expect(readdirSync(join(dir, "continued")).join()).not.toContain(".blocks");
+    expect(read("continued/base.snapshot")).toBe(read("backup/base.snapshot"));
+    await cairn("backup verify continued");
   });
 
   test("The killed producers answer as before, continue requests, calls and governance, and verify", async () => {

@@ -1,5 +1,5 @@
 // This release reads the chain of an application that each release stored, and the files beside it (`makeApplication.ts`).
-import { existsSync, readFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -50,6 +50,15 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
 
   if (isPacked)
     test("A node from the backup has the notes", () => expectRestored("backup restore backup", "from-backup"));
+
+  if (isPacked)
+    test("A continued backup gains the restore from a snapshot", async () => {
+      cpSync(join(dir, "net/node0"), join(dir, "source"), { recursive: true });
+      await cairn("backup create source backup");
+      expect(await cairn(`backup restore backup quick ${trusted}`)).toContain("after a signed snapshot");
+      const report = JSON.parse(await cairn("inspect quick verify --json"));
+      expect([report.firstHeight, report.firstReceiptHeight]).toEqual([undefined, undefined]);
+    });
 
   describe("when its nodes run", () => {
     beforeAll(async () => {

@@ -21,6 +21,7 @@ import { sha256Hex } from "../../../base/hash.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { VERSION_MAX } from "../../../chain/versions.ts";
 import { whyNotRead } from "../../system/systemError.ts";
+import { decompressStart, decompressUpTo } from "../../system/zstd.ts";
 import { PACKED_MAX_BYTES } from "../../../chain/constants.ts";
 import { fileText } from "../../../base/fileText.ts";
 // oxlint-disable-next-line no-restricted-imports -- A packed file is hashed as bytes, after `asWritten` has decoded it.
@@ -128,7 +129,11 @@ function parseHead(head: string): PackedHead {
 /** Reads only the first line of a packed file. If that fails, {@link readPacked} tells why. */
 export function readPackedHead(file: string): PackedHead | undefined {
   try {
-    const { text = "" } = readFirstLine(file, HEAD_BYTES);
+    // The magic number of zstd is not text.
+    const text =
+      readFirstLine(file, HEAD_BYTES).text ??
+      decompressStart(file, PACKED_MAX_BYTES)?.toString("utf8", 0, HEAD_BYTES).split("\n")[0] ??
+      "";
     const head = text.slice(FIRST_LINE.length);
     return text.startsWith(FIRST_LINE) && isKnownFormat(head) ? parseHead(head) : undefined;
   } catch {
@@ -142,13 +147,18 @@ export function readPacked(file: string): Result<Packed, string> {
     const { size } = statSync(file);
     // UTF-16 with CRLF takes up to four bytes for one.
     const packed =
-      size > 4 * PACKED_MAX_BYTES
-        ? err(tooLarge(size))
-        : decodePacked(asWritten(readBytes(file, 4 * PACKED_MAX_BYTES)));
+      size > 4 * PACKED_MAX_BYTES ? err(tooLarge(size)) : decodeFile(readBytes(file, 4 * PACKED_MAX_BYTES));
     return packed.ok ? packed : err(`${file}: ${packed.error}`);
   } catch (error) {
     return err(whyNotRead(file, error));
   }
+}
+
+/** Backups hold isolated code compressed. */
+function decodeFile(bytes: Buffer): Result<Packed, string> {
+  const plain = decompressUpTo(bytes, PACKED_MAX_BYTES);
+  const packed = plain && decodePacked(plain);
+  return packed?.ok === true && packed.value.isIsolated ? packed : decodePacked(asWritten(bytes));
 }
 
 /** The bytes of a packed file before git, an editor or a shell has saved it in its own way. */

@@ -1,6 +1,6 @@
 /** Declares `cairn backup`, `import` and `snapshot`. */
 import type { Command, OptionValues } from "@commander-js/extra-typings";
-import { APPLICATION, examples, type Runs, withNewNodeFlags } from "../flags.ts";
+import { APPLICATION, AUDIT, examples, type Runs, withNewNodeFlags } from "../flags.ts";
 
 const GENESIS = "the genesis to trust (default: the genesis in the backup)";
 
@@ -27,7 +27,7 @@ function addBackup(program: Command, runs: Runs): void {
     .description("back up the whole history of a chain, verify the backup, or restore a node from it");
   backup
     .command("create")
-    .description("write all irreversible blocks to a folder; later runs are incremental, and repair damaged parts")
+    .description("write the irreversible blocks and a snapshot to a folder; later runs add to it, and repair it")
     .argument("<where>", "a node's directory, running or stopped, or its URL")
     .argument("<folder>", "a new or empty folder, or an earlier backup of the same chain")
     .option("--genesis <file>", "the genesis that the node must have; a genesis.state beside it is backed up too")
@@ -44,15 +44,25 @@ function addBackup(program: Command, runs: Runs): void {
     .description("verify a whole backup: hashes, signatures, certificates and every transaction's result")
     .argument("<folder>", "a folder from backup create")
     .option("--genesis <file>", GENESIS)
+    .option("--audit <folder>", AUDIT)
     .addHelpText(...examples("cairn backup verify /backup/cairn --genesis genesis.json"))
     .action(runs(() => import("./restore.ts"), "backupVerifyCommand"));
   withNewNodeFlags(withCheckFlags(backup.command("restore")))
-    .description("verify a backup, and create the directory of a follower with a new key and all blocks")
+    .description("create the directory of a follower with a new key from the snapshot and the blocks of a backup")
     .argument("<folder>", "a folder from backup create")
     .argument("<dir>", "a new or empty directory")
     .option("--genesis <file>", GENESIS)
+    .option("--execute", "execute all blocks, not only those after the snapshot")
     .addHelpText(...examples("cairn backup restore /backup/cairn me --genesis genesis.json"))
     .action(runs(() => import("./restore.ts"), "backupRestoreCommand"));
+  backup
+    .command("fill")
+    .description("give a node the old blocks and receipts that it lacks")
+    .argument("<folder>", "a folder from backup create")
+    .argument("<dir>", "a node's directory, running or stopped")
+    .option("--json", "print JSON")
+    .addHelpText(...examples("cairn backup fill /backup/cairn /var/lib/cairn"))
+    .action(runs(() => import("./fill.ts"), "backupFillCommand"));
   withNewNodeFlags(withCheckFlags(program.command("import")))
     .description("verify exported blocks, and create the directory of a follower with a new key and these blocks")
     .argument("<file>", "output of inspect export, in either format; - for standard input")

@@ -1,25 +1,23 @@
 /** `cairn backup create`. */
 import { join } from "node:path";
-import { BackupError, endOf, evidenceSchema } from "../../backup/backupFolder.ts";
+import { BackupError, endOf, listBackupGaps, listRanges, listSnapshots } from "../../backup/backupFolder.ts";
 import { type BackupSource, directorySource } from "../../backup/backupSource.ts";
-import { type BackupProgress, createBackup, repairsText } from "../../backup/createBackup.ts";
-import { readCode } from "../../directory/codeFiles.ts";
+import type { BackupProgress } from "../../backup/run.ts";
+import { createBackup, type Created } from "../../backup/createBackup.ts";
 import { firstStateBeside } from "../../directory/firstStateFile.ts";
-import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
+import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { StorageError } from "../../storage/types.ts";
 import { timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
 import { cliErrorOf } from "../client.ts";
-import { fetchCode } from "../code/code.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { isUrlOf, openSource } from "../inspect/openSource.ts";
+import { isUrlOf } from "../inspect/openSource.ts";
 import { StaleWatch } from "../staleNodes.ts";
 import { printError, printResult } from "../terminal.ts";
 import { shareText, withProgress } from "./progressLine.ts";
-import { recordsOf } from "./snapshot.ts";
+import { urlSource } from "./urlSource.ts";
 import { withLastGoodBlock } from "../../inspect/lastGoodBlock.ts";
 import { SnapshotError } from "../../snapshot/snapshotFile.ts";
-import { segmentDir } from "../../storage/archive.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
 
 interface CreateFlags {
@@ -32,62 +30,16 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
   let source: BackupSource | undefined;
   const stale = new StaleWatch();
   try {
-    source = isUrlOf(where) ? await urlSource(where, flags, stale) : await directorySource(where);
+    source = isUrlOf(where) ? await urlSource(where, flags.token, stale.onStale) : await directorySource(where);
     const trusted = withTrustedGenesis(source, flags.genesis);
-    const { manifest, added, repaired } = await withProgress((show) =>
+    const created = await withProgress((show) =>
       createBackup(trusted, folder, (progress) => show((seconds) => progressText(progress, seconds))),
     );
-    const { height = 0, id = null, time = null, certifiedHeight = 0 } = endOf(manifest) ?? {};
-    if (certifiedHeight < height) {
-      const blocks = `blocks ${certifiedHeight + 1} to ${height}`;
-      printError(
-        `${where} has no certificate for ${blocks} yet: they are in the backup, and a later run adds their proof`,
-      );
-    }
-    const { uncommitted = 0 } = source;
-    if (uncommitted > 0) {
-      const why = `${uncommitted} newer blocks in ${where} are not in the backup, because they are not irreversible there`;
-      printError(
-        `${why}. After a crash they can contain confirmed transactions: start the node, and run this command ` +
-          "again",
-      );
-    }
-    if (source.isRunning === true && added.blocks === 0)
-      printError(
-        `warning: ${where} has no new block. Only its URL shows whether the node is cut off; give that instead`,
-      );
-    for (const code of manifest.code.filter((each) => !readCode(folder, "installed", each).ok)) {
-      const what = `${folder} has the blocks up to ${height}, but not the application code ${code}, which ${where} lacks`;
-      const remedy = "run this command with a node that has the code";
-      if (code === manifest.code.at(-1)) throw new BackupError(`${what}; ${remedy}`);
-      printError(
-        `warning: ${what}. A restore then needs a later file as --application, and fails if that gives other results; ${remedy}`,
-      );
-    }
-    const { base } = manifest;
-    for (const range of source.archived?.filter(({ to }) => to < (base?.height ?? 0)) ?? [])
-      printError(
-        `warning: ${folder} lacks the archived blocks ${formatRanges([range])}; copy the folder ${segmentDir("", range)} of the node's directory`,
-      );
-    const made = {
-      folder,
-      chainId: manifest.chainId,
-      height,
-      id,
-      time,
-      certifiedHeight,
-      added,
-      repaired,
-      ...(base && { baseHeight: base.height }),
-    };
-    const status = printResult(flags, made, () => {
-      const news = `added ${added.blocks} blocks with ${added.transactions} transactions, ${added.bytes} bytes`;
-      const begin =
-        base === undefined ? "blocks 1" : `a signed snapshot at height ${base.height}, and the blocks from there`;
-      const all =
-        time === null ? "the genesis; the chain has no blocks yet" : `${begin} to ${height}, up to ${timeText(time)}`;
-      return `${repairsText(repaired)}${added.bytes === 0 ? "nothing is new" : news}\n${folder} has ${all}`;
-    });
+    const problems = [...created.problems, ...reportMissingCode(created, where, folder)];
+    const result = describeResult(created, folder, problems);
+    printWarnings(result, source);
+    const status = printResult(flags, result, () => formatResult(result));
+    if (problems.length > 0) throw new BackupError(problems.join("\n"));
     stale.requireCurrent("the backup");
     return status;
   } catch (error) {
@@ -95,6 +47,82 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
   } finally {
     source?.close();
   }
+}
+
+function describeResult({ manifest, added, repaired, reread }: Created, folder: string, problems: readonly string[]) {
+  const { chainId, base, parts } = manifest;
+  const { height = 0, id = null, time = null } = endOf(manifest) ?? {};
+  const snapshotHeight = listSnapshots(manifest).at(-1)?.height;
+  const lacking = parts.flatMap(({ lacksReceipts }) => lacksReceipts ?? []);
+  return {
+    folder,
+    chainId,
+    height,
+    id,
+    time,
+    certifiedHeight: parts.reduce((most, part) => Math.max(most, part.certifiedHeight), snapshotHeight ?? 0),
+    added,
+    repaired,
+    baseHeight: base?.height,
+    snapshotHeight,
+    ranges: height === 0 ? [] : listRanges(manifest),
+    gaps: listBackupGaps(manifest),
+    lacksReceipts: lacking[0] && { from: lacking[0].from, to: (lacking.at(-1) ?? lacking[0]).to },
+    reread,
+    problems,
+  };
+}
+
+type Result = ReturnType<typeof describeResult>;
+
+function formatResult({ folder, time, added, repaired, reread, ranges, snapshotHeight }: Result): string {
+  const lines = repaired.map((file) => `${file} was damaged or missing, and is repaired`);
+  if (reread.files < reread.of)
+    lines.push(`checked the checksums of ${reread.files} of ${reread.of} earlier files, and the sizes of all parts`);
+  const news = `added ${added.blocks} blocks with ${added.transactions} transactions, ${added.bytes} bytes`;
+  const all =
+    time === null
+      ? "the genesis; the chain has no blocks yet"
+      : `blocks ${formatRanges(ranges)}, up to ${timeText(time)}`;
+  const state = snapshotHeight === undefined ? "" : `, and a signed snapshot at height ${snapshotHeight}`;
+  return [...lines, added.blocks === 0 ? "nothing is new" : news, `${folder} has ${all}${state}`].join("\n");
+}
+
+function printWarnings(result: Result, { name, uncommitted = 0, isRunning }: BackupSource): void {
+  const { folder, height, certifiedHeight, added, gaps, lacksReceipts, snapshotHeight = 0, problems } = result;
+  if (certifiedHeight < height) {
+    const blocks = `blocks ${certifiedHeight + 1} to ${height}`;
+    printError(
+      `${name} has no certificate for ${blocks} yet: they are in the backup, and a later run adds their proof`,
+    );
+  }
+  if (uncommitted > 0) {
+    const why = `${uncommitted} newer blocks in ${name} are not in the backup, because they are not irreversible there`;
+    printError(
+      `${why}. After a crash they can contain confirmed transactions: start the node, and run this command again`,
+    );
+  }
+  if (isRunning === true && added.blocks === 0)
+    printError(`warning: ${name} has no new block. Only its URL shows whether the node is cut off; give that instead`);
+  if (gaps.length > 0 && problems.length === 0)
+    printError(`warning: ${folder} lacks blocks ${formatRanges(gaps)}; back up a node that has them into this folder`);
+  if (lacksReceipts !== undefined && lacksReceipts.from <= snapshotHeight) {
+    const why = `${folder} lacks receipts within blocks ${formatRanges([lacksReceipts])}, which a restore gets only by execution`;
+    printError(`warning: ${why}; back up the directory of a node that has them into this folder`);
+  }
+}
+
+/** Warns of missing old code. @returns the problem if the newest code is missing */
+function reportMissingCode({ manifest, missingCode }: Created, where: string, folder: string): string[] {
+  return missingCode.flatMap((code) => {
+    const what = `${folder} has the blocks up to ${endOf(manifest)?.height ?? 0}, but not the application code ${code}, which ${where} lacks`;
+    const remedy = "run this command with a node that has the code";
+    if (code === manifest.code.at(-1)) return `${what}; ${remedy}`;
+    printError(
+      `warning: ${what}. Its blocks then need a later file as --application, and fail if that gives other results; ${remedy}`,
+    );
+    return [];
+  });
 }
 
 function failureOf(error: unknown, where: string, folder: string): unknown {
@@ -120,41 +148,6 @@ function withTrustedGenesis(source: BackupSource, file: string | undefined): Bac
     EXIT.no,
     `${source.name} belongs to chain ${source.genesis.chainId}, but ${file} is the genesis of ${chainId}`,
   );
-}
-
-async function urlSource(url: string, flags: CreateFlags, { onStale }: StaleWatch): Promise<BackupSource> {
-  const node = await openSource(url, flags, onStale);
-  const genesis = parseGenesis(await node.genesis());
-  if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
-  const evidence = evidenceSchema.safeParse(await node.evidence());
-  if (!evidence.success) throw new CliError(EXIT.no, "the node's evidence against producers has a wrong form");
-  const { irreversible, archived } = await node.summary();
-  const irreversibleHeight = irreversible.height;
-  return {
-    name: url,
-    genesis: genesis.value,
-    firstState: undefined,
-    firstHeight: Math.max(1, await node.firstHeight()),
-    archived,
-    irreversibleHeight,
-    evidence: evidence.data,
-    async *blocks(from) {
-      for await (const { read, isIrreversible } of node.exported(from, irreversibleHeight)) {
-        // Behind a load balancer, another node may answer, for which the block is still uncommitted.
-        if (!isIrreversible) return;
-        yield read();
-      }
-    },
-    async *snapshot() {
-      yield* await recordsOf(url, flags);
-    },
-    code: (hash) =>
-      fetchCode(hash, { url, token: flags.token }).catch((error: unknown) => {
-        if (error instanceof CliError && error.status === EXIT.no) return undefined;
-        throw error;
-      }),
-    close: () => node.close(),
-  };
 }
 
 function progressText({ step, done, total }: BackupProgress, seconds: number): string {

@@ -27,8 +27,11 @@ export interface LogCode {
   readonly application: Application;
   /** The file or package with which a node begins; undefined: that of the project, or the built-in application. */
   readonly module: string | undefined;
-  /** The packed files that a restored node gets: the one that the user has named, and those that have executed blocks. */
-  readonly files: () => readonly Packed[];
+  /**
+   * The packed files that a restored node gets: the one that the user has named, those that have executed blocks, and the
+   * allowed trusted ones among those that the chain has named.
+   */
+  readonly files: (named: ReadonlySet<string>) => readonly Packed[];
 }
 
 /** A place from which a log comes. */
@@ -83,7 +86,13 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
   return {
     application: installed.application,
     module,
-    files: () => [...(chosen?.packed?.name === name ? [chosen.packed] : []), ...installed.evaluated],
+    files: (named) => [
+      ...found.flatMap((file) =>
+        !file.isIsolated && named.has(file.code) ? (readListed([file], file.code)?.packed ?? []) : [],
+      ),
+      ...(chosen?.packed?.name === name ? [chosen.packed] : []),
+      ...installed.evaluated,
+    ],
   };
 }
 

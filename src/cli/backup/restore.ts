@@ -1,18 +1,32 @@
 /** `cairn backup verify`, `cairn backup restore` and `cairn import`. All three check blocks in the same way. */
 import { existsSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { type Backup, BackupError, baseOf, blocksOf, endOf, openBackup } from "../../backup/backupFolder.ts";
+import { dirname, join, resolve } from "node:path";
+import {
+  type Backup,
+  BackupError,
+  BACKUP_FORMAT,
+  endOf,
+  FileDamaged,
+  listBackupGaps,
+  listRanges,
+  openBackup,
+} from "../../backup/backupFolder.ts";
+import { copyIsolatedCode, listNamedCode, restoreHistory } from "../../backup/fillNode.ts";
+import { type Plan, planRestore, planVerification, type Stage } from "../../backup/replayPlan.ts";
+import { RECHECK_FILE, requestRecheck } from "../../backup/rereadFiles.ts";
+import { AuditError, readAuditedHeight } from "../../inspect/replay/audit.ts";
+import { formatRanges, type HeightRange } from "../../../chain/history/heightRanges.ts";
 import { withoutManifest } from "../../backup/lostManifest.ts";
 import { type Log, type Replayed, replayLog } from "../../backup/replayLog.ts";
 import { writeCode } from "../../directory/codeFiles.ts";
 import { isNodeDirectory } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE, firstStateBeside } from "../../directory/firstStateFile.ts";
-import { readGenesisFile } from "../../directory/genesisFile.ts";
+import { readGenesisFile, toGenesis } from "../../directory/genesisFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { makeRestoredNode } from "../../directory/restoredNode.ts";
 import { ExportError, type ReadBlock, readExport } from "../../inspect/exportChain.ts";
-import { type Counts, type Fault, FaultFound, faultText } from "../../inspect/report.ts";
+import { checkLines, type Counts, type Fault, FaultFound, faultText, listCheck } from "../../inspect/report.ts";
 import { StorageError } from "../../storage/types.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { whyNotRead, whyNotWritten } from "../../system/systemError.ts";
@@ -32,45 +46,121 @@ type ImportFlags = RestoreFlags & { readonly genesis: string };
 
 /** A log, and how much of it has been read: `done` of `total`; a total of 0 is unknown. */
 interface OpenLog extends Log, LogCode {
-  readonly blocks: AsyncIterable<ReadBlock>;
+  readonly blocks: Stage["blocks"];
   /** Height of the last block that is wanted; default: all. */
   readonly to: number | undefined;
   readonly share: (counts: Counts) => readonly [done: number, total: number];
 }
 
-export function backupVerifyCommand(folder: string, flags: VerifyFlags): Promise<ExitStatus> {
+type BackupLog = Omit<OpenLog, "blocks">;
+
+interface Outcome extends Replayed {
+  readonly gaps?: readonly HeightRange[];
+  /** The blocks that a restored node copies and checks after its start. */
+  readonly backfill?: HeightRange;
+  /** Messages about old parts that a restored node does not get. */
+  readonly faults?: readonly string[];
+}
+
+export function backupVerifyCommand(
+  folder: string,
+  flags: VerifyFlags & { readonly audit?: string },
+): Promise<ExitStatus> {
+  const { audit } = flags;
   const temporary = `${tmpdir()} (TMPDIR), where verification needs about as much space as state.db,`;
-  return withErrors(temporary, flags, async () => {
-    const log = await backupLog(folder, flags);
-    const replayed = await replay(log, undefined);
+  return withBackup(folder, temporary, flags, async (backup, log) => {
+    const isResumed = audit !== undefined && readAuditedHeight(audit, toGenesis(log.genesis)) !== undefined;
+    const plan = await planVerification(backup, log, isResumed);
+    const replayed = await replayPlan({ ...log, audit }, plan, undefined);
+    if (plan.damages.length > 0) throw new Damaged(plan.damages.map(({ message }) => message).join("\n"), 0);
+    const gaps = listBackupGaps(backup.manifest);
     const verdict = replayed.spoiled === undefined ? "everything checked is right" : "the backup can be restored";
-    return report(log, replayed, flags, colour("green", `ok: ${verdict}`));
+    const end = gaps.length === 0 ? colour("green", `ok: ${verdict}`) : `ok: ${verdict}, but blocks are missing`;
+    return report({ ...log, ...plan.last }, { ...replayed, gaps }, flags, end);
   });
 }
 
-export function backupRestoreCommand(folder: string, dir: string, flags: RestoreFlags): Promise<ExitStatus> {
-  return withErrors(dir, flags, async () => restore(await backupLog(folder, flags), dir, flags));
+export function backupRestoreCommand(
+  folder: string,
+  dir: string,
+  flags: RestoreFlags & { readonly execute?: boolean },
+): Promise<ExitStatus> {
+  return withBackup(folder, dir, flags, async (backup, log) => {
+    const plan = await planRestore(backup, log, flags.execute === true);
+    for (const { message } of plan.damages) printError(`warning: ${message}\nThe restore does without that snapshot`);
+    if (plan.damages.length > 0) requestRecheck(folder);
+    return restore({ ...log, ...plan.last }, dir, flags, async (unfinished) => {
+      const replayed = {
+        ...(await replayPlan(log, plan, unfinished)),
+        gaps: listBackupGaps(backup.manifest).filter(({ to }) => to < (log.to ?? Infinity)),
+      };
+      copyIsolatedCode(backup, unfinished);
+      const height = plan.last.base?.height;
+      if (height === undefined || backup.manifest.format !== BACKUP_FORMAT) return replayed;
+      const { faults, isCopied, firstHeight } = await restoreHistory(backup, unfinished, height);
+      if (faults.length > 0) requestRecheck(folder);
+      const checks = [...listCheck("hashes", firstHeight, height), ...replayed.checks];
+      const from = listRanges(backup.manifest).findLast((range) => range.from <= height)?.from ?? 1;
+      return {
+        ...replayed,
+        checks,
+        ...(faults.length > 0 && { faults }),
+        ...(!isCopied && { backfill: { from, to: height } }),
+      };
+    });
+  });
 }
 
 export function importCommand(file: string, dir: string, flags: ImportFlags): Promise<ExitStatus> {
-  return withErrors(dir, flags, () => restore(exportLog(file, flags), dir, flags));
+  return withErrors(dir, flags, () => {
+    const log = exportLog(file, flags);
+    return restore(log, dir, flags, (unfinished) => replay(log, unfinished));
+  });
 }
 
-async function backupLog(folder: string, flags: VerifyFlags): Promise<OpenLog> {
+/** After a failure, the next `backup create` reads all files, and so repairs what this command has found. */
+function withBackup(
+  folder: string,
+  written: string,
+  flags: VerifyFlags,
+  use: (backup: Backup, log: BackupLog) => Promise<ExitStatus>,
+): Promise<ExitStatus> {
+  return withErrors(written, flags, async () => {
+    const backup = await openTrustedBackup(folder, flags.genesis);
+    try {
+      return await use(backup, backupLog(backup, flags));
+    } catch (error) {
+      const isDamage = error instanceof Damaged || error instanceof FileDamaged;
+      if (isDamage && !requestRecheck(folder))
+        printError(
+          `${folder} is read-only here. So that cairn backup create finds the damage at once, create the file ${RECHECK_FILE} in it`,
+        );
+      const isOfBackup =
+        error instanceof Error && "path" in error && dirname(resolve(String(error.path))) === resolve(folder);
+      throw isOfBackup ? readFailure(folder, error) : error;
+    }
+  });
+}
+
+/** @param trusted the genesis that the backup must have */
+export async function openTrustedBackup(folder: string, trusted: string | undefined): Promise<Backup> {
   let backup: Backup;
   try {
     backup = (await withoutManifest(folder)) ?? openBackup(folder);
   } catch (error) {
     throw readFailure(folder, error);
   }
-  const { genesis, manifest } = backup;
-  const { chainId } = flags.genesis === undefined ? genesis : orThrow(readGenesisFile(flags.genesis));
-  if (chainId !== genesis.chainId)
-    throw new BackupError(
-      `${folder} is a backup of chain ${genesis.chainId}, but ${flags.genesis} is the genesis of ${chainId}`,
-    );
-  const { base } = manifest;
-  const to = flags.to === undefined ? undefined : wholeNumber("--to", flags.to, base?.height ?? 1);
+  const { genesis } = backup;
+  const { chainId } = trusted === undefined ? genesis : orThrow(readGenesisFile(trusted));
+  if (chainId === genesis.chainId) return backup;
+  throw new BackupError(
+    `${folder} is a backup of chain ${genesis.chainId}, but ${trusted} is the genesis of ${chainId}`,
+  );
+}
+
+function backupLog(backup: Backup, flags: VerifyFlags): BackupLog {
+  const { folder, genesis, manifest } = backup;
+  const to = flags.to === undefined ? undefined : wholeNumber("--to", flags.to, 1);
   const height = to ?? endOf(manifest)?.height ?? 0;
   return {
     name: folder,
@@ -80,8 +170,6 @@ async function backupLog(folder: string, flags: VerifyFlags): Promise<OpenLog> {
       backup: { ...backup, isTrusted: flags.genesis !== undefined },
     }),
     firstState: join(folder, FIRST_STATE_FILE),
-    base: base && { height: base.height, bytes: reading(folder, baseOf(backup, base)) },
-    blocks: reading(folder, blocksOf(backup)),
     to,
     evidence: manifest.evidence.map(({ evidence, ...rest }) => ({
       ...rest,
@@ -110,7 +198,7 @@ function exportLog(file: string, flags: ImportFlags): OpenLog {
     genesis,
     ...codeOfLog(genesis, flags.application, { beside: [flags.genesis, file === "-" ? undefined : file] }),
     firstState: firstStateBeside(flags.genesis),
-    blocks: reading(name, readExport(chunks())),
+    blocks: () => readExport(chunks()),
     to: flags.to === undefined ? undefined : wholeNumber("--to", flags.to, 1),
     evidence: [],
     trusted: trustedOf(flags),
@@ -139,8 +227,36 @@ function readFailure(name: string, error: unknown): unknown {
   return new CliError(EXIT.unreachable, whyNotRead("path" in error ? String(error.path) : name, error));
 }
 
+/** Only the last stage is stored in `dir`. */
+async function replayPlan(log: BackupLog, plan: Plan, dir: string | undefined): Promise<Replayed> {
+  const results: Replayed[] = [];
+  for (const stage of plan.earlier) {
+    const result = await replay({ ...log, ...stage, to: undefined, audit: undefined, evidence: [] }, undefined);
+    if (result.irreversibleHeight < result.blocks)
+      printError(
+        `warning: no certificate here covers blocks ${result.irreversibleHeight + 1} to ${result.blocks}, before a gap`,
+      );
+    results.push(result);
+  }
+  const last = await replay({ ...log, ...plan.last }, dir);
+  results.push(last);
+  const sum = (count: (result: Replayed) => number): number => results.reduce((total, each) => total + count(each), 0);
+  const checks = new Map(
+    [...results, plan].flatMap((each) => each.checks).map((check) => [`${check.kind} ${check.from}`, check]),
+  );
+  const spoiled = results.find((each) => each.spoiled)?.spoiled;
+  return {
+    ...last,
+    transactions: sum((each) => each.transactions),
+    signatures: sum((each) => each.signatures),
+    certificates: sum((each) => each.certificates),
+    checks: [...checks.values()].sort((a, b) => a.from - b.from),
+    ...(spoiled && { spoiled: { ...spoiled, blocks: sum((each) => each.spoiled?.blocks ?? 0) } }),
+  };
+}
+
 async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> {
-  if (log.base === undefined && log.genesis.firstState !== undefined && !existsSync(log.firstState))
+  if ((log.base ?? log.start) === undefined && log.genesis.firstState !== undefined && !existsSync(log.firstState))
     throw new BackupError(`${log.firstState} is missing: this chain began with that state`);
   const textOf = (counts: Counts, seconds: number): string => {
     const [done, total] = log.share(counts);
@@ -149,10 +265,10 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> 
   };
   // The blocks before a damage are checked, too, so that the error can name the last good one.
   let damage: BackupError | undefined;
-  const blocks = async function* (): AsyncGenerator<ReadBlock, void, undefined> {
+  const blocks = async function* (from: number): AsyncGenerator<ReadBlock, void, undefined> {
     try {
-      if (log.to !== undefined && log.to === log.base?.height) return;
-      for await (const read of log.blocks) {
+      if (log.to !== undefined && log.to < from) return;
+      for await (const read of reading(log.name, log.blocks(from))) {
         yield read;
         if (read.block.header.height === log.to) return;
       }
@@ -163,7 +279,11 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> 
   };
   const shortened = {
     ...log,
-    blocks: blocks(),
+    blocks,
+    // A snapshot above the last block that could be read proves nothing.
+    get proven() {
+      return damage === undefined ? log.proven : undefined;
+    },
     // Evidence may be against producers that come after the last block.
     get evidence() {
       return (log.to ?? damage) === undefined ? log.evidence : [];
@@ -172,10 +292,13 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> 
   const replayed = await withProgress((show) =>
     replayLog(shortened, dir, (counts) => show((seconds) => textOf(counts, seconds))),
   ).catch((error: unknown) => {
-    if (!(error instanceof FaultFound)) throw error;
+    if (!(error instanceof FaultFound)) throw damage ?? error;
     const { kind } = error.fault;
     // A log that lacks the trusted block has no good part.
-    const lastGood = kind === "block id" || kind === "chain row" ? 0 : (error.lastGood ?? 0);
+    const lastGood =
+      kind === "block id" || (kind === "chain row" && (damage === undefined || log.trusted !== undefined))
+        ? 0
+        : (error.lastGood ?? 0);
     throw new Damaged(damage?.message ?? wrongText(error), lastGood, error.fault);
   });
   if (damage !== undefined) throw new Damaged(damage.message, replayed.blocks);
@@ -197,24 +320,32 @@ class Damaged extends BackupError {
   }
 }
 
-async function restore(log: OpenLog, dir: string, flags: RestoreFlags): Promise<ExitStatus> {
+async function restore(
+  log: OpenLog,
+  dir: string,
+  flags: RestoreFlags,
+  replayInto: (unfinished: string) => Promise<Outcome>,
+): Promise<ExitStatus> {
   if (log.module !== undefined && isNodeDirectory(log.module))
     throw new CliError(EXIT.usage, `--application ${log.module}: a new node needs the application's file or package`);
   const settings = settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosenApplication(log.module));
   const firstState = existsSync(log.firstState) ? log.firstState : undefined;
   const node = { genesis: log.genesis, key: generateNodeKey(), settings, firstState };
-  const fill = async (unfinished: string): Promise<Replayed> => {
-    const result = await replay(log, unfinished);
-    for (const packed of log.files()) writeCode(unfinished, "installed", packed);
+  const fill = async (unfinished: string): Promise<Outcome> => {
+    const result = await replayInto(unfinished);
+    for (const packed of log.files(listNamedCode(unfinished, log.genesis))) writeCode(unfinished, "installed", packed);
     return result;
   };
   const replayed = orThrow(await makeRestoredNode(dir, node, fill));
-  return report(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
+  const status = report(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
+  if (replayed.faults === undefined) return status;
+  const lack = `${dir} has the state, but lacks old blocks. It fetches them from peers, or cairn backup fill adds them after a repair`;
+  throw new CliError(EXIT.no, [...replayed.faults, lack].join("\n"));
 }
 
 function report(
   { genesis: { name, chainId }, base }: Log,
-  replayed: Replayed,
+  replayed: Outcome,
   flags: VerifyFlags,
   end: string,
 ): ExitStatus {
@@ -241,13 +372,24 @@ function report(
   }
   return printResult(
     flags,
-    { ok: true, name, chainId, height: blocks, ...(base && { baseHeight: base.height }), ...replayed },
+    {
+      ok: replayed.faults === undefined,
+      name,
+      chainId,
+      height: blocks,
+      ...(base && { baseHeight: base.height }),
+      ...replayed,
+    },
     () => {
+      const { checks, gaps = [], backfill } = replayed;
+      const isExecuted = checks.some(
+        ({ kind, from, to }) => kind === "executed" && from === (base?.height ?? 0) + 1 && to === blocks,
+      );
       const lines: [string, string][] = [
         ["chain", `${printable(name)} (${chainId})`],
         [
           "blocks",
-          `${base ? `${blocks - base.height} after a signed snapshot at height ${base.height}` : blocks}, executed again; irreversible up to height ${irreversibleHeight}`,
+          `${base ? `${blocks - base.height} after a signed snapshot at height ${base.height}` : blocks}${isExecuted ? ", executed again" : ""}; irreversible up to height ${irreversibleHeight}`,
         ],
         ["newest block", `${blocks}:${id}  ${timeText(time)}`],
         ["transactions", String(transactions)],
@@ -257,13 +399,17 @@ function report(
       const signers = replayed.signers.map((each) => printable(each.name) || shortId(each.key));
       if (signers.length > 0) lines.push(["signed by", signers.join(", ")]);
       if (replayed.evidence > 0) lines.push(["evidence", `${replayed.evidence} against producers`]);
+      lines.push(...checkLines(checks));
+      if (gaps.length > 0) lines.push(["missing", `blocks ${formatRanges(gaps)}`]);
+      if (backfill)
+        lines.push(["history", `the running node copies blocks ${formatRanges([backfill])}, and checks their hashes`]);
       return `${fields(lines)}\n\n${end}`;
     },
   );
 }
 
 /** @param written the place to which the command writes */
-async function withErrors(
+export async function withErrors(
   written: string,
   { json }: VerifyFlags,
   work: () => Promise<ExitStatus>,
@@ -272,7 +418,7 @@ async function withErrors(
     return await work();
   } catch (error) {
     const isDamage = error instanceof StorageError && error.code === "DAMAGED";
-    if (error instanceof BackupError || isDamage) {
+    if (error instanceof BackupError || error instanceof AuditError || isDamage) {
       const { message } = error;
       if (json) printJson({ ok: false, message, ...(error instanceof Damaged && error.facts) });
       throw new CliError(EXIT.no, message);

@@ -1,0 +1,150 @@
+/** Adds the blocks, receipts and certificates that a node has and a backup lacks. */
+import { join } from "node:path";
+import { findRange, formatRanges, type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
+import type { OpenedEntry, OpenedPage } from "../../chain/history/historyPage.ts";
+import type { DeletedIds } from "../../chain/history/historyTree.ts";
+import { BackupError, endOf, type Entry, listRanges, listSnapshots, type Part } from "./backupFolder.ts";
+import { ownCertificate } from "./certifiedBlock.ts";
+import { extendFrontier, findPart, readPageAt, readPages } from "./readParts.ts";
+import type { Run } from "./run.ts";
+import { requireSameBlock, requireSameHistory } from "./sameChain.ts";
+import { listParts, type Start, writeParts } from "./writeParts.ts";
+
+/** Compares the newest block of the backup with the node's, if the node has that block or the next one. */
+export async function requireSameEnd(run: Run): Promise<void> {
+  const end = endOf(run.manifest);
+  if (end === undefined) return;
+  const found =
+    (await fetchBlock(run, end.height))?.block.id ?? (await fetchBlock(run, end.height + 1))?.block.header.parent;
+  if (found !== undefined) requireSameBlock(run, end.height, end.id, found);
+}
+
+/** Copies the new blocks, and those in the gaps of the backup. @param snapshot the one that this run has fetched */
+export async function addBlocks(
+  run: Run,
+  snapshot: { readonly entry: Entry; readonly deleted: DeletedIds } | undefined,
+): Promise<void> {
+  const { source, manifest, problems } = run;
+  const stateHeight = (snapshot?.entry ?? listSnapshots(manifest).at(-1))?.height ?? 0;
+  // A snapshot can be newer than the height that was read before it.
+  const target = Math.max(source.irreversibleHeight, snapshot?.entry.height ?? 0);
+  const end = readIntactPage(run, endOf(manifest)?.height ?? 0);
+  if (end && snapshot) requireSameHistory(run, extendFrontier(end), snapshot.deleted);
+  let gaps = await source.gaps();
+  for (const wanted of listGaps(target + 1, listRanges(manifest))) {
+    for (let from = wanted.from; from <= wanted.to;) {
+      const gap = findRange(gaps, from);
+      if (gap !== undefined && gap.to > stateHeight && gap.to < wanted.to) {
+        const why = `${source.name} lacks blocks ${from} to ${gap.to}, and has no snapshot that producers have signed`;
+        problems.push(`${why}\nBack up a node that has these blocks, or try again when this node has such a snapshot`);
+        return;
+      }
+      if (gap !== undefined) {
+        from = gap.to + 1;
+        continue;
+      }
+      let to = Math.min(wanted.to, (gaps.find((each) => each.from > from)?.from ?? Infinity) - 1);
+      const known = snapshot?.deleted.frontier;
+      const start = known?.size === from ? known : await findFrontier(run, from);
+      const next = start === undefined ? from : await copyRange(run, start, { from, to });
+      // The node may have pruned the next block meanwhile.
+      if (next <= to) gaps = await source.gaps();
+      if (next > to || findRange(gaps, next) !== undefined) {
+        from = next;
+        continue;
+      }
+      if (known !== undefined && known.size > from) to = Math.min(to, known.size - 1);
+      if (start !== undefined || to > stateHeight) throw missingBlock(run, next);
+      problems.push(
+        `${source.name} gives no proof of blocks ${formatRanges([{ from, to }])}; back up its directory into this folder once`,
+      );
+      from = to + 1;
+    }
+  }
+}
+
+/** @returns the height of the first block that was not copied */
+async function copyRange(run: Run, start: Start, range: HeightRange): Promise<number> {
+  const { source, manifest, added } = run;
+  const before = readIntactPage(run, manifest.parts.findLast(({ height }) => height < range.from)?.height ?? 0);
+  const after = readIntactPage(run, manifest.parts.find(({ from }) => from > range.to)?.from ?? 0);
+  let done = 0;
+  const blocks = async function* (): AsyncGenerator<OpenedEntry, void, undefined> {
+    for await (const entry of source.blocks(range)) {
+      yield entry;
+      added.transactions += entry.block.transactions.count;
+      run.onProgress({ step: "copies", done: ++done, total: range.to - range.from + 1 });
+    }
+  };
+  const { parts, code } = await writeParts(run, start, blocks());
+  const last = parts.at(-1);
+  if (last === undefined) return range.from;
+  if (before && start !== "genesis") requireSameHistory(run, extendFrontier(before), { frontier: start });
+  if (after) requireSameHistory(run, extendFrontier(readPageAt(run.folder, last, last.height)), after);
+  run.manifest = { ...manifest, code: [...new Set([...manifest.code, ...code])] };
+  listParts(run, parts);
+  added.blocks += done;
+  for (const { bytes } of parts) added.bytes += bytes;
+  return last.height + 1;
+}
+
+/** Rewrites the parts up to a height whose missing receipts the node has. */
+export async function addReceipts(run: Run, end: number): Promise<void> {
+  const gaps = await run.source.gaps();
+  for (const part of run.manifest.parts) {
+    const { lacksReceipts: lacking } = part;
+    if (lacking === undefined || part.height > end) continue;
+    const from = (findRange(gaps, lacking.from)?.to ?? lacking.from - 1) + 1;
+    // A node has receipts from some height on, so the last block tells whether it has any of these.
+    if (from <= lacking.to && (await fetchBlock(run, lacking.to))?.receipts !== undefined)
+      await completePart(run, part, { from, to: lacking.to });
+  }
+}
+
+/** Adds the certificate that the newest block has got since it was copied. */
+export async function addLateCertificate(run: Run): Promise<void> {
+  const part = run.manifest.parts.at(-1);
+  if (part === undefined || part.certifiedHeight === part.height) return;
+  const { block, certificate } = (await fetchBlock(run, part.height)) ?? {};
+  if (block && ownCertificate({ block, certificate }))
+    await completePart(run, part, { from: part.height, to: part.height });
+}
+
+/** Rewrites a part with the node's receipts and certificates of a range, where it has none. */
+async function completePart(run: Run, part: Part, range: HeightRange): Promise<void> {
+  const first = readIntactPage(run, part.from);
+  if (first === undefined) return;
+  const offered = (async function* () {
+    yield* run.source.blocks(range);
+  })();
+  const blocks = async function* (): AsyncGenerator<OpenedEntry, void, undefined> {
+    for (const { entries } of readPages(join(run.folder, part.file)))
+      for (const { block, receipts, certificate } of entries) {
+        const { value } = block.header.height < range.from ? {} : await offered.next();
+        yield { block, receipts: receipts ?? value?.receipts, certificate: certificate ?? value?.certificate };
+      }
+  };
+  listParts(run, (await writeParts(run, first.frontier, blocks())).parts, part);
+}
+
+/** Finds the history before the first block of a part, in the backup or else on the node. */
+export async function findFrontier(run: Run, height: number): Promise<Start | undefined> {
+  if (height === 1) return "genesis";
+  const before = readIntactPage(run, height - 1);
+  return before ? extendFrontier(before) : run.source.frontier(height);
+}
+
+/** Reads the page with a block; undefined if no part has it, or the part is known to be damaged. */
+export function readIntactPage(run: Run, height: number): OpenedPage | undefined {
+  const part = findPart(run, height);
+  return part === undefined || run.damaged.has(part.file) ? undefined : readPageAt(run.folder, part, height);
+}
+
+export function missingBlock({ source }: Run, height: number): BackupError {
+  return new BackupError(`${source.name} does not give block ${height}; back up another node`);
+}
+
+async function fetchBlock({ source }: Run, height: number): Promise<OpenedEntry | undefined> {
+  if (height > source.irreversibleHeight) return undefined;
+  return (await Array.fromAsync(source.blocks({ from: height, to: height })))[0];
+}

@@ -1,0 +1,191 @@
+/** Gives a node's directory the history in a backup. The node checks each page against its own chain when it copies it. */
+import { chmodSync, constants, existsSync, linkSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
+import { copyFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
+import { codeFile, findCode, writeCode } from "../directory/codeFiles.ts";
+import { checkFirstState, FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
+import type { GenesisFile } from "../directory/genesisFile.ts";
+import { copyHistory } from "../snapshot/copyHistory.ts";
+import { listSegments } from "../storage/archive.ts";
+import { ChainReader } from "../storage/chain/chainReader.ts";
+import { StateReader } from "../storage/derived/stateDatabase.ts";
+import { HISTORY_FOLDER } from "../storage/history/pageFile.ts";
+import { acquireLock, findHolder } from "../storage/lock.ts";
+import { syncDirectory, syncFile } from "../system/diskSync.ts";
+import { handOverNewFiles, makeDirectory, MODES } from "../system/ownership.ts";
+import {
+  type Backup,
+  BACKUP_FORMAT,
+  type BackupError,
+  findDamage,
+  hasSize,
+  listRanges,
+  type Part,
+} from "./backupFolder.ts";
+import { readOldParts } from "./readParts.ts";
+import { writeOldBlocks } from "./repairBackup.ts";
+import { SIZES } from "./run.ts";
+
+/** A restore copies a history of up to this size itself, in about a second. */
+const SMALL_HISTORY = { blocks: 4_000, bytes: 4 * 1024 * 1024 };
+/** Time without progress after which a running node is not waited for, and time between two looks, ms. */
+const [STALL_MS, POLL_MS] = [20_000, 100];
+
+/** The heights from which on a node has every block and every receipt, and that of its newest irreversible block. */
+export interface Held {
+  readonly firstHeight: number;
+  readonly firstReceiptHeight: number;
+  readonly height: number;
+}
+
+export interface Filled extends Held {
+  /** Messages about parts that are damaged, missing or false. */
+  readonly faults: readonly string[];
+}
+
+/** Gives a node that is being restored the parts up to its snapshot. @returns whether they are copied already */
+export async function restoreHistory(
+  backup: Backup,
+  dir: string,
+  height: number,
+): Promise<Filled & { readonly isCopied: boolean }> {
+  const parts = backup.manifest.parts.filter(({ from }) => from <= height);
+  const faults = await stageParts(backup, parts, dir);
+  const blocks = parts.reduce((sum, part) => sum + Math.min(height, part.height) - part.from + 1, 0);
+  const isCopied =
+    blocks <= SMALL_HISTORY.blocks && parts.reduce((sum, { bytes }) => sum + bytes, 0) <= SMALL_HISTORY.bytes;
+  if (isCopied && parts.length > 0) {
+    const copied = await copyHistory(dir, backup.genesis.chainId, undefined, true);
+    const reachable = listRanges(backup.manifest).findLast(({ from }) => from <= height)?.from ?? 1;
+    if (copied.firstReceiptHeight > reachable) faults.push(...copied.faults);
+    for (const { from, file } of parts)
+      if (from >= copied.firstHeight) rmSync(join(dir, HISTORY_FOLDER, file), { force: true });
+  }
+  return { ...readHeld(dir, backup.genesis), faults, isCopied };
+}
+
+/**
+ * Copies the old blocks that a node lacks, or waits while the running node does. Rejects with a BackupError, a StorageError,
+ * or the system's error. @param onProgress gets the lowest height so far
+ */
+export async function fillNode(backup: Backup, dir: string, onProgress: (height: number) => void): Promise<Filled> {
+  const { folder, manifest, genesis } = backup;
+  const lock = findHolder(dir) === undefined ? acquireLock(dir) : undefined;
+  try {
+    const before = readHeld(dir, genesis);
+    // A node that is far behind takes a snapshot from its peers, and then needs the blocks above its present height, too.
+    const parts = manifest.parts.filter(
+      ({ from, height }) => from < before.firstReceiptHeight || height > before.height,
+    );
+    const faults = await stageParts(backup, parts, dir);
+    copyIsolatedCode(backup, dir);
+    const firstState = join(folder, FIRST_STATE_FILE);
+    if (genesis.firstState !== undefined && existsSync(firstState) && !existsSync(join(dir, FIRST_STATE_FILE))) {
+      checkFirstState(firstState, genesis.firstState);
+      await linkOrCopy(firstState, join(dir, FIRST_STATE_FILE));
+    }
+    handOverNewFiles(dir);
+    if (lock !== undefined) faults.push(...(await copyHistory(dir, genesis.chainId, onProgress)).faults);
+    else await waitForNode(backup, dir, onProgress);
+    return { ...readHeld(dir, genesis), faults };
+  } finally {
+    lock?.release();
+    handOverNewFiles(dir);
+  }
+}
+
+async function waitForNode(
+  { manifest, genesis }: Backup,
+  dir: string,
+  onProgress: (height: number) => void,
+): Promise<void> {
+  let [lowest, deadline] = [Infinity, Infinity];
+  for (; performance.now() < deadline; await sleep(POLL_MS)) {
+    const { firstHeight, firstReceiptHeight } = readHeld(dir, genesis);
+    if (firstReceiptHeight <= findWantedHeight(manifest, dir)) return;
+    if (firstHeight + firstReceiptHeight < lowest)
+      [lowest, deadline] = [firstHeight + firstReceiptHeight, performance.now() + STALL_MS];
+    onProgress(firstHeight);
+  }
+}
+
+/** Finds the lowest block in a backup and in the archive of a node. */
+export function findWantedHeight(manifest: Backup["manifest"], dir: string): number {
+  return Math.min(listRanges(manifest)[0]?.from ?? 1, listSegments(dir)[0]?.from ?? Infinity);
+}
+
+/** Throws StorageError, also for the directory of another chain. */
+export function readHeld(dir: string, { chainId }: GenesisFile): Held {
+  const chain = ChainReader.open(dir, chainId);
+  let state: StateReader | undefined;
+  try {
+    state = StateReader.open(dir, chainId);
+    const { firstHeight = 1, irreversible } = chain.meta();
+    return {
+      firstHeight,
+      firstReceiptHeight: Math.max(firstHeight, state.firstReceiptHeight()),
+      height: irreversible?.height ?? 0,
+    };
+  } finally {
+    for (const reader of [chain, state]) reader?.close();
+  }
+}
+
+/** Lists the hashes of the code that the chain in a directory has named. No signature covers the list in a manifest. */
+export function listNamedCode(dir: string, { terms }: GenesisFile): Set<string> {
+  const chain = ChainReader.open(dir);
+  try {
+    const later = chain.producerSets().map(({ sets }) => decodeProducerSets(sets)?.current.code);
+    return new Set([terms.code, ...later].filter((hash) => hash !== undefined));
+  } finally {
+    chain.close();
+  }
+}
+
+/** Installs the isolated code of old blocks, which a verification of the node executes. */
+export function copyIsolatedCode({ folder, genesis }: Backup, dir: string): void {
+  for (const hash of listNamedCode(dir, genesis)) {
+    const packed = existsSync(codeFile(dir, "installed", hash)) ? undefined : findCode(folder, hash);
+    if (packed?.isIsolated === true) writeCode(dir, "installed", packed);
+  }
+}
+
+/** Puts parts into the node's folder of page files. @returns messages about those of a wrong size */
+async function stageParts(backup: Backup, parts: readonly Part[], dir: string): Promise<string[]> {
+  const { folder, manifest } = backup;
+  const [target, faults] = [join(dir, HISTORY_FOLDER), [] as string[]];
+  if (parts.length === 0) return faults;
+  makeDirectory(target);
+  if (manifest.format !== BACKUP_FORMAT) {
+    await writeOldBlocks(
+      { folder: target, sizes: SIZES, unlisted: [], source: { name: folder } },
+      backup,
+      readOldParts(folder, manifest.parts),
+    );
+    return faults;
+  }
+  // The node copies downward, so it can begin with the first file.
+  for (const part of parts.toReversed()) {
+    if (!hasSize(folder, part)) faults.push(((await findDamage(folder, part)) as BackupError).message);
+    if (existsSync(join(folder, part.file))) await linkOrCopy(join(folder, part.file), join(target, part.file));
+  }
+  syncDirectory(target);
+  return faults;
+}
+
+async function linkOrCopy(from: string, to: string): Promise<void> {
+  const unfinished = `${to}.unfinished`;
+  for (const file of [unfinished, to]) rmSync(file, { force: true });
+  try {
+    // A link keeps its owner, whose files the node's user may be unable to read.
+    if (statSync(from).uid === statSync(dirname(to)).uid) return linkSync(realpathSync(from), to);
+  } catch {
+    // The backup is on another file system, or on one without hard links.
+  }
+  await copyFile(from, unfinished, constants.COPYFILE_FICLONE);
+  chmodSync(unfinished, MODES.shared);
+  syncFile(unfinished);
+  renameSync(unfinished, to);
+}

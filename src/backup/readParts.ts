@@ -1,0 +1,150 @@
+/** Reads the blocks of a backup in any format. Everything here throws BackupError, or the system's error. */
+import { join } from "node:path";
+import { hexBytes } from "../../base/bytes.ts";
+import { type Block, BLOCK_MAX_BYTES, decodeBlock } from "../../chain/block/block.ts";
+import type { HeightRange } from "../../chain/history/heightRanges.ts";
+import { type OpenedPage, openPage } from "../../chain/history/historyPage.ts";
+import { append, type Frontier, leafHash } from "../../chain/history/merkle.ts";
+import type { ReadBlock } from "../inspect/exportChain.ts";
+import { listPages, readPage } from "../storage/history/pageFile.ts";
+import { StorageError } from "../storage/types.ts";
+import { MessageStreamError, readMessages } from "../system/messageStream.ts";
+import { systemCode } from "../system/systemError.ts";
+// oxlint-disable-next-line no-restricted-imports -- The parts of a backup are binary.
+import { readChunks } from "../system/textFile.ts";
+import {
+  type Backup,
+  BACKUP_FORMAT,
+  type BackupError,
+  damaged,
+  findDamage,
+  MANIFEST_FILE,
+  type Part,
+  readEntry,
+} from "./backupFolder.ts";
+import { findCarriedCertificates } from "./certifiedBlock.ts";
+
+type Folder = Pick<Backup, "folder" | "manifest">;
+
+/**
+ * Reads the blocks of a range, each with its own certificate. The blocks before a damage come first. A part is checked to its
+ * end unless the caller stops reading.
+ */
+export async function* readBlocks(
+  { folder, manifest }: Folder,
+  range: HeightRange,
+): AsyncGenerator<ReadBlock, void, undefined> {
+  const parts = manifest.parts.filter(({ height }) => height >= range.from);
+  const blocks =
+    manifest.format === BACKUP_FORMAT
+      ? readParts(
+          folder,
+          parts.filter(({ from }) => from <= range.to),
+          range.from,
+        )
+      : readOldParts(folder, parts);
+  for await (const read of blocks) if (read.block.header.height >= range.from) yield read;
+}
+
+async function* readParts(
+  folder: string,
+  parts: readonly Part[],
+  from: number,
+): AsyncGenerator<ReadBlock, void, undefined> {
+  for (const part of parts) {
+    const damage = await findDamage(folder, part);
+    let last: Block | undefined;
+    try {
+      for (const { entries } of readPages(join(folder, part.file), from))
+        for (const { block, certificate } of entries) yield { block: (last = block), certificate };
+    } catch (error) {
+      throw damage ?? error;
+    }
+    if (damage !== undefined) throw damage;
+    if (last?.id !== part.id || last.header.height !== part.height) throw wrongEnd(folder, part);
+  }
+}
+
+/** Reads the pages of a file that reach a height, and checks their links and receipts by their hashes. */
+export function* readPages(file: string, from = 1): Generator<OpenedPage, void, undefined> {
+  try {
+    for (const place of listPages(file)) {
+      if (place.to < from) continue;
+      const page = openPage(readPage(file, place));
+      if (!page.ok) throw damaged(file, page.error);
+      const { frontier, entries } = page.value;
+      const carried = findCarriedCertificates(entries);
+      yield {
+        frontier,
+        entries: entries.map((entry) => ({ ...entry, certificate: entry.certificate ?? carried.get(entry.block.id) })),
+      };
+    }
+  } catch (error) {
+    if (systemCode(error) === "ENOENT") throw damaged(file, "it is missing");
+    throw error instanceof StorageError || systemCode(error) === "EIO" ? damaged(file, "a page cannot be read") : error;
+  }
+}
+
+export function findPart({ manifest }: Folder, at: number): Part | undefined {
+  return manifest.parts.find(({ from, height }) => from <= at && at <= height);
+}
+
+/** Reads the page of a part that has a block. */
+export function readPageAt(folder: string, part: Part, height: number): OpenedPage {
+  const [page] = readPages(join(folder, part.file), height);
+  if (page === undefined) throw wrongEnd(folder, part);
+  return page;
+}
+
+/** Computes the frontier of the history tree after the last block of a page. */
+export function extendFrontier({ frontier, entries }: OpenedPage): Frontier {
+  return entries.reduce((before, { block }) => append(before, leafHash(hexBytes(block.id))), frontier);
+}
+
+/** Reads consecutive parts of the formats 1 and 2. */
+export async function* readOldParts(
+  folder: string,
+  parts: readonly Part[],
+): AsyncGenerator<ReadBlock, void, undefined> {
+  // A block waits for the next record, which may be its certificate, also in the next part.
+  let held: ReadBlock | undefined;
+  try {
+    for (const part of parts) {
+      for await (const record of readOldRecords(join(folder, part.file), readEntry(folder, part))) {
+        if (record instanceof Uint8Array) held &&= { block: held.block, certificate: record };
+        else {
+          if (held !== undefined) yield held;
+          held = { block: record, certificate: undefined };
+        }
+      }
+      if (held === undefined && part.from > part.height) continue;
+      if (held?.block.id !== part.id || held.block.header.height !== part.height) throw wrongEnd(folder, part);
+    }
+  } catch (error) {
+    if (held !== undefined) yield held;
+    throw error;
+  }
+  if (held !== undefined) yield held;
+}
+
+/** Each record follows its length. Its first byte is `b` for a block, or `c` for the certificate of the block before it. */
+export async function* readOldRecords(
+  file: string,
+  bytes: AsyncIterable<Uint8Array> = readChunks(file),
+): AsyncGenerator<Block | Uint8Array, void, undefined> {
+  try {
+    for await (const record of readMessages(bytes, BLOCK_MAX_BYTES + 1)) {
+      const [tag, content] = [String.fromCharCode(record[0] ?? 0), record.subarray(1)];
+      const block = tag === "b" ? decodeBlock(content) : undefined;
+      if (tag === "c") yield content;
+      else if (block?.ok === true) yield block.value;
+      else throw damaged(file, "a record is wrong");
+    }
+  } catch (error) {
+    throw error instanceof MessageStreamError ? damaged(file, error.message) : error;
+  }
+}
+
+function wrongEnd(folder: string, { file, height, id }: Part): BackupError {
+  return damaged(join(folder, file), `it does not end with block ${height} ${id}, as ${MANIFEST_FILE} says`);
+}

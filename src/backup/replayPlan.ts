@@ -1,0 +1,184 @@
+/** Decides with which state each range of a backup is replayed. Everything here throws BackupError, or the system's error. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { findRange, formatRanges, type HeightRange } from "../../chain/history/heightRanges.ts";
+import type { Frontier } from "../../chain/history/merkle.ts";
+import type { StoredSets } from "../../chain/stored.ts";
+import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
+import type { ReadBlock } from "../inspect/exportChain.ts";
+import type { Check } from "../inspect/report.ts";
+import {
+  type Backup,
+  BACKUP_FORMAT,
+  BackupError,
+  damaged,
+  type Entry,
+  findDamage,
+  listRanges,
+  listSnapshots,
+  MANIFEST_FILE,
+  type Part,
+  readEntry,
+} from "./backupFolder.ts";
+import { checkSnapshot } from "./backupSnapshot.ts";
+import { extendFrontier, findPart, readBlocks, readPageAt } from "./readParts.ts";
+import type { Log } from "./replayLog.ts";
+
+/** The replay of one range of consecutive blocks. */
+export interface Stage extends Pick<Log, "base" | "start" | "proven" | "trusted"> {
+  readonly blocks: (from: number) => AsyncIterable<ReadBlock>;
+}
+
+export interface Plan {
+  /** Ranges before a gap, which are only checked. */
+  readonly earlier: readonly Stage[];
+  readonly last: Stage;
+  /** Checks that the planning has made. */
+  readonly checks: readonly Check[];
+  /** Damaged snapshots, which the stages do without. */
+  readonly damages: readonly BackupError[];
+}
+
+interface Wanted extends Pick<Log, "trusted"> {
+  /** Height of the last block; default: all. */
+  readonly to: number | undefined;
+}
+
+/** Executes every range from its oldest state, and checks all snapshots. @param isResumed an audit has checked the old files */
+export async function planVerification(backup: Backup, wanted: Wanted, isResumed = false): Promise<Plan> {
+  const { folder, manifest } = backup;
+  const ranges = chooseRanges(backup, wanted);
+  const [intact, damages] = [[] as Entry[], [] as BackupError[]];
+  let producerSets: readonly StoredSets[] | undefined;
+  for (const entry of listSnapshots(manifest).slice(isResumed ? -1 : 0)) {
+    const file = join(folder, entry.file);
+    try {
+      const checked = await checkSnapshot(file, manifest.chainId, readEntry(folder, entry));
+      if (checked.entry.id !== entry.id || checked.entry.height !== entry.height)
+        throw damaged(file, `it is not the snapshot that ${MANIFEST_FILE} names`);
+      ({ producerSets } = checked);
+      intact.push(entry);
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error;
+      if (entry.height <= (wanted.to ?? Infinity)) damages.push(error);
+    }
+  }
+  const checks: Check[] = [];
+  const stages = ranges.slice(isResumed ? -1 : 0).map((range): Stage => {
+    const within = intact.filter((entry) => isWithin(range, entry));
+    const base = hasGenesis(backup, range) ? undefined : within[0];
+    for (const { height } of within) checks.push({ kind: "snapshot", from: height, to: height });
+    const stage = { ...makeStage(backup, range, base), proven: within.at(-1) };
+    if (hasGenesis(backup, range) || base?.height === range.from - 1) return stage;
+    // Only a snapshot proves the producers of the blocks after a gap.
+    if (producerSets === undefined) throw damages[0] ?? lacksState(backup, range);
+    return { ...stage, start: { frontier: readFrontier(backup, range.from), producerSets } };
+  });
+  const last = { ...(stages.pop() as Stage), trusted: wanted.trusted };
+  if (wanted.to === undefined && last.start && !last.base && damages.length === 0)
+    damages.push(lacksState(backup, ranges.at(-1) as HeightRange));
+  return { earlier: stages, last, checks, damages };
+}
+
+/** Begins with the newest snapshot, unless execution from an older state is wanted, or gives receipts that the backup lacks. */
+export async function planRestore(backup: Backup, wanted: Wanted, executesAll: boolean): Promise<Plan> {
+  const { folder, manifest } = backup;
+  const range = chooseRanges(backup, wanted).at(-1) as HeightRange;
+  const within = listSnapshots(manifest).filter((entry) => isWithin(range, entry));
+  const states = hasGenesis(backup, range) ? [undefined, ...within] : within;
+  const oldest = states[0]?.height ?? 0;
+  const lacking = manifest.parts.find(({ lacksReceipts }) => (lacksReceipts?.to ?? 0) > oldest)?.lacksReceipts;
+  const prefersOldest = executesAll || (lacking !== undefined && lacking.from <= (states.at(-1)?.height ?? 0));
+  const damages: BackupError[] = [];
+  for (const base of prefersOldest ? states : states.toReversed()) {
+    const damage = base && (await findDamage(folder, base));
+    if (damage !== undefined) {
+      damages.push(damage);
+      continue;
+    }
+    const { trusted } = wanted;
+    const isBelow = base !== undefined && trusted !== undefined && trusted.height < base.height;
+    const checks = isBelow ? [await checkLinks(backup, trusted, base)] : [];
+    const last = { ...makeStage(backup, range, base), trusted: isBelow ? undefined : trusted };
+    const earlier =
+      executesAll && listRanges(manifest).length > 1 ? (await planVerification(backup, wanted)).earlier : [];
+    // A snapshot has no certificate, so without later blocks its own block is read again, for the node's proofs.
+    const isLast =
+      base?.height === range.to && manifest.format === BACKUP_FORMAT && (await hasIntactPart(backup, range.to));
+    return {
+      earlier,
+      last: isLast ? { ...last, start: { frontier: readFrontier(backup, range.to) } } : last,
+      checks,
+      damages,
+    };
+  }
+  throw new BackupError([...damages, lacksState(backup, range)].map(({ message }) => message).join("\n"));
+}
+
+async function hasIntactPart(backup: Backup, height: number): Promise<boolean> {
+  const part = findPart(backup, height);
+  return part !== undefined && (await findDamage(backup.folder, part)) === undefined;
+}
+
+function chooseRanges({ folder, manifest }: Backup, { to = Infinity, trusted }: Wanted): HeightRange[] {
+  const all = listRanges(manifest);
+  if (to < (all.at(-1) as HeightRange).to && findRange(all, to) === undefined && to !== manifest.base?.height)
+    throw new BackupError(`--to ${to}: ${folder} has only blocks ${formatRanges(all)}`);
+  const ranges = all.filter(({ from }) => from - 1 <= to).map((range) => ({ ...range, to: Math.min(range.to, to) }));
+  const { from } = ranges.at(-1) as HeightRange;
+  if (trusted !== undefined && trusted.height < from - 1)
+    throw new BackupError(
+      `the newest consecutive blocks begin after the trusted block ${trusted.height}; name one from ${from} on`,
+    );
+  return ranges;
+}
+
+function isWithin({ from, to }: HeightRange, { height }: Entry): boolean {
+  return from - 1 <= height && height <= to;
+}
+
+/** Whether a range is executed from the genesis. A backup that began with a snapshot may lack the chain's first state. */
+function hasGenesis({ folder, manifest, genesis }: Backup, { from }: HeightRange): boolean {
+  return (
+    from === 1 &&
+    (manifest.base === undefined || genesis.firstState === undefined || existsSync(join(folder, FIRST_STATE_FILE)))
+  );
+}
+
+function makeStage(backup: Backup, range: HeightRange, base: Entry | undefined): Stage {
+  const { folder } = backup;
+  return {
+    base: base && { height: base.height, file: join(folder, base.file), bytes: readEntry(folder, base) },
+    trusted: undefined,
+    async *blocks(from) {
+      yield* readBlocks(backup, { from: Math.max(from, range.from), to: range.to });
+      if (backup.damage !== undefined && range.to === listRanges(backup.manifest).at(-1)?.to) throw backup.damage;
+    },
+  };
+}
+
+function readFrontier(backup: Backup, height: number): Frontier {
+  const { frontier, entries } = readPageAt(backup.folder, findPart(backup, height) as Part, height);
+  return extendFrontier({ frontier, entries: entries.slice(0, height - frontier.size) });
+}
+
+/** Checks by hashes that the block of a snapshot descends from a trusted block. */
+async function checkLinks(backup: Backup, trusted: NonNullable<Log["trusted"]>, base: Entry): Promise<Check> {
+  let { id } = trusted;
+  for await (const { block } of readBlocks(backup, { from: trusted.height + 1, to: base.height })) {
+    if (block.header.parent !== id) break;
+    ({ id } = block);
+    if (id === base.id) return { kind: "hashes", from: trusted.height + 1, to: base.height };
+  }
+  throw new BackupError(`block ${trusted.height} before the snapshot of ${backup.folder} is not the trusted block`);
+}
+
+function lacksState(backup: Backup, { from, to }: HeightRange): BackupError {
+  const { folder, manifest } = backup;
+  const earlier = listRanges(manifest).findLast(
+    (range) => range.to < from && (hasGenesis(backup, range) || (manifest.base && isWithin(range, manifest.base))),
+  );
+  const otherwise = earlier === undefined ? "" : `, or restore the earlier blocks with --to ${earlier.to}`;
+  const why = `${folder} lacks block ${from - 1}, and has no intact snapshot from there to block ${to}`;
+  return new BackupError(`${why}; run cairn backup create with a node that has either${otherwise}`);
+}

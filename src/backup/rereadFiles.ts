@@ -1,0 +1,66 @@
+/** Looks for damage in the earlier files of a backup, at a cost that does not grow with their size. */
+import { existsSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { codeFile, readCode } from "../directory/codeFiles.ts";
+import { writeWhole } from "../system/wholeFile.ts";
+import { BACKUP_FORMAT, findDamage, hasSize, listSnapshots } from "./backupFolder.ts";
+import type { Run } from "./run.ts";
+
+/** While this file exists, a run reads all files. */
+export const RECHECK_FILE = "recheck";
+
+/** Tells the next run that there is damage. @returns false if the folder cannot be written */
+export function requestRecheck(folder: string): boolean {
+  try {
+    writeWhole(join(folder, RECHECK_FILE), "A check has failed, so the next cairn backup create reads all files.\n");
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Compares the sizes of all parts, and the checksums of the files that a restore reads first and of a share of the others, in
+ * rotation. @returns how many files were read
+ */
+export async function rereadFiles(run: Run): Promise<{ readonly files: number; readonly of: number }> {
+  const { folder, manifest, damaged } = run;
+  const snapshot = listSnapshots(manifest).at(-1);
+  const entries = [...listSnapshots(manifest), ...manifest.parts].map((entry) => ({
+    ...entry,
+    isDue: entry === snapshot || entry === manifest.parts.at(-1) || !hasSize(folder, entry),
+    isIntact: async () => (await findDamage(folder, entry)) === undefined,
+  }));
+  const code = [...new Set(manifest.code)].flatMap((hash) => {
+    const file = codeFile("", "installed", hash);
+    const bytes = statSync(join(folder, file), { throwIfNoEntry: false })?.size;
+    const isIntact = async (): Promise<boolean> => readCode(folder, "installed", hash).ok;
+    return bytes === undefined
+      ? []
+      : { file, bytes, isDue: hash === manifest.code[0] || hash === manifest.code.at(-1), isIntact };
+  });
+  const all = [...entries, ...code];
+  const first = Math.max(
+    0,
+    all.findIndex(({ file }) => file === manifest.rereadFrom),
+  );
+  const readsAll = manifest.format !== BACKUP_FORMAT || existsSync(join(folder, RECHECK_FILE));
+  let left = readsAll ? Infinity : run.sizes.rereadBytes;
+  let rereadFrom: string | undefined;
+  const chosen: typeof all = [];
+  for (const each of [...all.slice(first), ...all.slice(0, first)]) {
+    if (each.isDue || manifest.damaged?.includes(each.file)) chosen.push(each);
+    else if (left > 0) {
+      chosen.push(each);
+      left -= each.bytes;
+    } else rereadFrom ??= each.file;
+  }
+  const total = chosen.reduce((sum, { bytes }) => sum + bytes, 0);
+  let done = 0;
+  for (const { file, bytes, isIntact } of chosen) {
+    if (!(await isIntact())) damaged.add(file);
+    run.onProgress({ step: "checks", done: (done += bytes), total });
+  }
+  run.manifest = { ...manifest, rereadFrom };
+  return { files: chosen.length, of: all.length };
+}

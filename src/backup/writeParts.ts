@@ -1,0 +1,143 @@
+/** Writes consecutive blocks as parts of a backup, which are files of history pages. */
+import { createHash } from "node:crypto";
+import { existsSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { EMPTY_BYTES, hexBytes, toHex } from "../../base/bytes.ts";
+import { blockBytes } from "../../chain/block/block.ts";
+import {
+  hashReceipts,
+  makePageEntry,
+  type OpenedEntry,
+  type OpenedPage,
+  PAGE_BLOCKS_MAX,
+  PAGE_BYTES,
+} from "../../chain/history/historyPage.ts";
+import { append, EMPTY_FRONTIER, type Frontier, frontierRoot, leafHash } from "../../chain/history/merkle.ts";
+import { packPage } from "../storage/history/pageFile.ts";
+import { syncDirectory } from "../system/diskSync.ts";
+import { type Sink, writeNewFile } from "../system/streamedFile.ts";
+import { BackupError, namePart, type Part } from "./backupFolder.ts";
+import { findCarriedCertificates, ownCertificate } from "./certifiedBlock.ts";
+import { extendFrontier } from "./readParts.ts";
+import type { Run } from "./run.ts";
+
+export type PartContent = Omit<Part, "file" | "bytes" | "sha256">;
+/** The history before some blocks. Block 1 names its own. */
+export type Start = Frontier | "genesis";
+type Blocks = AsyncIterable<OpenedEntry> | Iterable<OpenedEntry>;
+
+/** The folder that gets parts, and the name of their origin. */
+export type Writer = Pick<Run, "folder" | "sizes" | "unlisted"> & { readonly source: { readonly name: string } };
+
+interface Written {
+  readonly parts: Part[];
+  /** Hashes of the code that the blocks name. */
+  readonly code: ReadonlySet<string>;
+}
+
+/** Rejects with a BackupError unless the blocks follow `start` and each other. */
+export async function writeParts(run: Writer, start: Start, blocks: Blocks): Promise<Written> {
+  const [parts, code] = [[] as Part[], new Set<string>()];
+  const pages = cutPages(run, start, blocks);
+  let next = await pages.next();
+  while (next.done !== true) {
+    const part = await writeTemporary(join(run.folder, "part.new"), async (sink) => {
+      const digest = createHash("sha256");
+      let content: PartContent | undefined;
+      let bytes = 0;
+      for (; next.done !== true && bytes < run.sizes.partBytes; next = await pages.next()) {
+        const { frontier, entries } = next.value;
+        const carried = findCarriedCertificates(entries);
+        for (const entry of entries)
+          content = summarizeBlock(
+            content,
+            { ...entry, certificate: entry.certificate ?? carried.get(entry.block.id) },
+            code,
+          );
+        const packed = packPage({
+          frontier,
+          entries: entries.map(({ block, receipts, certificate }) =>
+            makePageEntry(block, receipts, carried.has(block.id) ? undefined : certificate),
+          ),
+        });
+        digest.update(packed);
+        bytes += packed.length;
+        await sink(packed);
+      }
+      return { ...(content as PartContent), bytes, sha256: digest.digest("hex") };
+    });
+    const file = namePart(part);
+    publishFile(run, "part.new", file);
+    parts.push({ file, ...part });
+  }
+  return { parts, code };
+}
+
+/** Puts parts into the manifest of a run. */
+export function listParts(run: Run, added: readonly Part[], replaced?: Part): void {
+  const parts = [...run.manifest.parts.filter((part) => part !== replaced), ...added];
+  run.manifest = { ...run.manifest, parts: parts.sort((a, b) => a.from - b.from) };
+}
+
+/** Writes a file under fixed names, so that the next run removes what a killed one has left. */
+export function writeTemporary<T>(file: string, write: (sink: Sink) => Promise<T>): Promise<T> {
+  rmSync(file, { force: true });
+  return writeNewFile(file, write, { unfinished: `${file}.unfinished` });
+}
+
+/** Gives a whole file its final name. */
+export function publishFile({ folder, unlisted }: Writer, temporary: string, name: string): void {
+  if (!existsSync(join(folder, name))) unlisted.push(name);
+  renameSync(join(folder, temporary), join(folder, name));
+  syncDirectory(folder);
+}
+
+/** Adds the next block to the description of a part. @param code gets the hash of the code that the block names */
+export function summarizeBlock(
+  before: PartContent | undefined,
+  { block, receipts, certificate }: OpenedEntry,
+  code: Set<string>,
+): PartContent {
+  const { height, time } = block.header;
+  if (block.nextConfiguration?.code !== undefined) code.add(block.nextConfiguration.code);
+  return {
+    from: before?.from ?? height,
+    height,
+    id: block.id,
+    time,
+    certifiedHeight: certificate ? height : (before?.certifiedHeight ?? 0),
+    lacksReceipts: receipts ? before?.lacksReceipts : { from: before?.lacksReceipts?.from ?? height, to: height },
+  };
+}
+
+async function* cutPages(
+  { source }: Writer,
+  start: Start,
+  blocks: Blocks,
+): AsyncGenerator<OpenedPage, void, undefined> {
+  let frontier = start === "genesis" ? undefined : start;
+  let entries: OpenedEntry[] = [];
+  let bytes = 0;
+  for await (const { block, receipts = EMPTY_BYTES, certificate } of blocks) {
+    const { height, parent, historyRoot, receiptRoot } = block.header;
+    frontier ??= append(EMPTY_FRONTIER, leafHash(hexBytes(parent)));
+    const expected = frontier.size + entries.length;
+    const follows =
+      entries.length > 0 ? parent === entries.at(-1)?.block.id : historyRoot === toHex(frontierRoot(frontier));
+    if (height !== expected || !follows)
+      throw new BackupError(
+        `block ${expected} of ${source.name} does not follow the blocks before it; back up another node`,
+      );
+    entries.push({
+      block,
+      receipts: hashReceipts(receipts) === receiptRoot ? receipts : undefined,
+      certificate: ownCertificate({ block, certificate }),
+    });
+    bytes += blockBytes(block) + receipts.length;
+    if (bytes < PAGE_BYTES && entries.length < PAGE_BLOCKS_MAX) continue;
+    yield { frontier, entries };
+    frontier = extendFrontier({ frontier, entries });
+    [entries, bytes] = [[], 0];
+  }
+  if (frontier !== undefined && entries.length > 0) yield { frontier, entries };
+}

@@ -1,0 +1,55 @@
+/** `cairn backup fill`. */
+import { endOf } from "../../backup/backupFolder.ts";
+import { fillNode, findWantedHeight, readHeld } from "../../backup/fillNode.ts";
+import { findPart } from "../../backup/readParts.ts";
+import { requestRecheck } from "../../backup/rereadFiles.ts";
+import { checkLines, listCheck } from "../../inspect/report.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { fields, printError, printResult } from "../terminal.ts";
+import { withProgress } from "./progressLine.ts";
+import { openTrustedBackup, withErrors } from "./restore.ts";
+import { join } from "node:path";
+import { NODE_FILES } from "../../directory/directory.ts";
+
+export function backupFillCommand(
+  folder: string,
+  dir: string,
+  flags: { readonly json?: boolean },
+): Promise<ExitStatus> {
+  return withErrors(dir, flags, async () => {
+    const backup = await openTrustedBackup(folder, join(dir, NODE_FILES.genesis));
+    const before = readHeld(dir, backup.genesis);
+    const { faults, ...held } = await withProgress((show) =>
+      fillNode(backup, dir, (height) => show(() => `copying block ${height}, downward`)),
+    );
+    const { firstHeight, firstReceiptHeight, height } = held;
+    for (const fault of faults) printError(fault);
+    if (faults.length > 0) requestRecheck(folder);
+    if (height < (endOf(backup.manifest)?.height ?? 0))
+      printError(
+        `warning: ${dir} ends with block ${height}. It takes later blocks of the backup once it has a newer state from its peers`,
+      );
+    const wanted = findWantedHeight(backup.manifest, dir);
+    const ok = firstReceiptHeight <= wanted;
+    const checks = listCheck(
+      "hashes",
+      firstHeight,
+      (firstReceiptHeight < before.firstReceiptHeight ? before.firstReceiptHeight : before.firstHeight) - 1,
+    );
+    printResult(
+      flags,
+      { ok, ...held, checks },
+      () => `${fields(checkLines(checks)) || "nothing was added"}\n${dir} has blocks ${firstHeight} to ${height}`,
+    );
+    if (ok) return EXIT.ok;
+    if (firstHeight <= wanted) {
+      const remedy = `Back up the directory of a node that has them into ${folder}, and run this command again. cairn backup restore --execute makes such a node`;
+      throw new CliError(EXIT.no, `${dir} lacks the receipts below block ${firstReceiptHeight}\n${remedy}`);
+    }
+    const remedy =
+      findPart(backup, firstHeight - 1) === undefined || faults.length > 0
+        ? `Back up a node that has it into ${folder}, and run this command again`
+        : "A running node takes only the blocks that storage.keepBlocks and storage.keepDays keep, and logs damaged files";
+    throw new CliError(EXIT.no, `${dir} still lacks block ${firstHeight - 1}\n${remedy}`);
+  });
+}

@@ -1,0 +1,101 @@
+/** Reads what a backup needs from a node over HTTP. */
+import { hexBytes } from "../../../base/bytes.ts";
+import { decodeBlock } from "../../../chain/block/block.ts";
+import { headerMessage } from "../../../chain/block/header.ts";
+import type { HeightRange } from "../../../chain/history/heightRanges.ts";
+import type { OpenedEntry } from "../../../chain/history/historyPage.ts";
+import { extractFrontier, type Frontier } from "../../../chain/history/merkle.ts";
+import { pageRoute } from "../../api/blocks.ts";
+import { headProofRoute } from "../../api/proofs.ts";
+import { evidenceSchema } from "../../backup/backupFolder.ts";
+import type { BackupSource } from "../../backup/backupSource.ts";
+import { findCertifiedHeader } from "../../inspect/replay/chainVerifier.ts";
+import { call } from "../../client/call.ts";
+import { type CairnClient, ClientError } from "../../client/index.ts";
+import type { OnStale } from "../../client/request/stale.ts";
+import { parseGenesis } from "../../directory/genesisFile.ts";
+import { nodeSource, type Source } from "../../inspect/source/source.ts";
+import { SnapshotError } from "../../snapshot/snapshotFile.ts";
+import { clientOf } from "../client.ts";
+import { CliError, EXIT } from "../error.ts";
+import { recordsOf } from "./snapshot.ts";
+
+export async function urlSource(url: string, token: string | undefined, onStale: OnStale): Promise<BackupSource> {
+  const client = clientOf({ url, token }, undefined, onStale);
+  const node = nodeSource(client);
+  const genesis = parseGenesis(await node.genesis());
+  if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
+  const evidence = evidenceSchema.safeParse(await node.evidence());
+  if (!evidence.success) throw new CliError(EXIT.no, "the node's evidence against producers has a wrong form");
+  const { irreversible, snapshot } = await client.status({ current: true });
+  return {
+    name: url,
+    genesis: genesis.value,
+    firstState: undefined,
+    irreversibleHeight: irreversible.height,
+    snapshotHeight: snapshot?.height ?? 0,
+    evidence: evidence.data,
+    gaps: () => node.gaps(),
+    async *blocks(range) {
+      try {
+        yield* fetchPages(client, node, range);
+      } catch (error) {
+        if (!(error instanceof ClientError && error.details.nodeCode === "BLOCKS_GONE")) throw error;
+      }
+    },
+    frontier: (height) => fetchFrontier(client, height),
+    async *snapshot() {
+      try {
+        yield* await recordsOf(url, token === undefined ? {} : { token });
+      } catch (error) {
+        throw error instanceof CliError ? new SnapshotError(error.message) : error;
+      }
+    },
+    code: (hash) => node.code(hash),
+    close: () => node.close(),
+  };
+}
+
+async function* fetchPages(
+  client: CairnClient,
+  node: Source,
+  { from, to }: HeightRange,
+): AsyncGenerator<OpenedEntry, void, undefined> {
+  for (let next = from; next <= to;) {
+    const page = await call(client, pageRoute, { query: { from: next, to } }).catch((error: unknown) => {
+      if (!(error instanceof ClientError && error.details.httpStatus === 404)) throw error;
+    });
+    if (page === undefined) return yield* fetchJsonBlocks(node, { from: next, to });
+    if (page.entries.length === 0) return;
+    for (const entry of page.entries.slice(0, to - next + 1)) {
+      const block = decodeBlock(Buffer.from(entry.block, "base64url"));
+      if (!block.ok) throw new CliError(EXIT.no, `the node's block ${next} is wrong; back up another node`);
+      const [receipts, certificate] = [entry.receipts, entry.certificate].map((text) =>
+        text === undefined ? undefined : Buffer.from(text, "base64url"),
+      );
+      yield { block: block.value, receipts, certificate };
+      next++;
+    }
+  }
+}
+
+/** Releases up to 0.4.0 have no pages, and give receipts only in a form that their hashes do not cover. */
+async function* fetchJsonBlocks(node: Source, { from, to }: HeightRange): AsyncGenerator<OpenedEntry, void, undefined> {
+  for await (const { read, isIrreversible } of node.exported(from, to)) {
+    // Behind a load balancer, another node may answer, for which the block is still uncommitted.
+    if (!isIrreversible) return;
+    yield read();
+  }
+}
+
+async function fetchFrontier(client: CairnClient, height: number): Promise<Frontier | undefined> {
+  const proof = await call(client, headProofRoute, { query: { from: height } }).catch((error: unknown) => {
+    const code = error instanceof ClientError ? error.details.nodeCode : undefined;
+    if (code !== "NO_PROOF" && code !== "BLOCKS_GONE") throw error;
+  });
+  if (proof === undefined) return undefined;
+  const encoded = findCertifiedHeader(Buffer.from(proof.certificate, "base64url"));
+  const header = encoded && headerMessage.decode(encoded);
+  if (header?.ok !== true || header.value.height <= height) return undefined;
+  return extractFrontier(height, header.value.height, proof.historyPath.map(hexBytes));
+}
