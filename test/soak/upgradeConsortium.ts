@@ -11,14 +11,12 @@ import { readPacked } from "../../src/application/loading/packedFile.ts";
 import { CairnClient, signerOf } from "../../src/client/index.ts";
 import { CAIRN, NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
 import { previousRelease, RELEASE_0_3, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
-import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
-import { unpack } from "../stored/make.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { movePorts, unpack } from "../stored/make.ts";
 import { linkPackage } from "../stored/makeApplication.ts";
 import type { SoakOptions, SoakReport } from "./underLoad.ts";
 import { Machine, readCommands } from "./upgrade.ts";
 
-/** The stored genesis names the ports. */
-const PORT = 39_100;
 const NAMES = ["north", "south", "west", "east"];
 const REPOSITORY = join(CAIRN, "..", "..");
 const CLIENTS = 4;
@@ -28,11 +26,15 @@ export async function upgradeConsortium({ note }: Pick<SoakOptions, "note">): Pr
   const skipped = whyNoPreviousRelease(RELEASE_0_3);
   if (skipped !== undefined) return { figures: {}, faults: [], skipped };
   const previous = await previousRelease(RELEASE_0_3);
-  await awaitPorts(PORT);
+  const port = await reservePorts();
   const dir = scratchDirectory();
   unpack("0.3.0", "consortium", dir);
+  movePorts(
+    NAMES.map((name) => join(dir, name)),
+    port,
+  );
   const machines = NAMES.map((name, index) => {
-    const node = { name, dir: join(dir, name), url: `http://127.0.0.1:${PORT + 10 * index + 1}` };
+    const node = { name, dir: join(dir, name), url: `http://127.0.0.1:${port + 10 * index + 1}` };
     return new Machine(new NodeProcess(node), true, previous);
   });
   const urls = machines.map(({ process: node }) => node.url);
@@ -55,7 +57,7 @@ export async function upgradeConsortium({ note }: Pick<SoakOptions, "note">): Pr
     for (const url of urls) await load.expectAllAt(url);
     await Promise.all(machines.map((machine) => machine.type(["systemctl stop cairn"])));
     const restored = new NodeProcess({ name: "restored", dir: join(dir, "restored"), url: urls[0] });
-    await restored.start(["--http", `127.0.0.1:${PORT + 1}`, "--listen", `127.0.0.1:${PORT}`]);
+    await restored.start(["--http", `127.0.0.1:${port + 1}`, "--listen", `127.0.0.1:${port}`]);
     await load.expectAllAt(urls[0]);
     await restored.end("SIGTERM");
     assert.match(await cairn(CAIRN, "inspect east verify"), /ok: everything checked is right/);

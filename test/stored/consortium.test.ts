@@ -8,11 +8,11 @@ import { expect, test, vi } from "vitest";
 import { readPacked } from "../../src/application/loading/packedFile.ts";
 import { CAIRN, runProgram } from "../../tools/network/processes.ts";
 import { start } from "../e2e/applications/startedNode.ts";
-import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
-import { unpack } from "./make.ts";
+import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { movePorts, unpack } from "./make.ts";
 import { linkPackage } from "./makeApplication.ts";
 
-const PORT = 39_100;
+const PORT = await reservePorts();
 const REPOSITORY = join(CAIRN, "..", "..");
 
 const VERSION_3 = `import { accounts, allow, approvedBy } from "cairn-ledger/accounts/v2";
@@ -39,11 +39,11 @@ const SUSPEND = `
     state.certificates.set(id, { ...unrevoked(state, id), suspended }),
   );`;
 
-await awaitPorts(PORT);
-
 test("The registry of release 0.3.0 keeps its accounts, keys and names in an upgrade to accounts/v2", async () => {
   const dir = scratchDirectory();
   unpack("0.3.0", "consortium", dir);
+  const dirs = ["north", "south", "west", "east"].map((name) => join(dir, name));
+  movePorts(dirs, PORT);
   linkPackage(dir, REPOSITORY);
   symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(dir, "node_modules", "zod"));
   const env = { CAIRN_URL: `http://127.0.0.1:${PORT + 1}` };
@@ -63,7 +63,7 @@ test("The registry of release 0.3.0 keeps its accounts, keys and names in an upg
     await cairn(`pack ./src/${name}.ts --out ${name}.cairn`);
   }
 
-  const nodes = await Promise.all(["north", "south", "west", "east"].map((name) => start(join(dir, name))));
+  const nodes = await Promise.all(dirs.map((each) => start(each)));
   const { asOf: _, ...stored } = JSON.parse(readFileSync(join(dir, "query.json"), "utf8"));
   const revoke = 'revoke {"id":"north/1","reason":"error"} --key office';
   const early = await call(revoke);

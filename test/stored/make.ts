@@ -9,6 +9,8 @@ import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { CONFIG_FILE, withSettings } from "../../src/directory/config.ts";
+import { nodePorts } from "../../src/directory/network.ts";
 import { parseArgs } from "node:util";
 import { NetworkProcesses, poll } from "../../tools/network/processes.ts";
 import { note, runAsScript } from "../../tools/script.ts";
@@ -39,6 +41,21 @@ export function storedArchives(): (readonly [release: string, kind: string])[] {
 
 export function unpack(release: string, kind: string, dir: string): void {
   execFileSync("tar", ["-xzf", archiveOf(release, kind), "-C", dir]);
+}
+
+/** Gives stored nodes other ports than their genesis names, and lets them dial each other there. */
+export function movePorts(dirs: readonly string[], basePort: number): void {
+  const addresses = dirs.map((_, index) => `127.0.0.1:${nodePorts(basePort, index).peers}`);
+  for (const [index, dir] of dirs.entries()) {
+    const file = join(dir, CONFIG_FILE);
+    const settings = {
+      "p2p.listen": addresses[index]!,
+      "p2p.announce": [],
+      "p2p.peers": addresses.toSpliced(index, 1),
+      "http.listen": `127.0.0.1:${nodePorts(basePort, index).http}`,
+    };
+    writeFileSync(file, withSettings(readFileSync(file, "utf8"), settings));
+  }
 }
 
 /** Unpacks the directories of a key-value network. @returns its nodes, which use the ports that it had */

@@ -7,6 +7,7 @@ import { LANES, LinkError, LinkLayer } from "../../../net/link/index.ts";
 import { toHex } from "../../../base/bytes.ts";
 import { FRAME } from "../../../net/link/frame.ts";
 import { encodeInit, readClose } from "../../../net/link/init.ts";
+import { reserveAddress } from "../../fixtures/resources.ts";
 import { initOf, linkedPair, RawHost, startNode, stopAll } from "./nodes.ts";
 import type { Node, RawClient } from "./nodes.ts";
 
@@ -378,7 +379,7 @@ describe("two connections between two nodes", () => {
 
 describe("a target address", () => {
   test("An address is dialed again after the peer restarted", async () => {
-    const [a, b] = await linkedPair({ seed: 1 }, { seed: 2 });
+    const [a, b] = await linkedPair({ seed: 1 }, { seed: 2, listen: await reserveAddress() });
     await b.links.stop();
     expect(await a.seen.first("down")).toMatchObject({ reason: "shutdown" });
     const again = await startNode({ seed: 2, listen: b.address });
@@ -386,7 +387,7 @@ describe("a target address", () => {
   });
 
   test("An address that keeps failing is tried rarely, and found again when the peer is back", async () => {
-    const gone = await startNode({ seed: 2 });
+    const gone = await startNode({ seed: 2, listen: await reserveAddress() });
     await gone.links.stop();
     const a = await startNode({ seed: 1, limits: { redialMinMs: 1, breakerFailures: 3, breakerOpenMs: 30 } });
     a.links.setTarget(gone.address, gone.links.key);
