@@ -49,3 +49,31 @@ tests:
             exp_annotations:
               summary: Producer c runs, but does not vote
               action: Its vote record may be lost. See "A lost vote record" in producers.md.
+  - interval: 30s
+    input_series:
+      - { series: 'cairn_consensus_proposals_awaiting{instance="a"}', values: "1x20" }
+      - { series: 'cairn_consensus_proposals_awaiting{instance="b"}', values: "1x4 0x15" }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: CairnProposalAwaits, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: CairnProposalAwaits
+        exp_alerts:
+          - exp_labels: { instance: a, severity: warning }
+            exp_annotations:
+              summary: A proposal awaits the decision of the member that runs a
+              action: cairn producers lists it. Approve it, or ask its proposer to withdraw it.
+  # The chain of b is idle. That of c wakes after a day, and its snapshot takes ten minutes.
+  - interval: 1m
+    input_series:
+      - { series: 'cairn_snapshot_overdue_seconds{instance="a"}', values: "0+60x100" }
+      - { series: 'cairn_snapshot_overdue_seconds{instance="b"}', values: "0x100" }
+      - { series: 'cairn_snapshot_overdue_seconds{instance="c"}', values: "0x50 86400x10 0x38" }
+    alert_rule_test:
+      - { eval_time: 60m, alertname: CairnSnapshotOld, exp_alerts: [] }
+      - eval_time: 95m
+        alertname: CairnSnapshotOld
+        exp_alerts:
+          - exp_labels: { instance: a, severity: warning }
+            exp_annotations:
+              summary: The newest signed snapshot of a is old, which holds up pruning, joins and restores
+              action: Check the free space of the disk, and that a quorum of producers has the same storage.snapshotSeconds.

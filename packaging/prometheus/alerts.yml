@@ -150,6 +150,22 @@ groups:
           summary: "{{ $labels.instance }} has skipped blocks that it should keep"
           action: cairn status names them. Save them from another node before it prunes them.
 
+      - alert: CairnProposalAwaits
+        expr: cairn_consensus_proposals_awaiting > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A proposal awaits the decision of the member that runs {{ $labels.instance }}"
+          action: cairn producers lists it. Approve it, or ask its proposer to withdraw it.
+
+      - alert: CairnSnapshotOld
+        expr: cairn_snapshot_overdue_seconds > 3600
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The newest signed snapshot of {{ $labels.instance }} is old, which holds up pruning, joins and restores"
+          action: Check the free space of the disk, and that a quorum of producers has the same storage.snapshotSeconds.
+
       - alert: CairnLogLost
         expr: increase(cairn_log_dropped_lines_total[10m]) > 0
         labels: { severity: warning }

@@ -38,6 +38,13 @@ export class NodeProposals {
     return proposals.length === 0 ? {} : { proposals };
   }
 
+  /** Counts the open proposals that this node's member has neither approved nor withdrawn from. */
+  countAwaiting(): number {
+    const self = this.#options.key.publicKey;
+    return this.views().filter(({ state, undecided }) => state === "open" && undecided.some(({ key }) => key === self))
+      .length;
+  }
+
   /** Takes what an operator has signed. Throws NotKeptError, and then nothing has changed. */
   publish(signed: SignedProposal): Result<ProposalView, string> {
     const judged = this.#replica.proposals.judge(signed, this.#time);

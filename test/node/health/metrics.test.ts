@@ -46,6 +46,7 @@ function make() {
     health: () => health,
     usage: () => STATUS.usage,
     certificateValidTo: () => undefined,
+    awaitingProposals: () => 0,
     evidence: () => [],
     links: () => seen.links,
     linkPeers: () => seen.linkPeers,
