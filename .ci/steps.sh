@@ -8,18 +8,18 @@ passed=0 failed=0 skipped=0 cpu=0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# Some tests drive a browser, some ask Prometheus or nginx, some write into PostgreSQL: Debian's packages, installed
+# Some tests drive a browser, some ask Prometheus, nginx or Tinyproxy, some write into PostgreSQL: Debian's packages, installed
 # where that can be done. The tests start a PostgreSQL of their own: the package shall not.
 packages() {
   [ -x "${CHROMIUM:-/usr/bin/chromium}" ] && command -v promtool >/dev/null && command -v nginx >/dev/null &&
     command -v ssh-agent >/dev/null && command -v softhsm2-util >/dev/null && command -v pkcs11-tool >/dev/null &&
-    command -v restic >/dev/null && command -v age >/dev/null &&
+    command -v restic >/dev/null && command -v age >/dev/null && command -v tinyproxy >/dev/null &&
     /usr/bin/python3 -c "import cryptography" 2>/dev/null &&
     compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null && return
   [ "$(id -u)" -eq 0 ] || { echo "only root can install it"; return 1; }
   export DEBIAN_FRONTEND=noninteractive
   apt-get -qq update && apt-get -qq install --no-install-recommends chromium prometheus nginx-light postgresql-common &&
-    apt-get -qq install --no-install-recommends openssh-client softhsm2 opensc restic age python3-cryptography &&
+    apt-get -qq install --no-install-recommends openssh-client softhsm2 opensc restic age python3-cryptography tinyproxy-bin &&
     sed -i 's/^#* *create_main_cluster.*/create_main_cluster = false/' /etc/postgresql-common/createcluster.conf &&
     apt-get -qq install --no-install-recommends postgresql
 }

@@ -2,6 +2,7 @@
  * Dials the given addresses and keeps links to them. After a failure it waits with exponential backoff and full jitter.
  * An address that fails many times is tried only rarely (circuit breaker: closed, open, half-open). A DNS name
  * is not dialed itself: each of its addresses is a target of its own, and the name is looked up again with every redial.
+ * Only a proxy gets the name itself.
  */
 
 import { isName } from "./address.ts";
@@ -31,6 +32,7 @@ export interface Target {
   readonly origin: TargetOrigin;
   /** Target with the DNS name that has this address. */
   readonly resolvedFrom: Target | undefined;
+  readonly isProxied: boolean;
   /** Expected identity, from the configuration. Another identity at the address is refused. */
   readonly pinned: PeerKey | undefined;
   /** Identity that answered at this address last time. */
@@ -50,6 +52,8 @@ export interface DialerOptions {
   readonly limits: LinkLimits;
   readonly log: LinkLog;
   readonly random: () => number;
+  /** Whether an address is dialed through a proxy. Default: none is. */
+  readonly isProxied?: (address: string) => boolean;
   /** Dials a target. The result is reported by `linked` and `ended`. */
   readonly dial: (target: Target, peer: PeerKey | undefined) => void;
   /** Looks up the name in a target's address. The result is reported by `resolved` or `ended`. */
@@ -141,6 +145,7 @@ export class Dialer {
       address,
       origin,
       resolvedFrom,
+      isProxied: resolvedFrom === undefined && this.#options.isProxied?.(address) === true,
       pinned,
       learned: undefined,
       failures: 0,
@@ -176,8 +181,13 @@ export class Dialer {
     // The peer is stopping and will be away for a while. When it is back, it dials by itself or its address is
     // announced. A node that is not admitted asks at the same pace, because its operator may be waiting.
     if (reason === "shutdown" || (reason === "notAdmitted" && target.failures < AWAITS_ADMISSION_DIALS))
-      this.#schedule(target, this.#options.limits.departedRedialMs * (0.5 + this.#options.random() / 2));
+      this.redialSoon(target);
     else this.#reschedule(target);
+  }
+
+  /** Dials a target again after the time that a restart takes, regardless of earlier failures. */
+  redialSoon(target: Target): void {
+    this.#schedule(target, this.#options.limits.departedRedialMs * (0.5 + this.#options.random() / 2));
   }
 
   /** Reports that there is no link to `peer` any more, or that it may be dialed again. */
@@ -235,7 +245,9 @@ export class Dialer {
     target.failures += 1;
     const mustOpen = target.failures >= limits.breakerFailures || HOPELESS.has(reason);
     if (mustOpen && target.breaker === "closed") {
-      log("warn", "address keeps failing: asked rarely from now on", { address: target.address, lastError });
+      // Announced addresses are often outdated or behind a firewall, and this node's operator cannot change that.
+      const level = target.origin === "configured" ? "warn" : "debug";
+      log(level, "address keeps failing: asked rarely from now on", { address: target.address, lastError });
     }
     if (mustOpen || target.breaker === "halfOpen") target.breaker = "open";
     target.lastError = lastError;
@@ -274,7 +286,7 @@ export class Dialer {
     }
     if (target.breaker === "open") target.breaker = "halfOpen";
     target.busy = true;
-    if (isName(target.address)) return resolve(target);
+    if (isName(target.address) && !target.isProxied) return resolve(target);
     // The node may have moved to another address of the name.
     if (target.resolvedFrom !== undefined && target.failures > 0) this.#schedule(target.resolvedFrom, 0);
     dial(target, target.pinned);

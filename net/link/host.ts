@@ -11,6 +11,7 @@ import { fastNoise } from "./encryption.ts";
 import { LinkError } from "./error.ts";
 import { boundedYamux } from "./muxer.ts";
 import { guardedTransport } from "./negotiation.ts";
+import type { Tunnels } from "./tunnels.ts";
 import type { LinkLimits } from "./types.ts";
 
 /** Name of the encryption in the protocol negotiation. */
@@ -24,24 +25,32 @@ export interface HostOptions {
   readonly limits: LinkLimits;
   /** Whether a connection from this multiaddr is dropped before its handshake. */
   readonly drops: (address: string) => boolean;
+  /** Undefined without a proxy. */
+  readonly tunnels: Tunnels | undefined;
 }
 
 /**
  * Creates the libp2p node without starting it, so that handlers can be added before the first connection. Throws
  * `BAD_OPTIONS` for a bad seed.
  */
-export async function createHost({ privateKeySeed, listen, maxPeers, limits, drops }: HostOptions): Promise<Libp2p> {
+export async function createHost(options: HostOptions): Promise<Libp2p> {
+  const { privateKeySeed, listen, maxPeers, limits, drops, tunnels } = options;
   if (privateKeySeed.length !== 32) throw new LinkError("BAD_OPTIONS", "the private key seed is not 32 bytes");
   const privateKey = identityOf(privateKeySeed);
   const connections = maxPeers + limits.maxHandshakes;
   const notEd25519 = (peer: PeerId): boolean => peer.type !== "Ed25519";
   const maxConnections = connections + limits.maxHandshakes;
+  const createTcp: ReturnType<typeof tcp> = (components) => {
+    // Connections above this number are dropped before any of this code runs.
+    const transport = tcp({ maxConnections })(components);
+    tunnels?.attach(transport);
+    return transport;
+  };
   return createLibp2p({
     start: false,
     privateKey,
     addresses: { listen: [listen] },
-    // Connections above this number are dropped before any of this code runs.
-    transports: [guardedTransport(tcp({ maxConnections }), [NOISE])],
+    transports: [guardedTransport(createTcp, [NOISE])],
     connectionEncrypters: [fastNoise()],
     streamMuxers: [boundedYamux()],
     datastore: forgetful(),

@@ -21,6 +21,9 @@ import { createHost, startHost } from "./host.ts";
 import { RefusedHosts } from "./refusedHosts.ts";
 import { encodeInit } from "./init.ts";
 import { resolveLimits } from "./limits.ts";
+import { HttpProxy, ProxyError } from "./proxy.ts";
+import { Tunnels } from "./tunnels.ts";
+import { scopeOf } from "../transport/addressScope.ts";
 import { Refusals } from "./refusals.ts";
 import { Session } from "./session.ts";
 import type { SessionEvents } from "./session.ts";
@@ -41,6 +44,14 @@ const QUIET_REFUSALS: ReadonlySet<CloseReason> = new Set([
   "notAdmitted",
 ]);
 
+/** The libp2p node, and the parts that have to exist before it. */
+interface HostParts {
+  readonly host: Libp2p;
+  readonly refusedHosts: RefusedHosts;
+  readonly proxy: HttpProxy | undefined;
+  readonly tunnels: Tunnels;
+}
+
 export class LinkLayer {
   /** Public key of this node. */
   readonly key: PeerKey;
@@ -48,6 +59,8 @@ export class LinkLayer {
   readonly #limits: LinkLimits;
   readonly #events: LinkEvents;
   readonly #host: Libp2p;
+  readonly #proxy: HttpProxy | undefined;
+  readonly #tunnels: Tunnels;
   readonly #dialer: Dialer;
   readonly #counters = new Counters();
   readonly #refusals = new Refusals();
@@ -77,8 +90,10 @@ export class LinkLayer {
     const { privateKeySeed, maxPeers } = options;
     const refusedHosts = new RefusedHosts(limits);
     const drops = (address: string): boolean => refusedHosts.isSpent(address, performance.now());
-    const host = await createHost({ privateKeySeed, listen, maxPeers, limits, drops });
-    const layer = new LinkLayer(options, limits, events, host, refusedHosts);
+    const proxy = options.proxy && new HttpProxy(options.proxy);
+    const tunnels = new Tunnels();
+    const host = await createHost({ privateKeySeed, listen, maxPeers, limits, drops, tunnels: proxy && tunnels });
+    const layer = new LinkLayer(options, limits, events, { host, refusedHosts, proxy, tunnels });
     await layer.#serve();
     await startHost(host, listen);
     return layer;
@@ -88,9 +103,10 @@ export class LinkLayer {
     options: LinkOptions,
     limits: LinkLimits,
     events: LinkEvents,
-    host: Libp2p,
-    refusedHosts: RefusedHosts,
+    { host, refusedHosts, proxy, tunnels }: HostParts,
   ) {
+    this.#proxy = proxy;
+    this.#tunnels = tunnels;
     this.#refusedHosts = refusedHosts;
     this.#options = options;
     this.#limits = limits;
@@ -104,6 +120,7 @@ export class LinkLayer {
       limits,
       log: options.log,
       random: options.random ?? Math.random,
+      isProxied: (address) => proxy?.isUsedFor(address) === true,
       dial: (target, peer) => void this.#dial(target, peer),
       resolve: (target) => void this.#resolve(target),
       needless: (peer) => this.#off.has(peer) || this.#chosen.has(peer),
@@ -164,6 +181,8 @@ export class LinkLayer {
   learnTarget(address: string, peer: PeerKey): void {
     const { text } = parseAddress(address);
     dialable(text, peer);
+    // At the proxy, a local address means the proxy's own machine or network, which no peer may point at.
+    if (scopeOf(text) !== "public" && this.#proxy?.isUsedFor(text) === true) return;
     this.#dialer.learn(text, peer);
   }
 
@@ -317,11 +336,15 @@ export class LinkLayer {
 
   async #dial(target: Target, peer: PeerKey | undefined): Promise<void> {
     this.#counters.dials += 1;
-    const timeout = AbortSignal.timeout(this.#limits.handshakeTimeoutMs);
+    const { address, isProxied } = target;
     try {
+      const tunnel = isProxied ? await this.#proxy?.openTunnel(address, this.#stopping.signal) : undefined;
+      const timeout = AbortSignal.timeout(this.#limits.handshakeTimeoutMs);
       const signal = AbortSignal.any([timeout, this.#stopping.signal]);
       // `force` prevents libp2p from returning an existing connection.
-      const connection = await this.#host.dial(dialable(target.address, peer), { signal, force: true });
+      const connection = await this.#tunnels.during(address, tunnel, () =>
+        this.#host.dial(dialable(address, peer), { signal, force: true }),
+      );
       // libp2p joins several dials to one peer. This connection may belong to a dial of another address.
       if (this.#sessions.has(connection.id)) {
         this.#dialer.ended(
@@ -353,16 +376,19 @@ export class LinkLayer {
       return;
     }
     this.#options.log("debug", "dial failed", { address: target.address, why });
+    const reason = error instanceof ProxyError ? error.reason : "unreachable";
     if (/does not match expected|unexpected peer/i.test(why))
       this.#keepFailure(target, "otherKey", `the node there does not have the key ${target.pinned}`);
-    else this.#keepFailure(target, "unreachable", why);
+    else this.#keepFailure(target, reason, why);
     this.#dialer.ended(target, "connectionLost", why);
+    // Peers may be unable to dial this node, so it has to notice by itself that its proxy is back.
+    if (reason === "proxyDown") this.#dialer.redialSoon(target);
   }
 
   /** Keeps the reason of a failed dial. Addresses that other nodes announced are often outdated, and are left out. */
   #keepFailure({ origin, address, pinned: key }: Target, reason: Refusal["reason"], detail: string): void {
     if (origin !== "configured" || (key !== undefined && this.#chosen.has(key))) return;
-    const by = reason === "unreachable" ? "network" : "us";
+    const by = reason === "otherKey" || reason === "selfLink" ? "us" : "network";
     this.#refusals.add({
       key,
       name: undefined,
@@ -469,7 +495,9 @@ export class LinkLayer {
     const { theirs, peer, direction } = session;
     if (theirs === undefined) throw new Error("a link came up without an Init");
     this.#options.log("info", "link up", { peer, name: theirs.name, direction });
-    this.#events.up(peer, theirs, { direction, address: session.address });
+    // A peer beyond the proxy is in another network, whatever its address looks like.
+    const scope = target?.isProxied === true ? "public" : (scopeOf(session.address) ?? "public");
+    this.#events.up(peer, theirs, { direction, address: session.address, scope });
   }
 
   // Ended connections

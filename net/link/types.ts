@@ -4,6 +4,7 @@
  */
 
 import type { Gate } from "../gate.ts";
+import type { AddressScope } from "../transport/addressScope.ts";
 import type { CloseReason, Lane, LogLevel, PeerKey } from "../types.ts";
 import type { CreditLimits } from "./credit.ts";
 
@@ -80,11 +81,23 @@ export interface LinkLimits {
   readonly maxTargets: number;
 }
 
+/** An HTTP proxy for outbound links. */
+export interface ProxyOptions {
+  /** `http://HOST:PORT` or `http://USER:PASSWORD@HOST:PORT`. */
+  readonly url: string;
+  /** Domains, IP addresses and subnets that are dialed without the proxy. */
+  readonly direct: readonly string[];
+}
+
+/** Why a dial has reached nobody. A proxy can be down, want other credentials, or forbid the address. */
+export type DialFailure = "unreachable" | "proxyDown" | "proxyLogin" | "proxyDenied";
+
 export interface LinkOptions {
   /** Seed of this node's Ed25519 key, 32 bytes. */
   readonly privateKeySeed: Uint8Array;
   /** `host:port` or a multiaddr. Port 0 means any free port. */
   readonly listen: string;
+  readonly proxy?: ProxyOptions | undefined;
   /** Returns this node's current Init. Called for every handshake. */
   readonly init: () => Init;
   readonly maxPeers: number;
@@ -113,8 +126,8 @@ export interface LinkOptions {
  * within `send`. An exception in a handler is a bug and ends the process.
  */
 export interface LinkEvents {
-  /** `way`: which side dialed, and the other end of the TCP connection. */
-  up(peer: PeerKey, init: Init, way: Pick<PeerInfo, "direction" | "address">): void;
+  /** `way`: which side dialed, the other end of the connection, and the scope of addresses to exchange with it. */
+  up(peer: PeerKey, init: Init, way: Pick<PeerInfo, "direction" | "address"> & { readonly scope: AddressScope }): void;
   down(peer: PeerKey, reason: CloseReason, detail: string, by: EndedBy): void;
   /** `payload` may be a view of a larger buffer, so it must be copied if it is kept for long. */
   message(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
@@ -164,8 +177,8 @@ export interface Refusal {
   readonly address: string;
   readonly direction: LinkDirection;
   readonly isConfigured: boolean;
-  /** `unreachable`: the dial failed. `otherKey`: a node with another key than the expected one answers there. */
-  readonly reason: CloseReason | "unreachable" | "otherKey";
+  /** `otherKey`: a node with another key than the expected one answers there. */
+  readonly reason: CloseReason | DialFailure | "otherKey";
   readonly detail: string;
   readonly by: EndedBy;
   /** Time, ms since the epoch. */

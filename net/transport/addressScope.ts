@@ -10,6 +10,8 @@ export type AddressScope = (typeof SCOPES)[number];
 
 const ADDRESS = /^\/(ip4|ip6|dns|dns4|dns6)\/([^/]+)\/tcp\/(\d{1,5})$/;
 const NAME = /^(?=.{1,253}$)[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?(?:\.[a-z0-9_](?:[a-z0-9_-]*[a-z0-9_])?)*$/i;
+/** Resolvers and proxies read names such as `127.1` and `0x7f.0x1` as IP addresses. */
+const NUMERIC_NAME = /(?:^|\.)(?:\d+|0x[\da-f]*)$/i;
 /** Names that the public DNS does not know. */
 const LOCAL_NAME = /^[^.]+$|\.(?:local|internal|lan|home\.arpa)$/i;
 
@@ -22,7 +24,7 @@ export function scopeOf(address: string): AddressScope | undefined {
   if (kind === undefined || Number(port) < 1 || Number(port) > 65_535) return undefined;
   if (kind === "ip4") return scopeOfIp4(host);
   if (kind === "ip6") return scopeOfIp6(host);
-  return scopeOfName(host);
+  return NUMERIC_NAME.test(host) ? undefined : scopeOfName(host);
 }
 
 /**

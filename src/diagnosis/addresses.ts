@@ -1,8 +1,11 @@
 /** Checks that a node can listen, that its addresses lead to it, and that it reaches other nodes. */
 import { randomBytes } from "node:crypto";
-import { connect, createServer, Server } from "node:net";
+import { connect, createServer, Server, type Socket } from "node:net";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import { parseAddress } from "../../net/link/address.ts";
+import { HttpProxy, ProxyError } from "../../net/link/proxy.ts";
+import type { DialFailure } from "../../net/link/types.ts";
+import { ADVICE } from "../node/health/refusedLinks.ts";
 import type { Config } from "../directory/config.ts";
 import { type Finding, findingOf } from "./finding.ts";
 import type { TriedLinks } from "./handshakes.ts";
@@ -53,17 +56,28 @@ export async function* ownAddresses(
       if (servers.length < places.length) return;
     }
     const expected = new Set([...(own === undefined || own.address === "" ? [] : [own.address]), ...p2p.announce]);
-    for (const address of expected) yield await ownAddress(address, p2p.listen, isRunning ? undefined : greeting);
+    for (const address of expected) yield await ownAddress(address, p2p, isRunning ? undefined : greeting);
   } finally {
     for (const server of servers) server.close();
   }
 }
 
 /** @param greeting what this check answers there; undefined: the node itself runs */
-async function ownAddress(address: string, listen: string, greeting: string | undefined): Promise<Finding> {
-  const answer = await greetingAt(placeOf(address), greeting !== undefined);
+async function ownAddress(
+  address: string,
+  { listen, proxy }: Config["p2p"],
+  greeting: string | undefined,
+): Promise<Finding> {
+  const answer = await greetingAt(address, proxy, greeting !== undefined);
   if (answer.ok && (greeting === undefined || answer.text === greeting))
     return { check: "address", severity: "ok", message: `${address} leads to this node` };
+  if (!answer.ok && answer.reason !== undefined)
+    return {
+      check: "address",
+      severity: "notice",
+      message: `this node's address ${address} cannot be tested from here: ${answer.why}`,
+      action: "No action is needed if this node only dials out. Otherwise test it from another site.",
+    };
   const why = answer.ok ? "something else answers" : answer.why;
   return {
     check: "address",
@@ -87,13 +101,26 @@ function listenAt({ host, port }: Place, greeting: string): Promise<Server | Err
   });
 }
 
-type Answer = { readonly ok: true; readonly text: string } | { readonly ok: false; readonly why: string };
+/** Only a failure at the proxy has a reason. */
+type Answer =
+  | { readonly ok: true; readonly text: string }
+  | { readonly ok: false; readonly why: string; readonly reason?: DialFailure };
 
-/** Connects to a place. @param reads whether to wait for what is sent there */
-function greetingAt({ host, port }: Place, reads: boolean): Promise<Answer> {
+/** Connects to an address as the node would. @param reads whether to wait for what is sent there */
+async function greetingAt(address: string, options: Config["p2p"]["proxy"], reads: boolean): Promise<Answer> {
+  const { text } = parseAddress(address);
+  const proxy = options && new HttpProxy(options);
+  try {
+    return await readGreeting(proxy?.isUsedFor(text) ? await proxy.openTunnel(text) : connect(placeOf(address)), reads);
+  } catch (error) {
+    if (!(error instanceof ProxyError)) throw error;
+    return { ok: false, why: error.message, reason: error.reason };
+  }
+}
+
+function readGreeting(socket: Socket, reads: boolean): Promise<Answer> {
   return new Promise((resolve) => {
     let text = "";
-    const socket = connect({ host, port });
     const end = (answer: Answer): void => {
       clearTimeout(timer);
       socket.destroy();
@@ -101,6 +128,7 @@ function greetingAt({ host, port }: Place, reads: boolean): Promise<Answer> {
     };
     const timer = setTimeout(() => end({ ok: false, why: `no answer within ${CONNECT_MS / 1000} s` }), CONNECT_MS);
     socket.once("error", (error) => end({ ok: false, why: systemCode(error) ?? messageOf(error) }));
+    if (!reads && !socket.connecting) return end({ ok: true, text });
     socket.once("connect", () => !reads && end({ ok: true, text }));
     socket.on("data", (data) => (text += data.toString("latin1")).length >= GREETING_LENGTH && end({ ok: true, text }));
     socket.once("end", () => end({ ok: true, text }));
@@ -117,7 +145,8 @@ export async function* otherNodes(
     .filter((address) => address !== "")
     .slice(0, PEERS_TRIED);
   if (addresses.length === 0) return;
-  const answers = await Promise.all(addresses.map((address) => greetingAt(placeOf(address), false)));
+  const answers = await Promise.all(addresses.map((address) => greetingAt(address, p2p.proxy, false)));
+  yield* findProxyFaults(answers);
   const answering = addresses.filter((_, i) => answers[i]?.ok);
   const tried = answering.length === 0 ? undefined : await refusalsAt(answering);
   const failed = addresses.flatMap((address, i) => {
@@ -136,4 +165,15 @@ export async function* otherNodes(
       message: `${message}, but not ${failed.join(", ")}`,
       action: "Start them, or check the addresses and the firewall.",
     };
+}
+
+/** Yields one finding for each way in which the proxy is at fault. */
+function* findProxyFaults(answers: readonly Answer[]): Generator<Finding> {
+  const failed = answers.filter((answer) => !answer.ok);
+  for (const [reason, message] of new Map(failed.map((each) => [each.reason, each.why]))) {
+    if (reason === undefined || reason === "unreachable") continue;
+    const { lasts, action } = ADVICE[reason];
+    const severity = lasts || failed.length === answers.length ? "critical" : "notice";
+    yield { check: "proxy", severity, message, action };
+  }
 }

@@ -103,6 +103,7 @@ export async function tryLinks(
       {
         privateKeySeed: key.seed,
         listen: "127.0.0.1:0",
+        proxy: config.p2p.proxy,
         init: () => init,
         maxPeers: addresses.length,
         // A node of a private chain hides its versions from a peer that it has not admitted.

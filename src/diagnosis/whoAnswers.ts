@@ -7,13 +7,14 @@ import { knownVersions, type Versions } from "../../chain/versions.ts";
 import { decodeSyncMessage, isHello } from "../../consensus/messages.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { LinkLayer } from "../../net/link/layer.ts";
-import type { Init, TargetInfo } from "../../net/link/types.ts";
+import type { Init, ProxyOptions, TargetInfo } from "../../net/link/types.ts";
 import type { CloseReason, PeerKey } from "../../net/types.ts";
 import type { NodeDirectory } from "../directory/directory.ts";
 import { generateNodeKey } from "../directory/keys.ts";
 import { KnownPeers } from "../directory/knownPeers.ts";
 import { PROBE_NAME } from "../node/health/refusedLinks.ts";
 import { featuresOf, PROTOCOL_VERSION } from "../node/version.ts";
+import { Failure } from "../system/failure.ts";
 import { SILENT } from "../system/logging.ts";
 
 /** A node that answers. */
@@ -50,7 +51,7 @@ const DIALS = 3;
 /** Reasons of a refusal that show that no other node of this chain is there. */
 const NOBODY: ReadonlySet<CloseReason> = new Set(["connectionLost", "wrongChain", "selfLink"]);
 
-/** Asks the producers, and all other nodes whose addresses are known. Throws LinkError. */
+/** Asks the producers, and all other nodes whose addresses are known. Throws LinkError or a Failure. */
 export async function whoAnswers({
   node,
   version,
@@ -68,7 +69,14 @@ export async function whoAnswers({
   let isDialed = (_: PeerKey): boolean => false;
   const start = (listen: string): Promise<LinkLayer> =>
     LinkLayer.start(
-      { privateKeySeed: key.seed, listen, init, maxPeers: config.p2p.maxPeers, log: () => undefined },
+      {
+        privateKeySeed: key.seed,
+        listen,
+        proxy: config.p2p.proxy,
+        init,
+        maxPeers: config.p2p.maxPeers,
+        log: () => undefined,
+      },
       {
         up: (peer, { name }, { direction, address }) => {
           // Anybody can dial, so only a producer counts then.
@@ -115,6 +123,13 @@ export async function whoAnswers({
     const end = startedAt + ANSWER_WITHIN_MS;
     const areHeard = (): boolean => expected.every((peer) => isHeard(answering.get(peer)));
     while (Date.now() < end && !(link.stats().targets.every(isDone) && areHeard())) await sleep(LOOK_EVERY_MS);
+    // Nodes that could not be asked must not pass for lost ones.
+    const blocked = link.refusals().find(({ reason }) => reason === "proxyDown" || reason === "proxyLogin");
+    if (blocked !== undefined)
+      throw new Failure(
+        "unavailable",
+        `the other nodes cannot be asked: ${blocked.detail}; check the proxy and p2p.proxy`,
+      );
     return [...answering.values()];
   } finally {
     await link.stop();
@@ -143,6 +158,7 @@ function initOf(
 export async function findNodes(
   nodes: readonly Pick<ProducerEntry, "key" | "address">[],
   chain: { readonly chainId: string; readonly understands: Versions },
+  proxy: ProxyOptions | undefined,
 ): Promise<ReadonlySet<PeerKey>> {
   const found = new Set<PeerKey>();
   const init = initOf({
@@ -156,6 +172,7 @@ export async function findNodes(
     {
       privateKeySeed: generateNodeKey().seed,
       listen: "127.0.0.1:0",
+      proxy,
       init,
       maxPeers: nodes.length,
       log: () => undefined,

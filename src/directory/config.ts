@@ -52,6 +52,8 @@ export interface Config {
     readonly outboundPeers: number;
     /** Addresses that peers are told; empty: where the node listens. */
     readonly announce: readonly string[];
+    /** HTTP proxy for outbound links, and the hosts that are dialed without it. */
+    readonly proxy?: { readonly url: string; readonly direct: readonly string[] };
   };
   readonly http: {
     readonly host: string;
@@ -351,6 +353,9 @@ function configOf(values: ReadonlyMap<SettingName, SettingValue>, dir: string): 
       maxPeers: count("p2p.maxPeers"),
       outboundPeers: count("p2p.outboundPeers"),
       announce: values.get("p2p.announce") as readonly string[],
+      ...(text("p2p.proxy") !== "" && {
+        proxy: { url: text("p2p.proxy"), direct: values.get("p2p.noProxy") as readonly string[] },
+      }),
     },
     http: {
       ...http,

@@ -1,7 +1,8 @@
 /** Checks that run before a producer signs a proposal or submits it: the change must not stop the chain. */
 import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry, ProducerProposal } from "../../chain/producers/producerChange.ts";
-import { ENGINE_RULES } from "../../chain/versions.ts";
+import { ENGINE_RULES, NEWCOMER_RULES } from "../../chain/versions.ts";
+import type { ProxyOptions } from "../../net/link/types.ts";
 import type { NodeStatus, Producers } from "../client/answers.ts";
 import type { CairnClient } from "../client/index.ts";
 import { nodesRoute } from "../api/node.ts";
@@ -37,6 +38,8 @@ export interface CheckOptions {
   readonly signers: readonly Signer[];
   /** An engine to check the set under, if the proposal brings none. */
   readonly engine?: EngineName | undefined;
+  /** The proxy through which this machine dials nodes. */
+  readonly proxy?: ProxyOptions | undefined;
   /** The operator insists, so the new producers are not looked for. */
   readonly force?: boolean | undefined;
 }
@@ -70,9 +73,13 @@ export async function* concernsOf(
   const faults = quorumFaults(running, view, engine);
   if (faults.length > 0) yield { code: "NO_QUORUM", faults };
   if (options.force !== true) {
-    const { absent, hidden } = await findAbsent(running, view, status);
+    const { absent, hidden } = await findAbsent(running, view, status, options.proxy);
     if (hidden.length > 0) yield { code: "PRODUCERS_HIDDEN", producers: hidden };
-    if (absent.length > 0) yield { code: "PRODUCERS_ABSENT", faults: absent };
+    // Two sites that only dial out never see each other. Waiting for a newcomer's confirmation harms nobody [N1].
+    const isShielded =
+      options.proxy !== undefined || now.producers.some(({ key, address }) => key === node.key && address === "");
+    const mayBeUnseen = isShielded && rules >= NEWCOMER_RULES && proposal.force !== true;
+    if (absent.length > 0) yield { code: mayBeUnseen ? "PRODUCERS_UNSEEN" : "PRODUCERS_ABSENT", faults: absent };
     // Chains with earlier rules would depend on such a producer at once.
     const unfit = unfitProducers(running, await problemsOf(client, statuses));
     if (unfit.length > 0) yield { code: "PRODUCERS_UNFIT", faults: unfit };
@@ -100,13 +107,14 @@ async function findAbsent(
   next: readonly ProducerEntry[],
   view: NetworkView,
   { chainId, node }: NodeStatus,
+  proxy: ProxyOptions | undefined,
 ): Promise<{ readonly absent: readonly string[]; readonly hidden: readonly ProducerEntry[] }> {
   const dialed = toBeDialed(next, view).filter(({ key }) => key !== node.key);
   const { understands = { rules: 1, application: 1 } } = node;
   const found =
     dialed.length === 0
       ? new Set<string>()
-      : await (await import("../diagnosis/whoAnswers.ts")).findNodes(dialed, { chainId, understands });
+      : await (await import("../diagnosis/whoAnswers.ts")).findNodes(dialed, { chainId, understands }, proxy);
   return { absent: absentProducers(next, view, dialed, found), hidden: hiddenProducers(view, dialed, found) };
 }
 

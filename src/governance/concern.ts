@@ -25,6 +25,8 @@ export type Concern =
   | { readonly code: "TRIED"; readonly trials: readonly Tried[] }
   | { readonly code: "NO_QUORUM"; readonly faults: readonly string[] }
   | { readonly code: "PRODUCERS_ABSENT"; readonly faults: readonly string[] }
+  /** They are not found, from a site that cannot reach every node. */
+  | { readonly code: "PRODUCERS_UNSEEN"; readonly faults: readonly string[] }
   /** They run, and do not answer at their addresses. */
   | { readonly code: "PRODUCERS_HIDDEN"; readonly producers: readonly ProducerEntry[] }
   | { readonly code: "PRODUCERS_UNFIT"; readonly faults: readonly string[] }
@@ -50,6 +52,7 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   TRIED: "notice",
   NO_QUORUM: "unsafe",
   PRODUCERS_ABSENT: "unsafe",
+  PRODUCERS_UNSEEN: "notice",
   PRODUCERS_HIDDEN: "notice",
   PRODUCERS_UNFIT: "unsafe",
   PRIVATE_NEEDS_RULES: "fatal",

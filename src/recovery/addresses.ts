@@ -27,7 +27,7 @@ export async function presentAddresses(
   const reachedAt = (key: string): string | undefined => nodes.find((each) => each.key === key)?.reachedAt;
   const doubted = taken.filter(({ key, address }) => key !== own && !isSame(address, reachedAt(key)));
   const chain = { chainId: node.genesis.chainId, understands: knownVersions(application) };
-  const found = doubted.length === 0 ? new Set<string>() : await findNodes(doubted, chain);
+  const found = doubted.length === 0 ? new Set<string>() : await findNodes(doubted, chain, node.config.p2p.proxy);
   const { announce, listen } = node.config.p2p;
   const isHere = (address: string): boolean =>
     announce.length > 0 ? announce.some((each) => isSame(address, each)) : portOf(address) === portOf(listen);

@@ -18,3 +18,15 @@ test("a client tells every outcome truly, and streams are gapless, while leaders
   expect(faults).toEqual([]);
   expect(figures["irreversible"]).toBeGreaterThan(500);
 }, 600_000);
+
+test("Two producers that only dial out lead through a proxy, also after its restart", async ({ skip }) => {
+  const { faults, skipped } = await soak("proxy", { seconds: 0 });
+  if (skipped !== undefined) skip(skipped);
+  expect(faults).toEqual([]);
+}, 600_000);
+
+test("A busy node that makes snapshots logs at most a line a minute, and cairn follow logs none", async () => {
+  const { figures, faults } = await soak("quiet-logs", { producers: 1, followers: 0, seconds: 12 });
+  expect(faults).toEqual([]);
+  expect(figures["snapshot"]).toBeGreaterThan(0);
+}, 600_000);

@@ -118,6 +118,16 @@ const SOAKS = {
     defaults: { times: 20 },
     run: async (options) => (await growth()).prune(options),
   },
+  proxy: {
+    about: "has two producers that only dial out lead through a proxy, which is killed once (tinyproxy)",
+    defaults: { seconds: 150 },
+    run: async (options) => (await import("./proxy.ts")).dialThroughProxy(options),
+  },
+  "quiet-logs": {
+    about: "counts the lines that healthy nodes log, busy and idle",
+    defaults: { producers: 4, followers: 1, seconds: 590 },
+    run: async (options) => (await import("./quietLogs.ts")).countLogLines(options),
+  },
   namespaces: {
     about: "puts loss, delay and corruption between producers that share no network (root, iproute2)",
     defaults: {},

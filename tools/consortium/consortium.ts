@@ -23,6 +23,8 @@ export interface ConsortiumOptions {
   readonly command?: string;
   /** Time of the genesis, ms since the epoch. Default: the present. */
   readonly time?: number;
+  /** Further flags of `cairn member`, by the index of the node. */
+  readonly memberFlags?: (index: number) => readonly string[];
 }
 
 /** Runs a command in a folder. */
@@ -79,7 +81,7 @@ async function createMember(options: ConsortiumOptions, index: number, run: Run)
   const home = join(options.dir, name);
   const dir = join(home, "node");
   mkdirSync(home);
-  const flags = ["--name", name, "--address", address, "--listen", address];
+  const flags = ["--name", name, "--address", address, "--listen", address, ...(options.memberFlags?.(index) ?? [])];
   await run(home, "member", dir, ...flags, ...(role === "producer" ? FOUNDER_FLAGS : []));
   return { name, dir, role, key: readKey(join(dir, "node.key")).publicKey, address, url: `http://127.0.0.1:${http}` };
 }

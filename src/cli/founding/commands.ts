@@ -7,7 +7,10 @@ export function addCommands(program: Command, runs: Runs): void {
     .command("member")
     .description("create the key and settings of your organisation's producer, and its public member file")
     .argument("<dir>", "a new or empty directory for the node")
-    .requiredOption("--address <address>", "HOST:PORT at which the other organisations reach this node")
+    .requiredOption(
+      "--address <address>",
+      "HOST:PORT at which the other organisations reach this node, or none if it only dials out",
+    )
     .option("--name <name>", "name of the producer (default: the name of the directory)")
     .option(
       "--governance-key <key>",

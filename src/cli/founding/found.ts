@@ -101,6 +101,11 @@ function readMembers(files: readonly string[]): Member[] {
   }
   const fault = addressFault(members);
   if (fault !== undefined) throw new CliError(EXIT.usage, fault);
+  if (members.length > 1 && members.every(({ address }) => address === ""))
+    throw new CliError(
+      EXIT.usage,
+      "no member has an address, so their nodes could not connect; give at least two of them one",
+    );
   return members;
 }
 

@@ -55,7 +55,12 @@ export function genesisText(genesis: GenesisFile, packed: Packed | undefined, ow
       : "OPEN: every node that reaches a peer port can read all data and submit transactions";
   const code = terms.code === undefined ? "" : `, code ${terms.code}`;
   const unusual = Object.entries(limits).filter(([limit, value]) => Reflect.get(DEFAULT_LIMITS, limit) !== value);
-  const rows = producers.map((each) => [each.name, each.address, each.key, each.key === ownKey ? "<- this node" : ""]);
+  const rows = producers.map((each) => [
+    each.name,
+    each.address || "none",
+    each.key,
+    each.key === ownKey ? "<- this node" : "",
+  ]);
   const facts = fields([
     [
       "chain",

@@ -132,7 +132,9 @@ function requireOwnEntry(member: GenesisProducer, { producers }: GenesisFile, is
   const entry = producers.find(({ key }) => key === member.key);
   if (entry === undefined) {
     if (isFollower) return;
-    const other = producers.find(({ name, address }) => name === member.name || address === member.address);
+    const other = producers.find(
+      ({ name, address }) => name === member.name || (address !== "" && address === member.address),
+    );
     const what =
       other === undefined
         ? `the genesis does not name ${member.name} as a producer`

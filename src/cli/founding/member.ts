@@ -24,8 +24,14 @@ interface MemberFlags extends OrganisationFlags {
 }
 
 export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
+  if (flags.address === "")
+    throw new CliError(EXIT.usage, "--address: must be HOST:PORT, or none for a node that only dials out");
   const key = generateNodeKey();
-  const member = { name: flags.name ?? nameOf(dir), key: key.publicKey, address: flags.address };
+  const member = {
+    name: flags.name ?? nameOf(dir),
+    key: key.publicKey,
+    address: flags.address === "none" ? "" : flags.address,
+  };
   const parsed = producerSchema.safeParse(member);
   if (!parsed.success) {
     const { path, message } = issueOf(parsed.error, member);
@@ -35,12 +41,12 @@ export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
   const fault = addressFault([member]);
   if (fault !== undefined) throw new CliError(EXIT.usage, `${fault}\n--listen sets where the node itself listens`);
   const { name, address } = member;
-  const listen = flags.listen ?? listenAddressFor(address);
+  const listen = flags.listen ?? listenAddressFor(address || "127.0.0.1:26600");
   const given = settingsOfFlags(dir, name, { ...flags, listen }, undefined);
   const { port } = hostAndPort(listen);
   if (port === 0) throw new CliError(EXIT.usage, `--listen ${listen}: a producer needs a fixed port`);
   const http = flags.http ?? `127.0.0.1:${port === 65_535 ? port - 1 : port + 1}`;
-  const settings = { ...given, "http.listen": http, "p2p.announce": [address] };
+  const settings = { ...given, "http.listen": http, ...(address !== "" && { "p2p.announce": [address] }) };
   orThrow(checkFree(dir));
   const organisation = organisationOf(name, flags);
   const governed = flags.governanceKey === undefined ? {} : { governanceKey: governanceKeyOf(flags.governanceKey) };
@@ -53,7 +59,7 @@ export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
         ["name", name],
         ["key", member.key],
         ["governance key", governed.governanceKey ?? "none, so the node's key decides; see --governance-key"],
-        ["address", listen === address ? address : `${address} (listens at ${listen})`],
+        ["address", listen === address ? address : `${address || "none"} (listens at ${listen})`],
         ["HTTP", http],
         ...Object.entries(organisation?.admins ?? {}).map(([admin, its]): [string, string] => [`admin ${admin}`, its]),
       ]),

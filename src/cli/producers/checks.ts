@@ -14,7 +14,7 @@ import { answerOf, type ClientFlags, clientOf, cliErrorOf, selectNode, urlsOf } 
 import { CliError, EXIT } from "../error.ts";
 import { colour, print, printError, printJson } from "../terminal.ts";
 import { type ConcernWords, type Subject, wordsFor } from "./concernWords.ts";
-import { connectToOwnNode } from "./ownNode.ts";
+import { connectToOwnNode, findProxy } from "./ownNode.ts";
 
 /** Facts about a proposal, as fields of the printed JSON. */
 export interface Told extends EngineFacts {
@@ -47,7 +47,11 @@ export function checkProposal(
   const triers = [...nodes, ...dirs.flatMap((dir) => nodeIn(dir, flags))];
   const signers = dirs.map((dir) => ({ dir, key: nodeKeyIn(dir) }));
   const { engine, force } = flags;
-  return heed(concernsOf(proposal, asked, { nodes, triers, signers, engine, force }), proposal, flags);
+  return heed(
+    concernsOf(proposal, asked, { nodes, triers, signers, engine, force, proxy: findProxy(dirs) }),
+    proposal,
+    flags,
+  );
 }
 
 /** Throws CliError 1 if an upgrade fails its trial at the node of a directory. */

@@ -114,6 +114,12 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
         concern.faults,
         "It must run as a follower first, admitted if the chain is private. Check that, its key and its address;",
       );
+    case "PRODUCERS_UNSEEN":
+      return {
+        warnings: concern.faults.map(
+          (fault) => `cairn: ${fault}. This site may be unable to reach it, so ask another member whether it runs`,
+        ),
+      };
     case "PRODUCERS_HIDDEN":
       return {
         warnings: concern.producers.map(

@@ -41,6 +41,15 @@ function readHttpSettings(dir: string): Config["http"] | undefined {
   return completed.ok ? { ...completed.value.config.http, token: undefined } : undefined;
 }
 
+/** Returns the proxy by which the first of these directories that has one dials its peers. */
+export function findProxy(dirs: readonly string[]): Config["p2p"]["proxy"] {
+  const { CAIRN_P2P_PROXY, CAIRN_P2P_NO_PROXY } = process.env;
+  const environment = { CAIRN_HTTP_TOKEN: "unknown", CAIRN_P2P_PROXY, CAIRN_P2P_NO_PROXY };
+  return dirs
+    .map((dir) => loadConfig(dir, { environment }))
+    .flatMap((loaded) => (loaded.ok && loaded.value.config.p2p.proxy) || [])[0];
+}
+
 function namesNodes(flags: ClientFlags): boolean {
   return (flags.url ?? process.env["CAIRN_URL"]) !== undefined;
 }

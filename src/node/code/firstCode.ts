@@ -69,6 +69,7 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
     {
       privateKeySeed: key.seed,
       listen: config.p2p.listen,
+      proxy: config.p2p.proxy,
       init: () => init,
       maxPeers: config.p2p.maxPeers,
       gate,
@@ -89,7 +90,8 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
   );
   try {
     for (const address of config.p2p.peers) layer.setTarget(address);
-    for (const each of genesis.producers) if (each.key !== key.publicKey) layer.setTarget(each.address, each.key);
+    for (const each of genesis.producers)
+      if (each.key !== key.publicKey && each.address !== "") layer.setTarget(each.address, each.key);
     while (!isHere()) {
       onProgress?.(
         `fetches the application code ${code.slice(0, 12)} from its peers${linksText(layer, options)}`,

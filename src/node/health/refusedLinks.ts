@@ -16,7 +16,7 @@ const BROKEN = lasting("Compare the releases of both nodes, and read their logs:
 const SLOW = passing("The node retries. If this persists, look for a slow network or an overloaded machine.");
 
 /** A new reason to close a link needs a line here, and then appears wherever people look. */
-const ADVICE: Readonly<Record<Refusal["reason"], Advice>> = {
+export const ADVICE: Readonly<Record<Refusal["reason"], Advice>> = {
   wrongChain: lasting("Compare genesis.json with /v1/genesis of that node: all nodes of a chain need the same file."),
   wrongVersion: lasting("Install the same release and application on both nodes (docs/guides/upgrade.md)."),
   otherKey: lasting(
@@ -36,6 +36,12 @@ const ADVICE: Readonly<Record<Refusal["reason"], Advice>> = {
   tooManyPeers: passing("Add another node to p2p.peers, or raise p2p.maxPeers of the node that is full."),
   selfLink: passing("No action is needed if the address is this node's own. Otherwise its key was copied."),
   unreachable: passing("Start that node, or check the address and the firewall."),
+  proxyDown: lasting("Start the proxy, or correct its host and port in p2p.proxy."),
+  proxyLogin: lasting(
+    "Set p2p.proxy to http://USER:PASSWORD@HOST:PORT, for Basic authentication, and restart the node.",
+  ),
+  // A proxy may allow only some of the producers, which then relay to the others.
+  proxyDenied: passing("Have the proxy allow that host and port, or add a host of your own site to p2p.noProxy."),
   shutdown: passing("Start that node again."),
   duplicateLink: passing("No action is needed."),
   pingTimeout: SLOW,

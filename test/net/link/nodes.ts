@@ -20,7 +20,7 @@ import { DEFAULT_LIMITS, LANES, LinkLayer } from "../../../net/link/index.ts";
 import type { CloseReason, Init, Lane, LinkEvents, LinkLimits, LinkOptions, PeerKey } from "../../../net/link/index.ts";
 
 export type Event =
-  | { readonly kind: "up"; readonly peer: PeerKey; readonly init: Init }
+  | { readonly kind: "up"; readonly peer: PeerKey; readonly init: Init; readonly scope: string }
   | { readonly kind: "down"; readonly peer: PeerKey; readonly reason: CloseReason; readonly detail: string }
   | { readonly kind: "message"; readonly peer: PeerKey; readonly lane: Lane; readonly payload: Uint8Array }
   | { readonly kind: "drained"; readonly peer: PeerKey; readonly lane: Lane; readonly bytes: number }
@@ -38,7 +38,7 @@ export class Recorder {
   #waiting: (() => void)[] = [];
 
   readonly events: LinkEvents = {
-    up: (peer, init) => this.#add({ kind: "up", peer, init }),
+    up: (peer, init, { scope }) => this.#add({ kind: "up", peer, init, scope }),
     down: (peer, reason, detail) => this.#add({ kind: "down", peer, reason, detail }),
     message: (peer, lane, payload) => this.#add({ kind: "message", peer, lane, payload: payload.slice() }),
     drained: (peer, lane, bytes) => this.#add({ kind: "drained", peer, lane, bytes }),
@@ -118,6 +118,7 @@ export interface NodeSettings {
   readonly reserved?: LinkOptions["reserved"];
   readonly off?: readonly string[];
   readonly listen?: string;
+  readonly proxy?: LinkOptions["proxy"];
   readonly log?: LinkOptions["log"];
   readonly lacking?: LinkOptions["lacking"];
   readonly gate?: LinkOptions["gate"];
@@ -130,6 +131,7 @@ export async function startNode(settings: NodeSettings): Promise<Node> {
   const options: LinkOptions = {
     privateKeySeed: new Uint8Array(32).fill(seed),
     listen: listen ?? "127.0.0.1:0",
+    proxy: settings.proxy,
     init: () => own,
     maxPeers: maxPeers ?? 20,
     off,

@@ -1,0 +1,144 @@
+/** Opens tunnels to peers through an HTTP proxy, by the method CONNECT (RFC 9110, section 9.3.6). */
+import { request } from "node:http";
+import { BlockList, connect, isIP, type Socket } from "node:net";
+import { domainToASCII } from "node:url";
+import { scopeOfName } from "../transport/addressScope.ts";
+import { LinkError } from "./error.ts";
+import type { DialFailure, ProxyOptions } from "./types.ts";
+
+/** Largest head of an answer. The body of a refusal is never read. */
+const ANSWER_BYTES = 16 * 1024;
+/** A proxy has this time to resolve a name and to connect, which allows for one lost DNS query. */
+const TUNNEL_TIMEOUT_MS = 10_000;
+
+/** The message has no credentials, and none of the proxy's own words, which might repeat them. */
+export class ProxyError extends Error {
+  readonly reason: DialFailure;
+
+  constructor(reason: DialFailure, message: string) {
+    super(message);
+    this.name = "ProxyError";
+    this.reason = reason;
+  }
+}
+
+interface ProxyServer {
+  readonly host: string;
+  readonly port: number;
+  readonly authorization: string | undefined;
+}
+
+/** Parses `http://HOST:PORT`, with `USER:PASSWORD@` before the host or without. Returns undefined for other text. */
+export function parseProxyUrl(text: string): ProxyServer | undefined {
+  if (!/^http:\/\/(?:[^\s/\\@?#]+@)?[^\s/\\@?#]+\/?$/i.test(text)) return undefined;
+  try {
+    const { hostname, port, username, password } = new URL(text);
+    if (port === "0") return undefined;
+    const credentials = decodeURIComponent(`${username}:${password}`);
+    const authorization = credentials === ":" ? undefined : `Basic ${Buffer.from(credentials).toString("base64")}`;
+    return { host: hostname.replaceAll(/[[\]]/g, ""), port: Number(port || 80), authorization };
+  } catch {
+    return undefined; // the error would quote the password
+  }
+}
+
+/** Makes a test for the hosts of an IP address, a subnet or a domain. Returns undefined for other text. */
+export function parseHostPattern(text: string): ((host: string) => boolean) | undefined {
+  const [, network = "", bits] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  if (isIP(network) === 0) {
+    const domain = text.toLowerCase().replace(/^\*?\./, "");
+    if (scopeOfName(domain) === undefined || /^[\d.]+$/.test(domain)) return undefined;
+    return (host) => `.${host.toLowerCase().replace(/\.$/, "")}`.endsWith(`.${domain}`);
+  }
+  const [family, allBits] = isIP(network) === 4 ? (["ipv4", 32] as const) : (["ipv6", 128] as const);
+  if (Number(bits) > allBits) return undefined;
+  const subnet = new BlockList();
+  subnet.addSubnet(network, Number(bits ?? allBits), family);
+  return (host) => subnet.check(host, family);
+}
+
+/** The methods take addresses in the form `/ip4/HOST/tcp/PORT`. */
+export class HttpProxy {
+  readonly #server: ProxyServer;
+  readonly #direct: readonly ((host: string) => boolean)[];
+
+  /** Throws `BAD_OPTIONS`. */
+  constructor({ url, direct }: ProxyOptions) {
+    const server = parseProxyUrl(url);
+    const patterns = direct.flatMap((text) => parseHostPattern(text) ?? []);
+    if (server === undefined || patterns.length < direct.length)
+      throw new LinkError("BAD_OPTIONS", "the URL of the proxy, or a host to be dialed directly, is malformed");
+    this.#server = server;
+    this.#direct = patterns;
+  }
+
+  isUsedFor(address: string): boolean {
+    const [, , host = ""] = address.split("/");
+    return !this.#direct.some((matches) => matches(host));
+  }
+
+  /** Resolves with a socket that leads to the address. The proxy resolves a name. Rejects with a ProxyError. */
+  async openTunnel(address: string, signal?: AbortSignal, timeoutMs = TUNNEL_TIMEOUT_MS): Promise<Socket> {
+    const target = formatTarget(address);
+    const { host, port, authorization } = this.#server;
+    const socket = connect({ host, port, noDelay: true, keepAlive: true });
+    const { promise, resolve, reject } = Promise.withResolvers<Socket>();
+    const fail = (reason: DialFailure, what: string): void => {
+      socket.destroy();
+      reject(new ProxyError(reason, `the proxy ${formatAuthority(host, port)} ${what}`));
+    };
+    let isConnected = false;
+    const onBroken = (why: string): void => {
+      if (!isConnected) fail("proxyDown", `cannot be reached: ${why}`);
+      else if (why.startsWith("HPE_")) fail("proxyDown", `does not answer as an HTTP proxy does: ${why}`);
+      // A proxy that waits for the peer is silent too.
+      else fail("unreachable", `has not connected to ${target}: ${why}`);
+    };
+    // The socket has no other listener for errors between the answer and its use.
+    socket.once("connect", () => (isConnected = true)).on("error", () => undefined);
+    const timer = setTimeout(onBroken, timeoutMs, `no answer within ${timeoutMs / 1000} s`);
+    request({
+      method: "CONNECT",
+      path: target,
+      headers: {
+        Host: target,
+        Connection: "keep-alive",
+        ...(authorization && { "Proxy-Authorization": authorization }),
+      },
+      maxHeaderSize: ANSWER_BYTES,
+      createConnection: () => socket,
+      // A signal of its own keeps the listeners of many dials off the caller's.
+      signal: signal && AbortSignal.any([signal]),
+    })
+      .on("error", (error: NodeJS.ErrnoException) => onBroken(error.code ?? error.name))
+      .on("connect", ({ statusCode = 0 }, _, early) => {
+        if (statusCode < 200 || statusCode > 299) return fail(...this.#explainStatus(statusCode, target));
+        if (early.length > 0) socket.unshift(early);
+        resolve(socket);
+      })
+      .end();
+    return promise.finally(() => clearTimeout(timer));
+  }
+
+  #explainStatus(status: number, target: string): [DialFailure, string] {
+    // Tinyproxy answers a wrong password with 401.
+    if (status === 407 || status === 401) {
+      const what = this.#server.authorization === undefined ? "requires a" : "does not accept this";
+      return ["proxyLogin", `${what} user name and password (${status})`];
+    }
+    if (status >= 500) return ["unreachable", `cannot connect to ${target} (${status})`];
+    return ["proxyDenied", `does not allow CONNECT to ${target} (${status})`];
+  }
+}
+
+/** Other members choose addresses, so a name must not be able to change the meaning of the request. */
+function formatTarget(address: string): string {
+  const [, , host = "", , port] = address.split("/");
+  const ascii = isIP(host) !== 0 ? host : /^[\p{L}\w.-]+$/u.test(host) ? domainToASCII(host) : "";
+  if (ascii === "") throw new ProxyError("unreachable", `${JSON.stringify(host)} is not a host name`);
+  return formatAuthority(ascii, Number(port));
+}
+
+function formatAuthority(host: string, port: number): string {
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
