@@ -1,6 +1,6 @@
 /**
  * History pages: consecutive irreversible blocks with their receipts, as peers send them and backups store them
- * (docs/design/protocol.md, section 8, "History"). The id of its last block proves a page without executing anything.
+ * (docs/design/protocol.md, section 8, "History"). The id of its last block proves a page without executing anything [T7].
  */
 import { concatBytes, toHex } from "../../base/bytes.ts";
 import { bytes, type Decoded, message, nested, optional, repeated } from "../../base/codec.ts";

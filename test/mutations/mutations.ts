@@ -14,6 +14,7 @@ import { CODE } from "./code.ts";
 import { SYNC } from "./sync.ts";
 import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
+import { HISTORY } from "./history/backfill.ts";
 import { BACKUPS } from "./backup.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
@@ -39,6 +40,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...NETWORK,
   ...STORAGE,
   ...BACKUPS,
+  ...HISTORY,
   ...TIME,
   ...TRANSACTIONS,
   ...APPLICATIONS,

@@ -68,6 +68,9 @@ async function expectWhole(name: string): Promise<void> {
   }
   expect((await get(name, `transactions/${"0".repeat(64)}`)).error).toHaveProperty("details.absentThrough");
   await stop(name);
+  // A start must not index the copied blocks again.
+  await start(name);
+  await stop(name);
   expect(JSON.parse(await cairn(`inspect ${name} verify --json`))).toMatchObject({ ok: true, blocks: BLOCKS });
 }
 

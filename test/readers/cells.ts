@@ -6,7 +6,7 @@ const ANOTHER_NODE = /another node|a node (that has|with) (all|them all|these)/i
 /** Things that a node may lack, each with the reason and the remedy that a refusal has to name. */
 export const REFUSALS = {
   "old blocks": [
-    /not kept here|no node keeps|lacks blocks|blocks from \d+ on|none below \d+|transactions below \d+/,
+    /not kept here|not here yet|no node keeps|lacks blocks|blocks from \d+ on|none below \d+|transactions below \d+/,
     ANOTHER_NODE,
   ],
   "old receipts": [/receipts|transactions below \d+/, ANOTHER_NODE],

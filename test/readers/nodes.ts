@@ -179,9 +179,14 @@ export const ROWS: readonly Row[] = [
   },
 ];
 
-/** Lets no node of this process give history pages, like those of release 0.4.0. */
-export function withholdHistory() {
-  return vi.spyOn(NodeBackfill.prototype, "readReceipts").mockReturnValue(undefined);
+/** Lets no node of this process give history pages, like those of release 0.4.0. A backfill stalls at once. */
+export function withholdHistory(): void {
+  const facts = Object.getOwnPropertyDescriptor(NodeBackfill.prototype, "facts")!;
+  vi.spyOn(NodeBackfill.prototype, "facts", "get").mockImplementation(function (this: NodeBackfill) {
+    const found = facts.get!.call(this);
+    return found && { ...found, isStalled: true };
+  });
+  vi.spyOn(NodeBackfill.prototype, "readReceipts").mockReturnValue(undefined);
 }
 
 /** Starts a node that takes a snapshot although the chain is short. */

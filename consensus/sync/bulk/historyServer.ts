@@ -52,6 +52,6 @@ export function readPiece(
   const frontier = entries.length === 0 ? undefined : tree.frontier(to + 1 - entries.length);
   if (frontier === undefined) return refusal;
   const page = historyPageMessage.encode({ frontier, entries });
-  const pieceBytes = Math.min(HISTORY_PIECE_BYTES, 8 * limits.rangeBytes + 4_096);
+  const pieceBytes = Math.min(HISTORY_PIECE_BYTES, 8 * limits.rangeBytes);
   return { to, offset, pageBytes: page.length, content: page.subarray(offset, offset + pieceBytes) };
 }

@@ -15,7 +15,7 @@ import { StorageError } from "../types.ts";
 export interface MissingBlock {
   readonly height: number;
   readonly id: string;
-  /** Its time if the block is stored, else that of the next block, ms. */
+  /** Time of the block if it is stored, else that of the next block, ms. */
   readonly time: number;
 }
 

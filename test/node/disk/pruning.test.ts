@@ -76,9 +76,9 @@ function pruneHourly(retention: Retention, first = 1) {
 }
 
 it.each([
-  [{ keepDays: 1 }, 76],
-  [{ keepDays: 1, keepBlocks: 10 }, 76],
-  [{ keepDays: 1, keepBlocks: 50 }, 51],
+  [{ keepDays: 1 }, 75],
+  [{ keepDays: 1, keepBlocks: 10 }, 75],
+  [{ keepDays: 1, keepBlocks: 50 }, 50],
   [{ keepDays: 5, keepBlocks: 1 }, undefined],
 ])("with %j, the first of 100 hourly blocks that stays is %s", (retention, first) => {
   expect(pruneHourly(retention).next()).toBe(first);

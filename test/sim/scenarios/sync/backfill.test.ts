@@ -84,6 +84,12 @@ test.for([
   expect(asked.filter(({ offset }) => offset === 0).length).toBeLessThanOrEqual(2);
 });
 
+test("A block that is larger than a piece comes in several", () => {
+  const { complete, asked } = join(1, undefined, { syncLimits: { ...LIMITS, rangeBytes: 20 } });
+  complete(10_000);
+  expect(asked.some(({ offset }) => offset > 0)).toBe(true);
+});
+
 test("A pruning node fetches only the page that its settings need", () => {
   const { cluster, node, complete } = join(1, undefined, { prunes: (index) => (index === 1 ? 30 : undefined) });
   complete(10_000);

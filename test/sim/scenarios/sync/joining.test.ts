@@ -58,9 +58,9 @@ describe("a node that is far behind", () => {
   it("It starts from a snapshot and the newest blocks, and gets the same state as all others", () => {
     const { cluster, joined, caughtUp, grow } = longChain();
     cluster.start(NEWCOMER);
-    caughtUp();
-    expect(joined()).toBe(1);
+    cluster.until("it has joined", () => joined() === 1, 30_000);
     expect(cluster.node(NEWCOMER).disk.firstHeight).toBeGreaterThan(40);
+    caughtUp();
     grow(5);
     cluster.settle();
   });
