@@ -35,7 +35,7 @@ const NIGHTLY_BLOCKS = 55;
 const COMMAND_TIMEOUT_MS = 86_400_000;
 /** A node that makes no progress for this long has given up. */
 const STALL_MS = 120_000;
-/** A status costs the measured node CPU time, so it is not asked more often. */
+/** A status costs the measured node CPU time, so it is not asked more often, and less often in a long wait. */
 const POLL_MS = 100;
 
 export class Measurements {
@@ -200,10 +200,12 @@ function startStopwatch(): Stopwatch {
  */
 async function awaitProgress(ask: () => Promise<boolean | number>): Promise<boolean> {
   let last: boolean | number = false;
-  for (let movedAt = performance.now(); performance.now() < movedAt + STALL_MS; await sleep(POLL_MS)) {
+  const began = performance.now();
+  for (let movedAt = began; performance.now() < movedAt + STALL_MS;) {
     const answer = await ask().catch(() => undefined);
     if (answer === true) return true;
     if (answer !== undefined && answer !== last) [last, movedAt] = [answer, performance.now()];
+    await sleep(Math.max(POLL_MS, Math.min((performance.now() - began) / 100, STALL_MS / 10)));
   }
   return false;
 }
