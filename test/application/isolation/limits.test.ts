@@ -132,6 +132,18 @@ describe("the other calls of isolated code", () => {
     expect(outcomeOf(looping, { byAdmit: 0 })).toBe('{"ok":true,"result":1}');
   });
 
+  it("An application with 1,000 versions stays within the steps and the stack of the engine", async () => {
+    const source = `let newest = application("odd", { rows: collection().versioned() }).operation("add", any, () => 1);
+      for (let version = 2; version <= 1000; version++) newest = newest.nextVersion();
+      export default newest;`;
+    const aged = isolatedApplication(await packSource(source, 1_000));
+    const state = newState();
+    aged.initialize(null, state, 1_000);
+    expect(aged.describe?.()).toMatchObject({ operations: { add: {} }, versioned: ["rows"] });
+    const receipt = aged.execute(encodePayload({ add: 0 }), state, { ...BLOCK, version: 1_000 });
+    expect(Buffer.from(receipt).toString()).toBe('{"ok":true,"result":1}');
+  });
+
   it("A migration keeps its variables while queries run, and each of its steps has the limit", async () => {
     const source = `let moved = 0;
       export default application("odd", { rows: collection() }).query("moved", any, () => moved)
