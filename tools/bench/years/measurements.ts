@@ -112,11 +112,27 @@ export class Measurements {
 
   async #measureNightly(): Promise<void> {
     await this.#ensureBackup();
+    const canAudit = (await this.#run("backup", "verify", "--help")).includes("--audit");
+    const flags = canAudit ? ["--audit", await this.#beginAudit()] : [];
     await this.#write((written) => written < NIGHTLY_BLOCKS);
     const stopwatch = startStopwatch();
     await this.#run("backup", "create", this.#source.url, this.#backup);
-    await this.#run("backup", "verify", this.#backup);
+    await this.#run("backup", "verify", this.#backup, ...flags);
     this.#options.report("nightly backup with its check", stopwatch());
+  }
+
+  /**
+   * Makes the audit of the night before. That audit begins with a snapshot, which saves the minutes of executing five years.
+   * @returns its folder
+   */
+  async #beginAudit(): Promise<string> {
+    const { dir } = this.#source.node;
+    const [snapshot, restored, audit] = [`${dir}.snapshot`, `${dir}.restored`, `${dir}.audit`];
+    await this.#run("snapshot", "create", dir, snapshot, "--signed");
+    await this.#run("snapshot", "restore", snapshot, restored, "--genesis", join(dir, "genesis.json"));
+    await this.#run("inspect", restored, "verify", "--audit", audit);
+    await this.#run("backup", "verify", this.#backup, "--audit", audit);
+    return audit;
   }
 
   /** No producer admits the restored node, so all that it serves comes from the backup. */
