@@ -40,7 +40,7 @@ it.each([
   expect([await buildsTree(dir), await buildsTree(dir)]).toEqual([builds, false]);
 });
 
-it.each([["snapshot", "--out"]])(
+it.each([["snapshot", "--out"], ["backup"]])(
   "The first start after restoring a %s does not read the whole state",
   async (kind, ...flags) => {
     expect(await answerOf([kind, "create", "source", ...flags, kind], root)).toMatchObject({ status: 0 });
