@@ -208,6 +208,17 @@ describe("Blocks that are not executed", () => {
     expect(await verifyNode(dir)).toMatchObject({ fault: { kind: "snapshot" } });
   });
 
+  test.each(["block 2", "blocks", "export", "transactions --limit 999", "verify"])(
+    "inspect %s says that blocks in page files are not here yet",
+    async (question) => {
+      const dir = copy("pruned");
+      mkdirSync(join(dir, "history"));
+      writeFileSync(join(dir, "history", "1.pages"), "");
+      const { out, err } = await cairn(`inspect ${dir} ${question}`);
+      expect(out + err).toMatch(/not here yet: .* start it/);
+    },
+  );
+
   test("A replay without execution says so, and compares given receipts", async () => {
     expect((await replayBlocks({ executes: false })).checks).toEqual([check("signatures", 1, 20)]);
     const wrong = blocks.with(2, { ...blocks[2]!, receipts: new Uint8Array(0) });

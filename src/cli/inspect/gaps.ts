@@ -7,7 +7,10 @@ import type { Source } from "../../inspect/source/source.ts";
 /** The error for a block that a node has not found. The id may be that of a block which the node does not keep. */
 export async function noSuchBlock(source: Source, ref: string): Promise<CliError> {
   const first = ref.length >= 8 ? await source.firstHeight() : 0;
-  return new CliError(EXIT.no, `there is no block ${ref} here${first === 0 ? "" : `, but ${missingBlocks(first)}`}`);
+  return new CliError(
+    EXIT.no,
+    `there is no block ${ref} here${first === 0 ? "" : `, but ${await missingBlocks(source, first)}`}`,
+  );
 }
 
 /** Says what the answer that was just shown lacks. @returns the exit status 1 */

@@ -21,6 +21,8 @@ export async function inspectBlocks(source: Source, flags: RangeFlags): Promise<
   const history = await source.producerHistory();
   const nameOf = namesIn(history);
   const named = blocks.map((block) => ({ ...block, ...signersOf(block.header, certificateOf(block), history) }));
+  const isCut = range.from === undefined && from > 0 && blocks.length < limit;
+  const older = isCut ? `\n\n${await missingBlocks(source, from)}` : "";
   return showResult(flags, { blocks: named }, () => {
     const rows = blocks.map(({ height, id, status, header: { view, producer, time }, transactionCount }) => {
       return [
@@ -35,8 +37,6 @@ export async function inspectBlocks(source: Source, flags: RangeFlags): Promise<
     });
     const next = from + blocks.length;
     const rest = next <= to ? `\n\nthere are more: raise --limit, or continue with --from ${next}` : "";
-    const isCut = range.from === undefined && from > 0 && blocks.length < limit;
-    const older = isCut ? `\n\n${missingBlocks(from)}` : "";
     return table(["HEIGHT", "ID", "STATUS", "VIEW", "PRODUCER", "TIME", "TX"], rows) + rest + older;
   });
 }

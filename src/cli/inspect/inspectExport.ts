@@ -92,6 +92,8 @@ async function rangeOf(source: Source, flags: ExportFlags): Promise<Range> {
   }
   const to = Math.min(named ?? (end === "head" ? head : irreversible).height, from + limit - 1);
   const gap = (await source.gaps()).find((each) => from <= each.to && each.from <= Math.max(1, to));
+  const later = gap && (await source.explainBackfill());
+  if (later) throw new CliError(EXIT.no, `blocks ${gap.from} to ${gap.to} are ${later}`);
   if (gap !== undefined && gap.from > 1) {
     const parts = `--to ${gap.from - 1}, and --from ${gap.to + 1}`;
     throw new CliError(EXIT.no, `${describeGap(from, gap)}. Ask another node, or export in parts: ${parts}`);

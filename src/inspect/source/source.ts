@@ -51,6 +51,7 @@ import { SourceError } from "./error.ts";
 import { changesOf } from "./provenChanges.ts";
 import { type VoteRecordJson, voteRecordJson } from "./voteRecordJson.ts";
 import { describeGap, findGap, type HeightRange, listGaps } from "../../../chain/history/heightRanges.ts";
+import { explainPageFiles } from "../openChain.ts";
 
 export interface Summary {
   readonly chainId: string;
@@ -100,6 +101,8 @@ export interface Source {
   firstHeight(): Promise<number>;
   /** The ranges of older blocks that the node lacks. */
   gaps(): Promise<readonly HeightRange[]>;
+  /** Says what to do while older blocks and receipts are still to be copied; undefined if none are. */
+  explainBackfill(): Promise<string | undefined>;
   /** Blocks without their transactions. */
   blocks(from: number, limit: number): AsyncIterable<BlockAnswer>;
   block(ref: string): Promise<BlockAnswer | "ambiguous" | undefined>;
@@ -144,7 +147,12 @@ export function directorySource(chain: ChainDirectory): Source {
   /** Throws SourceError for blocks that were deleted. */
   function needKept(height: number): void {
     const gap = findGap(chain, height);
-    if (gap !== undefined) throw new SourceError("notKept", `${describeGap(height, gap)}. Ask another node`);
+    if (gap === undefined) return;
+    const later = explainPageFiles(chain.dir);
+    throw new SourceError(
+      "notKept",
+      later ? `block ${height} is ${later}` : `${describeGap(height, gap)}. Ask another node`,
+    );
   }
 
   /** Throws SourceError when it comes to a gap. */
@@ -183,6 +191,7 @@ export function directorySource(chain: ChainDirectory): Source {
     headHeight: async () => chain.tree().head.block.height,
     firstHeight: async () => chain.firstHeight(),
     gaps: async () => listGaps(chain.firstHeight(), chain.archived()),
+    explainBackfill: async () => explainPageFiles(chain.dir),
     async *blocks(from, limit) {
       for (const view of readBlocks(from, limit)) yield shown(view, false);
     },
@@ -337,6 +346,9 @@ export function nodeSource(client: CairnClient): Source {
       const { firstHeight = 0, archived = [] } = await status();
       return listGaps(firstHeight, archived);
     },
+    explainBackfill: async () =>
+      (await status()).backfill &&
+      "not here yet: this node is copying its history; try again later, or ask another node",
     blocks: (from, limit) => pages(from, limit, false),
     block,
     forks,

@@ -1,0 +1,57 @@
+/** Opens the files of a node that runs, is stopped or has crashed, for every command that reads them. */
+// oxlint-disable-next-line no-restricted-imports -- The header of a database is binary.
+import { closeSync, existsSync, openSync, readdirSync, readSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { NODE_FILES } from "../directory/directory.ts";
+import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
+import { nodeWithin } from "../directory/nodeWithin.ts";
+import { ChainReader } from "../storage/chain/chainReader.ts";
+import { replayJournalIfPossible } from "../storage/chain/journalReplay.ts";
+import { whatToDo } from "../storage/errors.ts";
+import { HISTORY_FOLDER, PAGE_FILE_SUFFIX } from "../storage/history/pageFile.ts";
+import { StorageError } from "../storage/types.ts";
+
+/** Throws CANNOT_OPEN for a directory that is not a node's. */
+export function readNodeGenesis(dir: string): GenesisFile {
+  const file = join(dir, NODE_FILES.genesis);
+  const genesis = readGenesisFile(file);
+  if (genesis.ok) return genesis.value;
+  throw new StorageError("CANNOT_OPEN", file, genesis.error.message + (nodeWithin(dir) ?? ""));
+}
+
+/** Opens chain.db, after writing to it the journal that a crash has left. Throws as `ChainReader.open` does. */
+export function openChain(dir: string, chainId: string, mode?: "salvage"): ChainReader {
+  refuseForeignFile(join(dir, "chain.db"));
+  replayJournalIfPossible(dir, chainId);
+  return ChainReader.open(dir, chainId, mode);
+}
+
+/** Says what to do while page files await their copy into the databases; undefined if there are none. */
+export function explainPageFiles(dir: string): string | undefined {
+  const folder = join(dir, HISTORY_FOLDER);
+  // The dot makes a file of that name count as no folder.
+  if (!existsSync(`${folder}/.`) || !readdirSync(folder).some((name) => name.endsWith(PAGE_FILE_SUFFIX)))
+    return undefined;
+  return `not here yet: the node copies its history from ${folder} while it runs; start it if it is stopped, and try again later`;
+}
+
+const SQLITE_MAGIC = "SQLite format 3\0";
+
+/** Throws CANNOT_OPEN for a file that was never a database. Without this check it would count as a damaged one. */
+function refuseForeignFile(file: string): void {
+  if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true) return; // the reader throws for a missing file
+  let start: Buffer;
+  try {
+    const descriptor = openSync(file, "r");
+    try {
+      start = Buffer.alloc(SQLITE_MAGIC.length);
+      readSync(descriptor, start);
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch {
+    return; // the reader throws for a file that cannot be read
+  }
+  if (start.toString("latin1") === SQLITE_MAGIC) return;
+  throw new StorageError("CANNOT_OPEN", file, `${file} is not a SQLite database; ${whatToDo("chain", file)}`);
+}
