@@ -32,7 +32,7 @@ export function explainPageFiles(dir: string): string | undefined {
   // The dot makes a file of that name count as no folder.
   if (!existsSync(`${folder}/.`) || !readdirSync(folder).some((name) => name.endsWith(PAGE_FILE_SUFFIX)))
     return undefined;
-  return `not here yet: the node copies its history from ${folder} while it runs; start it if it is stopped, and try again later`;
+  return `not here yet: the node copies its history from ${folder} while it runs; start it if it is stopped and try again later, or ask another node`;
 }
 
 const SQLITE_MAGIC = "SQLite format 3\0";

@@ -125,7 +125,7 @@ export function checkLines(checks: readonly Check[]): [string, string][] {
   ]);
 }
 
-/** The last five members are absent for a node over HTTP. */
+/** A node over HTTP has only the members up to `signers`. */
 export interface Report extends Counts {
   readonly ok: boolean;
   readonly checks: readonly Check[];
@@ -143,6 +143,8 @@ export interface Report extends Counts {
   readonly stateRows?: number;
   /** The state was compared with the result of execution, or with the root in a header. Old rules have no such root. */
   readonly stateCheck?: "executed" | "root" | "none";
+  /** Height of the first block in the index, if the node has yet to add earlier ones. */
+  readonly firstIndexHeight?: number;
   readonly indexHeight?: number;
   readonly indexEntries?: number;
   /** Number of blocks above the irreversible one. */

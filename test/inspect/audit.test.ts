@@ -1,5 +1,5 @@
 /** Replays that do not begin with the genesis: from the checkpoint of an audit, from a snapshot, and after a gap. */
-import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
@@ -23,6 +23,7 @@ import { ALL_KEYS, chainGenesis, type ChainShape, makeChain, SMALL_CHAIN } from 
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { chainOf, proofOf, snapshotOf } from "../node/filledNode.ts";
 import { verifyNode } from "./verifyNode.ts";
+import { DerivedStore } from "../../src/storage/derived/derivedStore.ts";
 
 const root = scratchDirectory();
 const at = (...names: string[]): string => join(root, ...names);
@@ -218,6 +219,16 @@ describe("Blocks that are not executed", () => {
       expect(out + err).toMatch(/not here yet: .* start it/);
     },
   );
+
+  test("An index that the backfill has not completed is compared as far as it goes", async () => {
+    const dir = copy("node");
+    rmSync(join(dir, "index.db"));
+    const options = { chainId: genesis.chainId, index: true, indexFrom: { height: 9, time: undefined } };
+    const derived = await DerivedStore.open(dir, { onApplied: () => undefined, onError: () => undefined }, options);
+    derived.fillIndex(blocks.map(({ block }) => ({ ...block, height: block.header.height })));
+    await derived.close();
+    expect(await verifyNode(dir)).toMatchObject({ ok: true, firstIndexHeight: 9, indexEntries: 60 });
+  });
 
   test("A replay without execution says so, and compares given receipts", async () => {
     expect((await replayBlocks({ executes: false })).checks).toEqual([check("signatures", 1, 20)]);
