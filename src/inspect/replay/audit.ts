@@ -262,12 +262,13 @@ export class Audit {
     const { folder } = this;
     if (error instanceof AuditError) return error;
     if (error instanceof Error && "syscall" in error) return new AuditError(whyNotWritten(folder, error));
-    const { code, file } = toStorageError(error, join(folder, DATABASE), "derived");
+    const { code, file, message } = toStorageError(error, join(folder, DATABASE), "derived");
     if (code === "LOCKED") return new AuditError(`another command is using ${folder}; wait until it has ended`);
     if (code === "DISK_FULL")
       return new AuditError(`the disk of ${folder} is full; an audit needs about as much space as state.db`);
     if (code === "CANNOT_OPEN")
       return new AuditError(`${file} is missing or not writable; correct that, or begin again in a new folder`);
+    if (code === "IO") return new AuditError(`${message}; check the disk, and run the command again`);
     return this.#damaged(`${file} cannot be read`);
   }
 
