@@ -3,13 +3,9 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { toBase64Url } from "../../base/base64url.ts";
-import type { Packed } from "../application/loading/packedFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
-import { NODE_FILES } from "../directory/directory.ts";
 import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
-import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
-import { nodeWithin } from "../directory/nodeWithin.ts";
-import { refuseForeignFile } from "../inspect/chainDirectory.ts";
+import type { GenesisFile } from "../directory/genesisFile.ts";
 import { historyBelow } from "../snapshot/makeSnapshot.ts";
 import { newestProven } from "../snapshot/snapshotFolder.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
@@ -18,7 +14,6 @@ import { bestSnapshot } from "../snapshot/takeSnapshot.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { STORE_EVERY_MS } from "../storage/chain/chainStore.ts";
 import { journalsOf } from "../storage/chain/journal.ts";
-import { replayJournalIfPossible } from "../storage/chain/journalReplay.ts";
 import { decodeStored } from "../storage/chain/storedBlocks.ts";
 import { StorageError } from "../storage/types.ts";
 import type { Manifest } from "./backupFolder.ts";
@@ -26,8 +21,11 @@ import { Archive, segmentDir } from "../storage/archive.ts";
 import type { OpenedEntry } from "../../chain/history/historyPage.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
 import { findRange, type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
+import { openChain, readNodeGenesis } from "../inspect/openChain.ts";
+import type { Source } from "../inspect/source/source.ts";
 
-export interface BackupSource {
+/** The node can prune and fetch old blocks during a backup, so its gaps can change. */
+export interface BackupSource extends Pick<Source, "gaps" | "code" | "close"> {
   /** The directory or URL, for messages. */
   readonly name: string;
   readonly genesis: GenesisFile;
@@ -41,40 +39,31 @@ export interface BackupSource {
   readonly evidence: Manifest["evidence"];
   /** Height of the newest snapshot that producers have signed; 0 if there is none. */
   readonly snapshotHeight: number;
-  /** The blocks that the node lacks at this moment. It can prune and fetch old blocks during a backup. */
-  gaps(): Promise<readonly HeightRange[]>;
   /** Irreversible blocks, with receipts as far as the node gives them. The blocks end early if one is missing. */
   blocks(range: HeightRange): AsyncIterable<OpenedEntry> | Iterable<OpenedEntry>;
   /** Frontier of the history tree over the blocks below a height, unchecked; undefined if the node cannot tell it. */
   frontier(height: number): Promise<Frontier | undefined>;
   /** The newest snapshot that producers have signed, or else the present state. */
   snapshot(): AsyncIterable<SnapshotRecord>;
-  /** A packed application by its hash; undefined if the node does not have it. */
-  code(hash: string): Promise<Packed | undefined>;
-  close(): void;
 }
 
 /** Opens the directory of a node that runs, is stopped or has crashed. No application is needed. Throws StorageError. */
-export async function directorySource(dir: string): Promise<BackupSource> {
-  const file = join(dir, NODE_FILES.genesis);
-  const genesis = readGenesisFile(file);
-  if (!genesis.ok) throw new StorageError("CANNOT_OPEN", file, genesis.error.message + (nodeWithin(dir) ?? ""));
-  refuseForeignFile(join(dir, "chain.db"));
-  replayJournalIfPossible(dir, genesis.value.chainId);
+export async function openBackupSource(dir: string): Promise<BackupSource> {
+  const genesis = readNodeGenesis(dir);
+  const chain = openChain(dir, genesis.chainId);
   // A running node has its newest writes only in its journal, for a moment.
   const isRunning = journalsOf(dir).length > 0;
   if (isRunning) await sleep(2 * STORE_EVERY_MS);
-  const chain = ChainReader.open(dir, genesis.value.chainId);
-  const state = readIfPossible(() => StateReader.open(dir, genesis.value.chainId));
+  const state = readIfPossible(() => StateReader.open(dir, genesis.chainId));
   try {
     const irreversibleHeight = chain.meta().irreversible?.height ?? 0;
-    const archive = new Archive(dir, genesis.value.chainId);
+    const archive = new Archive(dir, genesis.chainId);
     const proven = newestProven(dir);
     proven?.file.close();
     const firstState = join(dir, FIRST_STATE_FILE);
     return {
       name: dir,
-      genesis: genesis.value,
+      genesis,
       firstState: existsSync(firstState) ? firstState : undefined,
       snapshotHeight: proven?.signed.root.height ?? 0,
       irreversibleHeight,

@@ -16,7 +16,7 @@ import { toHex } from "../../base/bytes.ts";
 import { type Header, headerMessage } from "../../chain/block/header.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
-import { directorySource } from "../../src/backup/backupSource.ts";
+import { openBackupSource } from "../../src/backup/backupSource.ts";
 import { createBackup } from "../../src/backup/createBackup.ts";
 import { writeNodeKey } from "../../src/directory/keys.ts";
 import { startHttp } from "../../src/http/server.ts";
@@ -143,7 +143,7 @@ describe("cairn backup create", () => {
   });
 
   test("A first run that fails is not a backup, and the next run completes it despite leftovers", async () => {
-    const source = await directorySource(at("node"));
+    const source = await openBackupSource(at("node"));
     const failing = createBackup(source, at("broken"), ({ done }) => {
       if (done === 24) throw new Error("the disk is full");
     });

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { beforeAll, describe, expect, test } from "vitest";
 import { rootDigest, signedRootMessage } from "../../consensus/snapshotProof.ts";
 import { readManifest } from "../../src/backup/backupFolder.ts";
-import { type BackupSource, directorySource } from "../../src/backup/backupSource.ts";
+import { type BackupSource, openBackupSource } from "../../src/backup/backupSource.ts";
 import { createBackup } from "../../src/backup/createBackup.ts";
 import { SIZES } from "../../src/backup/run.ts";
 import { startHttp } from "../../src/http/server.ts";
@@ -75,7 +75,7 @@ async function create(
   change: (source: BackupSource) => Partial<BackupSource>,
   sizes = SIZES,
 ) {
-  const source = await directorySource(at(node));
+  const source = await openBackupSource(at(node));
   return createBackup({ ...source, ...change(source) }, at(folder), () => undefined, sizes).finally(() =>
     source.close(),
   );

@@ -1,7 +1,7 @@
 /** `cairn backup create`. */
 import { join } from "node:path";
 import { BackupError, endOf, listBackupGaps, listRanges, listSnapshots } from "../../backup/backupFolder.ts";
-import { type BackupSource, directorySource } from "../../backup/backupSource.ts";
+import { type BackupSource, openBackupSource } from "../../backup/backupSource.ts";
 import type { BackupProgress } from "../../backup/run.ts";
 import { createBackup, type Created } from "../../backup/createBackup.ts";
 import { firstStateBeside } from "../../directory/firstStateFile.ts";
@@ -30,7 +30,7 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
   let source: BackupSource | undefined;
   const stale = new StaleWatch();
   try {
-    source = isUrlOf(where) ? await urlSource(where, flags.token, stale.onStale) : await directorySource(where);
+    source = isUrlOf(where) ? await urlSource(where, flags.token, stale.onStale) : await openBackupSource(where);
     const trusted = withTrustedGenesis(source, flags.genesis);
     const created = await withProgress((show) =>
       createBackup(trusted, folder, (progress) => show((seconds) => progressText(progress, seconds))),
