@@ -3,6 +3,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, writeFileSync } from "node:
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { type HistoryPage, makePageEntry } from "../../chain/history/historyPage.ts";
+import { CairnClient } from "../../src/client/index.ts";
 import { copyHistory } from "../../src/snapshot/copyHistory.ts";
 import { ChainReader } from "../../src/storage/chain/chainReader.ts";
 import { decodeStored, makeHistoryTree } from "../../src/storage/chain/storedBlocks.ts";
@@ -99,7 +100,12 @@ test("Readers hear that older blocks are not here yet, until page files and the 
       details: { backfilling: true },
       message: expect.stringContaining("not here yet"),
     });
+  const streamed = new CairnClient(running.get("filled")!.url).stream({ from: 9 });
+  const waiting = streamed.next();
+  await get("filled", "status");
   givePages("filled", readPage(7, 20));
+  expect((await waiting).value).toMatchObject({ height: 9, receipts: [{ ok: true }, { ok: true }] });
+  await streamed.return();
   await vi.waitUntil(() => readdirSync(at("filled", "history")).length === 0, 20_000);
   await expectWhole("filled");
 });

@@ -83,6 +83,8 @@ export async function inspectTx(source: Source, digits: string, flags: InspectFl
 
 /** Finds a transaction by its id, or by the first digits of it. Throws CliError 1, which says where nobody could look. */
 export async function findTransaction(source: Source, digits: string): Promise<TransactionAnswer> {
+  // The backfill can lower the first height during the search, and pruning can raise it.
+  const firstBefore = await source.firstHeight();
   const [id, other] = digits.length === 64 ? [digits] : await idsBeginningWith(source, digits, showSearch);
   if (other !== undefined)
     throw new CliError(EXIT.no, `the ids of several transactions begin with ${digits}; give more digits`);
@@ -94,7 +96,7 @@ export async function findTransaction(source: Source, digits: string): Promise<T
     const where = `was in block ${block.height} ${shortId(block.id)}, which lost`;
     throw new CliError(EXIT.no, `transaction ${lost.id} ${where}; its outcome: ${outcomeText(lost, timeText)}`);
   }
-  const missing = await missingHistory(source, undefined, await source.firstHeight());
+  const missing = await missingHistory(source, undefined, Math.max(firstBefore, await source.firstHeight()));
   throw new CliError(
     EXIT.no,
     `there is no transaction ${digits} here${missing === undefined ? "" : `, but ${missing}`}`,

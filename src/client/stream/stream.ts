@@ -195,7 +195,11 @@ export class BlockStream {
       node.breaker.succeeded();
       // Otherwise the stream could take the heights of another chain for the deleted blocks.
       this.#place.chainId = chainId ?? this.#place.chainId;
-      return pruned(url, this.#position, answer.text);
+      const error = pruned(url, this.#position, answer.text);
+      const { nodeDetails, height } = error.details;
+      if (!isObject(nodeDetails) || nodeDetails["stalled"] !== false) return error;
+      this.#failures.note(`block ${height} is not at ${url} yet: that node is copying its older blocks`);
+      return undefined;
     }
     const failure = classifyFailure(node, answer, this.#caller.nodes);
     if (failure.kind !== "refused") {
