@@ -128,7 +128,7 @@ export class Measurements {
   async #beginAudit(): Promise<string> {
     const { dir } = this.#source.node;
     const [snapshot, restored, audit] = [`${dir}.snapshot`, `${dir}.restored`, `${dir}.audit`];
-    await this.#run("snapshot", "create", dir, snapshot, "--signed");
+    await this.#run("snapshot", "create", dir, "--out", snapshot, "--signed");
     await this.#run("snapshot", "restore", snapshot, restored, "--genesis", join(dir, "genesis.json"));
     await this.#run("inspect", restored, "verify", "--audit", audit);
     await this.#run("backup", "verify", this.#backup, "--audit", audit);
