@@ -10,8 +10,9 @@ import { beginCheck, installSnapshot } from "../../src/snapshot/installSnapshot.
 import { ProvenCheck } from "../../src/snapshot/snapshotCheck.ts";
 import { readSnapshot, type SnapshotRecord, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
 import { proofFile, snapshotDir, snapshotFile } from "../../src/storage/storedSnapshot.ts";
-import { bestSnapshot, completeSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import { bestSnapshot, completeSnapshot, exportSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { chainOf, directoryOf, fillNode, proofOf, snapshotOf, startIn, transactionOf } from "../node/filledNode.ts";
+import { ALL_KEYS, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const BLOCKS = 240;
@@ -20,10 +21,10 @@ const source = join(root, "source");
 const kv = createKvApplication();
 
 /** Gives a node a snapshot that this key has signed. */
-function prove(dir: string, key: Pick<NodeKey, "publicKey" | "sign">): void {
+function prove(dir: string, key: Pick<NodeKey, "publicKey" | "sign">, height = BLOCKS): void {
   mkdirSync(snapshotDir(dir), { recursive: true });
-  const { root: made } = snapshotOf(dir, BLOCKS, snapshotFile(dir, BLOCKS));
-  writeFileSync(proofFile(dir, BLOCKS), proofOf(made, chainOf(dir).chainId, key));
+  const { root: made } = snapshotOf(dir, height, snapshotFile(dir, height));
+  writeFileSync(proofFile(dir, height), proofOf(made, chainOf(dir).chainId, key));
 }
 
 beforeAll(async () => {
@@ -78,6 +79,27 @@ it("a backup has writes after the proven snapshot, although their state is not s
   expect(late).toMatchObject({ status: "irreversible" });
   await node.stop();
   expect(await kindOf(dir)).toBe("head");
+});
+
+it("a file proves more changes than an offer holds, and a reader of format 3 gets the unsigned state then", async () => {
+  const dir = join(root, "changed");
+  const changes = Array.from({ length: 257 }, (_, i) => ({ height: 2 + 2 * i, producers: [i === 256 ? 5 : i % 2] }));
+  const blocks = 520;
+  await makeChain(dir, {
+    ...SMALL_CHAIN,
+    blocks,
+    transactionsPerBlock: 1,
+    blocksPerCertificate: 1,
+    reversible: 0,
+    changes,
+  });
+  prove(dir, ALL_KEYS[5], blocks);
+  const records = await recordsOf(dir);
+  expect(await check(records)).toMatchObject({ height: blocks });
+  const { certificate } = records[0].offer.steps[100];
+  certificate[certificate.length - 1] ^= 1;
+  await expect(check(records)).rejects.toThrow("a signature does not hold");
+  expect((await Array.fromAsync(readSnapshot(exportSnapshot(dir, 3))))[0].kind).toBe("head");
 });
 
 describe("a proven snapshot is refused", () => {
