@@ -206,7 +206,7 @@ export const COLUMNS: readonly Column[] = [
   inspect("evidence", [], pick("invalid")),
   command("inspect DIR votes --json", [], pick("verdict")),
   command("inspect DIR verify --json", [], verified),
-  command("inspect URL verify --genesis {genesis} --json", ["old blocks"], verified),
+  command("inspect URL verify --genesis {genesis} --audit {out} --json", ["old blocks"], verified),
   command("inspect WHERE verify --to {old} --genesis {genesis} --json", ["old blocks"], verified),
   command("inspect DIR verify --against {fullDir} --json", ["old blocks"], verified),
 

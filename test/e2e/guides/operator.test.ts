@@ -73,6 +73,7 @@ test("The history of a key names its author, and a proof shows that author to ou
   expect(await terminal.type("cairn tx verify refused.json --genesis genesis.json")).toContain("changed nothing");
   await inspect.follow("Forks and lost blocks");
   await inspect.follow("Verify a node's data");
+  await inspect.follow("Continue an audit");
 });
 
 test("A follower fetches the chain, and a producer admits it", async () => {
