@@ -205,7 +205,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
   tables: ["--entries 500 --versions 500 --repeat 1 PORT", /as of a random time \| [\d.]+ \| \d/],
   votes: ["--producers 4 --blocks 1 --together 1", /\d/],
   years: [
-    "--blocks 2000 --sizes small --seconds 1 PORT",
+    "--blocks 2000 --sizes small --rows start,restore,join --seconds 1 PORT",
     /restore, until it has all history +\d.*join, until it has all history +\d/s,
   ],
 };
