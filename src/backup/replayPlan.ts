@@ -71,7 +71,8 @@ export async function planVerification(backup: Backup, wanted: Wanted, isResumed
     const stage = { ...makeStage(backup, range, base), proven: within.at(-1) };
     if (hasGenesis(backup, range) || base?.height === range.from - 1) return stage;
     // Only a snapshot proves the producers of the blocks after a gap.
-    if (producerSets === undefined) throw damages[0] ?? lacksState(backup, range);
+    if (producerSets === undefined || intact.every(({ height }) => height < range.from))
+      throw damages[0] ?? lacksState(backup, range);
     return { ...stage, start: { frontier: readFrontier(backup, range.from), producerSets } };
   });
   const last = { ...(stages.pop() as Stage), trusted: wanted.trusted };

@@ -243,6 +243,7 @@ export const COLUMNS: readonly Column[] = [
   request("/v1/blocks?from={top}&transactions=false", [], (answer) => answer),
   request("/v1/transactions/{oldTx}", OLD),
   request("/v1/kv?limit=100", []),
+  request("/v1/pages?from=1&to=1", ["old blocks"], ({ entries }) => entries.map(pick("block"))),
   request("/v1/forks", []),
   request("/v1/forks/lost", []),
   request("/v1/producers", [], ({ producers }) => producers.map(pick("key", "name"))),
