@@ -244,9 +244,9 @@ it.each([
   ["few heavy blocks, a huge state", false, { held: 100, lacks: 1_000, parts: 5_000, blockMs: 100 }],
   ["a gain of seconds", false, { held: 100, lacks: 200, parts: 5, blockMs: 100 }],
   ["a slow peer", false, { held: 100, lacks: 1_000, parts: 5, blockMs: 100, isIdle: true }],
-  ["an archive of years", false, { held: 5e7, lacks: 30_000, parts: 5, blockMs: 100 }],
-  ["a node that keeps few blocks", true, { held: 5e7, lacks: 30_000, parts: 5, blockMs: 100, keepBlocks: 1e5 }],
-  ["a node that keeps few days", true, { held: 5e7, lacks: 30_000, parts: 5, blockMs: 100, keepDays: 30 }],
+  ["an archive of years", false, { held: 5e7, lacks: 27_000, parts: 5, blockMs: 100 }],
+  ["a node that keeps few blocks", true, { held: 5e7, lacks: 27_000, parts: 5, blockMs: 100, keepBlocks: 1e5 }],
+  ["a node that keeps few days", true, { held: 5e7, lacks: 27_000, parts: 5, blockMs: 100, keepDays: 30 }],
 ])("With %s, the costs favour the snapshot: %s", (_, takes, { held, lacks, parts, blockMs, isIdle, ...retention }) => {
   const height = held + lacks;
   const instead = ({ joining, ledger, clock, sent }) => {
