@@ -136,7 +136,10 @@ export const ROWS: readonly Row[] = [
     make: async (name, flags) => {
       deleteBlocks(at("middle"), 10);
       await cairn("backup create middle based");
-      await cairn("backup create idle based");
+      // A node with all blocks would fill the gap.
+      cpSync(at("idle"), at("idlePruned"), { recursive: true });
+      deleteBlocks(at("idlePruned"), 10);
+      await cairn("backup create idlePruned based");
       await cairn("backup verify based");
       await cairn(`backup restore based ${name} --genesis idle/genesis.json ${flags}`);
     },
