@@ -14,8 +14,6 @@ export class HistoryOracle {
   readonly #receipts = new Map<number, Uint8Array>();
   /** The frontier below each height, as far as it was needed. */
   readonly #frontiers: Frontier[] = [EMPTY_FRONTIER];
-  /** Number of blocks in all checked pages. */
-  blocks = 0;
 
   constructor(genesis: Block, verify: (claim: SignatureClaim) => boolean) {
     this.#genesis = genesis;
@@ -37,7 +35,6 @@ export class HistoryOracle {
       if (block.id !== right?.id || !equalBytes(block.body, right.body)) fail(`another block ${height}`);
       if (!this.#verify(blockClaim(this.#genesis.header.parent, block))) fail(`a spoiled copy of block ${height}`);
       if (!receipts || !executed || !equalBytes(receipts, executed)) fail(`other receipts of block ${height}`);
-      this.blocks++;
     }
     for (let height = this.#frontiers.length - 1; height < frontier.size; height++) {
       const { id } = committed[height - 1] ?? this.#genesis;
