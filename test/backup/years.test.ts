@@ -260,7 +260,8 @@ describe("cairn backup fill", () => {
   test("A running node gets the blocks of its gaps", async () => {
     await cairn(`backup restore gapped running ${LISTEN}`);
     const node = await startIn(at("running"));
-    const answer = await cairn("backup fill whole running").finally(() => node.stop());
+    const answer = await cairn("backup fill whole running");
+    await node.stop();
     expect(answer).toMatchObject({ status: 0, out: expect.stringContaining("has blocks 1 to 48") });
   });
 });
