@@ -12,9 +12,16 @@ export const LONG_FILES = [
   "e2e/upgrade",
   "e2e/soaks",
   "e2e/crashes",
+  "e2e/extremeData",
+  "e2e/nodeReleases",
+  "e2e/client/consumer",
+  "bench/faults",
   "e2e/guides/",
   "readers/",
-  "playground/page",
+  "sim/scenarios/engines/bft",
+  "sim/attack/worst",
+  "playground/",
+  "model/model",
   "sweeps/",
 ];
 

@@ -36,7 +36,8 @@ const ENVIRONMENT: NodeJS.ProcessEnv = {
   ...Object.fromEntries(
     Object.keys(process.env).flatMap((name) => (OF_CHECKOUT.test(name) ? [[name, undefined]] : [])),
   ),
-  XDG_CACHE_HOME: scratchDirectory(),
+  // Test files share one installation, so they also share its compiled code.
+  XDG_CACHE_HOME: join(inject("runDirectory"), "cache"),
   // By default npm waits 5 minutes for each answer of a registry.
   npm_config_fetch_timeout: "60000",
   npm_config_fetch_retry_mintimeout: "1000",
