@@ -14,8 +14,9 @@ import { findingsOf } from "../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../src/diagnosis/finding.ts";
 import { nodeVersion } from "../../src/diagnosis/machine.ts";
 import { contradictionsOf } from "../../src/diagnosis/settings.ts";
+import { whoAnswers } from "../../src/diagnosis/whoAnswers.ts";
 import { resolveConfig } from "../../src/directory/config.ts";
-import { createNodeDirectory } from "../../src/directory/directory.ts";
+import { createNodeDirectory, readNodeDirectory } from "../../src/directory/directory.ts";
 import { parseGenesis } from "../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../src/directory/keys.ts";
 import type { SettingName, SettingValue } from "../../src/directory/settings.ts";
@@ -170,4 +171,15 @@ test.each([
 
 test("The diagnosis names releases of Node.js without long-term support", () => {
   expect([nodeVersion("24.1.0").severity, nodeVersion("25.0.0").severity]).toEqual(["ok", "warning"]);
+});
+
+test("A dead proxy is critical, and does not let the other nodes pass for lost in a recovery", async () => {
+  const dir = await makeProducer("proxied", await reserveAddress());
+  const set = [`p2p.proxy=http://${await reserveAddress()}`, `p2p.peers=${await reserveAddress()}`];
+  expect(of(await examined(dir, set), "proxy")).toMatchObject([
+    { severity: "critical", message: expect.stringContaining("cannot be reached: ECONNREFUSED") },
+  ]);
+  const node = readNodeDirectory(dir, settingSources({ set })).value;
+  const asking = { node, version: 1, engine: "raft", irreversibleHeight: 0, producers: [], expected: [] } as const;
+  await expect(whoAnswers(asking)).rejects.toThrow("the other nodes cannot be asked");
 });

@@ -210,3 +210,14 @@ test("Each setting has its own environment variable", () => {
   expect(environmentName("p2p.maxPeers")).toBe("CAIRN_P2P_MAX_PEERS");
   expect(new Set(SETTINGS.map(({ name }) => environmentName(name))).size).toBe(SETTINGS.length);
 });
+
+test.each([
+  "https://ann:sesame@proxy",
+  "ann:sesame@proxy:3128",
+  "http://ann:open@sesame@proxy",
+  "http://ann:1/sesame@proxy",
+])("The proxy %s is refused without its password", (url) => {
+  const [problem] = problems(`[p2p]\nproxy = "${url}"`);
+  expect(problem).toContain("p2p.proxy: must be a URL");
+  expect(problem).not.toContain("sesame");
+});

@@ -59,7 +59,8 @@ export async function dialThroughProxy({ port, seconds, note }: SoakOptions): Pr
     await killProxy();
     for (const node of [west, east]) {
       await awaitProblems(node, (codes) => codes.includes("LOCKED_OUT"));
-      assert.match(checkSecrecy(JSON.stringify(await node.status())), /the proxy \S+ cannot be reached/);
+      const readHealth = async (): Promise<string> => checkSecrecy((await node.status()).health.text);
+      await poll("the cause", timeoutMs, async () => /the proxy \S+ cannot be reached/.exec(await readHealth())?.[0]);
     }
     killProxy = await startTinyproxy(proxyPort, allowed);
     await awaitTurns();

@@ -133,3 +133,12 @@ test("Founding a chain refuses invalid members, limits and initial states, and s
     expect(await cairn(`found ${FILES} ${flags} --name trade --out new.json`), flags).toMatchObject(refusal(2, text));
   expect(existsSync(path("new.json"))).toBe(false);
 });
+
+test("Founders can lack an address, but not all of them", async () => {
+  const { cairn } = await founded();
+  for (const name of ["dora", "emil"]) expect((await cairn(`member ${name} --address none`)).status).toBe(0);
+  const found = "found --name other --out other.json dora/dora.member.json emil/emil.member.json";
+  expect((await cairn(found)).err).toContain("no member has an address");
+  expect((await cairn(`${found} ${FILES}`)).status).toBe(0);
+  expect((await cairn("join emil other.json --yes")).status).toBe(0);
+});

@@ -1,6 +1,7 @@
 /** A refused link is told wherever people look: in the status, in the list of peers, and by `cairn doctor`. */
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
+import { refusalProblems } from "../../../src/node/health/health.ts";
 import { REFUSAL_KEPT_MS, Refusals, REFUSALS_MAX } from "../../../net/link/refusals.ts";
 import type { Refusal } from "../../../net/link/types.ts";
 import { settingSources } from "../../../src/cli/setup/config.ts";
@@ -149,4 +150,14 @@ test("Strangers displace no refusal of a configured address, and a link or time 
 test("The words of a peer are cut short, and cannot command a terminal", () => {
   const refusal = { ...REFUSAL, at: 0, name: "a\x1b[8m", detail: "\u202e\n".repeat(5_000) };
   expect(refusalText(refusedLinkOf(refusal, () => undefined, { key: "", name: "" }))).toMatch(/^\P{C}{400,500}$/u);
+});
+
+test("A host that the proxy forbids is a problem only if nothing else explains the lack of links", () => {
+  const listCauses = (hasNoLink: boolean, ...reasons: string[]) => {
+    const refused = reasons.map((reason) => ({ reason, wanted: true, lasts: reason === "proxyDown", by: "network" }));
+    return [...refusalProblems(refused, hasNoLink)].map(({ facts }) => facts["reason"]);
+  };
+  expect(listCauses(true, "proxyDenied")).toEqual(["proxyDenied"]);
+  expect(listCauses(false, "proxyDenied")).toEqual([]);
+  expect(listCauses(true, "proxyDenied", "proxyDown")).toEqual(["proxyDown"]);
 });
