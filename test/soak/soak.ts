@@ -118,6 +118,11 @@ const SOAKS = {
     defaults: { times: 20 },
     run: async (options) => (await growth()).prune(options),
   },
+  "kill-history": {
+    about: "kills nodes and commands during joins, backfills, backups, restores, audits, pruning and flushes",
+    defaults: { times: 5, blocks: 10_000, seed: 1, dir: "" },
+    run: async (options) => (await import("./history/killHistory.ts")).killDuringHistory(options),
+  },
   proxy: {
     about: "has two producers that only dial out lead through a proxy, which is killed once (tinyproxy)",
     defaults: { seconds: 150 },
@@ -154,6 +159,7 @@ const NOTHING: Omit<SoakOptions, "port"> = {
   followers: 1,
   times: 1,
   seconds: 10,
+  seed: 1,
   blocks: 0,
   transactions: 0,
   dir: "",
@@ -183,9 +189,13 @@ async function main(): Promise<number> {
     .option("--followers <n>", "number of followers", count)
     .option("--times <n>", "how often something goes wrong (prune: how often all kept blocks are replaced)", count)
     .option("--seconds <n>", "how long something goes wrong", count)
+    .option("--seed <n>", "seed of the delays before kills", count)
     .option("--blocks <n>", "length of the chain at the beginning", count)
     .option("--transactions <n>", "number of transactions (client: in flight at a time)", count)
-    .option("--dir <dir>", "a stopped node, which is only read, in place of a new chain")
+    .option(
+      "--dir <dir>",
+      "a stopped node, which is only read, in place of a new chain (kill-history: a cache of chains)",
+    )
     .option("--names", "prints the names of all soaks")
     .option("--port <n>", "first of the ports that the nodes listen on (default: free ones)", integer(1_024, 60_000))
     .addHelpText("after", () => helpText())

@@ -23,6 +23,7 @@ export interface SoakOptions {
   /** How often the soak does its harm. */
   readonly times: number;
   readonly seconds: number;
+  readonly seed: number;
   /** Length of the chain that is there at the beginning. */
   readonly blocks: number;
   readonly transactions: number;
