@@ -45,6 +45,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
 
 /** These modules touch only temporary files, derived data, files that they have just made, or what their caller names. */
 const HARMLESS = `
+  inspect/replay/audit
   application/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machine directory/keys
   directory/memberDirectory directory/network directory/restoredNode inspect/scratch node/disk/snapshots
   node/disk/treeFile recovery/newChain snapshot/fillDatabases snapshot/foundingState snapshot/installSnapshot
