@@ -149,13 +149,6 @@ export function makeBinaryBuffer(length: number): BinaryBuffer {
   return typeof Buffer === "undefined" ? new PlainBuffer(length) : Buffer.alloc(length);
 }
 
-/** 8 bytes, big-endian. `value` must be a safe non-negative integer. */
-export function uint64Bytes(value: number): Uint8Array {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigUint64(0, BigInt(value));
-  return bytes;
-}
-
 /** The number in 8 big-endian bytes at `offset`. Throws a RangeError past the end. */
 export function readUint64(bytes: Uint8Array, offset = 0): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

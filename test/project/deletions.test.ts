@@ -11,6 +11,7 @@ const DESTRUCTIVE =
 /** The modules of `src` behind each row. */
 const ROWS: Readonly<Record<string, readonly string[]>> = {
   "old blocks": ["storage/chain/deletedBlocks", "storage/archive"],
+  "files in `history/`": ["storage/history/localPages"],
   "uncommitted blocks": ["storage/chain/chainTables", "node/reads/lostBlocks"],
   "spoiled copies": ["storage/chain/chainTables"],
   databases: ["snapshot/takeOver", "snapshot/archiveDatabases"],
@@ -45,12 +46,11 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
 
 /** These modules touch only temporary files, derived data, files that they have just made, or what their caller names. */
 const HARMLESS = `
-  inspect/replay/audit
   application/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machine directory/keys
   directory/memberDirectory directory/network directory/restoredNode inspect/scratch node/disk/snapshots
   node/disk/treeFile recovery/newChain snapshot/fillDatabases snapshot/foundingState snapshot/installSnapshot
   snapshot/joining storage/chain/chainSchema storage/derived/changedKeys storage/derived/indexSegments storage/errors
-  storage/derived/treeTable
+  storage/derived/treeTable storage/chain/chunkRoots inspect/replay/audit
   storage/lock system/removeAtEnd system/streamedFile system/wholeFile directory/findApplication
 `.split(/\s+/);
 

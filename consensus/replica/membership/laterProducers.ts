@@ -104,7 +104,7 @@ export class LaterProducers {
     for (const step of steps) this.add(step, () => true);
   }
 
-  /** Moves the root along the only branch, without reading its proofs again. @returns false if it does not lie on one */
+  /** Moves the root along the only branch, without reading its proofs again. @returns false if it is not on one */
   #moveRoot(root: Stage): boolean {
     const stages = this.#stages;
     const isReached = (at: number): boolean => stages[at]?.sets.at(-1)?.hash === root.sets.at(-1)?.hash;
