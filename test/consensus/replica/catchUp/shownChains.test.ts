@@ -360,3 +360,79 @@ it.each([
   bench.chains.received("honest", { ...chainOf(900), ends });
   expect([bench.look(), bench.halted.length]).toEqual([returns ? 900 : undefined, halts]);
 });
+
+/** Makes a chain from ends such as "AB10", where A hands over to B in block 10. A final "j" marks a block of both sets. */
+function parseChain(text, height) {
+  const ends = text.split(" ").map((word) => {
+    const at = Number.parseInt(word.slice(2));
+    return { height: at, id: `block ${at}`, of: word[0], next: { hash: word[1] }, isJoint: word.endsWith("j") };
+  });
+  return height === undefined
+    ? { ...chainOf(ends.at(-1).height), ends, continuation: {} }
+    : { ...chainOf(height), ends };
+}
+
+/** Two neighbours take turns for a minute to link again and to show a first page. */
+function relinkInTurns(bench, page) {
+  for (let turn = 0; turn < 60; turn++) {
+    const peer = `relinking ${turn % 2}`;
+    bench.chains.peerDown(peer);
+    bench.link(peer);
+    bench.chains.received(peer, page);
+    bench.pass(1_000);
+  }
+}
+
+it("A chain of former producers does not refute an honest proof that is unfinished", () => {
+  const bench = new Bench("former", "honest");
+  bench.chains.received("former", parseChain("AB10 BX12", 900));
+  bench.chains.received("honest", parseChain("AB20j"));
+  expect(bench.pass(CHAINS_HEARD_MS)).toBeUndefined();
+  bench.chains.received("honest", parseChain("AB20j BC30", 800));
+  expect([bench.look(), bench.halted.length]).toEqual([undefined, 1]);
+});
+
+it("Two neighbours that omit different returns of a set halt no node while an honest proof is unfinished", () => {
+  const bench = new Bench("one", "two", "honest");
+  bench.chains.received("one", parseChain("AC30", 35));
+  bench.chains.received("two", parseChain("AB10 BA60", 65));
+  bench.chains.received("honest", parseChain("AB10 BA20 AC30"));
+  bench.pass(CHAINS_HEARD_MS);
+  bench.chains.received("honest", parseChain("AB10 BA20 AC30 CB40 BA60", 800));
+  expect([bench.look(), bench.halted]).toEqual([800, []]);
+});
+
+it.each([
+  ["the choice, once a whole proof explains two ends", "AB10 BA20 AC30", 800, false],
+  ["the halt for two ends", "AB10", undefined, true],
+])("Neighbours that link again and again do not put off %s [J5]", (_, whole, anchor, halts) => {
+  const bench = new Bench("omitting", "honest", "relinking 1");
+  bench.chains.received("omitting", parseChain("AC30", 700));
+  for (const peer of ["honest", "relinking 1"]) bench.chains.received(peer, parseChain("AB10"));
+  bench.pass(CHAINS_HEARD_MS);
+  bench.chains.received("honest", parseChain(whole, 800));
+  relinkInTurns(bench, parseChain("AB10"));
+  expect([bench.chains.anchor?.height, bench.halted.length > 0]).toEqual([anchor, halts]);
+});
+
+it("A chosen chain is refuted while two other chains wait for pages [J1]", () => {
+  const bench = new Bench("former");
+  bench.chains.received("former", chainOf(100));
+  expect(bench.pass(CHAINS_HEARD_MS)).toBe(100);
+  for (const peer of ["one", "two", "honest"]) bench.link(peer);
+  bench.chains.received("one", parseChain("AX200"));
+  bench.chains.received("two", parseChain("AY300", 400));
+  bench.look();
+  bench.chains.received("honest", parseChain("AB10", 800));
+  expect(bench.look()).toBeUndefined();
+});
+
+it("A neighbour's offer begins at a checkpoint of its own proof, although the chosen proof omits changes", () => {
+  const bench = new Bench("omitting", "honest");
+  bench.chains.received("omitting", parseChain("AC30", 900));
+  bench.chains.received("honest", {
+    ...parseChain("AB10 BA20 AC30", 800),
+    checkpoints: [{ height: 30 }, { height: 20 }],
+  });
+  expect([bench.pass(CHAINS_HEARD_MS), bench.chains.expectOffer("honest")]).toEqual([900, 20]);
+});
