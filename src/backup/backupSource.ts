@@ -14,7 +14,7 @@ import { bestSnapshot } from "../snapshot/takeSnapshot.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { STORE_EVERY_MS } from "../storage/chain/chainStore.ts";
 import { journalsOf } from "../storage/chain/journal.ts";
-import { decodeStored } from "../storage/chain/storedBlocks.ts";
+import { HistoryReader } from "../storage/history/historyReader.ts";
 import { StorageError } from "../storage/types.ts";
 import type { Manifest } from "./backupFolder.ts";
 import { Archive, segmentDir } from "../storage/archive.ts";
@@ -58,6 +58,7 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
   try {
     const irreversibleHeight = chain.meta().irreversible?.height ?? 0;
     const archive = new Archive(dir, genesis.chainId);
+    const history = new HistoryReader(chain, archive, state);
     const proven = newestProven(dir);
     proven?.file.close();
     const firstState = join(dir, FIRST_STATE_FILE);
@@ -73,14 +74,10 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
       gaps: async () => listGaps(chain.firstHeight() ?? 1, archive.ranges),
       *blocks({ from, to }) {
         for (let height = from; height <= to; height++) {
-          const own = chain.byHeight(height);
-          const stored = own ?? archive.byHeight(height);
-          if (stored === undefined) return;
-          yield {
-            block: decodeStored(chain.file, stored),
-            receipts: readIfPossible(() => state?.receipts(height) ?? archive.receipts(height)),
-            certificate: (own ? chain : archive).certificateFor(height)?.certificate,
-          };
+          const block = history.readBlock(height);
+          if (block === undefined) return;
+          const receipts = readIfPossible(() => history.readReceipts(height));
+          yield { block, receipts, certificate: history.certificate(height) };
         }
       },
       async frontier(height) {

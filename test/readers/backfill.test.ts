@@ -152,6 +152,7 @@ test("After a power loss has taken the copied receipts and index entries, a node
   givePages("lost", readPage(1, BLOCKS));
   await copy("lost");
   cpSync(at("index.db"), at("lost", "index.db"));
+  await cairn(`inspect lost tx ${(await get("full", "blocks/3")).transactions[0].id}`);
   new Database(at("lost", "state.db")).exec("DELETE FROM receipts WHERE height < 30").close();
   givePages("lost", readPage(1, BLOCKS));
   await start("lost");

@@ -1,0 +1,78 @@
+/**
+ * Reads a node's irreversible blocks, receipts and certificates, wherever it keeps them: in its databases or its archive.
+ * The running node, inspections and backups all read through it. It needs no application.
+ */
+import { type Block, BLOCK_MAX_BYTES } from "../../../chain/block/block.ts";
+import { type ByteList, decodeList } from "../../../chain/block/byteList.ts";
+import { HARD_LIMITS } from "../../../chain/constants.ts";
+import type { HeightRange, KeptBlocks } from "../../../chain/history/heightRanges.ts";
+import type { StoredBlock } from "../../../chain/stored.ts";
+import type { Archive } from "../archive.ts";
+import type { ChainReader } from "../chain/chainReader.ts";
+import { decodeStored, firstKeptHeight } from "../chain/storedBlocks.ts";
+import type { StateReader } from "../derived/stateDatabase.ts";
+
+type ReceiptReader = Pick<StateReader, "receipts" | "firstReceiptHeight">;
+
+/** All methods throw StorageError. Block 0 is not stored, and counts with block 1. */
+export class HistoryReader implements KeptBlocks {
+  protected readonly chain: ChainReader;
+  protected readonly archive: Archive;
+  readonly #state: ReceiptReader | undefined;
+
+  constructor(chain: ChainReader, archive: Archive, state: ReceiptReader | undefined) {
+    this.chain = chain;
+    this.archive = archive;
+    this.#state = state;
+  }
+
+  /** Height from which on the node has all irreversible blocks; 0: it lacks none. */
+  firstHeight(): number {
+    return firstKeptHeight(this.chain);
+  }
+
+  /** Height from which on the node has the receipts of all irreversible blocks, or can make them again. */
+  firstReceiptHeight(): number {
+    return Math.max(this.firstHeight(), this.#state?.firstReceiptHeight() ?? 0);
+  }
+
+  archived(): HeightRange[] {
+    return this.archive.ranges;
+  }
+
+  rawBlock(height: number): Pick<StoredBlock, "id" | "header" | "body"> | undefined {
+    return this.#readStored(height);
+  }
+
+  readBlock(height: number): Block | undefined {
+    const stored = this.#readStored(height);
+    return stored && decodeStored(this.chain.file, stored);
+  }
+
+  readReceipts(height: number): Uint8Array | undefined {
+    return this.#state?.receipts(height) ?? this.archive.receipts(height);
+  }
+
+  /** Reads the first certificate at or above a height. */
+  certificate(height: number): Uint8Array | undefined {
+    // The node deletes a segment once it has copied it, so the archive is read only for blocks that chain.db lacks.
+    const isArchived = this.archive.sources.length > 0 && height < this.firstHeight();
+    const archived = isArchived ? this.archive.certificateFor(height) : undefined;
+    return (archived ?? this.chain.certificateFor(height))?.certificate;
+  }
+
+  /** Finds enough ids that begin with some hex digits to tell whether these are ambiguous. */
+  findIds(prefix: string): Set<string> {
+    return new Set([this.chain, this.archive].flatMap((store) => store.idsWithPrefix(prefix, 2)));
+  }
+
+  #readStored(height: number): StoredBlock | undefined {
+    return this.chain.byHeight(height) ?? this.archive.byHeight(height);
+  }
+}
+
+/** @returns undefined if the bytes are damaged */
+export function decodeReceipts(bytes: Uint8Array): ByteList | undefined {
+  const list = decodeList(bytes, { maxCount: HARD_LIMITS.blockTransactions, maxElementBytes: BLOCK_MAX_BYTES });
+  return list.ok ? list.value : undefined;
+}
