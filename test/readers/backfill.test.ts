@@ -147,6 +147,10 @@ test("Only a stopped node takes a spoiled copy, and it marks that copy for repai
 test("After a power loss has taken the copied receipts and index entries, a node gets each of them once", async () => {
   givePages("lost");
   await start("lost");
+  // The snapshot has brought this block without its receipts.
+  const { transactions } = await get("full", `blocks/${BLOCKS}`);
+  for (const path of [`blocks/${BLOCKS}`, `blocks?from=${BLOCKS}`, `transactions/${transactions[0].id}`])
+    expect((await get("lost", path)).error?.details, path).toMatchObject({ backfilling: true });
   await stop("lost");
   cpSync(at("lost", "index.db"), at("index.db"));
   givePages("lost", readPage(1, BLOCKS));

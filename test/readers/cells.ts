@@ -12,6 +12,7 @@ export const REFUSALS = {
   "old receipts": [/receipts|transactions below \d+/, ANOTHER_NODE],
   "newest receipts": [/receipts|transactions below \d+/, ANOTHER_NODE],
   "first blocks and a signed snapshot": [/no snapshot that producers have signed/, ANOTHER_NODE],
+  "blocks after its archive": [/blocks \d+ to \d+/, /a node that has them/],
   "newest blocks": [/may lack the newest blocks \(NO_PEERS\)/, ANOTHER_NODE],
   certificate: [/no certificate/, /try again when the node has run with its peers/],
   "earlier chain": [/continues/, /directory of that chain|node of that chain/],

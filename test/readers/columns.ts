@@ -216,7 +216,7 @@ export const COLUMNS: readonly Column[] = [
   command("inspect WHERE export --format protobuf --to irreversible --out {out}", ["old blocks"], exportedIds),
   command(
     "backup create WHERE {out} --genesis {genesis}",
-    ["first blocks and a signed snapshot"],
+    ["first blocks and a signed snapshot", "blocks after its archive"],
     async (_, { out }) => {
       const backup = openBackup(String(out));
       return (await idsOf(readBlocks(backup, { from: 1, to: Infinity }))).at(-1);
@@ -243,7 +243,7 @@ export const COLUMNS: readonly Column[] = [
   request("/v1/blocks?from={top}&transactions=false", [], (answer) => answer),
   request("/v1/transactions/{oldTx}", OLD),
   request("/v1/kv?limit=100", []),
-  request("/v1/pages?from=1&to=1", ["old blocks"], ({ entries }) => entries.map(pick("block"))),
+  request("/v1/pages?from={old}&to={old}", ["old blocks"], ({ entries }) => entries.map(pick("block"))),
   request("/v1/forks", []),
   request("/v1/forks/lost", []),
   request("/v1/producers", [], ({ producers }) => producers.map(pick("key", "name"))),

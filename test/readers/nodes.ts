@@ -120,7 +120,7 @@ export const ROWS: readonly Row[] = [
     kind: "has a gap, because it had blocks before it joined by a snapshot",
     make: (name, flags) => followerOn("away", name, flags),
     fetches: "a snapshot",
-    lacks: ["old blocks"],
+    lacks: ["old blocks", "blocks after its archive"],
     lacksWhileIdle: ["newest receipts"],
   },
   {
