@@ -97,7 +97,7 @@ export async function addReceipts(run: Run, end: number): Promise<void> {
     const from = (findRange(gaps, lacking.from)?.to ?? lacking.from - 1) + 1;
     // A node has receipts from some height on, so the last block tells whether it has any of these.
     if (from <= lacking.to && (await fetchBlock(run, lacking.to))?.receipts !== undefined)
-      await completePart(run, part, { from, to: lacking.to });
+      await completePart(run, part, { from, to: lacking.to }, "receipts");
   }
 }
 
@@ -107,11 +107,19 @@ export async function addLateCertificate(run: Run): Promise<void> {
   if (part === undefined || part.certifiedHeight === part.height) return;
   const { block, certificate } = (await fetchBlock(run, part.height)) ?? {};
   if (block && ownCertificate({ block, certificate }))
-    await completePart(run, part, { from: part.height, to: part.height });
+    await completePart(run, part, { from: part.height, to: part.height }, "certificate");
 }
 
-/** Rewrites a part with the node's receipts and certificates of a range, where it has none. */
-async function completePart(run: Run, part: Part, range: HeightRange): Promise<void> {
+/**
+ * Rewrites a part with the node's receipts or certificates of a range, where it has none. No hash proves a certificate, so
+ * none comes along with receipts: a false one would spoil a good part.
+ */
+async function completePart(
+  run: Run,
+  part: Part,
+  range: HeightRange,
+  field: "receipts" | "certificate",
+): Promise<void> {
   const first = readIntactPage(run, part.from);
   if (first === undefined) return;
   const offered = (async function* () {
@@ -119,9 +127,9 @@ async function completePart(run: Run, part: Part, range: HeightRange): Promise<v
   })();
   const blocks = async function* (): AsyncGenerator<OpenedEntry, void, undefined> {
     for (const { entries } of readPages(join(run.folder, part.file)))
-      for (const { block, receipts, certificate } of entries) {
-        const { value } = block.header.height < range.from ? {} : await offered.next();
-        yield { block, receipts: receipts ?? value?.receipts, certificate: certificate ?? value?.certificate };
+      for (const entry of entries) {
+        const { value } = entry.block.header.height < range.from ? {} : await offered.next();
+        yield { ...entry, [field]: entry[field] ?? value?.[field] };
       }
   };
   listParts(run, (await writeParts(run, first.frontier, blocks())).parts, part);

@@ -7,7 +7,7 @@ import { existsSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { z } from "zod";
 import { type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
-import { PAGE_FILE_SUFFIX } from "../storage/history/pageFile.ts";
+import { MANIFEST_FILE, PAGE_FILE_SUFFIX } from "../storage/history/pageFile.ts";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
 import { issueOf } from "../directory/zodIssue.ts";
@@ -22,7 +22,7 @@ export const PART_NAME = /^(\d{10,16})-(\d{10,16})-[0-9a-f]{8}\.pages$/;
 export const OLD_PART_NAME = /^\d+\.blocks$/;
 export const SNAPSHOT_NAME = /^\d{10,16}\.snapshot$/;
 export const BASE_FILE = "base.snapshot";
-export const MANIFEST_FILE = "backup.json";
+export { MANIFEST_FILE };
 /** Size limit of a manifest. A part takes about 350 bytes in it, so this is a backup every minute for over a year. */
 const MANIFEST_MAX_BYTES = 256 * 1024 * 1024;
 
@@ -215,10 +215,11 @@ export function listRanges({ base, parts }: Manifest): HeightRange[] {
   return ranges.length > 0 ? ranges : [{ from: (base?.height ?? 0) + 1, to: base?.height ?? 0 }];
 }
 
-/** Lists the blocks that are missing between the first and the last block of a backup. */
+/** Lists the blocks that are missing in a backup. Only one with a base may begin after block 1. */
 export function listBackupGaps(manifest: Manifest): HeightRange[] {
   const ranges = listRanges(manifest);
-  return listGaps(ranges.at(-1)?.from ?? 1, ranges).filter(({ from }) => from > 1);
+  const baseHeight = manifest.base?.height ?? 0;
+  return listGaps(ranges.at(-1)?.from ?? 1, ranges).filter(({ from, to }) => from > 1 || to > baseHeight);
 }
 
 export function hasSize(folder: string, { file, bytes }: Entry): boolean {

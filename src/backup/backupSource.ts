@@ -15,6 +15,7 @@ import { ChainReader } from "../storage/chain/chainReader.ts";
 import { STORE_EVERY_MS } from "../storage/chain/chainStore.ts";
 import { journalsOf } from "../storage/chain/journal.ts";
 import { HistoryReader } from "../storage/history/historyReader.ts";
+import { LocalPages } from "../storage/history/localPages.ts";
 import { StorageError } from "../storage/types.ts";
 import type { Manifest } from "./backupFolder.ts";
 import { Archive, segmentDir } from "../storage/archive.ts";
@@ -36,6 +37,8 @@ export interface BackupSource extends Pick<Source, "gaps" | "code" | "close"> {
   readonly uncommitted?: number;
   /** True for the directory of a node that runs. It does not show whether the node is current. */
   readonly isRunning?: boolean;
+  /** True if the node is about to get older blocks. A backfill that has stalled does not count. */
+  readonly isBackfilling: boolean;
   readonly evidence: Manifest["evidence"];
   /** Height of the newest snapshot that producers have signed; 0 if there is none. */
   readonly snapshotHeight: number;
@@ -59,6 +62,8 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
     const irreversibleHeight = chain.meta().irreversible?.height ?? 0;
     const archive = new Archive(dir, genesis.chainId);
     const history = new HistoryReader(chain, archive, state);
+    const pages = new LocalPages(dir, archive, () => undefined);
+    await pages.refresh();
     const proven = newestProven(dir);
     proven?.file.close();
     const firstState = join(dir, FIRST_STATE_FILE);
@@ -69,6 +74,7 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
       snapshotHeight: proven?.signed.root.height ?? 0,
       irreversibleHeight,
       isRunning,
+      isBackfilling: findRange(pages.sources, (chain.firstHeight() ?? 1) - 1) !== undefined,
       uncommitted: isRunning ? 0 : [...chain.blocksAbove(irreversibleHeight)].length,
       evidence: chain.evidence().map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),
       gaps: async () => listGaps(chain.firstHeight() ?? 1, archive.ranges),

@@ -81,7 +81,7 @@ export async function createBackup(
       unlisted: [],
     };
     try {
-      return await updateBackup(run);
+      return await updateBackup(run, salvaged !== undefined);
     } catch (error) {
       if (error instanceof FileDamaged) requestRecheck(folder);
       throw error;
@@ -93,7 +93,7 @@ export async function createBackup(
   }
 }
 
-async function updateBackup(run: Run): Promise<Created> {
+async function updateBackup(run: Run, isSalvaged: boolean): Promise<Created> {
   const { source, folder, problems, damaged } = run;
   const isNew = run.manifest.completedAt === null;
   const end = endOf(run.manifest)?.height ?? 0;
@@ -112,6 +112,7 @@ async function updateBackup(run: Run): Promise<Created> {
   if (!isNew) run.repaired.push(...rewritten);
   const missingCode = await addCode(run);
   noteShortfalls(run, end);
+  noteGaps(run, isNew || isSalvaged ? undefined : end);
   const pieces = new Map(
     [...run.manifest.evidence, ...source.evidence].map((each) => [`${each.producer} ${each.kind}`, each]),
   );
@@ -141,11 +142,17 @@ function noteShortfalls({ source, folder, manifest, added, damaged, problems }: 
     const why = `${name} has irreversible blocks only up to ${irreversibleHeight}, and the backup has blocks up to ${end}`;
     problems.push(`${why}; let the node catch up, or back up another node`);
   }
-  const lacking =
-    manifest.completedAt === null
-      ? listBackupGaps(manifest)
-      : listGaps(endOf(manifest)?.height ?? 1, listRanges(manifest));
-  const gaps = lacking.filter(({ from }) => from > end);
+}
+
+/** @param end height up to which earlier runs have reported the gaps; undefined: no manifest tells of such runs */
+function noteGaps({ source: { name, isBackfilling }, folder, manifest, problems }: Run, end: number | undefined): void {
+  const lacking = listGaps(endOf(manifest)?.height ?? 1, listRanges(manifest));
+  if (isBackfilling && lacking.length > 0) {
+    const why = `${folder} lacks blocks ${formatRanges(lacking)}, which are not here yet: ${name} is copying its history`;
+    problems.push(`${why}\nLet the node run until cairn status shows no backfill, and run this command again`);
+    return;
+  }
+  const gaps = end === undefined ? listBackupGaps(manifest) : lacking.filter(({ from }) => from > end);
   if (gaps.length === 0) return;
   const why = `${folder} has a gap: ${name} lacks blocks ${formatRanges(gaps)}. The later blocks and the state are saved`;
   problems.push(

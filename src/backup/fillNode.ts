@@ -15,17 +15,10 @@ import { HISTORY_FOLDER } from "../storage/history/pageFile.ts";
 import { acquireLock, findHolder } from "../storage/lock.ts";
 import { syncDirectory, syncFile } from "../system/diskSync.ts";
 import { handOverNewFiles, makeDirectory, MODES } from "../system/ownership.ts";
-import {
-  type Backup,
-  BACKUP_FORMAT,
-  type BackupError,
-  findDamage,
-  hasSize,
-  listRanges,
-  type Part,
-} from "./backupFolder.ts";
+import { type Backup, BACKUP_FORMAT, BackupError, listRanges, MANIFEST_FILE, type Part } from "./backupFolder.ts";
 import { readOldParts } from "./readParts.ts";
 import { writeOldBlocks } from "./repairBackup.ts";
+import { checkSuspectFiles } from "./rereadFiles.ts";
 import { SIZES } from "./run.ts";
 
 /** A restore copies a history of up to this size itself, in about a second. */
@@ -112,7 +105,7 @@ async function waitForNode(
 }
 
 /** Finds the lowest block in a backup and in the archive of a node. */
-export function findWantedHeight(manifest: Backup["manifest"], dir: string): number {
+function findWantedHeight(manifest: Backup["manifest"], dir: string): number {
   return Math.min(listRanges(manifest)[0]?.from ?? 1, listSegments(dir)[0]?.from ?? Infinity);
 }
 
@@ -152,11 +145,13 @@ export function copyIsolatedCode({ folder, genesis }: Backup, dir: string): void
   }
 }
 
-/** Puts parts into the node's folder of page files. @returns messages about those of a wrong size */
+/** Puts parts into the node's folder of page files. @returns messages about those that are known to be damaged */
 async function stageParts(backup: Backup, parts: readonly Part[], dir: string): Promise<string[]> {
   const { folder, manifest } = backup;
-  const [target, faults] = [join(dir, HISTORY_FOLDER), [] as string[]];
-  if (parts.length === 0) return faults;
+  const target = join(dir, HISTORY_FOLDER);
+  if (parts.length === 0) return [];
+  if (existsSync(join(target, MANIFEST_FILE)))
+    throw new BackupError(`${target} holds a backup, but the node needs that folder for itself; move the backup away`);
   makeDirectory(target);
   if (manifest.format !== BACKUP_FORMAT) {
     await writeOldBlocks(
@@ -164,15 +159,13 @@ async function stageParts(backup: Backup, parts: readonly Part[], dir: string): 
       backup,
       readOldParts(folder, manifest.parts),
     );
-    return faults;
+    return [];
   }
   // The node copies downward, so it can begin with the first file.
-  for (const part of parts.toReversed()) {
-    if (!hasSize(folder, part)) faults.push(((await findDamage(folder, part)) as BackupError).message);
+  for (const part of parts.toReversed())
     if (existsSync(join(folder, part.file))) await linkOrCopy(join(folder, part.file), join(target, part.file));
-  }
   syncDirectory(target);
-  return faults;
+  return (await checkSuspectFiles(backup, parts)).map(({ message }) => message);
 }
 
 async function linkOrCopy(from: string, to: string): Promise<void> {

@@ -6,7 +6,7 @@ import type { Frontier } from "../../chain/history/merkle.ts";
 import type { StoredSets } from "../../chain/stored.ts";
 import { FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
 import type { ReadBlock } from "../inspect/exportChain.ts";
-import type { Check } from "../inspect/report.ts";
+import { type Check, listCheck } from "../inspect/report.ts";
 import {
   type Backup,
   BACKUP_FORMAT,
@@ -23,9 +23,10 @@ import {
 import { checkSnapshot } from "./backupSnapshot.ts";
 import { extendFrontier, findPart, readBlocks, readPageAt } from "./readParts.ts";
 import type { Log } from "./replayLog.ts";
+import { checkSuspectFiles } from "./rereadFiles.ts";
 
 /** The replay of one range of consecutive blocks. */
-export interface Stage extends Pick<Log, "base" | "start" | "proven" | "trusted"> {
+export interface Stage extends Pick<Log, "base" | "start" | "proven" | "trusted" | "audit"> {
   readonly blocks: (from: number) => AsyncIterable<ReadBlock>;
 }
 
@@ -35,7 +36,7 @@ export interface Plan {
   readonly last: Stage;
   /** Checks that the planning has made. */
   readonly checks: readonly Check[];
-  /** Damaged snapshots, which the stages do without. */
+  /** Damaged files, which the stages do without. */
   readonly damages: readonly BackupError[];
 }
 
@@ -44,13 +45,22 @@ interface Wanted extends Pick<Log, "trusted"> {
   readonly to: number | undefined;
 }
 
-/** Executes every range from its oldest state, and checks all snapshots. @param isResumed an audit has checked the old files */
-export async function planVerification(backup: Backup, wanted: Wanted, isResumed = false): Promise<Plan> {
+/** The folder of an audit, and the height of its checkpoint if it has one. */
+interface AuditPlace {
+  readonly folder: string;
+  readonly height: number | undefined;
+}
+
+/** Executes every range from its oldest state, and checks all snapshots. An audit skips the files below its checkpoint. */
+export async function planVerification(backup: Backup, wanted: Wanted, audit?: AuditPlace): Promise<Plan> {
   const { folder, manifest } = backup;
   const ranges = chooseRanges(backup, wanted);
-  const [intact, damages] = [[] as Entry[], [] as BackupError[]];
+  const audited = audit?.height ?? -1;
+  const snapshots = listSnapshots(manifest);
+  const skipped = [...snapshots.slice(0, -1), ...manifest.parts].filter(({ height }) => height <= audited);
+  const [intact, damages] = [[] as Entry[], await checkSuspectFiles(backup, skipped)];
   let producerSets: readonly StoredSets[] | undefined;
-  for (const entry of listSnapshots(manifest).slice(isResumed ? -1 : 0)) {
+  for (const entry of snapshots.filter((each) => !skipped.includes(each))) {
     const file = join(folder, entry.file);
     try {
       const checked = await checkSnapshot(file, manifest.chainId, readEntry(folder, entry));
@@ -64,18 +74,27 @@ export async function planVerification(backup: Backup, wanted: Wanted, isResumed
     }
   }
   const checks: Check[] = [];
-  const stages = ranges.slice(isResumed ? -1 : 0).map((range): Stage => {
+  const due = ranges.filter((range) => range.to > audited || range === ranges.at(-1));
+  const stages = due.map((range): Stage => {
     const within = intact.filter((entry) => isWithin(range, entry));
     const base = hasGenesis(backup, range) ? undefined : within[0];
     for (const { height } of within) checks.push({ kind: "snapshot", from: height, to: height });
-    const stage = { ...makeStage(backup, range, base), proven: within.at(-1) };
+    const isAudited = range.from - 1 <= audited || range === ranges.at(-1);
+    const stage = {
+      ...makeStage(backup, range, base),
+      proven: within.at(-1),
+      audit: isAudited ? audit?.folder : undefined,
+    };
     if (hasGenesis(backup, range) || base?.height === range.from - 1) return stage;
     // Only a snapshot proves the producers of the blocks after a gap.
     if (producerSets === undefined || intact.every(({ height }) => height < range.from))
       throw damages[0] ?? lacksState(backup, range);
     return { ...stage, start: { frontier: readFrontier(backup, range.from), producerSets } };
   });
-  const last = { ...(stages.pop() as Stage), trusted: wanted.trusted };
+  let { trusted } = wanted;
+  if (trusted !== undefined && trusted.height < audited && findRange(ranges, audited) !== undefined)
+    trusted = await extendTrust(backup, trusted, audited);
+  const last = { ...(stages.pop() as Stage), trusted };
   if (wanted.to === undefined && last.start && !last.base && damages.length === 0)
     damages.push(lacksState(backup, ranges.at(-1) as HeightRange));
   return { earlier: stages, last, checks, damages };
@@ -99,8 +118,11 @@ export async function planRestore(backup: Backup, wanted: Wanted, executesAll: b
     }
     const { trusted } = wanted;
     const isBelow = base !== undefined && trusted !== undefined && trusted.height < base.height;
-    const checks = isBelow ? [await checkLinks(backup, trusted, base)] : [];
-    const last = { ...makeStage(backup, range, base), trusted: isBelow ? undefined : trusted };
+    const checks = isBelow ? listCheck("hashes", trusted.height + 1, base.height) : [];
+    const last = {
+      ...makeStage(backup, range, base),
+      trusted: isBelow ? await extendTrust(backup, trusted, base.height) : trusted,
+    };
     const earlier =
       executesAll && listRanges(manifest).length > 1 ? (await planVerification(backup, wanted)).earlier : [];
     // A snapshot has no certificate, so without later blocks its own block is read again, for the node's proofs.
@@ -163,15 +185,19 @@ function readFrontier(backup: Backup, height: number): Frontier {
   return extendFrontier({ frontier, entries: entries.slice(0, height - frontier.size) });
 }
 
-/** Checks by hashes that the block of a snapshot descends from a trusted block. */
-async function checkLinks(backup: Backup, trusted: NonNullable<Log["trusted"]>, base: Entry): Promise<Check> {
+/** Follows the links from a trusted block up to a height. A chain that has the resulting block has the trusted one, too. */
+async function extendTrust(
+  backup: Backup,
+  trusted: NonNullable<Log["trusted"]>,
+  height: number,
+): Promise<Log["trusted"]> {
   let { id } = trusted;
-  for await (const { block } of readBlocks(backup, { from: trusted.height + 1, to: base.height })) {
+  for await (const { block } of readBlocks(backup, { from: trusted.height + 1, to: height })) {
     if (block.header.parent !== id) break;
     ({ id } = block);
-    if (id === base.id) return { kind: "hashes", from: trusted.height + 1, to: base.height };
+    if (block.header.height === height) return { height, id };
   }
-  throw new BackupError(`block ${trusted.height} before the snapshot of ${backup.folder} is not the trusted block`);
+  throw new BackupError(`block ${trusted.height} of ${backup.folder} is not the trusted block`);
 }
 
 function lacksState(backup: Backup, { from, to }: HeightRange): BackupError {

@@ -3,7 +3,15 @@ import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { codeFile, readCode } from "../directory/codeFiles.ts";
 import { writeWhole } from "../system/wholeFile.ts";
-import { BACKUP_FORMAT, findDamage, hasSize, listSnapshots } from "./backupFolder.ts";
+import {
+  type Backup,
+  BACKUP_FORMAT,
+  type BackupError,
+  type Entry,
+  findDamage,
+  hasSize,
+  listSnapshots,
+} from "./backupFolder.ts";
 import type { Run } from "./run.ts";
 
 /** While this file exists, a run reads all files. */
@@ -17,6 +25,21 @@ export function requestRecheck(folder: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** Checks the files that have a wrong size, or that an earlier check has put in doubt. No other file is read. */
+export async function checkSuspectFiles(
+  { folder, manifest }: Backup,
+  entries: readonly Entry[],
+): Promise<BackupError[]> {
+  const doubtsAll = existsSync(join(folder, RECHECK_FILE));
+  const damages: BackupError[] = [];
+  for (const entry of entries) {
+    const isSuspect = doubtsAll || manifest.damaged?.includes(entry.file) === true || !hasSize(folder, entry);
+    const damage = isSuspect ? await findDamage(folder, entry) : undefined;
+    if (damage !== undefined) damages.push(damage);
+  }
+  return damages;
 }
 
 /**

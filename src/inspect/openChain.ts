@@ -1,6 +1,6 @@
 /** Opens the files of a node that runs, is stopped or has crashed, for every command that reads them. */
 // oxlint-disable-next-line no-restricted-imports -- The header of a database is binary.
-import { closeSync, existsSync, openSync, readdirSync, readSync, statSync } from "node:fs";
+import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { NODE_FILES } from "../directory/directory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
@@ -8,7 +8,7 @@ import { nodeWithin } from "../directory/nodeWithin.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { replayJournalIfPossible } from "../storage/chain/journalReplay.ts";
 import { whatToDo } from "../storage/errors.ts";
-import { HISTORY_FOLDER, PAGE_FILE_SUFFIX } from "../storage/history/pageFile.ts";
+import { HISTORY_FOLDER, listPageFiles } from "../storage/history/pageFile.ts";
 import { StorageError } from "../storage/types.ts";
 
 /** Throws CANNOT_OPEN for a directory that is not a node's. */
@@ -29,9 +29,7 @@ export function openChain(dir: string, chainId: string, mode?: "salvage"): Chain
 /** Says what to do while page files await their copy into the databases; undefined if there are none. */
 export function explainPageFiles(dir: string): string | undefined {
   const folder = join(dir, HISTORY_FOLDER);
-  // The dot makes a file of that name count as no folder.
-  if (!existsSync(`${folder}/.`) || !readdirSync(folder).some((name) => name.endsWith(PAGE_FILE_SUFFIX)))
-    return undefined;
+  if (listPageFiles(dir).length === 0) return undefined;
   return `not here yet: the node copies its history from ${folder} while it runs; start it if it is stopped and try again later, or ask another node`;
 }
 

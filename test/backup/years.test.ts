@@ -9,6 +9,7 @@ import { createBackup } from "../../src/backup/createBackup.ts";
 import { SIZES } from "../../src/backup/run.ts";
 import { startHttp } from "../../src/http/server.ts";
 import type { Check } from "../../src/inspect/report.ts";
+import { copyHistory } from "../../src/snapshot/copyHistory.ts";
 import { makeSnapshot } from "../../src/snapshot/makeSnapshot.ts";
 import { SnapshotFolder } from "../../src/snapshot/snapshotFolder.ts";
 import { bestSnapshot } from "../../src/snapshot/takeSnapshot.ts";
@@ -181,7 +182,8 @@ describe("A gap", () => {
     const answer = await cairn(`backup create ${http.url} ${folder}`);
     await http.close();
     await node.stop();
-    expect(answer).toMatchObject(failure(/has a gap: .* lacks blocks 13 to 18/));
+    expect(answer).toMatchObject(failure(/lacks blocks 13 to 18, which are not here yet/));
+    expect(await cairn(`backup create ${pruned} ${copy("first")}`)).toMatchObject(failure(/has a gap: .* 13 to 18/));
     expect(readManifest(at(folder)).parts[1]).toMatchObject({ from: 19, height: 28 });
     expect(await cairn(`backup create ${pruned} ${folder}`)).toMatchObject({
       status: 0,
@@ -207,6 +209,22 @@ describe("A gap", () => {
     await cairn(`backup create ${prune("node44", 19)} upper`);
     expect(await cairn("backup create fork upper")).toMatchObject(failure(/different forks/));
     expect(listFiles("upper", ".pages")).toHaveLength(1);
+  });
+
+  test("A first part that is lost together with the manifest leaves a gap", async () => {
+    const folder = copy("whole");
+    for (const name of ["backup.json", listFiles(folder, ".pages")[0]!]) rmSync(at(folder, name));
+    expect(await cairn(`backup create ${prune("node48", 35)} ${folder}`)).toMatchObject(failure(/blocks 1 to 12/));
+    expect(await json(`backup verify ${folder}`)).toMatchObject({ gaps: [{ from: 1, to: 12 }] });
+  });
+
+  test("A backup of a node that has yet to copy its history fails until it has those blocks", async () => {
+    const node = prune("node44", 35);
+    for (const name of listFiles("whole", ".pages")) cpSync(at("whole", name), at(node, "history", name));
+    expect(await cairn(`backup create ${node} early`)).toMatchObject(failure(/blocks 1 to 34.* not here yet/));
+    expect(await cairn(`backup create ${node} early`)).toMatchObject({ status: 1 });
+    await cairn("backup create node44 early");
+    expect(await cairn(`backup create ${node} early`)).toMatchObject({ status: 0 });
   });
 
   test("A run goes on if the node prunes blocks while they are copied", async () => {
@@ -240,10 +258,56 @@ describe("A nightly run", () => {
   test("An audit reads no part that it has checked before", async () => {
     const folder = copy("whole");
     await cairn(`backup verify ${folder} --to 28 --audit audit`);
-    rmSync(at(folder, listFiles(folder, ".pages")[0]!));
+    flipByte(folder, listFiles(folder, ".pages")[0]!);
     expect(await listChecks(`backup verify ${folder} --audit audit`)).toBe(
       "audited 1-28, executed 29-48, snapshot 44-44",
     );
+  });
+
+  test("An audit fails for an old part that is missing, or that another command has found damaged", async () => {
+    const [lacking, flipped, part] = [copy("whole"), copy("whole"), listFiles("whole", ".pages")[0]!];
+    const audit = (folder: string) => cairn(`backup verify ${folder} --audit nightly`);
+    await audit("whole");
+    rmSync(at(lacking, part));
+    expect(await audit(lacking)).toMatchObject(failure(/pages is missing/));
+    flipByte(flipped, part);
+    for (const finder of ["verify", `create ${prune("node48", 35)}`]) {
+      await cairn(`backup ${finder} ${flipped}`);
+      expect(await audit(flipped)).toMatchObject(failure(/pages is damaged/));
+    }
+  });
+
+  test("An audit checks the new blocks before a gap, too", async () => {
+    await cairn("backup verify first --audit interrupted");
+    expect(await listChecks("backup verify gapped --audit interrupted")).toBe(
+      "signatures 19-28, signatures 35-44, snapshot 44-44, executed 45-48",
+    );
+    const folder = copy("first");
+    await cairn(`backup verify ${folder} --audit late-audit`);
+    for (const node of ["node28", prune("node44", 35)]) await cairn(`backup create ${node} ${folder}`);
+    expect(await listChecks(`backup verify ${folder} --audit late-audit`)).toBe(
+      "audited 1-12, executed 13-28, signatures 35-44, snapshot 44-44",
+    );
+  });
+
+  test("An audit accepts a trusted block below its checkpoint only if that is an ancestor", async () => {
+    const [folder, { id }] = [copy("whole"), readManifest(at("first")).parts[0]!];
+    const line = `backup verify ${folder} --audit trusted --trust`;
+    await cairn(`${line} 12:${id}`);
+    expect(await cairn(`${line} 12:${id}`)).toMatchObject({ status: 0 });
+    expect(await cairn(`${line} 13:${id}`)).toMatchObject(failure(/not the trusted block/));
+  });
+
+  test("A node that adds receipts cannot spoil an old part with a false certificate", async () => {
+    const bare = copy("node28");
+    rmSync(at(bare, "state.db"));
+    await cairn(`backup create ${bare} sound`);
+    await create("node28", "sound", (source) => ({
+      async *blocks(range) {
+        for await (const entry of source.blocks(range)) yield { ...entry, certificate: Uint8Array.of(1) };
+      },
+    }));
+    expect(await json("backup verify sound")).toMatchObject({ ok: true });
   });
 });
 
@@ -255,6 +319,19 @@ describe("cairn backup fill", () => {
     expect(await cairn("backup fill gapped short")).toMatchObject(failure(/still lacks block 18/));
     expect(await json("backup fill whole short")).toMatchObject({ ok: true, firstHeight: 1 });
     await expectWhole("short", 48);
+  });
+
+  test("The command fails if the node and the backup both lack the first blocks", async () => {
+    await cairn(`backup create ${prune("node44", 19)} recent`);
+    expect(await cairn(`backup fill recent ${prune("node44", 35)}`)).toMatchObject(failure(/still lacks block 18/));
+  });
+
+  test("A backup in the node's folder of page files keeps its parts", async () => {
+    const node = prune("node44", 35);
+    cpSync(at("whole"), at(node, "history"), { recursive: true });
+    expect(await cairn(`backup fill ${node}/history ${node}`)).toMatchObject(failure(/move the backup away/));
+    await copyHistory(at(node), chainOf(at(node)).chainId);
+    expect(readdirSync(at(node, "history"))).toEqual(readdirSync(at("whole")));
   });
 
   test("A running node gets the blocks of its gaps", async () => {

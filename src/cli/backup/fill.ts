@@ -1,6 +1,6 @@
 /** `cairn backup fill`. */
 import { endOf } from "../../backup/backupFolder.ts";
-import { fillNode, findWantedHeight, readHeld } from "../../backup/fillNode.ts";
+import { fillNode, readHeld } from "../../backup/fillNode.ts";
 import { findPart } from "../../backup/readParts.ts";
 import { requestRecheck } from "../../backup/rereadFiles.ts";
 import { checkLines, listCheck } from "../../inspect/report.ts";
@@ -29,8 +29,7 @@ export function backupFillCommand(
       printError(
         `warning: ${dir} ends with block ${height}. It takes later blocks of the backup once it has a newer state from its peers`,
       );
-    const wanted = findWantedHeight(backup.manifest, dir);
-    const ok = firstReceiptHeight <= wanted;
+    const ok = firstReceiptHeight <= 1;
     const checks = listCheck(
       "hashes",
       firstHeight,
@@ -42,7 +41,7 @@ export function backupFillCommand(
       () => `${fields(checkLines(checks)) || "nothing was added"}\n${dir} has blocks ${firstHeight} to ${height}`,
     );
     if (ok) return EXIT.ok;
-    if (firstHeight <= wanted) {
+    if (firstHeight <= 1) {
       const remedy = `Back up the directory of a node that has them into ${folder}, and run this command again. cairn backup restore --execute makes such a node`;
       throw new CliError(EXIT.no, `${dir} lacks the receipts below block ${firstReceiptHeight}\n${remedy}`);
     }

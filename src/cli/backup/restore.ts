@@ -69,9 +69,10 @@ export function backupVerifyCommand(
   const { audit } = flags;
   const temporary = `${tmpdir()} (TMPDIR), where verification needs about as much space as state.db,`;
   return withBackup(folder, temporary, flags, async (backup, log) => {
-    const isResumed = audit !== undefined && readAuditedHeight(audit, toGenesis(log.genesis)) !== undefined;
-    const plan = await planVerification(backup, log, isResumed);
-    const replayed = await replayPlan({ ...log, audit }, plan, undefined);
+    const place =
+      audit === undefined ? undefined : { folder: audit, height: readAuditedHeight(audit, toGenesis(log.genesis)) };
+    const plan = await planVerification(backup, log, place);
+    const replayed = await replayPlan(log, plan, undefined);
     if (plan.damages.length > 0) throw new Damaged(plan.damages.map(({ message }) => message).join("\n"), 0);
     const gaps = listBackupGaps(backup.manifest);
     const verdict = replayed.spoiled === undefined ? "everything checked is right" : "the backup can be restored";
@@ -231,7 +232,7 @@ function readFailure(name: string, error: unknown): unknown {
 async function replayPlan(log: BackupLog, plan: Plan, dir: string | undefined): Promise<Replayed> {
   const results: Replayed[] = [];
   for (const stage of plan.earlier) {
-    const result = await replay({ ...log, ...stage, to: undefined, audit: undefined, evidence: [] }, undefined);
+    const result = await replay({ ...log, ...stage, to: undefined, evidence: [] }, undefined);
     if (result.irreversibleHeight < result.blocks)
       printError(
         `warning: no certificate here covers blocks ${result.irreversibleHeight + 1} to ${result.blocks}, before a gap`,

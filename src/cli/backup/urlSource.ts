@@ -27,13 +27,14 @@ export async function urlSource(url: string, token: string | undefined, onStale:
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
   const evidence = evidenceSchema.safeParse(await node.evidence());
   if (!evidence.success) throw new CliError(EXIT.no, "the node's evidence against producers has a wrong form");
-  const { irreversible, snapshot } = await client.status({ current: true });
+  const { irreversible, snapshot, backfill } = await client.status({ current: true });
   return {
     name: url,
     genesis: genesis.value,
     firstState: undefined,
     irreversibleHeight: irreversible.height,
     snapshotHeight: snapshot?.height ?? 0,
+    isBackfilling: backfill?.stalled === false,
     evidence: evidence.data,
     gaps: () => node.gaps(),
     async *blocks(range) {

@@ -1,21 +1,20 @@
 /** The history pages within a node's directory: the segments of its archive, and the files in DIR/history. */
-import { readdirSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import { join } from "node:path";
 import { setImmediate as eventLoop } from "node:timers/promises";
 import { findRange } from "../../../chain/history/heightRanges.ts";
 import type { Archive, LocalSource } from "../archive.ts";
-import { HISTORY_FOLDER, listPages, PAGE_FILE_SUFFIX, type PagePlace, readPage } from "./pageFile.ts";
+import { listPageFiles, listPages, type PagePlace, readPage } from "./pageFile.ts";
 
 export class LocalPages {
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #archive: Archive;
   readonly #onDamaged: (error: unknown) => void;
   /** Files by name, inode, size and time, so that a replaced file is read again. */
   #files = new Map<string, LocalSource>();
 
   constructor(dir: string, archive: Archive, onDamaged: (error: unknown) => void) {
-    this.#folder = join(dir, HISTORY_FOLDER);
+    this.#dir = dir;
     this.#archive = archive;
     this.#onDamaged = onDamaged;
   }
@@ -27,12 +26,10 @@ export class LocalPages {
   /** Looks for new files. Rejects with the system's error. */
   async refresh(): Promise<void> {
     const files = new Map<string, LocalSource>();
-    const isThere = statSync(this.#folder, { throwIfNoEntry: false })?.isDirectory() === true;
-    for (const name of isThere ? readdirSync(this.#folder) : []) {
-      const path = join(this.#folder, name);
-      const stats = name.endsWith(PAGE_FILE_SUFFIX) ? statSync(path, { throwIfNoEntry: false }) : undefined;
+    for (const path of listPageFiles(this.#dir)) {
+      const stats = statSync(path, { throwIfNoEntry: false });
       if (stats?.isFile() !== true) continue;
-      const key = [name, stats.ino, stats.size, stats.mtimeMs].join(" ");
+      const key = [path, stats.ino, stats.size, stats.mtimeMs].join(" ");
       files.set(key, this.#files.get(key) ?? (await this.#open(path, key)));
     }
     this.#files = files;

@@ -3,7 +3,8 @@
  * zstd, so `zstd -t` can check a file. After the magic number and the length, it has the first height (8 bytes), the
  * number of blocks, and the packed and the plain size (4 bytes each), all little-endian.
  */
-import { closeSync, fstatSync, openSync } from "node:fs";
+import { closeSync, existsSync, fstatSync, openSync, readdirSync } from "node:fs";
+import { join } from "node:path";
 import type { HeightRange } from "../../../chain/history/heightRanges.ts";
 import {
   type HistoryPage,
@@ -18,6 +19,8 @@ import { StorageError } from "../types.ts";
 export const PAGE_FILE_SUFFIX = ".pages";
 /** Folder of a node's directory, with page files from which the node copies its history. */
 export const HISTORY_FOLDER = "history";
+/** This file makes a folder of page files a backup. */
+export const MANIFEST_FILE = "backup.json";
 
 const SKIPPABLE_MAGIC = 0x184d2a5c;
 const HEAD_BYTES = 28;
@@ -27,6 +30,15 @@ export interface PagePlace extends HeightRange {
   readonly offset: number;
   readonly packedBytes: number;
   readonly plainBytes: number;
+}
+
+/** Lists the page files that a node may copy and delete. The parts of a backup in their folder are not its own. */
+export function listPageFiles(dir: string): string[] {
+  const folder = join(dir, HISTORY_FOLDER);
+  // The dot makes a file of that name count as no folder.
+  const names = existsSync(`${folder}/.`) ? readdirSync(folder) : [];
+  if (names.includes(MANIFEST_FILE)) return [];
+  return names.filter((name) => name.endsWith(PAGE_FILE_SUFFIX)).map((name) => join(folder, name));
 }
 
 /** Encodes a page with its head. A file is any number of these, with ascending heights. */
