@@ -4,7 +4,7 @@
  * deleted when the backfill has copied it.
  */
 import { existsSync, lstatSync, readdirSync } from "node:fs";
-import { realpath, rm } from "node:fs/promises";
+import { realpath, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setImmediate as eventLoop } from "node:timers/promises";
 import { type HeightRange, findRange } from "../../chain/history/heightRanges.ts";
@@ -52,6 +52,8 @@ export interface LocalSource extends HeightRange {
   /** Reads a page with the block at a height; undefined if there is none. Throws StorageError, or the system's error. */
   readPage(height: number): Promise<HistoryPage | undefined>;
   remove(): Promise<void>;
+  /** Moves aside if it may be the only copy of another fork. @param id of the chain's block `to` @returns its new path */
+  keepIfForked?(id: string): Promise<string | undefined>;
 }
 
 /** A segment opens each database at its first use, so that a damaged one does not prevent a start. */
@@ -102,6 +104,19 @@ class Segment implements LocalSource {
 
   close(): void {
     for (const reader of [this.#chain, this.#state, this.#index]) reader?.close();
+  }
+
+  async keepIfForked(id: string): Promise<string | undefined> {
+    try {
+      if ((this.chain.byHeight(this.to)?.id ?? id) === id) return undefined;
+    } catch (error) {
+      if (error instanceof StorageError) return undefined; // a damaged segment shows no fork
+      throw error;
+    }
+    this.isRemoved = true;
+    this.close();
+    await rename(this.path, `${this.path}.fork`);
+    return `${this.path}.fork`;
   }
 
   /** Deletes chain.db last, so that the next start finds a half deleted segment. A database can be a link to another disk. */

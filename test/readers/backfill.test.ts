@@ -162,3 +162,11 @@ test("After a power loss has taken the copied receipts and index entries, a node
   await start("lost");
   await expectWhole("lost");
 });
+
+test("Archived blocks of another fork are set aside instead of being deleted", async () => {
+  givePages("forked", readPage(1, BLOCKS));
+  cpSync(at("fork"), at("forked", "archive", `1-${BLOCKS}`), { recursive: true });
+  const { faults } = await copy("forked");
+  expect(readdirSync(at("forked", "archive"))).toEqual([`1-${BLOCKS}.fork`]);
+  expect(faults).toEqual([expect.stringContaining("another fork")]);
+});

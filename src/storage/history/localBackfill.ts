@@ -74,7 +74,16 @@ export class LocalBackfill {
     const { firstWhole } = this.#history;
     const copied = this.pages.sources.filter(({ from, to }) => from >= firstWhole && to <= height);
     if (copied.length > 0) await this.#history.makeDurable();
-    for (const source of copied) await source.remove();
+    for (const source of copied) {
+      const id = this.#history.findId(source.to);
+      if (id === undefined) continue;
+      const kept = await source.keepIfForked?.(id);
+      if (kept === undefined) await source.remove();
+      else
+        this.#options.onFault(
+          `${kept} has irreversible blocks of another fork; keep it, and compare it with other nodes`,
+        );
+    }
   }
 
   /** Reads and checks a page up to a block. Rejects if it is damaged or false. */

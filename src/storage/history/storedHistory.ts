@@ -38,6 +38,10 @@ export class StoredHistory {
     return Math.max(this.firstBlock, this.#derived.firstReceiptHeight());
   }
 
+  findId(height: number): string | undefined {
+    return this.#chain.reader.idAt(height);
+  }
+
   /** Describes the block below a height that is {@link firstBlock} or {@link firstWhole}; undefined below block 1. */
   findBelow(first: number): MissingBlock | undefined {
     if (first <= 1) return undefined;
