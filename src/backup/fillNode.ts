@@ -3,11 +3,11 @@ import { chmodSync, constants, existsSync, linkSync, realpathSync, renameSync, r
 import { copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
 import { codeFile, findCode, writeCode } from "../directory/codeFiles.ts";
 import { checkFirstState, FIRST_STATE_FILE } from "../directory/firstStateFile.ts";
 import type { GenesisFile } from "../directory/genesisFile.ts";
 import { copyHistory } from "../snapshot/copyHistory.ts";
+import { listNamedCode } from "../snapshot/snapshotCode.ts";
 import { listSegments } from "../storage/archive.ts";
 import { ChainReader } from "../storage/chain/chainReader.ts";
 import { StateReader } from "../storage/derived/stateDatabase.ts";
@@ -123,17 +123,6 @@ export function readHeld(dir: string, { chainId }: GenesisFile): Held {
     };
   } finally {
     for (const reader of [chain, state]) reader?.close();
-  }
-}
-
-/** Lists the hashes of the code that the chain in a directory has named. No signature covers the list in a manifest. */
-export function listNamedCode(dir: string, { terms }: GenesisFile): Set<string> {
-  const chain = ChainReader.open(dir);
-  try {
-    const later = chain.producerSets().map(({ sets }) => decodeProducerSets(sets)?.current.code);
-    return new Set([terms.code, ...later].filter((hash) => hash !== undefined));
-  } finally {
-    chain.close();
   }
 }
 

@@ -1,7 +1,10 @@
-/** The application code that a snapshot's chain has named since its genesis. A snapshot holds only the hashes. */
+/** The application code that a chain has named. A snapshot holds only the hashes. */
+import type { Genesis } from "../../chain/genesis.ts";
 import { decodeConfiguration } from "../../chain/producers/configuration.ts";
 import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
 import { snapshotOfferMessage } from "../../consensus/sync/bulk/snapshotMessages.ts";
+import { findCode } from "../directory/codeFiles.ts";
+import { ChainReader } from "../storage/chain/chainReader.ts";
 import type { SnapshotRecord } from "./snapshotFile.ts";
 
 /** @param first the first record, unchecked */
@@ -14,4 +17,20 @@ export function laterCodeIn(first: SnapshotRecord): Set<string> {
     ...stored.map(({ sets }) => decodeProducerSets(sets)?.current),
   ];
   return new Set(configurations.flatMap((each) => each?.code ?? []));
+}
+
+/** Lists the hashes of the code that the chain in a directory has named. No signature covers the list in a manifest. */
+export function listNamedCode(dir: string, { terms }: Pick<Genesis, "terms">): Set<string> {
+  const chain = ChainReader.open(dir);
+  try {
+    const later = chain.producerSets().map(({ sets }) => decodeProducerSets(sets)?.current.code);
+    return new Set([terms?.code, ...later].filter((hash) => hash !== undefined));
+  } finally {
+    chain.close();
+  }
+}
+
+/** Lists the named code of which a node's directory has no intact file. */
+export function listMissingCode(dir: string, genesis: Pick<Genesis, "terms">): string[] {
+  return [...listNamedCode(dir, genesis)].filter((hash) => findCode(dir, hash) === undefined);
 }

@@ -12,7 +12,7 @@ import {
   listRanges,
   openBackup,
 } from "../../backup/backupFolder.ts";
-import { copyIsolatedCode, listNamedCode, restoreHistory } from "../../backup/fillNode.ts";
+import { copyIsolatedCode, restoreHistory } from "../../backup/fillNode.ts";
 import { type Plan, planRestore, planVerification, type Stage } from "../../backup/replayPlan.ts";
 import { RECHECK_FILE, requestRecheck } from "../../backup/rereadFiles.ts";
 import { AuditError, readAuditedHeight } from "../../inspect/replay/audit.ts";
@@ -27,6 +27,7 @@ import { generateNodeKey } from "../../directory/keys.ts";
 import { makeRestoredNode } from "../../directory/restoredNode.ts";
 import { ExportError, type ReadBlock, readExport } from "../../inspect/exportChain.ts";
 import { checkLines, type Counts, type Fault, FaultFound, faultText, listCheck } from "../../inspect/report.ts";
+import { listMissingCode, listNamedCode } from "../../snapshot/snapshotCode.ts";
 import { StorageError } from "../../storage/types.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { whyNotRead, whyNotWritten } from "../../system/systemError.ts";
@@ -338,6 +339,10 @@ async function restore(
     return result;
   };
   const replayed = orThrow(await makeRestoredNode(dir, node, fill));
+  for (const code of log.base === undefined ? [] : listMissingCode(dir, log.genesis)) {
+    const what = `${log.name} has not given the application code ${code}, which a verification of its blocks needs`;
+    printError(`warning: ${what}; get it with cairn code fetch, and add it with cairn code install`);
+  }
   const status = report(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
   if (replayed.faults === undefined) return status;
   const lack = `${dir} has the state, but lacks old blocks. It fetches them from peers, or cairn backup fill adds them after a repair`;

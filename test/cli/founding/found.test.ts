@@ -105,6 +105,25 @@ test("A chain begins with genesis.state, which survives every way of copying the
   await hasState("south");
 }, 120_000);
 
+test("A node that has all blocks but no genesis.state is verified from its signed snapshot", async () => {
+  await must(`member lone --address 127.0.0.1:${PORT + 20}`);
+  write("small.jsonl", '{"a": "b"}');
+  await found("small", "--initial-state small.jsonl", "lone/lone.member.json");
+  await must("join lone small/genesis.json --yes");
+  const settings = readFileSync(join(root, "lone/config.toml"), "utf8");
+  write("lone/config.toml", settings.replace("[storage]", "[storage]\nsnapshotSeconds = 1"));
+  await withNode("lone", (client, url) =>
+    vi.waitUntil(async () => {
+      await must(`kv put a c --url ${url}`);
+      return (await client.status()).snapshot;
+    }, 30_000),
+  );
+  rmSync(join(root, "lone/genesis.state"));
+  const report = await must("inspect lone verify");
+  expect(report).toContain("the state is that of a signed snapshot");
+  expect(report).not.toContain("executed again");
+});
+
 test("The same entries give the same state file, and join refuses another one or none", async () => {
   write(
     "large.jsonl",

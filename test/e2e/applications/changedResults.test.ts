@@ -1,5 +1,5 @@
 /** The second file of a chain gives other results for old blocks, as after the update of a package. Nothing is lost by that. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { codesIn } from "../../../src/directory/codeFiles.ts";
@@ -75,6 +75,28 @@ test("backups, exports and followers execute each block with its own file", { ti
   await waitsFor(drafted, two.code);
   expect(drafted.api.code?.(draft.code)?.isInstalled).toBe(true);
 });
+
+test("a restore names missing old code, and its node rebuilds a lost state from the snapshot", async () => {
+  const [root, port] = [scratchDirectory(), await reservePorts()];
+  for (const [name, { bytes }] of Object.entries(FILES)) writeFileSync(join(root, `${name}.cairn`), bytes);
+  const cairn = (words: string) => answerOf(words.split(" "), root);
+  await cairn(`init a --application one.cairn --listen 127.0.0.1:${port} --http 127.0.0.1:${port + 1}`);
+  const producer = await start(join(root, "a"));
+  const write = async () => producer.client.submit(await producer.client.preparePayload(Uint8Array.of(7)));
+  await write();
+  await cairn("producers propose a --application two.cairn");
+  await write();
+  await until(() => (producer.api.status().snapshot?.height ?? 0) > 3);
+  await producer.stop();
+  await cairn("backup create a backup");
+  rmSync(join(root, "backup", "code", `${one.code}.cairn`));
+  const flags = `--genesis a/genesis.json --application backup/code/${two.code}.cairn`;
+  const restored = await cairn(`backup restore backup b ${flags} --listen 127.0.0.1:0 --http 127.0.0.1:0`);
+  expect(restored).toMatchObject({ status: 0, err: expect.stringContaining(one.code) });
+  rmSync(join(root, "b", "state.db"));
+  const { api } = await start(join(root, "b"));
+  expect(api.status().firstReceiptHeight).toBeGreaterThan(1);
+}, 120_000);
 
 test("a follower that has joined with a file that its chain never names stops when a producer reports its code", async () => {
   const [root, port] = [scratchDirectory(), await reservePorts()];
