@@ -283,6 +283,11 @@ describe("Having no news is not being up to date", () => {
     });
   });
 
+  test("A node that gets the pages of a long proof has not stalled", () => {
+    const replica = { ...follower.replica, sync: { state: "syncing", target: 579, isPaging: true } } as const;
+    expect(look({ ...follower, replica, quietMs: 60_000 }).codes).toEqual(["BEHIND"]);
+  });
+
   test("A report that overtakes a block is not a problem, unless the block does not come", () => {
     expect([reported(100, 0).codes, reported(101, 1_000).codes]).toEqual([[], []]);
     expect(reported(101, 5_000)).toMatchObject({ codes: ["STALLED"], sync: { state: "syncing" } });

@@ -48,7 +48,7 @@ it("cairn inspect names the first block, and says so when an older one is asked 
   await expect(source.block("5")).rejects.toThrow(gone(5));
   await expect(source.blocks(1, 5).next()).rejects.toThrow(gone(1));
   await expect(source.exported(0, 5).next()).rejects.toThrow(gone(0));
-  expect([await source.firstHeight(), await source.block("241")]).toEqual([FIRST, undefined]);
+  expect([await source.firstHeight(), await source.block("9999")]).toEqual([FIRST, undefined]);
   expect(await source.block("0")).toMatchObject({ height: 0 });
   source.close();
 });
@@ -56,7 +56,9 @@ it("cairn inspect names the first block, and says so when an older one is asked 
 it("a transaction of a deleted block may be in the chain, and one that never came is provably absent", async () => {
   expect(await node.api.transaction(ids.kept)).toMatchObject({ status: "irreversible", place: { height: 200 } });
   expect(await node.api.transaction(ids.deleted)).toEqual({ status: "unknown", keptFrom: FIRST });
-  expect(await node.api.transaction("ab".repeat(32))).toMatchObject({ absentThrough: { height: BLOCKS } });
+  // The lone producer adds a block when it has elected itself.
+  const { height } = node.api.status().irreversible;
+  expect(await node.api.transaction("ab".repeat(32))).toMatchObject({ absentThrough: { height } });
 });
 
 it("a node without the first blocks tells which transactions are absent, also after it has deleted more", async () => {
