@@ -147,8 +147,7 @@ interface ChainFacts {
 function chainOf({
   dir,
   genesis,
-  config,
-}: Pick<NodeDirectory, "dir" | "genesis" | "config">): ChainFacts & { readonly finding?: Finding } {
+}: Pick<NodeDirectory, "dir" | "genesis">): ChainFacts & { readonly finding?: Finding } {
   if (awaitsFirstCode(dir)) {
     const message = "the node makes them at its first start, once a peer has sent the application's code";
     return {

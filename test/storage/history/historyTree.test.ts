@@ -15,7 +15,10 @@ import { block, CHAIN_ID } from "../fixtures.ts";
 const SIZE = 8_500;
 const blocks = Array.from({ length: SIZE + 1 }, (_, height) => block(height, "main", 1));
 const leaves = blocks.slice(0, SIZE).map(({ id }) => leafHash(hexBytes(id)));
-const prove = (height: number) => inclusionProof(concatBytes(...leaves), height).map(toHex).join();
+const prove = (height: number) =>
+  inclusionProof(concatBytes(...leaves), height)
+    .map(toHex)
+    .join();
 const packed = (write) => unpackChainWrite(packChainWrite({ token: 0, blocks: [], ...write }));
 
 test("Proofs follow the backfill, and read few ids once the roots are stored", ({ onTestFinished }) => {
