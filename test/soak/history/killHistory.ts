@@ -116,6 +116,7 @@ async function killProducer({ killer, witness, blocks }: Scene, node: NodeProces
   witness.subject = node;
   await node.end("SIGKILL");
   let first = 1;
+  witness.isPruning = true;
   await killer.killNode(node, {
     name: "pruning",
     flags: [...SNAPSHOTS, "--set", "storage.keepBlocks=10"],
@@ -123,6 +124,7 @@ async function killProducer({ killer, witness, blocks }: Scene, node: NodeProces
     withinMs: 50,
     wasInterrupted: () => (first = readFirstHeight(node)) < blocks,
   });
+  witness.isPruning = false;
   await killer.killNode(node, describeBackfill(node, "peers"));
   await awaitHistory(node, blocks);
   await node.end("SIGKILL");
@@ -191,9 +193,9 @@ async function checkFiles(source: NodeProcess, nodes: readonly NodeProcess[]): P
   const stopped = [source, ...nodes].map(({ node }) => readStopped(node.name, node.dir));
   assert.deepEqual(differences(stopped), []);
   for (const { transactions } of stopped) assert.equal(transactions.repeated, 0);
-  for (const { node } of nodes) {
+  for (const [index, { node }] of nodes.entries()) {
     const { checks } = JSON.parse(await run(["inspect", node.dir, "verify", "--json"]));
-    assert.partialDeepStrictEqual(checks, [{ kind: "executed", from: 1, to: stopped[0].blockIds.length }]);
+    assert.partialDeepStrictEqual(checks, [{ kind: "executed", from: 1, to: stopped[index + 1].blockIds.length }]);
   }
 }
 

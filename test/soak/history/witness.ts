@@ -22,6 +22,7 @@ export class Witness {
   readonly reads = { right: 0, refused: 0 };
   /** The node that is read while it is being killed. */
   subject: NodeProcess | undefined;
+  isPruning = false;
   readonly #source: NodeProcess;
   readonly #client: CairnClient;
   readonly #random: Random;
@@ -92,7 +93,8 @@ export class Witness {
     for (const [path, select] of Object.entries(reads)) {
       const answer = await request(url + path);
       if (answer === undefined || subject.pid !== pid || !subject.running) return;
-      if (isRefusal(answer, expiresAt)) this.reads.refused++;
+      // A search below the blocks of a pruning node says that it has looked at none.
+      if (isRefusal(answer, expiresAt) || (this.isPruning && answer.body.looked === null)) this.reads.refused++;
       else {
         const [given, right] = [answer, await request(this.#source.url + path)].map(({ body }) => select(body));
         const shown = JSON.stringify(given?.[0] === undefined ? answer.body : given).slice(-300);
