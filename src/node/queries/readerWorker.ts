@@ -1,12 +1,8 @@
 /** A thread that runs readers' calls of isolated code, one at a time, on its own connection to state.db. */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import type { Application } from "../../../chain/execution/application.ts";
-import {
-  isolatedApplication,
-  type IsolatedCode,
-  type Output,
-  recordOutput,
-} from "../../application/isolation/isolatedApplication.ts";
+import { isolatedApplication, type Output, recordOutput } from "../../application/isolation/isolatedApplication.ts";
+import type { IsolatedCode } from "../../application/isolation/loadMachine.ts";
 import { stateFile, StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
 import { markOpen } from "../../storage/fileCheck.ts";
 import { type PlacedCall, type ReaderOutcome, runCall } from "./readerCall.ts";

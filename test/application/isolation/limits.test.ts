@@ -4,7 +4,8 @@ import type { Scheduler } from "../../../chain/execution/application.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { placedText } from "../../../src/application/faultMessages.ts";
-import { isolatedApplication, machineOf } from "../../../src/application/isolation/isolatedApplication.ts";
+import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
+import { machineOf } from "../../../src/application/isolation/loadMachine.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
 
