@@ -9,7 +9,7 @@ const count = { passed: 0, failed: 0, skipped: 0 };
 
 function fail(name, message = "") {
   count.failed += 1;
-  const lines = message.split("\n").slice(0, 4);
+  const lines = message.split("\n").slice(0, 10);
   console.error([`FAILED  ${name}`, ...lines.map((line) => `        ${line.slice(0, 200)}`)].join("\n"));
 }
 

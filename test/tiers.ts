@@ -27,6 +27,7 @@ export const TIERS = {
     "backup",
     "cli",
     "client/light",
+    "devnet",
     "diagnosis",
     "directory",
     "follow",

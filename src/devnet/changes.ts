@@ -4,6 +4,8 @@ import { relative } from "node:path";
 import { readPackageJson } from "../system/textFile.ts";
 
 const LOOK_EVERY_MS = 300;
+/** Looks for which an empty or missing file counts as half saved. Reporting both halves would restart the node twice. */
+const SAVING_LOOKS = 5;
 
 export class Changes {
   readonly #timer = setInterval(() => this.#look(), LOOK_EVERY_MS);
@@ -11,6 +13,7 @@ export class Changes {
   readonly #seen = new Map<string, string>();
   readonly #findManifest: () => string | undefined;
   #manifest: string;
+  #savingLooks = 0;
   #waiter = Promise.withResolvers<"changed">();
   /** The file that changed last. */
   last = "";
@@ -23,7 +26,7 @@ export class Changes {
 
   /** @param since time at which they were not read yet, ms. A file that was written later counts as changed. */
   watch(files: readonly string[], since: number): void {
-    const isNewer = ({ mtimeMs }: Stats): boolean => mtimeMs >= since && mtimeMs <= Date.now();
+    const isNewer = ({ mtimeMs }: Stats): boolean => Math.floor(mtimeMs) > since && mtimeMs <= Date.now();
     this.#seen.clear();
     for (const file of files) {
       const stats = statsOf(file);
@@ -45,12 +48,16 @@ export class Changes {
   }
 
   #look(): void {
-    const changed = [...this.#seen].find(([file, state]) => stateOf(statsOf(file)) !== state)?.[0];
+    const changed = [...this.#seen.keys()]
+      .map((file) => ({ file, stats: statsOf(file) }))
+      .filter(({ file, stats }) => stateOf(stats) !== this.#seen.get(file));
+    if (changed.some(({ stats }) => !stats?.size) && this.#savingLooks++ < SAVING_LOOKS) return;
+    this.#savingLooks = 0;
     const manifest = manifestState(this.#findManifest());
-    if (changed === undefined && manifest === this.#manifest) return;
-    for (const file of this.#seen.keys()) this.#seen.set(file, stateOf(statsOf(file)));
+    if (changed.length === 0 && manifest === this.#manifest) return;
+    for (const { file, stats } of changed) this.#seen.set(file, stateOf(stats));
     this.#manifest = manifest;
-    this.last = changed === undefined ? "package.json" : relative("", changed);
+    this.last = changed[0] === undefined ? "package.json" : relative("", changed[0].file);
     this.#waiter.resolve("changed");
   }
 }
