@@ -10,7 +10,7 @@ import { SLOW_STEPS } from "../../mempool/shares.ts";
 import type { Core } from "../core.ts";
 import { judgePayload } from "./transactionCheck.ts";
 
-/** Time after which a transaction is checked again on the same head, since a check may read the time, ms. */
+/** Time for which an admitted transaction is next before it is checked again, ms. Most are in a block by then. */
 const CHECK_AGAIN_MS = 100;
 /** Most waiting transactions that are set aside in one step. */
 const REFUSALS_A_STEP = 250;
@@ -44,8 +44,10 @@ export function screenEntry(
 
 export class Screening {
   readonly #core: Core;
-  /** The last check that did not refuse a transaction: the id of the head, and the time in ms. */
-  #last: { readonly entry: PoolEntry; readonly id: string; readonly now: number } | undefined;
+  /** The next transaction, and the time of its next check in ms. */
+  #next: { readonly entry: PoolEntry; readonly checkAt: number } | undefined;
+  /** Whether the last check has refused a transaction. Its cause often holds for those behind it, too. */
+  #hasRefused = false;
   /** Time at which the checks so far are within {@link REVIEW_SHARE}, ms. */
   #paidAt = 0;
 
@@ -75,16 +77,18 @@ export class Screening {
 
   #isRefused(entry: PoolEntry): boolean {
     const core = this.#core;
-    const [last, now, { id }] = [this.#last, core.now(), core.ledger.head];
-    if (last?.entry === entry && last.id === id && now < last.now + CHECK_AGAIN_MS) return false;
-    if (this.#paidAt > now + REVIEW_RESERVE_MS) return false;
+    const now = core.now();
+    if (this.#next?.entry !== entry)
+      this.#next = { entry, checkAt: entry.needsCheck === true || this.#hasRefused ? now : now + CHECK_AGAIN_MS };
+    if (now < this.#next.checkAt || this.#paidAt > now + REVIEW_RESERVE_MS) return false;
     const [stepsBefore, began] = [countSteps(core), core.stepTime.lastedMs];
     const isRefused = screenEntry(core, entry, core.time(), SLOW_STEPS) === "refused";
+    this.#hasRefused = isRefused;
+    this.#next = isRefused ? undefined : { entry, checkAt: now + CHECK_AGAIN_MS };
     // A submitted transaction is refused only once, so this work is bounded by what the node has accepted.
     if (isRefused && entry.source === undefined) return true;
     const ms = Math.max((countSteps(core) - stepsBefore) / STEPS_A_MS, core.stepTime.lastedMs - began);
     this.#paidAt = Math.max(this.#paidAt, now) + ms / REVIEW_SHARE;
-    this.#last = isRefused ? undefined : { entry, id, now };
     return isRefused;
   }
 }

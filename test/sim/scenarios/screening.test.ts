@@ -11,8 +11,10 @@ const door = () =>
     .operation("enter", z.object({}), () => undefined);
 const guarded = door()
   .strict()
+  .admit(() => void checks++)
   .admit((_, { flags }) => void (flags.has("locked") && fail("LOCKED", "the door is locked")))
   .admit((_, __, { time }) => void (time > closesAt && fail("CLOSED", "it is too late")));
+let checks = 0;
 let closesAt = Number.POSITIVE_INFINITY;
 
 const FOLLOWER = 4;
@@ -53,6 +55,17 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     };
     return { cluster, send, expectExpired };
   }
+
+  it("A transaction is checked once where it is submitted, and once by another node that leads", () => {
+    const { cluster, send } = open();
+    const countChecks = (at: number): number => {
+      checks = 0;
+      const id = send(at, { enter: {} });
+      cluster.until("it is in a block", () => cluster.placeOf(id) !== undefined, 2_000);
+      return checks;
+    };
+    expect([cluster.leader, cluster.others(cluster.leader)[0], FOLLOWER].map(countChecks)).toEqual([1, 2, 2]);
+  });
 
   it("The leader drops what a node without the checks forwards, and proves that it has expired", () => {
     const { cluster, send, expectExpired } = open(FOLLOWER);

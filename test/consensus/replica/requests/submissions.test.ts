@@ -708,12 +708,14 @@ describe("Transactions of an isolated application", () => {
   });
 
   it("Transactions that the application has come to refuse leave room for others", () => {
-    const { submissions, mempool, core } = meteredNode();
+    const { submissions, core, world } = meteredNode();
     submissions.submit(costing(1, 200));
+    submissions.forward();
     const { application } = core.start;
     const { screen } = application;
     application.screen = () => ({ ok: false, error: { code: "SOLD", message: "" } });
-    while (mempool.pendingCount > 0) submissions.forward();
+    world.now += 100;
+    submissions.forward();
     application.screen = screen;
     expect(accepted(submissions.submit(costing(1, 200, 200)))).toBe(200);
   });
@@ -761,7 +763,7 @@ describe("Transactions of an isolated application", () => {
       submissions.forward();
       return core.start.application.usedSteps() / 20_000_000;
     };
-    expect([0, 500, 10_500, 500].map(checksAfter)).toEqual([2, 2, 2, 3]);
+    expect([0, 100, 500, 10_500, 500].map(checksAfter)).toEqual([1, 2, 2, 2, 3]);
   });
 
   it("A BFT leader owes a producer a block for a refused transaction only while it leads", () => {
