@@ -34,6 +34,7 @@ export class InstalledCode {
   readonly #files = new Map<string, Result<Listed, string>>();
   /** Applications by hash, the one that was used last at the end. */
   readonly #loaded = new Map<string, { readonly file: Packed; readonly found: Found }>();
+  #lastUsed: string | undefined;
   /** Hashes of all files that were ever loaded. */
   readonly #evaluated = new Set<string>();
   /** The source's answers about received files since the folder was last read. */
@@ -201,8 +202,10 @@ export class InstalledCode {
 
   #load(file: Packed): Found {
     const loaded = this.#loaded.get(file.code) ?? { file, found: this.#evaluate(file) };
-    this.#loaded.delete(file.code);
+    // Each step asks several times, and moving an entry to the end of a map allocates.
+    if (this.#lastUsed !== file.code) this.#loaded.delete(file.code);
     this.#loaded.set(file.code, loaded);
+    this.#lastUsed = file.code;
     return loaded.found;
   }
 
