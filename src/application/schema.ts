@@ -1,3 +1,5 @@
+import { tryValidate } from "./shortcuts.ts";
+
 /**
  * Schema of an operation's input, from a library such as Zod, Valibot or ArkType. The interface is the part of Standard
  * Schema (standardschema.dev) that applications need.
@@ -36,6 +38,10 @@ export type OutputOf<S extends Schema> = NonNullable<S["~standard"]["types"]>["o
 export type Read = { readonly value: unknown } | { readonly problem: string };
 
 export function validate(schema: Schema, value: unknown): Read {
+  return tryValidate(schema, value) ?? runSchema(schema, value);
+}
+
+function runSchema(schema: Schema, value: unknown): Read {
   let checked: object;
   try {
     checked = schema["~standard"].validate(value);

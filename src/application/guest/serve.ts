@@ -1,7 +1,9 @@
 /** Answers the calls of a node with an application. `../isolation/isolatedApplication.ts` is the other side. */
-import { err } from "../../../base/result.ts";
+import { err, type Result } from "../../../base/result.ts";
 import type { ExecutionContext, QueryContext, Scheduler, StateAccess } from "../../../chain/execution/application.ts";
 import { DefinedApplication } from "../define.ts";
+import { PLAIN_SUCCESS } from "../json.ts";
+import type { Zod } from "./compiledSchemas.ts";
 import { defineGlobals, host } from "./host.ts";
 import { warmUp } from "./warmUp.ts";
 
@@ -33,15 +35,15 @@ const scheduler: Scheduler = {
 };
 
 class BlockContext implements ExecutionContext {
-  declare readonly version: number;
-  declare readonly height: number;
-  declare readonly time: number;
-  declare readonly author: string | undefined;
-  declare readonly view: number;
-  declare readonly rules: number;
-  declare readonly isScheduled: boolean;
+  version = 0;
+  height = 0;
+  time = 0;
+  author: string | undefined;
+  view = 0;
+  rules = 0;
+  isScheduled = false;
 
-  constructor(facts: Facts) {
+  fill(facts: Facts): this {
     this.version = facts[0];
     this.height = facts[1] as never;
     this.time = facts[2] as never;
@@ -49,6 +51,7 @@ class BlockContext implements ExecutionContext {
     this.view = facts[4] as never;
     this.rules = facts[5] as never;
     this.isScheduled = facts[6] === true;
+    return this;
   }
 
   transactionId(): string {
@@ -73,31 +76,47 @@ class BlockContext implements ExecutionContext {
 
 const KEYS_MAX = 200;
 
+/** One context serves all calls, because the node resets the memory after each. */
+const block = new BlockContext();
+
 /** Height and times are asked for only when a query reads them, because the node notes whether an answer depends on them. */
-function queryContext([version, rules]: Facts): QueryContext {
-  return {
-    get height() {
-      return Number(host.fact("height"));
-    },
-    get time() {
-      return Number(host.fact("time"));
-    },
-    get now() {
-      return Number(host.fact("now"));
-    },
-    version,
-    rules: rules as never,
-  };
+const queryContext = {
+  get height() {
+    return Number(host.fact("height"));
+  },
+  get time() {
+    return Number(host.fact("time"));
+  },
+  get now() {
+    return Number(host.fact("now"));
+  },
+  version: 0,
+  rules: 0,
+} satisfies QueryContext;
+
+function stringifyResult(result: Result<unknown, unknown> | undefined): string {
+  if (!result?.ok) return stringify(result);
+  const value = result.value === undefined ? undefined : (stringify(result.value) as string | undefined);
+  return value === undefined ? PLAIN_SUCCESS : `{"ok":true,"value":${value}}`;
 }
 
-function callsOf(application: Defined): Readonly<Record<string, (input: string, facts: Facts) => string>> {
+function callsOf(
+  application: Defined,
+  zods: readonly Zod[],
+): Readonly<Record<string, (input: string, facts: Facts) => string>> {
+  const { screen } = application;
   let migration: Iterator<unknown> | undefined;
   return {
     outline: () => {
-      const { name, version, screen } = application;
+      const { name, version } = application;
       return stringify({ name, version, screens: screen !== undefined });
     },
-    warmUp: () => (warmUp(application, state), ""),
+    warmUp: () => {
+      block.version = application.version;
+      block.rules = Number.POSITIVE_INFINITY;
+      warmUp(application, state, block, zods);
+      return "";
+    },
     describe: (_, [version]) => stringify(application.describe(version)),
     initialize: (input, [version]) => {
       application.initialize((parse(input) as { initialState: unknown }).initialState, state, version);
@@ -107,13 +126,15 @@ function callsOf(application: Defined): Readonly<Record<string, (input: string, 
       String(
         (migration ??= application.prepare(state, version, rules, { height, time } as never))?.next().done !== false,
       ),
-    check: (input, facts) => stringify(application.check(asBytes(input), state, facts[0])),
-    screen: (input, facts) => stringify(application.screen?.(asBytes(input), state, new BlockContext(facts))),
+    check: (input, facts) => stringifyResult(application.check(asBytes(input), state, facts[0])),
+    screen: (input, facts) => stringifyResult(screen?.(asBytes(input), state, block.fill(facts))),
     trim: (input, facts) => stringify(application.trim(asBytes(input), facts[0]) ?? null),
-    execute: (input, facts) => application.execute(asBytes(input), state, new BlockContext(facts)) as never,
+    execute: (input, facts) => application.execute(asBytes(input), state, block.fill(facts)) as never,
     ask: (given, facts) => {
       const { query, input } = parse(given) as { query: string; input: unknown };
-      return stringify(application.ask(query, input, state, queryContext(facts)));
+      queryContext.version = facts[0];
+      queryContext.rules = facts[1] as never;
+      return stringifyResult(application.ask(query, input, state, queryContext));
     },
   };
 }
@@ -126,10 +147,10 @@ function errorText(error: unknown): string {
 }
 
 /** Makes an application the one that the node calls. */
-export function serve(application: unknown): void {
+export function serve(application: unknown, zods: readonly Zod[]): void {
   if (!(application instanceof DefinedApplication) || !application.isAllDefined)
     throw new TypeError("every version of isolated code is made by application() of cairn-ledger/application");
-  const calls = callsOf(application as Defined);
+  const calls = callsOf(application as Defined, zods);
   Date.now = () => host.refuse("Date.now()");
   defineGlobals({
     cairnGuest: (kind: string, input: string, facts: string): string => {

@@ -22,18 +22,6 @@ export class Slabs {
   readonly utf8 = same;
 }
 
-// oxlint-disable-next-line no-control-regex -- a zero byte is escaped in keys
-const NOT_PLAIN = /[^\x01-\x7f]/;
-
-export function isPlain(text: string): boolean {
-  // For hashes and public keys the first test is enough, and takes less than half the steps.
-  return (text.length > 16 && escape(text).length === text.length) || !NOT_PLAIN.test(text);
-}
-
-export function byteLength(text: string): number {
-  return isPlain(text) ? text.length : binaryOfText(text).length;
-}
-
 export const NOT_JSON = "is not JSON";
 
 /** The node has looked at numbers and nesting already. */

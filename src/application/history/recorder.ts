@@ -1,19 +1,28 @@
 /** Writes the versions of entries, with the transaction, the migration or the genesis that causes them. */
 import { fromUtf8 } from "../../../base/bytes.ts";
 import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
-import { written } from "../indexes.ts";
+import { numberAt, written } from "../indexes.ts";
 import { encodeKey } from "../key.ts";
-import { type Since, sinceKey, transactionPrefix, Versions } from "./versions.ts";
+import { type HistoryPrefixes, type Since, sinceKey } from "./versions.ts";
 
 /** The facts of a transaction; without an id, those of a migration or of the genesis. */
 export type Cause = Since & Pick<ExecutionContext, "version" | "author" | "transactionId">;
+
+/** A transaction that has written a version. */
+interface Writer {
+  readonly id: string;
+  readonly encodedId: string;
+  /** Encoded numbers of its versions, by the keys of their counts. */
+  readonly numbers: Map<string, string>;
+}
 
 export class Recorder {
   #cause: Cause | undefined;
   #operation: string | undefined;
   #principal: string | undefined;
-  /** Numbers of the versions that the running transaction has written, by the keys of their counts. */
-  #written: Map<string, number> | undefined;
+  #writer: Writer | undefined;
+  /** The JSON with which each version of the running operation begins. */
+  #facts: string | undefined;
 
   constructor(cause?: Cause) {
     this.#cause = cause;
@@ -21,13 +30,14 @@ export class Recorder {
 
   begin(cause: Cause): void {
     this.#cause = cause;
-    this.#operation = this.#principal = this.#written = undefined;
+    this.#operation = this.#principal = this.#writer = this.#facts = undefined;
   }
 
   /** Names the operation that runs, and the author that a guard has given it in place of the signer. */
-  runs(operation: string, principal: string | undefined): void {
+  runs(operation: string | undefined, principal: string | undefined): void {
     this.#operation = operation;
     this.#principal = principal;
+    this.#facts = undefined;
   }
 
   /** Runs a nested call, after which the calling operation goes on. */
@@ -36,8 +46,7 @@ export class Recorder {
     try {
       return run();
     } finally {
-      this.#operation = operation;
-      this.#principal = principal;
+      this.runs(operation, principal);
     }
   }
 
@@ -52,31 +61,39 @@ export class Recorder {
    * @param key the encoded key
    * @param value undefined for a deletion
    */
-  record(state: StateAccess, collection: string, key: string, value: Uint8Array | undefined): void {
-    const cause = this.#known;
-    const transaction = cause.transactionId?.();
-    const versions = new Versions(state, collection, key);
-    const { countKey } = versions;
-    let number = this.#written?.get(countKey);
+  record(state: StateAccess, prefixes: HistoryPrefixes, key: string, value: Uint8Array | undefined): void {
+    const writer = (this.#writer ??= this.#findWriter());
+    const countKey = prefixes.counts + key;
+    let number = writer?.numbers.get(countKey);
     if (number === undefined) {
-      number = versions.count() + 1;
-      state.put(countKey, written.utf8(String(number)));
-      if (transaction !== undefined) {
-        (this.#written ??= new Map()).set(countKey, number);
-        const row = transactionPrefix(collection, transaction) + key + encodeKey(number);
-        state.put(row, written.utf8(String(encodeKey(transaction).length)));
+      const count = numberAt(state, countKey) + 1;
+      state.put(countKey, written.utf8(`${count}`));
+      number = encodeKey(count);
+      if (writer !== undefined) {
+        writer.numbers.set(countKey, number);
+        state.put(prefixes.transactions + writer.encodedId + key + number, written.utf8(`${writer.encodedId.length}`));
       }
     }
-    const facts = JSON.stringify({
+    const facts = (this.#facts ??= this.#stringifyFacts());
+    const version = value === undefined ? `${facts},"deleted":true}` : `${facts},"value":${fromUtf8(value)}}`;
+    state.put(prefixes.versions + key + number, written.utf8(version));
+  }
+
+  #findWriter(): Writer | undefined {
+    const id = this.#known.transactionId?.();
+    return id === undefined ? undefined : { id, encodedId: encodeKey(id), numbers: new Map() };
+  }
+
+  #stringifyFacts(): string {
+    const cause = this.#known;
+    return JSON.stringify({
       height: cause.height,
       time: cause.time,
-      transaction,
+      transaction: this.#writer?.id,
       operation: this.#operation,
       author: this.#principal ?? cause.author,
       applicationVersion: cause.version > 1 ? cause.version : undefined,
-    });
-    const content = value === undefined ? '"deleted":true' : `"value":${fromUtf8(value)}`;
-    state.put(versions.keyOf(number), written.utf8(`${facts.slice(0, -1)},${content}}`));
+    }).slice(0, -1);
   }
 
   get #known(): Cause {

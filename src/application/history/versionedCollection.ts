@@ -5,7 +5,15 @@ import { StoredCollection } from "../collection.ts";
 import type { Kept } from "../indexes.ts";
 import { encodeKey, type Key, KEY_MAX_BYTES } from "../key.ts";
 import type { Recorder } from "./recorder.ts";
-import { type History, type Moment, type Version, type VersionRange, Versions } from "./versions.ts";
+import {
+  type History,
+  type HistoryPrefixes,
+  historyPrefixes,
+  type Moment,
+  type Version,
+  type VersionRange,
+  Versions,
+} from "./versions.ts";
 
 /** Number of entries that get their first versions in one step. */
 const PAGE = 16;
@@ -14,12 +22,14 @@ const NUMBER_BYTES = 9;
 
 export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K> implements History<V, K> {
   readonly #name: string;
+  readonly #prefixes: HistoryPrefixes;
   readonly #recorder: Recorder | undefined;
 
   /** @param recorder undefined: writes leave no versions */
   constructor(name: string, state: StateView & Partial<StateAccess>, kept?: Kept, rules?: number, recorder?: Recorder) {
     super(name, state, kept, rules);
     this.#name = name;
+    this.#prefixes = historyPrefixes(name);
     this.#recorder = recorder;
   }
 
@@ -37,7 +47,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     if (textOf(state.get(this.begin + key)) === textOf(value)) return;
     // An operation may catch an error of the key or of an index. The entry and its history then still agree.
     super.write(withRoom(key), value);
-    this.#recorder?.record(state, this.#name, key, value);
+    this.#recorder?.record(state, this.#prefixes, key, value);
   }
 
   /** Gives each stored entry its first version, in steps. */
@@ -47,7 +57,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     let start = this.begin;
     for (let rows = state.range(start, end, PAGE); rows.length > 0; rows = state.range(start, end, PAGE)) {
       for (const { key, value } of rows)
-        this.#recorder?.record(state, this.#name, withRoom(key.slice(this.begin.length)), value);
+        this.#recorder?.record(state, this.#prefixes, withRoom(key.slice(this.begin.length)), value);
       start = `${rows.at(-1)?.key}\0`;
       yield;
     }

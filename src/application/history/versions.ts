@@ -70,9 +70,21 @@ export function sinceKey(collection: string): string {
   return countKey(historyName(collection), "since");
 }
 
+/** Starts of the keys of a history in the state. */
+export interface HistoryPrefixes {
+  readonly versions: string;
+  readonly counts: string;
+  readonly transactions: string;
+}
+
+export function historyPrefixes(collection: string): HistoryPrefixes {
+  const name = historyName(collection);
+  return { versions: collectionPrefix(name), counts: countKey(name), transactions: indexPrefix(name, "transaction") };
+}
+
 /** Start of the keys of a transaction's versions in the index. The key of each version follows. */
 export function transactionPrefix(collection: string, id: string): string {
-  return indexPrefix(historyName(collection), "transaction") + encodeKey(id);
+  return historyPrefixes(collection).transactions + encodeKey(id);
 }
 
 /** Undefined if the history of the collection has not begun. */
@@ -85,21 +97,23 @@ export function sinceOf(state: StateView, collection: string): Since | undefined
 export class Versions<V = unknown> {
   readonly #state: StateView;
   readonly #collection: string;
+  readonly #prefixes: HistoryPrefixes;
   readonly #key: string;
 
   /** @param key the encoded key of the entry */
   constructor(state: StateView, collection: string, key: string) {
     this.#state = state;
     this.#collection = collection;
+    this.#prefixes = historyPrefixes(collection);
     this.#key = key;
   }
 
   get countKey(): string {
-    return countKey(historyName(this.#collection), "", this.#key);
+    return this.#prefixes.counts + this.#key;
   }
 
   keyOf(number: number): string {
-    return collectionPrefix(historyName(this.#collection)) + this.#key + encodeKey(number);
+    return this.#prefixes.versions + this.#key + encodeKey(number);
   }
 
   count(): number {

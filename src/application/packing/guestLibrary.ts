@@ -16,7 +16,7 @@ function fileOf(path: string): string {
 }
 
 /** Modules that `guest/standIns.ts` replaces. */
-const REPLACED = ["../../base/bytes", "../../base/memory", "callSites", "encoding", "parseJson", "saltedHash"];
+const REPLACED = ["../../base/bytes", "../../base/memory", "callSites", "parseJson", "saltedHash"];
 
 interface Part {
   /** Specifier by which code imports it. */
@@ -59,13 +59,21 @@ type Program = Pick<PackedContent, "entry" | "modules">;
 
 /** @param exported name under which the entry exports the application */
 export async function isolate(content: Omit<PackedContent, "isIsolated">, exported: string): Promise<PackedContent> {
+  const zods = findZods(content.modules);
   const program = await addLibrary(content, SERVE, [
     `import { serve } from "${SERVE.name}";`,
     `import { ${JSON.stringify(exported)} as application } from "application";`,
-    "serve(application);",
+    ...zods.map((path, index) => `import * as zod${index} from ${JSON.stringify(`../../${path}`)};`),
+    `serve(application, [${zods.map((_, index) => `zod${index}`).join(", ")}]);`,
   ]);
   const changesProducers = content.modules.some(({ text }) => text.includes("proposeProducers")) || undefined;
   return { ...content, ...program, isIsolated: true, changesProducers };
+}
+
+/** Finds the paths of the modules that the code imports as Zod, whose compiler the library uses. */
+function findZods(modules: readonly PackedModule[]): string[] {
+  const specifiers = ["zod", "zod/v4", "zod/mini"];
+  return [...new Set(modules.flatMap(({ imports }) => specifiers.flatMap((each) => imports[each] ?? [])))];
 }
 
 /** Makes a program that answers questions about an application, and about the packages at these paths. No chain runs it. */
@@ -102,6 +110,7 @@ async function bundled(parts: readonly Part[]): Promise<PackedModule[]> {
   const replaced = new Set(REPLACED.map(fileOf));
   const replacement = (file: string): string => {
     if (parts.includes(EXAMINE) && file === fileOf("callSites")) return fileOf("guest/definitionStacks");
+    if (file === fileOf("shortcuts")) return fileOf("guest/shortcuts");
     if (replaced.has(file)) return fileOf("guest/standIns");
     return releaseOf(file)?.release.startsWith("tr46@") === true ? fileOf("guest/builtIns/hostNames") : file;
   };

@@ -1,0 +1,98 @@
+/**
+ * Takes the place of `../shortcuts.ts` in the engine. A function that begins with `try` gives the result of the library's
+ * general code, or undefined. The engine interprets each instruction, and iterators, closures and patterns take it many steps.
+ */
+import { binaryOfText } from "./binaryText.ts";
+
+export { tryValidate } from "./compiledSchemas.ts";
+
+const { isArray } = Array;
+const { getPrototypeOf, hasOwn, keys, values, prototype: OBJECT } = Object;
+const { stringify } = JSON;
+const { fromCharCode } = String;
+const { isFinite } = Number;
+const escapeUri = encodeURI;
+
+/** Longer keys and deeper values go to the general code, which knows the limits. */
+const SHORT_KEY = 1_000;
+const SHALLOW = 20;
+
+// oxlint-disable-next-line no-control-regex -- a zero byte is escaped in keys
+const NOT_PLAIN = /[^\x01-\x7f]/;
+
+export function isPlain(text: string): boolean {
+  return !NOT_PLAIN.test(text);
+}
+
+export function byteLength(text: string): number {
+  return isPlain(text) ? text.length : binaryOfText(text).length;
+}
+
+export const parseValue = JSON.parse;
+
+export function tryEncodeKey(key: unknown): string | undefined {
+  if (typeof key !== "string") return isArray(key) ? tryEncodeList(key) : tryEncodeNumber(key);
+  if (key.length > SHORT_KEY || !key.isWellFormed()) return undefined;
+  // Most names and all hashes pass the first test, which takes a third of the steps.
+  return escapeUri(key).length === key.length || !NOT_PLAIN.test(key) ? `\x02${key}\0` : undefined;
+}
+
+function tryEncodeList(parts: readonly unknown[]): string | undefined {
+  let encoded = "";
+  for (let i = 0; i < parts.length; i++) {
+    const part = isArray(parts[i]) ? undefined : tryEncodeKey(parts[i]);
+    if (!part) return undefined;
+    encoded += part;
+  }
+  return parts.length < 2 || encoded.length > SHORT_KEY ? undefined : encoded;
+}
+
+const float = new Float64Array(1);
+/** WebAssembly is little-endian on every machine. */
+const bytes = new Uint8Array(float.buffer) as unknown as Record<0 | 1 | 2 | 3 | 4 | 5 | 6 | 7, number>;
+
+function tryEncodeNumber(value: unknown): string | undefined {
+  if (!isFinite(value) || (value as number) < 0) return undefined;
+  float[0] = value as number;
+  return fromCharCode(0x21, bytes[7] | 0x80, bytes[6], bytes[5], bytes[4], bytes[3], bytes[2], bytes[1], bytes[0]);
+}
+
+export function tryDecodeKey(encoded: string): string | undefined {
+  const text = encoded.slice(1, -1);
+  return encoded[0] === "\x02" && escapeUri(text).length === text.length ? text : undefined;
+}
+
+export function isSurelyJson(value: unknown): boolean {
+  return typeof value === "string" || isFinite(value) || isOtherJson(value, SHALLOW);
+}
+
+/** Checks a value that is neither a text nor a finite number. */
+function isOtherJson(value: unknown, levels: number): boolean {
+  if (typeof value !== "object") return value === undefined || typeof value === "boolean";
+  if (!value) return true;
+  if (!levels || (getPrototypeOf(value) !== OBJECT && !isArray(value))) return false;
+  const members: unknown[] = values(value);
+  let member: unknown;
+  for (let i = members.length; i--;) {
+    member = members[i];
+    if (typeof member !== "string" && !isFinite(member) && !isOtherJson(member, levels - 1)) return false;
+  }
+  return true;
+}
+
+export function tryStringify(value: unknown): string | undefined {
+  if (isFinite(value) || value === true) return `${value as number}`;
+  return typeof value === "string" || isOtherJson(value, SHALLOW) ? stringify(value) : undefined;
+}
+
+export function isSurelyKept(input: unknown, output: unknown): boolean {
+  if (typeof input !== "object" || !input) return true;
+  if (typeof output !== "object" || !output) return false;
+  const names = keys(input);
+  for (let i = names.length; i--;) {
+    const name = names[i] as never;
+    if (!hasOwn(output, name) || (input[name] !== output[name] && !isSurelyKept(input[name], output[name])))
+      return false;
+  }
+  return true;
+}
