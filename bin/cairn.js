@@ -2,11 +2,13 @@
 // The command `cairn`. Plain JavaScript in syntax that old Node versions read, so that the wrong version gets a
 // sentence and not a stack trace. The work is done in src/cli/main.ts, built to dist/command/.
 
-import { existsSync } from "node:fs";
 import module from "node:module";
-import { constants } from "node:os";
-import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
+
+// An import evaluates all members of a module, also those that Node loads on demand.
+const require = module.createRequire(import.meta.url);
+const { existsSync, mkdirSync, statSync } = require("fs");
+const { dirname, join } = require("path");
+const { fileURLToPath } = require("url");
 
 const MIN_NODE = [22, 15];
 // First release that runs commands without a database. Between it and MIN_NODE, SQLite ends the process at once.
@@ -22,6 +24,8 @@ const IS_MEMORY_SMALL = (process.constrainedMemory?.() || Infinity) < 2 ** 30;
 const YOUNG_GENERATION = `--max-semi-space-size=${IS_MEMORY_SMALL ? 4 : 16}`;
 // By default V8 lets the old generation grow to four times what is alive, and a busy leader keeps 90 MB of garbage.
 const OLD_GENERATION = "--heap-growing-percent=50";
+/** Variable that tells a node to set that flag itself (heapGrowth.js). */
+const LIMITS_GROWTH = "CAIRN_LIMITS_GROWTH";
 const LONG_RUNNING = ["start", "bench"];
 /** Commands that service managers start, stop and signal. */
 const SERVICES = ["start", "follow"];
@@ -40,7 +44,6 @@ const SIGNALS = ["INT", "TERM", "HUP", "QUIT", "PWR", "XCPU", "ALRM", "VTALRM", 
 // Node opens its debugger at this signal unless somebody listens.
 process.on("SIGUSR1", () => undefined);
 
-const require = module.createRequire(import.meta.url);
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 
 if (isNode(MIN_NODE) || (isNode(MIN_NODE_WITHOUT_DATABASES) && installedNode() === undefined)) {
@@ -50,7 +53,7 @@ if (isNode(MIN_NODE) || (isNode(MIN_NODE_WITHOUT_DATABASES) && installedNode() =
   if (!process.env["MALLOC_MMAP_THRESHOLD_"]) process.env["MALLOC_MMAP_THRESHOLD_"] = GIVEN_BACK_BYTES;
   // The same process, begun again, where Node can do that (from 22.15 on, not on Windows).
   if (boundsHeap() && process.execve !== undefined && !IS_WINDOWS)
-    process.execve(process.execPath, [process.execPath, ...nodeArguments()], process.env);
+    process.execve(process.execPath, [process.execPath, ...nodeArguments()], nodeEnvironment());
   await runHere();
 } else if (installedNode() !== undefined) await runUnder(installedNode());
 else {
@@ -120,12 +123,34 @@ function boundsHeap() {
 function keepCompiledCode() {
   const { env } = process;
   const caches = env["XDG_CACHE_HOME"] || (env["HOME"] && join(env["HOME"], ".cache")) || env["LOCALAPPDATA"];
-  if (!env["NODE_COMPILE_CACHE"] && caches) env["NODE_COMPILE_CACHE"] = join(caches, "cairn");
+  if (!env["NODE_COMPILE_CACHE"] && caches && makeOwnFolder(join(caches, "cairn")))
+    env["NODE_COMPILE_CACHE"] = join(caches, "cairn");
   if (env["NODE_COMPILE_CACHE"]) module.enableCompileCache(env["NODE_COMPILE_CACHE"]);
 }
 
+/** Makes a folder unless it exists. Returns false if it belongs to another user, or everybody may write it. */
+function makeOwnFolder(folder) {
+  try {
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    const { uid, mode } = statSync(folder);
+    return IS_WINDOWS || (uid === process.geteuid() && (mode & 0o002) === 0);
+  } catch (error) {
+    return false;
+  }
+}
+
+/** A small container has no room for garbage even during the start, and a user's own flag stays in force. */
+function limitsGrowthLater() {
+  const isOwn = /heap[-_]growing[-_]percent/.test(process.execArgv.join(" "));
+  return boundsHeap() && process.argv[2] === "start" && !IS_MEMORY_SMALL && !isOwn;
+}
+
+function nodeEnvironment() {
+  return limitsGrowthLater() ? { ...process.env, [LIMITS_GROWTH]: "1" } : process.env;
+}
+
 function nodeArguments() {
-  const flags = boundsHeap() ? [YOUNG_GENERATION, OLD_GENERATION] : [];
+  const flags = boundsHeap() ? [YOUNG_GENERATION, ...(limitsGrowthLater() ? [] : [OLD_GENERATION])] : [];
   return [...flags, ...process.execArgv, ...process.argv.slice(1)];
 }
 
@@ -137,9 +162,11 @@ async function runHere() {
     refuse("cairn is not built: dist/ is missing.", "Run `npm run build` in the checkout.");
     return;
   }
+  if (LIMITS_GROWTH in process.env) require("./heapGrowth.js").limitGrowthSoon(OLD_GENERATION);
+  delete process.env[LIMITS_GROWTH];
   const caches = module.getCompileCacheDir();
   if (process.argv[2] === "start" && caches) {
-    const { keepCompiledCode } = await import("./compiledCode.js");
+    const { keepCompiledCode } = require("./compiledCode.js");
     keepCompiledCode(dirname(main), caches);
   }
   const cli = require(main);
@@ -176,12 +203,14 @@ async function runUnder(node) {
   const { spawn } = await import("node:child_process");
   const child = spawn(node, nodeArguments(), {
     stdio: ["inherit", "inherit", "inherit", "ipc"],
-    env: { ...process.env, [STARTED_BY_OLD_NODE]: "1" },
+    env: { ...nodeEnvironment(), [STARTED_BY_OLD_NODE]: "1" },
   });
   // On Windows both processes get Ctrl-C from their console, and a signal that is passed on would kill the child.
   for (const name of SIGNALS) process.on(`SIG${name}`, (signal) => IS_WINDOWS || child.kill(signal));
   child.on("error", (error) => refuse(`cairn cannot start ${node}: ${error.message}`, "Run `npm ci` again."));
-  child.on("exit", (status, signal) => process.exit(signal === null ? status : 128 + constants.signals[signal]));
+  child.on("exit", (status, signal) =>
+    process.exit(signal === null ? status : 128 + require("os").constants.signals[signal]),
+  );
 }
 
 function dieWithParent() {

@@ -9,6 +9,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import v8 from "node:v8";
 import vm from "node:vm";
 import { crc32 } from "node:zlib";
+import { withFirstFlags } from "./heapGrowth.js";
 
 /** Time that a node is given to find its peers and a leader, ms. Their code is kept, too. */
 const KEPT_AFTER_MS = 5_000;
@@ -51,13 +52,17 @@ export function keepCompiledCode(folder, caches) {
     process.once("exit", keep);
     const keepAll = async () => {
       for (const each of scripts.values()) {
-        each.code = each.script.createCachedData();
+        each.code = serializeCode(each.script);
         await turn(); // so that the node is never silent for long
       }
       keep();
     };
     setTimeout(() => void keepAll(), KEPT_AFTER_MS).unref();
   });
+}
+
+function serializeCode(script) {
+  return withFirstFlags(() => script.createCachedData());
 }
 
 function read(file) {
@@ -72,7 +77,7 @@ function read(file) {
 }
 
 function write(file, scripts) {
-  const compiled = [...scripts].map(([filename, { sum, script, code = script.createCachedData() }]) => [
+  const compiled = [...scripts].map(([filename, { sum, script, code = serializeCode(script) }]) => [
     filename,
     { sum, code },
   ]);

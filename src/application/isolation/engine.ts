@@ -1,5 +1,5 @@
 /** The engine of isolated applications: QuickJS as WebAssembly, from a pinned package, with the meter built in. */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { sha256Hex } from "../../../base/hash.ts";
 import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
@@ -46,6 +46,9 @@ export function engineBinary(room = CHAIN_ROOM): Uint8Array {
   return meter(patched(readFileSync(createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm"))), room);
 }
 
+/** The build writes the result of {@link engineBinary} here. */
+export const BUILT_ENGINE = new URL("engine.wasm", import.meta.url);
+
 let compiled: object | undefined;
 
 /** Throws if the installed package gives another engine than the rules name. */
@@ -56,6 +59,8 @@ export function engineModule(room: Room = CHAIN_ROOM): object {
 
 function checkedModule(): object {
   if (compiled !== undefined) return compiled;
+  const built = existsSync(BUILT_ENGINE) ? readFileSync(BUILT_ENGINE) : undefined;
+  if (built !== undefined && sha256Hex(built) === ENGINE_HASH) return (compiled = new Module(built));
   const binary = engineBinary();
   const hash = sha256Hex(binary);
   if (hash !== ENGINE_HASH)

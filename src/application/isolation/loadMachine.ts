@@ -1,7 +1,10 @@
 /** Loads isolated code into a machine. */
-import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
+import { join } from "node:path";
+import { CALL_STEPS_MAX, ENGINE_HASH } from "../../../chain/execution/isolation.ts";
+import { VERSION } from "../../node/release.ts";
 import { hostOf } from "./border.ts";
 import { type GuestModule, modulesOf } from "./guestModules.ts";
+import { ImageCache } from "./imageCache.ts";
 import { Machine } from "./machine.ts";
 import { Stopped } from "./stops.ts";
 
@@ -20,23 +23,46 @@ const MACHINES_MAX = 4;
 /** Machines by the hashes of their code, the one that was used last at the end. */
 const machines = new Map<string, Machine>();
 
+let cache = openCache();
+
+/** The images lie beside the code that Node.js has compiled. Unbuilt sources have no version that tells their changes apart. */
+function openCache(): ImageCache | undefined {
+  const { NODE_COMPILE_CACHE: folder, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
+  const user = process.geteuid?.();
+  if (!folder || disabled !== undefined || user === undefined || VERSION.endsWith("+source")) return undefined;
+  return new ImageCache(join(folder, `images-${user}`), `${VERSION} ${ENGINE_HASH}`);
+}
+
+/** Makes this thread load all code itself, so that a check of a node's results does not depend on that node's images. */
+export function disableImageCache(): void {
+  cache = undefined;
+  machines.clear();
+}
+
 /** Throws Stopped if the code cannot be loaded. */
-export function machineOf({ code, entry, modules }: IsolatedCode): Machine {
-  let machine = machines.get(code);
-  if (machine === undefined) {
-    const host = hostOf({}, () => undefined);
-    machine = Machine.load(modulesOf(entry, modules), host);
-    try {
-      machine.call(["warmUp", "", "[]"], CALL_STEPS_MAX, host);
-      machine.keep();
-    } catch (error) {
-      // The application then is only slower.
-      if (!(error instanceof Stopped)) throw error;
-      machine.reset();
-    }
-  }
+export function machineOf(isolated: IsolatedCode): Machine {
+  const { code } = isolated;
+  const machine = machines.get(code) ?? loadMachine(isolated, cache);
   machines.delete(code);
   machines.set(code, machine);
   for (const old of machines.keys()) if (machines.size > MACHINES_MAX) machines.delete(old);
+  return machine;
+}
+
+/** Makes a new machine. Throws Stopped if the code cannot be loaded. */
+export function loadMachine({ code, entry, modules }: IsolatedCode, images: ImageCache | undefined): Machine {
+  const image = images?.read(code);
+  if (image !== undefined) return Machine.restore(image);
+  const host = hostOf({}, () => undefined);
+  const machine = Machine.load(modulesOf(entry, modules), host);
+  try {
+    machine.call(["warmUp", "", "[]"], CALL_STEPS_MAX, host);
+    machine.keep();
+  } catch (error) {
+    // The application then is only slower.
+    if (!(error instanceof Stopped)) throw error;
+    machine.reset();
+  }
+  images?.write(code, machine.image);
   return machine;
 }

@@ -63,6 +63,13 @@ interface Places {
   readonly list: Address;
 }
 
+/** The whole state of a machine between two calls. */
+export interface Image {
+  readonly memory: Uint8Array;
+  readonly stackPointer: number;
+  readonly places: Places;
+}
+
 export class Machine {
   /** Steps of the last call. */
   usedSteps = 0;
@@ -128,14 +135,30 @@ export class Machine {
     return machine;
   }
 
-  /** Another machine with the same image. */
+  /** Makes a machine that equals the one whose image this is. */
+  static restore(image: Image): Machine {
+    const machine = Machine.#beginWith(image, CHAIN_ROOM);
+    machine.#takeImage();
+    return machine;
+  }
+
+  static #beginWith({ memory, stackPointer, places }: Image, room: Room): Machine {
+    const machine = new Machine(room);
+    machine.#places = places;
+    machine.#memory.set(memory);
+    machine.#engine.pages.value = memory.length / PAGE_BYTES;
+    machine.#engine.__stack_pointer.value = stackPointer;
+    return machine;
+  }
+
+  get image(): Image {
+    const memory = this.#image.subarray(0, this.#imagePages * PAGE_BYTES);
+    return { memory, stackPointer: this.#imageStackPointer, places: this.#places };
+  }
+
+  /** Another machine that begins with this image, and cannot be reset. */
   copy(): Machine {
-    const copy = new Machine(this.#room);
-    copy.#places = this.#places;
-    this.#image.copy(copy.#memory, 0, 0, this.#imagePages * PAGE_BYTES);
-    copy.#engine.pages.value = this.#imagePages;
-    copy.#engine.__stack_pointer.value = this.#imageStackPointer;
-    return copy;
+    return Machine.#beginWith(this.image, this.#room);
   }
 
   /**
@@ -197,6 +220,11 @@ export class Machine {
       engine.qjs_run_gc();
       engine.qjs_set_gc_threshold(engine.pages.value * PAGE_BYTES + GARBAGE_BYTES);
     });
+    this.#takeImage();
+  }
+
+  #takeImage(): void {
+    const engine = this.#engine;
     this.#imagePages = engine.pages.value;
     this.#imageStackPointer = engine.__stack_pointer.value;
     this.#memory.copy(this.#image, 0, 0, this.#imagePages * PAGE_BYTES);

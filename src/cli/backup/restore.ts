@@ -12,6 +12,7 @@ import {
   listRanges,
   openBackup,
 } from "../../backup/backupFolder.ts";
+import { disableImageCache } from "../../application/isolation/loadMachine.ts";
 import { copyIsolatedCode, restoreHistory } from "../../backup/fillNode.ts";
 import { type Plan, planRestore, planVerification, type Stage } from "../../backup/replayPlan.ts";
 import { RECHECK_FILE, requestRecheck } from "../../backup/rereadFiles.ts";
@@ -67,6 +68,7 @@ export function backupVerifyCommand(
   folder: string,
   flags: VerifyFlags & { readonly audit?: string },
 ): Promise<ExitStatus> {
+  disableImageCache();
   const { audit } = flags;
   const temporary = `${tmpdir()} (TMPDIR), where verification needs about as much space as state.db,`;
   return withBackup(folder, temporary, flags, async (backup, log) => {

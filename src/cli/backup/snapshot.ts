@@ -4,6 +4,7 @@ import { Readable } from "node:stream";
 import { decodeBlock } from "../../../chain/block/block.ts";
 import { snapshotOfferMessage } from "../../../consensus/sync/bulk/snapshotMessages.ts";
 import type { Application } from "../../../chain/execution/application.ts";
+import { disableImageCache } from "../../application/isolation/loadMachine.ts";
 import type { Packed } from "../../application/loading/packedFile.ts";
 import type { ChosenApplication } from "../../directory/chosenApplication.ts";
 import { fetchableCode, findCode, writeCode } from "../../directory/codeFiles.ts";
@@ -181,6 +182,7 @@ function placeOf(encoded: Uint8Array | undefined): { readonly height: number; re
 }
 
 export async function snapshotVerifyCommand(file: string, flags: VerifyFlags): Promise<ExitStatus> {
+  disableImageCache();
   return withErrors(file, async () => {
     const { records, applicationOf } = await openSnapshot(file, flags);
     const check = await beginCheck(records, applicationOf);

@@ -1,0 +1,116 @@
+/**
+ * Keeps the images of loaded applications in files, so that other processes need not load them again. An image decides results
+ * and steps. So a file counts only if it is intact, was made for the same key, and no other user can have written it.
+ */
+import { createHash, randomUUID } from "node:crypto";
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  type Stats,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { deserialize, serialize } from "node:v8";
+import { MODES } from "../../system/ownership.ts";
+import { readBytes } from "../../system/textFile.ts";
+import type { Image } from "./machine.ts";
+
+/** Most bytes of all files. The least recently used ones are deleted first. */
+const CACHE_MAX_BYTES = 128 * 1024 * 1024;
+const CHECKSUM_BYTES = 32;
+const SUFFIX = ".image";
+
+/** No method throws: without the cache, loading only takes longer. */
+export class ImageCache {
+  readonly #folder: string;
+  readonly #build: string;
+  readonly #maxBytes: number;
+
+  /** @param build names the engine, and the program that loads code into it */
+  constructor(folder: string, build: string, maxBytes = CACHE_MAX_BYTES) {
+    this.#folder = folder;
+    this.#build = build;
+    this.#maxBytes = maxBytes;
+  }
+
+  /** @param code the hash of a packed file */
+  read(code: string): Image | undefined {
+    return ignoreErrors(() => {
+      const file = this.#locate(code);
+      const bytes = isPrivate(lstatSync(this.#folder)) ? readPrivate(file) : undefined;
+      if (bytes === undefined) return undefined;
+      const content = bytes.subarray(CHECKSUM_BYTES);
+      if (!this.#hash(code, content).equals(bytes.subarray(0, CHECKSUM_BYTES))) return undefined;
+      ignoreErrors(() => utimesSync(file, new Date(), new Date()));
+      return deserialize(content) as Image;
+    });
+  }
+
+  write(code: string, image: Image): void {
+    ignoreErrors(() => {
+      mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+      if (!isPrivate(lstatSync(this.#folder))) return;
+      const content = serialize(image);
+      const bytes = Buffer.concat([this.#hash(code, content), content]);
+      this.#makeRoom(bytes.length);
+      const unfinished = join(this.#folder, randomUUID() + SUFFIX);
+      try {
+        // The checksum finds a torn file, so nothing waits for the disk.
+        writeFileSync(unfinished, bytes, { flag: "wx", mode: MODES.ownerOnly });
+        renameSync(unfinished, this.#locate(code));
+      } finally {
+        rmSync(unfinished, { force: true });
+      }
+    });
+  }
+
+  #locate(code: string): string {
+    return join(this.#folder, this.#hash(code, "").toString("hex") + SUFFIX);
+  }
+
+  #hash(code: string, content: Uint8Array | string): Buffer {
+    return createHash("sha256").update(`${this.#build} ${code}\n`).update(content).digest();
+  }
+
+  #makeRoom(bytes: number): void {
+    const files = readdirSync(this.#folder).flatMap((name) => {
+      const file = join(this.#folder, name);
+      const stats = lstatSync(file, { throwIfNoEntry: false });
+      return name.endsWith(SUFFIX) && stats?.isFile() === true ? { file, stats } : [];
+    });
+    let total = bytes;
+    for (const { file, stats } of files.sort((a, b) => b.stats.mtimeMs - a.stats.mtimeMs))
+      if ((total += stats.size) > this.#maxBytes) rmSync(file, { force: true });
+  }
+}
+
+/** Checks the open file, because another user may be able to replace a folder above it at any moment. */
+function readPrivate(file: string): Buffer | undefined {
+  const descriptor = openSync(file, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  try {
+    return isPrivate(fstatSync(descriptor)) ? readBytes(descriptor, CACHE_MAX_BYTES) : undefined;
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Whether only this user can change a file or folder. */
+function isPrivate(stats: Stats): boolean {
+  return stats.uid === process.geteuid?.() && (stats.mode & 0o022) === 0 && !stats.isSymbolicLink();
+}
+
+function ignoreErrors<T>(run: () => T): T | undefined {
+  try {
+    return run();
+  } catch {
+    return undefined;
+  }
+}
