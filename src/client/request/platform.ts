@@ -60,7 +60,7 @@ export function isDirect(platform: Pick<Platform, "fetch">): boolean {
 }
 
 /** Longest time of a timer. A longer one, `Infinity` included, would end after 1 ms. */
-const TIMER_MAX_MS = 2 ** 31 - 1;
+export const TIMER_MAX_MS = 2 ** 31 - 1;
 
 function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {

@@ -1,0 +1,147 @@
+/**
+ * Hands a request to the dispatcher behind the `fetch` of Node.js. Connections and errors are those of `fetch`, without
+ * its web streams and signals, which take most of the time of a short request.
+ */
+import { isDirect, type Platform, TIMER_MAX_MS, WEB } from "./platform.ts";
+
+/** Every release of undici keeps a dispatcher with version 1 of its interface here, from the first `fetch` on. */
+const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
+const DEFAULT_HEADERS = { accept: "*/*", "accept-encoding": "gzip", "user-agent": "node" };
+
+interface Dispatcher {
+  dispatch(request: object, handler: Exchange): void;
+}
+
+interface DirectRequest {
+  readonly method: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: unknown;
+}
+
+interface Limits {
+  readonly timeoutMs: number;
+  readonly maxBytes: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface ResponseHead {
+  readonly type?: string;
+  readonly status: number;
+  readonly headers: { get(name: string): string | null | undefined };
+}
+
+export interface WholeResponse {
+  readonly head: ResponseHead;
+  /** Time at which the head arrived, ms since the epoch. */
+  readonly receivedAt: number;
+  /** Undefined if the body is too long. */
+  readonly text: string | undefined;
+}
+
+/** Undefined if the request has to go through `fetch`. Rejects as that does, and when the signal aborts. */
+export function sendDirectly(
+  url: string,
+  { method, headers, body }: DirectRequest,
+  limits: Limits,
+  platform: Platform,
+): Promise<WholeResponse | "timeout"> | undefined {
+  const dispatcher = Reflect.get(globalThis, DISPATCHER) as Dispatcher | undefined;
+  if (dispatcher === undefined || platform.sleep !== WEB.sleep || !isDirect(platform)) return undefined;
+  return new Promise((resolve, reject) => {
+    limits.signal?.throwIfAborted();
+    const { origin, pathname, search } = new URL(url);
+    const request = { origin, path: pathname + search, method, headers: { ...DEFAULT_HEADERS, ...headers }, body };
+    dispatcher.dispatch(request, new Exchange(limits, platform, { resolve, reject }));
+  });
+}
+
+const decoder = new TextDecoder();
+
+type Settlers = Omit<PromiseWithResolvers<WholeResponse | "timeout">, "promise">;
+
+/** Collects one response. The dispatcher calls the public methods. */
+class Exchange {
+  readonly #limits: Limits;
+  readonly #platform: Platform;
+  readonly #result: Settlers;
+  readonly #timer: ReturnType<typeof setTimeout>;
+  readonly #head = { status: 0, headers: new Map<string, string>() };
+  readonly #chunks: Buffer[] = [];
+  #bytes = 0;
+  #receivedAt = 0;
+  #abort: (() => void) | undefined;
+  #isCancelled = false;
+
+  constructor(limits: Limits, platform: Platform, result: Settlers) {
+    this.#limits = limits;
+    this.#platform = platform;
+    this.#result = result;
+    this.#timer = setTimeout(() => this.#onTimeout(), Math.min(limits.timeoutMs, TIMER_MAX_MS));
+    limits.signal?.addEventListener("abort", this.#cancel);
+  }
+
+  onConnect(abort: () => void): void {
+    if (this.#isCancelled) abort();
+    else this.#abort = abort;
+  }
+
+  /** @param fields names and values in turn */
+  onHeaders(status: number, fields: readonly Buffer[]): boolean {
+    if (status < 200) return true;
+    this.#head.status = status;
+    this.#receivedAt = this.#platform.now();
+    const read = (index: number): string => (fields[index] as Buffer).toString("latin1");
+    for (let i = 0; i < fields.length; i += 2) this.#head.headers.set(read(i).toLowerCase(), read(i + 1));
+    return true;
+  }
+
+  onData(chunk: Buffer): boolean {
+    this.#chunks.push(chunk);
+    if ((this.#bytes += chunk.length) <= this.#limits.maxBytes) return true;
+    this.#resolve(undefined);
+    this.#cancel();
+    return false;
+  }
+
+  onComplete(): void {
+    const body = Buffer.concat(this.#chunks);
+    if (this.#head.headers.get("content-encoding") !== "gzip") return this.#resolve(body);
+    // Only a proxy compresses answers.
+    const maxOutputLength = Math.min(this.#limits.maxBytes, Number.MAX_SAFE_INTEGER);
+    process.getBuiltinModule("node:zlib").gunzip(body, { maxOutputLength }, (error, plain) => {
+      if (error === null) this.#resolve(plain);
+      else if (error instanceof RangeError) this.#resolve(undefined);
+      else this.onError(error);
+    });
+  }
+
+  onError(cause: unknown): void {
+    this.#release();
+    this.#result.reject(new Error("the request has failed", { cause }));
+  }
+
+  #resolve(body: Buffer | undefined): void {
+    try {
+      this.#result.resolve({ head: this.#head, receivedAt: this.#receivedAt, text: body && decoder.decode(body) });
+      this.#release();
+    } catch (error) {
+      this.onError(error); // The text is too long for a string.
+    }
+  }
+
+  #onTimeout(): void {
+    this.#result.resolve("timeout");
+    this.#cancel();
+  }
+
+  readonly #cancel = (): void => {
+    this.#isCancelled = true;
+    this.onError(undefined);
+    this.#abort?.();
+  };
+
+  #release(): void {
+    clearTimeout(this.#timer);
+    this.#limits.signal?.removeEventListener("abort", this.#cancel);
+  }
+}

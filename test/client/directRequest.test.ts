@@ -1,0 +1,84 @@
+/** Requests that go straight to the dispatcher of `fetch` end as those that go through `fetch`. */
+import { getEventListeners, once } from "node:events";
+import { createServer, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
+import { gzipSync } from "node:zlib";
+import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { Caller, type HttpRequest } from "../../src/client/request/httpRequest.ts";
+import { Nodes } from "../../src/client/request/nodes.ts";
+import { type Platform, WEB } from "../../src/client/request/platform.ts";
+
+// The first call sets the dispatcher up.
+beforeAll(async () => void (await fetch("data:,")));
+
+describe.each<[string, Platform["fetch"]]>([
+  ["the dispatcher", WEB.fetch],
+  ["fetch", (url, init) => fetch(url, init)],
+])("A request through %s", (way, fetch) => {
+  async function serve(listener: RequestListener) {
+    const server = createServer(listener).listen(0, "127.0.0.1");
+    onTestFinished(() => server.close().closeAllConnections());
+    await once(server, "listening");
+    const platform = { ...WEB, fetch, now: () => 1_000 };
+    const nodes = new Nodes([`http://127.0.0.1:${(server.address() as AddressInfo).port}/a b`], "secret", platform);
+    const send = (request?: Partial<HttpRequest>) =>
+      new Caller(nodes, platform).exchange(nodes.all[0]!, {
+        path: "/é?x",
+        timeoutMs: Infinity,
+        maxBytes: 100,
+        ...request,
+      });
+    return { server, send };
+  }
+
+  test.each(["é", new TextEncoder().encode("-é").subarray(1)])("carries its headers and the body %j", async (body) => {
+    const { send } = await serve(async (request, response) => {
+      const { url, headers } = request;
+      response.writeEarlyHints({ link: "</a>; rel=preload" });
+      response.writeHead(503, { "Retry-After": 2, "Cairn-Time": 1_500, "cairn-stale": "BEHIND" });
+      response.write(`${url} ${headers.authorization} ${"sec-fetch-mode" in headers ? "fetch" : "the dispatcher"} `);
+      response.end(await text(request));
+    });
+    const { signal } = new AbortController();
+    const answer = await send({ method: "POST", body, signal });
+    expect(answer).toMatchObject({ status: 503, retryAfterMs: 2_000, aheadMs: 500, stale: "BEHIND" });
+    expect(answer).toHaveProperty("text", `/a%20b/%C3%A9?x Bearer secret ${way} é`);
+    expect(getEventListeners(signal, "abort")).toEqual([]);
+  });
+
+  test.each(["identity", "gzip"])("bounds an answer with the encoding %s", async (encoding) => {
+    const body = "x".repeat(100);
+    const { send } = await serve((_, response) =>
+      response.setHeader("content-encoding", encoding).end(encoding === "gzip" ? gzipSync(body) : body),
+    );
+    expect(await send({ maxBytes: 99 })).toMatchObject({ why: "invalid" });
+    for (const maxBytes of [100, Infinity]) expect(await send({ maxBytes })).toMatchObject({ text: body });
+  });
+
+  test("follows no redirect", async () => {
+    const { send } = await serve((_, response) => response.writeHead(307, { location: "/other" }).end());
+    expect(await send()).toMatchObject({ why: "invalid", message: expect.stringContaining("redirects to /other") });
+  });
+
+  test("ends with its signal, which closes the connection, and at its time limit", async () => {
+    const { server, send } = await serve((_, response) => response.write("a part"));
+    const cancel = new AbortController();
+    const answer = send({ signal: cancel.signal });
+    const [, response] = await once(server, "request");
+    cancel.abort();
+    await once(response, "close");
+    expect([await answer, await send({ signal: cancel.signal })]).toMatchObject([
+      { why: "aborted" },
+      { why: "aborted" },
+    ]);
+    expect(await send({ timeoutMs: 20 })).toMatchObject({ why: "timeout" });
+  });
+
+  test("tells a broken answer from a refused connection", async () => {
+    const { server, send } = await serve((_, response) => response.write("a part", () => response.destroy()));
+    expect(await send()).toMatchObject({ why: "unreachable", wasNotSent: false });
+    await once(server.close(), "close");
+    expect(await send()).toMatchObject({ systemCode: "ECONNREFUSED", wasNotSent: true });
+  });
+});
