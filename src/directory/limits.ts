@@ -113,6 +113,8 @@ export const SEARCH_LIMIT = 100;
 export const LIST_BYTES = 8 * MIB;
 /** Most threads for long queries and dry runs of isolated code. A node uses one fewer than its cores, and at least one. */
 export const READER_THREADS = scaledToMemory(8);
+/** Total memory of the answers that a node keeps, so that it need not run their queries again. */
+export const REUSED_ANSWERS_BYTES = scaledToMemory(16 * MIB);
 /** Total memory of responses that clients have not read yet. */
 export const ANSWERS_TOTAL_BYTES = scaledToMemory(128 * MIB);
 /** Responses up to this size do not count in the total, because they fit into a socket's buffer. @internal */

@@ -58,7 +58,11 @@ export interface Isolate {
    * Runs work that calls the application. Undefined, and nothing is printed, if the calls together take more steps, or the
    * work reads more bytes than that.
    */
-  tryWithin<T>(steps: number, state: StateView, work: (state: StateView) => T): T | undefined;
+  tryWithin<T>(
+    steps: number,
+    state: StateView,
+    work: (state: StateView, output: readonly Output[]) => T,
+  ): T | undefined;
   /** Prints what a call has recorded. */
   emit(output: readonly Output[]): void;
 }
@@ -131,7 +135,11 @@ class Isolated implements Isolate {
     return this.#options.tracesStops === true;
   }
 
-  tryWithin<T>(steps: number, state: StateView, work: (state: StateView) => T): T | undefined {
+  tryWithin<T>(
+    steps: number,
+    state: StateView,
+    work: (state: StateView, output: readonly Output[]) => T,
+  ): T | undefined {
     const [options, output] = [this.#options, [] as Output[]];
     let bytes = 0;
     // A dry run shows the values that it replaces, which takes no steps.
@@ -144,7 +152,7 @@ class Isolated implements Isolate {
     this.#options = { ...options, ...recordOutput(output) };
     this.#trialEnd = this.#usedSteps + steps;
     try {
-      const result = work({ get, range: (...bounds) => state.range(...bounds) });
+      const result = work({ get, range: (...bounds) => state.range(...bounds) }, output);
       return isTooLong() ? undefined : result;
     } catch (error) {
       if (isTooLong()) return undefined;

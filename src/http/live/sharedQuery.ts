@@ -54,16 +54,13 @@ export class SharedQuery {
 
   get call(): QueryCall {
     const [name, input] = JSON.parse(this.key) as [string, unknown];
-    return { name, input, isLive: true };
+    return { name, input, listsReads: true };
   }
 
   /** Takes note of changes. */
   notice({ height, keys }: Changes, now: number): void {
     const hasBlock = height > this.height;
-    this.isDue ||=
-      keys === undefined ||
-      now >= this.#dueAt ||
-      (hasBlock && (this.#reads.hasReadBlock || this.#reads.hasAnyOf(keys)));
+    this.isDue ||= keys === undefined || now >= this.#dueAt || (hasBlock && this.#reads.isOutdatedBy(keys));
     if (!this.isDue && hasBlock) this.height = height;
   }
 

@@ -10,8 +10,10 @@ import type { NodeApi, PinnedState } from "../api.ts";
 import type { OperationStatistics } from "../health/operationStatistics.ts";
 import { dryRun } from "../reads/dryRun.ts";
 import type { StartOptions } from "../startTypes.ts";
+import { AnswerCache, type AnswerSlot } from "./answerCache.ts";
 import { type PlacedCall, type ReaderCall, type ReaderOutcome, runCall, runQuery } from "./readerCall.ts";
 import { ReaderThreads } from "./readerThreads.ts";
+import type { ReaderReport } from "./readerWorker.ts";
 import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./statePins.ts";
 
 /** Steps of isolated code after which a call leaves the consensus thread, and begins again in another. */
@@ -31,6 +33,8 @@ interface QueryHost {
 
 export class NodeQueries {
   readonly pins: StatePins;
+  readonly answers: AnswerCache;
+  readonly counts = { computed: 0, reused: 0 };
   readonly #host: QueryHost;
   readonly #threads: ReaderThreads;
   readonly #chain;
@@ -45,6 +49,7 @@ export class NodeQueries {
     this.#chain = { engine, limits, terms, versions: firstVersions(genesis), applicationHeight };
     this.#host = host;
     this.pins = new StatePins(host.ledger, host.database);
+    this.answers = new AnswerCache(host.ledger);
     this.#threads = new ReaderThreads(dir, log);
   }
 
@@ -85,21 +90,50 @@ export class NodeQueries {
 
   #runInLine(call: ReaderCall, pin: StatePin): ReaderOutcome | undefined {
     const isolate = this.#findIsolate(call, pin);
-    if (isolate === undefined) return this.#run(call, pin.node, pin.view());
-    if (this.#long.size > 0 && this.#long.has(describeQuery(call))) return undefined;
-    return isolate.tryWithin(IN_LINE_STEPS, pin.view(), (state) => this.#run(call, pin.node, state));
+    // Trusted code may keep variables, so its answers are never reused.
+    if (isolate === undefined) return this.#count(call, this.#run(call, pin.node, pin.view()));
+    const query = describeQuery(call);
+    const slot = this.#findSlot(call, query, isolate, pin);
+    if (slot?.json !== undefined) return this.#count(call, { json: slot.json }, "reused");
+    if (this.#long.has(query)) return undefined;
+    const report = isolate.tryWithin(IN_LINE_STEPS, pin.view(), (state, output) => ({
+      outcome: this.#run(slot ? { ...call, listsReads: true } : call, pin.node, state),
+      output,
+    }));
+    return report && this.#finish(call, report, slot);
   }
 
   async #runInThread(call: ReaderCall, pin: StatePin): Promise<ReaderOutcome> {
     const isolate = this.#findIsolate(call, pin);
     // Trusted code has come into force since the call was tried.
-    if (isolate === undefined) return this.#run(call, pin.node, pin.view());
-    const { outcome, output, steps } = await this.#threads.run(isolate, this.#place(call, pin.node, pin.view()), pin);
-    isolate.emit(output);
+    if (isolate === undefined) return this.#count(call, this.#run(call, pin.node, pin.view()));
     const query = describeQuery(call);
+    // An equal query may have ended while this one waited for a thread.
+    const slot = this.#findSlot(call, query, isolate, pin);
+    if (slot?.json !== undefined) return this.#count(call, { json: slot.json }, "reused");
+    const placed = this.#place(slot ? { ...call, listsReads: true } : call, pin.node, pin.view());
+    const { steps, ...report } = await this.#threads.run(isolate, placed, pin);
+    isolate.emit(report.output);
     if (this.#long.size === LONG_QUERIES_MAX) this.#long.clear();
     if (steps > IN_LINE_STEPS && query !== "" && query.length <= LONG_QUERY_LENGTH) this.#long.add(query);
     else this.#long.delete(query);
+    return this.#finish(call, report, slot);
+  }
+
+  /** A dry run has no slot, and neither has a live query, which keeps its own answer. */
+  #findSlot(call: ReaderCall, query: string, isolate: Isolate, pin: StatePin): AnswerSlot | undefined {
+    if (!("name" in call) || call.listsReads === true) return undefined;
+    return this.answers.findSlot(isolate.code.code + query, pin.node);
+  }
+
+  /** A query that prints is run each time, so that it prints each time. */
+  #finish(call: ReaderCall, { outcome, output }: Omit<ReaderReport, "steps">, slot?: AnswerSlot): ReaderOutcome {
+    if (output.length === 0) slot?.store(outcome);
+    return this.#count(call, outcome);
+  }
+
+  #count(call: ReaderCall, outcome: ReaderOutcome, answer: "computed" | "reused" = "computed"): ReaderOutcome {
+    if ("name" in call) this.counts[answer]++;
     return outcome;
   }
 

@@ -9,7 +9,7 @@ export interface QueryCall {
   readonly name: string;
   readonly input: unknown;
   /** Whether the outcome says what the query has read. */
-  readonly isLive?: boolean;
+  readonly listsReads?: boolean;
 }
 
 export type ReaderCall = QueryCall | DryRunRequest;
@@ -35,7 +35,7 @@ export interface ReaderOutcome {
 export function runCall(application: Application, state: StateView, call: PlacedCall): ReaderOutcome {
   if ("request" in call) return { json: toJson(dryRun({ ...call.setting, application, state }, call.request)) };
   let now: number | undefined;
-  const reads = call.query.isLive === true ? new ReadSet() : undefined;
+  const reads = call.query.listsReads === true ? new ReadSet() : undefined;
   const json = toJson(runQuery(application, state, call, (read) => (now = read), reads));
   return { json, now, reads: reads?.toData() };
 }

@@ -69,6 +69,11 @@ export class ReadSet {
     return this.#ranges.reduce((sum, [start, end = ""]) => sum + start.length + end.length + RANGE_BYTES, 0);
   }
 
+  /** Whether further blocks may have changed the answer. @param keys those that they have written, sorted */
+  isOutdatedBy(keys: readonly string[]): boolean {
+    return this.hasReadBlock || this.hasAnyOf(keys);
+  }
+
   /** @param keys sorted */
   hasAnyOf(keys: readonly string[]): boolean {
     if (keys.length === 0) return false;

@@ -31,8 +31,10 @@ async function provenVersions(dir: string, url: string): Promise<readonly unknow
 
 /** Checks that a thread for long queries has the same code and state as the consensus thread. */
 async function expectSameInThread(api: NodeApi): Promise<void> {
-  const [state, call] = [api.pinState("irreversible"), { name: "ownerAt", input: { id: "lamp", time: Date.now() } }];
-  expect(await state.runInThread(call)).toEqual({ json: { ...state.runInLine(call)?.json, ok: true } });
+  const state = api.pinState("irreversible");
+  // A call that lists its reads is never given a reused answer.
+  const call = { name: "ownerAt", input: { id: "lamp", time: Date.now() }, listsReads: true };
+  expect((await state.runInThread(call)).json).toEqual({ ...state.runInLine(call)?.json, ok: true });
   state.release();
 }
 

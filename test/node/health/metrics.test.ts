@@ -54,6 +54,7 @@ function make() {
     snapshotOverdueMs: () => 4_000,
     snapshot: () => ({ height: 1, time: 2_000, bytes: 3 }),
     queuedBytes: () => ({ chain: 0, derived: 0 }),
+    queries: () => ({ computed: 2, reused: 1 }),
     operations: () => [{ name: "open", executed: 3, failed: 1, seconds: 0.5 }],
   };
   return { seen, metrics: new Metrics(sources as unknown as MetricSources) };
@@ -74,6 +75,7 @@ test("counters end with _total, and gauges do not", async () => {
     "application_failed_operations",
     "application_operation_seconds",
     "application_operations",
+    "application_queries",
     "chain_fork_switches",
     "chain_transactions",
     "consensus_early_votes",

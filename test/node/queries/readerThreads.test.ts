@@ -24,6 +24,7 @@ export default application("till", { sales: collection(), texts: collection() })
   .operation("erase", z.object({ id: z.int() }), ({ id }, { texts }) => void texts.delete(id))
   .query("count", work, (input, { sales }) => (spin(input), [...sales.entries()].length))
   .query("clock", work, (input, _, { now }) => (spin(input), now))
+  .query("height", work, (_, __, { height }) => height)
   .query("closed", work, (input) => (spin(input), fail("CLOSED", "come tomorrow")));`;
 const LONG = { loops: 500_000 };
 
@@ -98,9 +99,39 @@ test("A thread gives the results, steps, failures and times of a call in line, a
 
 test("A query that was long is not tried in line again", async () => {
   await post("query/count", LONG);
+  await sell();
   const before = application.usedSteps!();
   await post("query/count", LONG);
   expect(application.usedSteps!()).toBe(before);
+});
+
+test.each([{ loops: 2 }, { loops: 200_000 }])("The answer for %j is reused until its reads change", async (input) => {
+  const countReused = async () =>
+    Number(/queries_total\{.*answer="reused".*\} (\d+)/.exec(await (await fetch(`${node.url}/metrics`)).text())![1]);
+  const { result } = await post("query/count", input);
+  await post("transactions?wait=irreversible", { erase: { id: 50 } });
+  const { height } = await post("transactions?wait=irreversible", { write: { id: 50 } });
+  const [steps, tasks, reused] = [application.usedSteps!(), threads.length, await countReused()];
+  expect(await post("query/count", input)).toEqual({ result, height });
+  expect([application.usedSteps!(), threads.length, await countReused()]).toEqual([steps, tasks, reused + 1]);
+  await sell();
+  expect(await post("query/count", input)).toMatchObject({ result: Number(result) + 1 });
+});
+
+test.each([0, 200_000])("A query of %i loops that prints does so each time", async (loops) => {
+  const log = vi.spyOn(console, "log").mockReturnValue();
+  onTestFinished(() => log.mockRestore());
+  for (let i = 0; i < 2; i++) await post("query/count", { loops, says: "again" });
+  expect(log.mock.calls).toEqual([["again"], ["again"]]);
+});
+
+test("A query that reads the block's height or the present time gets the newest", async () => {
+  for (let i = 0; i < 2; i++) {
+    const { height } = await sell();
+    expect(await post("query/height", {})).toEqual({ result: height, height });
+    const { result, now } = await post("query/clock", {});
+    expect(result).toBe(now);
+  }
 });
 
 test.each(["at=irreversible", "at=head", "linearizable=true"])(

@@ -1,0 +1,172 @@
+/**
+ * Answers of queries, which are reused until a block changes what they have read. Each belongs to an irreversible state,
+ * so no fork switch outdates it. It also serves for the head, if the blocks up to there change nothing that it has read.
+ */
+import type { BlockNode } from "../../../chain/forkDatabase.ts";
+import type { Ledger } from "../../../chain/ledger.ts";
+import { REUSED_ANSWERS_BYTES } from "../../directory/limits.ts";
+import { keysChangedSince, ReadSet } from "../reads/readSet.ts";
+import type { ReaderOutcome } from "./readerCall.ts";
+
+/** The recent changes are so few that comparing an answer with them takes less time than running its query. */
+const LIMITS = { answersBytes: REUSED_ANSWERS_BYTES, changes: 256, changesBytes: 1024 * 1024 };
+/** Share of the memory that one answer may take. */
+const ANSWER_SHARE = 1 / 8;
+/** Memory of an answer and of a changed key, besides their texts. */
+const ANSWER_BYTES = 384;
+const KEY_BYTES = 32;
+
+interface Answer {
+  readonly json: ReaderOutcome["json"];
+  readonly reads: ReadSet;
+  readonly bytes: number;
+  /** Newest irreversible height for which it is known to hold. */
+  height: number;
+}
+
+/** The keys that consecutive blocks have written. They are sorted only when a query needs them. */
+interface Change {
+  /** Height of the last block. */
+  readonly height: number;
+  readonly keys: string[];
+  readonly bytes: number;
+  isSorted: boolean;
+}
+
+/** The place of a query's answer for one state. */
+export interface AnswerSlot {
+  readonly json: ReaderOutcome["json"] | undefined;
+  /** Keeps the outcome of a run on that state if it can be reused. The chain may have gone on meanwhile. */
+  store(outcome: ReaderOutcome): void;
+}
+
+export class AnswerCache {
+  readonly #ledger: Ledger;
+  readonly #limits: typeof LIMITS;
+  /** When the recent answers fill half of the memory, they replace the older ones. */
+  #recent = new Map<string, Answer>();
+  #older = new Map<string, Answer>();
+  #recentBytes = 0;
+  /** Changes of all irreversible blocks above `#floor`, oldest first. */
+  #changes: Change[] = [];
+  #changesBytes = 0;
+  #floor = 0;
+  /** The block at which the changes end; undefined while none are tracked. */
+  #tracked: Pick<BlockNode, "height" | "sets"> | undefined;
+  #askedHeight = 0;
+  /** The change from the irreversible block to a tip. */
+  #toTip: { readonly id: string; readonly change: Change | undefined } | undefined;
+
+  constructor(ledger: Ledger, limits = LIMITS) {
+    this.#ledger = ledger;
+    this.#limits = limits;
+  }
+
+  /**
+   * @param key names the code, the query and its input
+   * @param block the state that is read. There are slots only for the irreversible block and the tip.
+   */
+  findSlot(key: string, { block }: Pick<BlockNode, "block">): AnswerSlot | undefined {
+    this.onIrreversible();
+    const { irreversible, tip } = this.#ledger;
+    const { height, sets } = irreversible;
+    if (this.#tracked === undefined) [this.#tracked, this.#floor] = [{ height, sets }, height];
+    this.#askedHeight = height;
+    const isIrreversible = block === irreversible.block;
+    const above = !isIrreversible && block === tip.block ? this.#findChangeToTip() : undefined;
+    if (!isIrreversible && above === undefined) return undefined;
+    const holdsForBoth = (reads: ReadSet): boolean => above === undefined || !affects(above, reads);
+    const found = this.#findCurrent(key, height);
+    return {
+      json: found !== undefined && holdsForBoth(found.reads) ? found.json : undefined,
+      store: ({ json, now, reads: listed }) => {
+        // A failure may have a cause outside the state.
+        if (!json.ok || now !== undefined || listed === undefined) return;
+        const reads = new ReadSet(listed);
+        const bytes = ANSWER_BYTES + 2 * (key.length + (json.value?.length ?? 0)) + reads.finish();
+        if (holdsForBoth(reads)) this.#add(key, { json, reads, bytes, height });
+      },
+    };
+  }
+
+  /** Notes the changes of new irreversible blocks, for as long as some answer is recent enough to need them. */
+  onIrreversible(): void {
+    const { irreversible } = this.#ledger;
+    if (this.#tracked === undefined || this.#tracked.height === irreversible.height) return;
+    const change = this.#listChange(this.#tracked, irreversible);
+    this.#toTip = undefined;
+    if (change === undefined) return this.#clear();
+    this.#tracked = { height: irreversible.height, sets: irreversible.sets };
+    this.#changes.push(change);
+    this.#changesBytes += change.bytes;
+    while (this.#changes.length > this.#limits.changes || this.#changesBytes > this.#limits.changesBytes) {
+      const oldest = this.#changes.shift() as Change;
+      this.#changesBytes -= oldest.bytes;
+      this.#floor = oldest.height;
+    }
+    if (this.#askedHeight < this.#floor) this.#clear();
+  }
+
+  #findCurrent(key: string, height: number): Answer | undefined {
+    const answer = this.#recent.get(key) ?? this.#older.get(key);
+    if (answer === undefined) return undefined;
+    const later = this.#changes.slice(this.#changes.findLastIndex((each) => each.height <= answer.height) + 1);
+    if (answer.height < this.#floor || later.some((change) => affects(change, answer.reads))) {
+      this.#remove(key);
+      return undefined;
+    }
+    answer.height = height;
+    if (!this.#recent.has(key)) this.#add(key, answer);
+    return answer;
+  }
+
+  #add(key: string, answer: Answer): void {
+    const { answersBytes } = this.#limits;
+    if (answer.bytes > answersBytes * ANSWER_SHARE) return;
+    this.#remove(key);
+    if (this.#recentBytes + answer.bytes > answersBytes / 2)
+      [this.#older, this.#recent, this.#recentBytes] = [this.#recent, new Map(), 0];
+    this.#recent.set(key, answer);
+    this.#recentBytes += answer.bytes;
+  }
+
+  #remove(key: string): void {
+    this.#recentBytes -= this.#recent.get(key)?.bytes ?? 0;
+    this.#recent.delete(key);
+    this.#older.delete(key);
+  }
+
+  #clear(): void {
+    this.#recent.clear();
+    this.#older.clear();
+    this.#changes = [];
+    this.#recentBytes = this.#changesBytes = 0;
+    this.#tracked = undefined;
+  }
+
+  #findChangeToTip(): Change | undefined {
+    const { irreversible, tip } = this.#ledger;
+    if (this.#toTip?.id !== tip.id) this.#toTip = { id: tip.id, change: this.#listChange(irreversible, tip) };
+    return this.#toTip.change;
+  }
+
+  /** Undefined if anything may have changed, or too much has. */
+  #listChange(earlier: Pick<BlockNode, "height" | "sets">, newest: BlockNode): Change | undefined {
+    const ofBlocks = keysChangedSince(earlier, newest);
+    if (ofBlocks === undefined) return undefined;
+    const keys: string[] = [];
+    let bytes = 0;
+    for (const ofBlock of ofBlocks)
+      for (const key of ofBlock) {
+        if ((bytes += KEY_BYTES + key.length) > this.#limits.changesBytes) return undefined;
+        keys.push(key);
+      }
+    return { height: newest.height, keys, bytes, isSorted: false };
+  }
+}
+
+function affects(change: Change, reads: ReadSet): boolean {
+  if (!change.isSorted) change.keys.sort();
+  change.isSorted = true;
+  return reads.isOutdatedBy(change.keys);
+}
