@@ -98,6 +98,11 @@ function openAtRest(file: string, options: Database.Options): Connection {
   }
 }
 
+/** A file keeps the page size with which it was made. */
+export function readPageBytes(connection: Connection): number {
+  return Number(connection.pragma("page_size", { simple: true }));
+}
+
 /** Moves what it can from the log to the database without waiting for readers; fsyncs both. */
 export function checkpoint(connection: Connection): void {
   connection.pragma("wal_checkpoint(PASSIVE)");

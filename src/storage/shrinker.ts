@@ -5,12 +5,12 @@
  * A slice moves pages from the end of the file into free ones. It is not synced: a power loss undoes the last slices.
  */
 import Database from "better-sqlite3";
-import type { Connection } from "./connection.ts";
+import { type Connection, readPageBytes } from "./connection.ts";
 
 /** Time after which free pages are given back, ms. */
 const UNUSED_MS = 10_000;
-/** Pages of a slice, and time between two slices, ms: 20 MB/s, which leaves the disk to others. */
-const SLICE_PAGES = 128;
+/** Size of a slice, and time between two slices, ms: 20 MB/s, which leaves the disk to others. */
+const SLICE_BYTES = 1024 * 1024;
 const SLICE_EVERY_MS = 50;
 /** Number of free pages that always stay. */
 const SPARE_PAGES = 256;
@@ -79,7 +79,7 @@ export class Shrinker {
   }
 
   #slice(): void {
-    const pages = Math.min(SLICE_PAGES, this.#surplus);
+    const pages = Math.min(SLICE_BYTES / readPageBytes(this.#connection), this.#surplus);
     const left = this.#surplus - pages;
     this.#surplus = 0; // if the disk is too full for this, the next try comes much later
     this.#connection.pragma("synchronous = NORMAL");

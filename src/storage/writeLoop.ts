@@ -78,23 +78,24 @@ class WriteLoop<W> {
     this.#writer = writer;
     this.#begin = writer.connection.prepare("BEGIN IMMEDIATE");
     this.#commit = writer.connection.prepare("COMMIT");
-    port.on("message", (message: ArrayBuffer | ToWriter) => {
+    port.on("message", (message: ToWriter) => {
       this.#accept(message);
       this.run();
     });
   }
 
-  #accept(message: ArrayBuffer | ToWriter): void {
-    if (message instanceof ArrayBuffer) {
-      this.#queue.push({ write: this.#writer.decode(message), bytes: message.byteLength });
-      this.#acceptedWrites++;
+  #accept(message: ToWriter): void {
+    if (message.kind === "writes") {
+      for (const write of message.writes)
+        this.#queue.push({ write: this.#writer.decode(write), bytes: write.byteLength });
+      this.#acceptedWrites += message.writes.length;
     } else if (message.kind === "close") this.#closing = true;
     else this.#requests.push({ request: message.request, body: message.body, afterWrites: this.#acceptedWrites });
   }
 
   #acceptAllQueued(): void {
     for (let next = receiveMessageOnPort(this.#port); next !== undefined; next = receiveMessageOnPort(this.#port)) {
-      this.#accept(next.message as ArrayBuffer | ToWriter);
+      this.#accept(next.message as ToWriter);
     }
   }
 
@@ -263,8 +264,9 @@ function processorWaitMs(): number {
   }
 }
 
-/** The messages that a store sends to its writer thread besides packed writes, which are plain ArrayBuffers. */
+/** The messages that a store sends to its writer thread. */
 export type ToWriter =
+  | { readonly kind: "writes"; readonly writes: readonly ArrayBuffer[] }
   | { readonly kind: "request"; readonly request: number; readonly body: unknown }
   /** The thread writes what is queued, and ends. */
   | { readonly kind: "close" };

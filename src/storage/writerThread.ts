@@ -81,11 +81,15 @@ export class WriterThread {
     return this.#lastError;
   }
 
-  /** Transfers a packed write to the thread. Throws QUEUE_FULL, or IO when the thread has ended. */
-  post(write: ArrayBuffer): void {
-    this.requireRoom(this.#queuedBytes + write.byteLength);
-    this.#queuedBytes += write.byteLength;
-    this.#worker.postMessage(write, [write]);
+  /**
+   * Transfers packed writes in one message, so that the thread wakes once and commits them together. Throws QUEUE_FULL, or
+   * IO when the thread has ended.
+   */
+  post(writes: readonly ArrayBuffer[]): void {
+    const queuedBytes = writes.reduce((sum, write) => sum + write.byteLength, this.#queuedBytes);
+    this.requireRoom(queuedBytes);
+    this.#queuedBytes = queuedBytes;
+    this.#worker.postMessage({ kind: "writes", writes } satisfies ToWriter, writes);
   }
 
   /** Throws QUEUE_FULL when so many bytes wait, or IO when the thread has ended. */

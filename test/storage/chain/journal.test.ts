@@ -223,7 +223,7 @@ test("a power loss that keeps only some sectors of a write loses no confirmed wr
 
 test("a torn write in reused room raises no alarm, because the newest record before it stays", async () => {
   const opened = new Opened();
-  for (let number = 1; number <= 4; number++) await opened.append(number);
+  for (let number = 1; number <= 4; number++) await opened.append(number, writeOf(number, 3_000));
   for (let number = 5; number <= 9; number++) {
     opened.journal.settled(number - 1);
     const before = readFileSync(file);

@@ -12,7 +12,7 @@ import { expectConsistent, sequenceWrite } from "../sequence.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
 const TOKENS = 24;
-const PAGE_BYTES = 8_192;
+const PAGE_BYTES = 4_096;
 const FRAME_BYTES = PAGE_BYTES + 24;
 const SALT_BYTES = 16;
 

@@ -1,0 +1,139 @@
+/**
+ * A file whose appends are on the disk when they end. They cover whole pages, so that Linux can take them past its page
+ * cache (direct I/O). There, a small write would dirty a folio of up to some MiB, and its sync would walk all of that.
+ */
+import { closeSync, constants, fdatasync, fdatasyncSync, openSync, write, writeSync, writev } from "node:fs";
+import { dirname } from "node:path";
+import { syncDirectory } from "../../system/diskSync.ts";
+
+const PAGE_BYTES = 4_096;
+/** Steps in which the file grows. */
+const GROW_BYTES = 1024 * 1024;
+/** Longer appends get memory of their own. Only the used part of the buffer takes memory. */
+const BUFFER_BYTES = 8 * 1024 * 1024;
+
+/** On Linux the file is opened so that a write returns when it is on the disk. Elsewhere a sync follows. */
+const SYNCS_BY_ITSELF = process.platform === "linux";
+
+type OnEnd = (error: unknown) => void;
+
+export class DurableFile {
+  readonly #descriptor: number;
+  readonly #head: Uint8Array;
+  /** Begins with the bytes of the last page that lie before the position. */
+  readonly #buffer = allocateAligned(BUFFER_BYTES);
+  readonly #zeros = allocateAligned(GROW_BYTES);
+  #position = 0;
+  #size = PAGE_BYTES;
+
+  /** Creates or empties the file. @param head its first bytes, which always stay; less than a page */
+  constructor(file: string, head: Uint8Array) {
+    this.#head = head;
+    this.rewind();
+    this.#descriptor = create(file, this.#buffer.subarray(0, PAGE_BYTES), SYNCS_BY_ITSELF);
+  }
+
+  /** End of the last append. */
+  get position(): number {
+    return this.#position;
+  }
+
+  /** Whether an append of this size after {@link rewind} leaves the file as it is from a position on. */
+  fitsBefore(bytes: number, position: number): boolean {
+    return roundUp(this.#head.length + bytes) <= position;
+  }
+
+  /** Lets the next append follow the head. */
+  rewind(): void {
+    this.#buffer.set(this.#head);
+    this.#position = this.#head.length;
+  }
+
+  /**
+   * Appends with one call, so that a failure has its true code. Zeros fill the last page. An append begins on a new page
+   * if it then covers fewer, but the first one always follows the head. Only one may be under way.
+   * @param bytes length of all parts
+   */
+  append(parts: readonly Uint8Array[], bytes: number, onEnd: OnEnd): void {
+    const used = this.#position % PAGE_BYTES;
+    if (roundUp(used + bytes) > roundUp(bytes) && this.#position > this.#head.length)
+      this.#position = roundUp(this.#position);
+    const kept = this.#position % PAGE_BYTES;
+    const start = this.#position - kept;
+    const pages = this.#fillPages(kept, parts, roundUp(kept + bytes));
+    this.#write(pages, start, (error) => {
+      if (error === null) {
+        this.#position += bytes;
+        if (pages.length > PAGE_BYTES) this.#buffer.set(pages.subarray(-PAGE_BYTES));
+      }
+      onEnd(error);
+    });
+  }
+
+  close(): void {
+    closeSync(this.#descriptor);
+  }
+
+  #fillPages(kept: number, parts: readonly Uint8Array[], length: number): Uint8Array {
+    const pages = length > BUFFER_BYTES ? allocateAligned(length) : this.#buffer.subarray(0, length);
+    if (length > BUFFER_BYTES) pages.set(this.#buffer.subarray(0, kept));
+    let at = kept;
+    for (const part of parts) {
+      pages.set(part, at);
+      at += part.length;
+    }
+    return pages.fill(0, at);
+  }
+
+  #write(pages: Uint8Array, start: number, onEnd: OnEnd): void {
+    if (start + pages.length > this.#size)
+      return this.#grow((error) => (error === null ? this.#write(pages, start, onEnd) : onEnd(error)));
+    writev(this.#descriptor, [pages], start, (error, written) => {
+      if (error !== null) onEnd(error);
+      else if (written < pages.length) onEnd(makeShortWriteError());
+      else if (SYNCS_BY_ITSELF) onEnd(null);
+      else fdatasync(this.#descriptor, onEnd);
+    });
+  }
+
+  /** Adds zeros to the file, because a write into existing room needs no sync of the file system's own data. */
+  #grow(onEnd: OnEnd): void {
+    write(this.#descriptor, this.#zeros, 0, GROW_BYTES, this.#size, (error, written) => {
+      if (error !== null || written < PAGE_BYTES) return onEnd(error ?? makeShortWriteError());
+      this.#size += written - (written % PAGE_BYTES);
+      onEnd(null);
+    });
+  }
+}
+
+/** @returns the descriptor of the new file */
+function create(file: string, firstPage: Uint8Array, isDirect: boolean): number {
+  const { O_CREAT, O_RDWR, O_TRUNC, O_DSYNC, O_DIRECT } = constants;
+  const flags = O_CREAT | O_RDWR | O_TRUNC | (SYNCS_BY_ITSELF ? O_DSYNC : 0) | (isDirect ? O_DIRECT : 0);
+  let descriptor: number | undefined;
+  try {
+    descriptor = openSync(file, flags, 0o600);
+    writeSync(descriptor, firstPage);
+    if (!SYNCS_BY_ITSELF) fdatasyncSync(descriptor);
+    syncDirectory(dirname(file));
+    return descriptor;
+  } catch (error) {
+    if (descriptor !== undefined) closeSync(descriptor);
+    // Some file systems have no direct I/O, or need larger pages for it.
+    if (isDirect && (error as NodeJS.ErrnoException).code === "EINVAL") return create(file, firstPage, false);
+    throw error;
+  }
+}
+
+/** Direct I/O needs memory that begins at a page, and V8 maps whole pages for a resizable buffer. */
+function allocateAligned(bytes: number): Uint8Array {
+  return new Uint8Array(new ArrayBuffer(bytes, { maxByteLength: bytes }), 0, bytes);
+}
+
+function roundUp(bytes: number): number {
+  return Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
+}
+
+function makeShortWriteError(): Error {
+  return Object.assign(new Error("only a part was written"), { code: "ENOSPC" });
+}
