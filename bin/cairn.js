@@ -157,7 +157,7 @@ function nodeArguments() {
 async function runHere() {
   if (STARTED_BY_OLD_NODE in process.env) dieWithParent();
   if (SERVICES.includes(process.argv[2])) keepSignals();
-  const main = here("../dist/command/main.js");
+  const main = here(`../dist/command/${process.argv[2] === "start" ? "nodeMain" : "main"}.js`);
   if (!existsSync(main)) {
     refuse("cairn is not built: dist/ is missing.", "Run `npm run build` in the checkout.");
     return;

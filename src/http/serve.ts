@@ -1,6 +1,6 @@
 /** Makes a route of the server from its declaration in `src/api`. */
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from "fastify";
-import { validatorCompiler } from "fastify-type-provider-zod";
+import { serializerCompiler, validatorCompiler } from "fastify-type-provider-zod";
 import type { z } from "zod";
 import type { Received, Route } from "../api/route.ts";
 import { noQuery } from "../api/schemas.ts";
@@ -25,10 +25,11 @@ type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReado
 
 type Handler<R extends Route> = (request: Request<R>, reply: FastifyReply) => Returned<R> | Promise<Returned<R>>;
 
-/** Has paths, queries and headers checked by the schemas of their routes. */
-export function checkRequests(app: FastifyInstance): void {
-  app.setValidatorCompiler(validatorCompiler);
-}
+/** Has paths, queries and headers checked by the schemas of their routes. With both of these, fastify loads no compiler of its own. */
+export const SCHEMA_COMPILERS = {
+  buildValidator: () => validatorCompiler,
+  buildSerializer: () => serializerCompiler,
+};
 
 /** @param head answers HEAD, for a route whose handler does too much work for that */
 export function serve<R extends Route>(

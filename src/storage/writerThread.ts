@@ -1,13 +1,12 @@
 /** The writer thread of a store, as the store sees it: start, bounded queue, requests, orderly end. */
-import { Worker } from "node:worker_threads";
+import type { Worker } from "node:worker_threads";
 import { scaledToMemory } from "../system/processLimits.ts";
 import { fromPlain } from "./errors.ts";
+import { startThread } from "./threadStart.ts";
 import { StorageError } from "./types.ts";
 import type { WriterEvents } from "./types.ts";
 import type { FromWriter, ToWriter } from "./writeLoop.ts";
 
-/** Memory of a thread. Its data are buffers outside the heap, so a small young generation is enough. */
-const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 256 };
 /** Queued bytes above which the caller should take in no more work (`hasRoom`). */
 export const ROOM_BYTES = scaledToMemory(128 * 1024 * 1024);
 /** Queued bytes above which writes are refused. Only a caller that ignores `hasRoom` gets there. */
@@ -52,7 +51,7 @@ export class WriterThread {
     this.#file = file;
     this.#events = events;
     this.#onCommitted = onCommitted;
-    this.#worker = new Worker(module, { workerData, execArgv: [], resourceLimits: WORKER_LIMITS });
+    this.#worker = startThread(module, workerData);
     this.#worker.on("message", (message: FromWriter) => this.#receive(message));
     this.#worker.on("error", (error) => this.#lose(error));
     this.#worker.on("exit", () => this.#exit());

@@ -36,7 +36,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
     "backup/fillNode",
   ],
   "mirrored rows": ["follow/postgres", "follow/postgresCollections", "follow/sqlite", "follow/sqliteCollections"],
-  "packed applications": ["cli/code/code"],
+  "packed applications": ["cli/code/packedOutput"],
   "proposal files": ["governance/proposalFile"],
   "audit records": ["audit/auditLog"],
   "a development chain": ["../tools/network/replayChain"],

@@ -1,6 +1,7 @@
 /** The engine of isolated applications: QuickJS as WebAssembly, from a pinned package, with the meter built in. */
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { setFlagsFromString } from "node:v8";
 import { sha256Hex } from "../../../base/hash.ts";
 import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
 import { CHAIN_ROOM, meter, type MeterExports, type Room } from "./meter.ts";
@@ -48,6 +49,14 @@ export function engineBinary(room = CHAIN_ROOM): Uint8Array {
 
 /** The build writes the result of {@link engineBinary} here. */
 export const BUILT_ENGINE = new URL("engine.wasm", import.meta.url);
+
+/**
+ * Makes V8 optimize only those parts of the engine that run for long. In a command that makes a few short calls, optimizing takes
+ * more time than the calls. Modules that are loaded afterwards cannot use their compiled code.
+ */
+export function expectFewCalls(): void {
+  setFlagsFromString("--wasm-tiering-budget=2000000000");
+}
 
 let compiled: object | undefined;
 

@@ -49,6 +49,15 @@ export function machineOf(isolated: IsolatedCode): Machine {
   return machine;
 }
 
+/** Loads code for other processes, if there is a cache. They find out themselves if it cannot be loaded. */
+export function cacheImage(isolated: IsolatedCode): void {
+  try {
+    if (cache !== undefined) loadMachine(isolated, cache);
+  } catch (error) {
+    if (!(error instanceof Stopped)) throw error;
+  }
+}
+
 /** Makes a new machine. Throws Stopped if the code cannot be loaded. */
 export function loadMachine({ code, entry, modules }: IsolatedCode, images: ImageCache | undefined): Machine {
   const image = images?.read(code);

@@ -163,6 +163,7 @@ function decodeFile(bytes: Buffer): Result<Packed, string> {
 
 /** The bytes of a packed file before git, an editor or a shell has saved it in its own way. */
 function asWritten(bytes: Buffer): Uint8Array {
+  if (bytes.toString("latin1", 0, MARK.length) === MARK && !bytes.includes("\r")) return bytes;
   const text = fileText(bytes);
   return text === undefined ? bytes : Buffer.from(text.replaceAll("\r\n", "\n"));
 }

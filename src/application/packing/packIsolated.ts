@@ -1,6 +1,5 @@
 /** Packs source files as isolated code. Nothing of the application or of its packages runs outside the engine. */
 import { spawnSync } from "node:child_process";
-import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { deserialize } from "node:v8";
 import { err, type Result } from "../../../base/result.ts";
@@ -30,12 +29,16 @@ export interface PackAnswer {
   readonly hashes: ReadonlyMap<string, string>;
 }
 
+/** The build bundles that program with the command. */
+const PROGRAM = import.meta.url.endsWith(".ts") ? "packProcess.ts" : "../../../command/packProcess.mjs";
+
 /** The work is done in another process, because the bundler is asynchronous, and no environment variable may change the hash. */
 export function packIsolated(request: PackRequest): PackResult {
-  const program = fileURLToPath(new URL(`packProcess${extname(import.meta.url)}`, import.meta.url));
+  const program = fileURLToPath(new URL(PROGRAM, import.meta.url));
   const args = ["--experimental-import-meta-resolve", program, JSON.stringify(request)];
+  const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
   const { status, signal, output, error } = spawnSync(process.execPath, args, {
-    env: {},
+    env: { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE },
     stdio: ["ignore", "ignore", "pipe", "pipe"],
     maxBuffer: 8 * PACKED_MAX_BYTES,
   });

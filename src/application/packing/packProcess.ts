@@ -5,6 +5,7 @@ import { serialize } from "node:v8";
 import { err, ok } from "../../../base/result.ts";
 import { printable } from "../../system/shownText.ts";
 import { placedText } from "../faultMessages.ts";
+import { cacheImage } from "../isolation/loadMachine.ts";
 import { Stopped } from "../isolation/stops.ts";
 import { encodePacked } from "../loading/packedFile.ts";
 import { type Bundle, BundleError, bundleApplication } from "./bundle.ts";
@@ -30,6 +31,8 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   const packed = encodePacked(await isolate({ name, version, entry, modules }, exported));
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
+  // The caller loads the result next, which is faster here, where V8 has compiled the engine.
+  cacheImage(packed.value);
   return ok({ packed: packed.value, exported, packages, outside, oldForm });
 }
 

@@ -19,11 +19,15 @@ export function placeless(
   replacement = (file: string) => file,
 ): Plugin {
   const modules = new Map<string, { readonly file: string; readonly text: string }>();
+  /** Names of modules, by the files that imports have led to. */
+  const ids = new Map<string, string>();
   return {
     name: "placeless",
     async resolveId(specifier, importer, { kind }) {
       const found = await this.resolve(specifier, importer && modules.get(importer)?.file, { kind });
       if (found === null || found.external !== false || !isAbsolute(found.id)) return found;
+      const seen = ids.get(found.id);
+      if (seen !== undefined) return { ...found, id: seen };
       const file = replacement(found.id);
       if (isOwn(file)) throw new Error(`${importer} imports ${file}, which is a file of the application`);
       if (file.endsWith(".node")) throw new Error(`${importer} imports ${specifier}, which is native code`);
@@ -35,6 +39,7 @@ export function placeless(
       const known = modules.get(id) ?? { file, text };
       if (known.text !== text) throw new Error(`${file} and ${known.file} differ, and both are ${id}`);
       modules.set(id, known);
+      ids.set(found.id, id);
       return { ...found, id };
     },
     load: (id) => modules.get(id)?.text,

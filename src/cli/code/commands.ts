@@ -15,7 +15,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--trusted", "write code that runs faster, without isolation; each operator has to consent to it")
     .option("--json", "print JSON")
     .addHelpText(...examples("cairn pack", "cairn pack ./src/application.ts --out tickets.cairn"))
-    .action(runs(commands, "packCommand"));
+    .action(runs(() => import("./pack.ts"), "packCommand"));
   const code = program.command("code").description("fetch and install packed applications");
   code
     .command("fetch")

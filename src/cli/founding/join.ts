@@ -1,6 +1,7 @@
 /** `cairn join`: shows what a genesis says, checks the member's own entry in it, and completes the node's directory. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { expectFewCalls } from "../../application/isolation/engine.ts";
 import { loadConfig } from "../../directory/config.ts";
 import {
   awaitsFirstCode,
@@ -46,6 +47,7 @@ interface JoinFlags {
 }
 
 export async function joinCommand(dir: string, genesisFile: string, flags: JoinFlags): Promise<ExitStatus> {
+  expectFewCalls();
   const genesis = readGenesis(genesisFile);
   if (flags.fingerprint !== undefined) requireFingerprint(genesisFile, genesis, flags.fingerprint);
   const isPrepared = existsSync(join(dir, NODE_FILES.key));

@@ -72,7 +72,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--encrypt", "encrypt the file; the passphrase comes from CAIRN_PASSPHRASE_FILE or the terminal")
     .option("--json", "print JSON")
     .addHelpText(...examples("cairn keys generate producer.key", "cairn keys generate ann.key --encrypt"))
-    .action(runs(() => import("./keyFiles.ts"), "keysGenerateCommand"));
+    .action(runs(() => import("./generateKey.ts"), "keysGenerateCommand"));
   keys
     .command("show")
     .description("print the public key of a node's directory or of a key file")

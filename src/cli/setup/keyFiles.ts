@@ -1,8 +1,8 @@
-/** `cairn keys generate`, `show` and `encrypt`. */
+/** `cairn keys show` and `encrypt`. */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { NODE_FILES } from "../../directory/directory.ts";
-import { generateNodeKey, type NodeKey, nodeKeyPem, readNodeKey, writeNodeKey } from "../../directory/keys.ts";
+import { type NodeKey, nodeKeyPem, readNodeKey } from "../../directory/keys.ts";
 import { keepingUnusedKey } from "../../directory/memberDirectory.ts";
 import { newPassphrase } from "../../directory/signing/passphrase.ts";
 import { publicKeyIn } from "../../directory/signing/publicKey.ts";
@@ -15,17 +15,10 @@ interface KeysFlags {
   readonly json?: boolean;
 }
 
-export function keysGenerateCommand(file: string, flags: KeysFlags & { readonly encrypt?: boolean }): ExitStatus {
-  const key = { ...generateNodeKey(), ...(flags.encrypt && { passphrase: orThrow(newPassphrase(file), EXIT.usage) }) };
-  const written = writeNodeKey(file, key);
-  orThrow(written, !written.ok && written.error.code === "KEY_EXISTS" ? EXIT.usage : EXIT.unreachable);
-  return printKey(file, key.publicKey, flags);
-}
-
 /** @param path a node's directory, or a file with a private or a public key */
 export function keysShowCommand(path: string, flags: KeysFlags): ExitStatus {
   const file = isDirectory(path) ? join(path, NODE_FILES.key) : path;
-  return printKey(file, publicKeyIn(file), flags);
+  return printResult(flags, { file, key: publicKeyIn(file) }, ({ key }) => key);
 }
 
 /** @param path a key file, or a node's directory. Its next and former keys get the passphrase of its present key */
@@ -59,8 +52,4 @@ export function keysEncryptCommand(
 
 function isDirectory(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
-}
-
-function printKey(file: string, key: string, flags: KeysFlags): ExitStatus {
-  return printResult(flags, { file, key }, () => key);
 }

@@ -55,7 +55,7 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
     await dropForeignRecord(disk, options);
     const restored = await restoreFromDisk(genesis, application, disk, log, {
       onProgress: (doing) => onProgress(doing, true),
-      mayLackCode: (next) => wasRunning || mayFetch(dir, genesis, next),
+      mayLackCode: (next) => wasRunning || mayFetch(dir, genesis, next, installed),
     });
     const { reader } = disk.chain;
     requireTrusted(reader, options);
@@ -71,9 +71,10 @@ export async function openStorage(options: StartOptions, events: DiskEvents, was
 }
 
 /** Whether the code of the next block is missing, and may be isolated. */
-function mayFetch(dir: string, genesis: Genesis, next: ProducerSets): boolean {
+function mayFetch(dir: string, genesis: Genesis, next: ProducerSets, installed: InstalledCode | undefined): boolean {
   const code = codeOf(next, genesis);
-  return code !== undefined && versionsOf(next, genesis.versions).rules >= ISOLATION_RULES && !findCode(dir, code);
+  if (code === undefined || installed?.has(code) === true) return false;
+  return versionsOf(next, genesis.versions).rules >= ISOLATION_RULES && !findCode(dir, code);
 }
 
 /** Drops the first vote record of a restored directory if the key is not the one for which the record was made [S12]. */

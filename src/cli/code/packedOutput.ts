@@ -1,0 +1,43 @@
+/** Writes a packed application, and describes it to the user. */
+import { existsSync } from "node:fs";
+import { isPackedFile, type Packed } from "../../application/loading/packedFile.ts";
+import { whyNotWritten } from "../../system/systemError.ts";
+import { writeWhole } from "../../system/wholeFile.ts";
+import { CliError, EXIT } from "../error.ts";
+
+export interface OutFlags {
+  readonly out?: string;
+  readonly json?: boolean;
+}
+
+export function writePacked(file: string, { bytes }: Packed): string {
+  if (existsSync(file) && !isPackedFile(file))
+    throw new CliError(EXIT.usage, `${file} exists and is not a packed application; name another file with --out`);
+  try {
+    writeWhole(file, bytes);
+    return file;
+  } catch (error) {
+    throw new CliError(EXIT.unreachable, whyNotWritten(file, error));
+  }
+}
+
+export function factsOf(file: string, { name, version, isIsolated, code, bytes }: Packed) {
+  return { file, name, version, isolated: isIsolated, code, bytes: bytes.length };
+}
+
+export function linesOf(
+  file: string,
+  { name, version, isIsolated, changesProducers, code, bytes }: Packed,
+): [string, string][] {
+  return [
+    ["file", `${file}, ${Math.ceil(bytes.length / 1000)} kB`],
+    ["application", `${name}, version ${version}`],
+    [
+      "runs",
+      isIsolated
+        ? `isolated${changesProducers ? ", and may change the producers" : ""}`
+        : "as trusted code, with all rights of the node",
+    ],
+    ["code", code],
+  ];
+}

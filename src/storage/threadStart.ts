@@ -1,0 +1,46 @@
+/** Starts the thread of a database. The thread gets its data by a message, so that it can load its code before they are known. */
+import { type MessagePort, parentPort, receiveMessageOnPort, Worker, workerData } from "node:worker_threads";
+
+/** Memory of a thread. Its data are buffers outside the heap, so a small young generation is enough. */
+const WORKER_LIMITS = { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 256 };
+
+interface Thread {
+  readonly worker: Worker;
+  /** Becomes 1 when the data are sent. */
+  readonly signal: Int32Array;
+}
+
+/** Threads that wait for their data, by their modules. */
+const prepared = new Map<URL, Thread>();
+
+/** Starts a thread for the next {@link startThread}. If that fails, `startThread` tries again and reports why. */
+export function prepareThread(module: URL): void {
+  try {
+    const thread = spawnThread(module);
+    thread.worker.on("error", () => prepared.delete(module)).unref();
+    prepared.set(module, thread);
+  } catch {
+    // The system grants no thread.
+  }
+}
+
+export function startThread(module: URL, data: unknown): Worker {
+  const { worker, signal } = prepared.get(module) ?? spawnThread(module);
+  prepared.delete(module);
+  worker.ref();
+  worker.postMessage(data);
+  Atomics.store(signal, 0, 1);
+  Atomics.notify(signal, 0);
+  return worker;
+}
+
+/** Waits in the thread for the data that {@link startThread} sends. */
+export function receiveThreadData(): unknown {
+  Atomics.wait(workerData as Thread["signal"], 0, 0);
+  return receiveMessageOnPort(parentPort as MessagePort)?.message;
+}
+
+function spawnThread(module: URL): Thread {
+  const signal = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  return { worker: new Worker(module, { workerData: signal, execArgv: [], resourceLimits: WORKER_LIMITS }), signal };
+}
