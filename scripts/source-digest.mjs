@@ -7,8 +7,8 @@ import { join } from "node:path";
 
 const FOLDERS = ["base", "bin", "chain", "consensus", "net", "scripts", "src", "templates", "tools"];
 const SETTINGS = ["package.json", "package-lock.json", "tsconfig.json", "tsconfig.build.json"];
-/** The Python verifier is not built, and editors and file managers leave hidden files behind. */
-const IGNORED = /^tools\/proofs\/|\/\./;
+/** The Python verifier and the driver of Fabric are not built, and editors and file managers leave hidden files behind. */
+const IGNORED = /^tools\/(?:proofs|fabric)\/|\/\./;
 
 /** Returns the SHA-256 of the sources below `root`, in hex. */
 export function digestOfSources(root) {

@@ -2,9 +2,11 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { formatTable, summarise } from "../../tools/bench/comparison/report.ts";
+import type { Sample } from "../../tools/bench/comparison/turns.ts";
 import { run } from "../../tools/bench/peers/command.ts";
+import { makeLayout } from "../../tools/bench/peers/layout.ts";
 import { load, measureTurn } from "../../tools/bench/peers/measurements.ts";
-import { linesOf, type Sample, tableOf } from "../../tools/bench/peers/report.ts";
 import type { Server, System } from "../../tools/bench/peers/system.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
@@ -15,13 +17,13 @@ test("The report has the median of each system's turns, and a ratio only where b
     ["cairn", "etcd"],
     ["cairn", "nats"],
   ] as const;
-  const lines = linesOf(["warm", "failover"], [...samples("cairn", 9, 0.1, 0.5), ...samples("etcd", 1, 4, 2)], ratios);
+  const layout = makeLayout({ warmUp: 1, entries: 1 });
+  const lines = summarise(layout, [...samples("cairn", 9, 0.1, 0.5), ...samples("etcd", 1, 4, 2)], ratios);
   expect(lines.map(({ medians, ratios: quotients }) => [medians, quotients])).toEqual([
     [{ cairn: 0.5, etcd: 2 }, { "cairn / etcd": 0.25 }],
   ]);
-  expect(tableOf(lines, ["cairn", "etcd", "nats"], ratios, { warmUp: 1, entries: 1 })).toContain(
-    "| s | 0.5 | 2 |  | 0.25 |  |",
-  );
+  expect(formatTable({ ...layout, showsRanges: true }, lines, ["cairn"], [])).toContain("| s | 0.5 (0.1 to 9) |");
+  expect(formatTable(layout, lines, ["cairn", "etcd", "nats"], ratios)).toContain("| s | 0.5 | 2 |  | 0.25 |  |");
 });
 
 test("A load makes the given number of writes with the given number in flight, and fails if a write fails", async () => {
@@ -33,9 +35,9 @@ test("A load makes the given number of writes with the given number in flight, a
     seen.inFlight--;
   };
   const connection = { write, close: () => undefined };
-  await load({ servers: [] }, connection, 3, { writes: 20 });
+  await load({ servers: [] }, connection, 3, { calls: 20 });
   expect(seen).toEqual({ writes: 20, inFlight: 0, most: 3 });
-  await expect(load({ servers: [] }, connection, 3, { writes: 20 })).rejects.toThrow("refused");
+  await expect(load({ servers: [] }, connection, 3, { calls: 20 })).rejects.toThrow("refused");
 });
 
 test("No server is started or asked if another program has one of its ports", async () => {

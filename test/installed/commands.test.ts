@@ -196,6 +196,10 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
   floor: ["--seconds 1 PORT", /\(client [1-9]\d*, leader [1-9]\d*, follower [1-9]\d*, follower [1-9]\d*\)/],
   idle: ["--producers 1 --starts 1 --rest 0 --seconds 1 PORT", /\d/],
   lanes: ["--seconds 1 --repeat 1 --only idle", /idle/],
+  ledgers: [
+    "--systems isolated --repeat 1 --seconds 1 --warm-up 0 --accounts 10 --inflight 4 PORT",
+    /transfers, 4 in flight \| per second \| [\d.]*[1-9].*restart of a node \| s \| \d/s,
+  ],
   live: ["--visitors 2 --rows 1 --writes 5 --seconds 1 PORT", /0 errors, \d+ polls, 0 visitors with an old answer/],
   peers: ["--systems cairn --rows 64 --seconds 1 --repeat 1 --warm-up 1 PORT", /64 in flight \| writes\/s \| [1-9]/],
   proofs: ["--keys 32 --bytes 1 --rounds 1", /\d/],
@@ -213,6 +217,10 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
 test("Every benchmark that the help lists is run here", async () => {
   const listed = [...(await direct.run("cairn bench --help")).matchAll(/^ {2}cairn bench (\w+) /gm)];
   expect(["", ...listed.map(([, name]) => name)]).toEqual(Object.keys(BENCHMARKS));
+});
+
+test("The installed package says that a comparison with Fabric needs a checkout", async () => {
+  expect(await direct.run("cairn bench ledgers --fabric . 2>&1 || test $? = 2")).toContain("needs a checkout");
 });
 
 test.each(Object.entries(BENCHMARKS))("cairn bench %s runs", limit, async (name, [flags, report]) => {

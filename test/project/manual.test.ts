@@ -129,7 +129,7 @@ function readRepository(file: string): string | undefined {
 
 function filesIn(folder: string): readonly string[] {
   const names = readdirSync(join(REPOSITORY, folder), { recursive: true, encoding: "utf8" });
-  return names.map((name) => posix.join(folder, name));
+  return names.filter((name) => !name.includes("node_modules")).map((name) => posix.join(folder, name));
 }
 
 const allPages = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", ...filesIn("docs")].filter((file) =>

@@ -6,6 +6,7 @@ import { run as runFaults } from "./faults/command.ts";
 import { run as runFloor } from "./floor.ts";
 import { run as runIdle } from "./idle.ts";
 import { run as runLanes } from "./lanes.ts";
+import { run as runLedgers } from "./ledgers/command.ts";
 import { run as runLive } from "./live.ts";
 import { run as runPeers } from "./peers/command.ts";
 import { run as runProofs } from "./proofs.ts";
@@ -33,6 +34,7 @@ const OTHERS: Readonly<Record<string, Benchmark>> = {
   floor: { run: runFloor, about: "what Node.js alone needs for a replicated write" },
   idle: { run: runIdle, about: "start of a network, and what idle nodes need" },
   lanes: { run: runLanes, about: "delay of consensus messages by bulk transfer" },
+  ledgers: { run: runLedgers, about: "a consortium compared with Hyperledger Fabric and other checkouts" },
   live: { run: runLive, about: "delay and cost of thousands of live queries" },
   peers: { run: runPeers, about: "Cairn compared with etcd, NATS and other checkouts" },
   proofs: { run: runProofs, about: "cost of proofs of the state for each write" },

@@ -15,6 +15,14 @@ export function oneOf<const Word extends string>(words: readonly Word[]): (text:
   };
 }
 
+/** Reads a list of words, and returns them in the order of `words`. */
+export function someOf<const Word extends string>(words: readonly Word[]): (text: string) => Word[] {
+  return (text) => {
+    const chosen = new Set(text.split(",").map(oneOf(words)));
+    return words.filter((word) => chosen.has(word));
+  };
+}
+
 export function integer(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);

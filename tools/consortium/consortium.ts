@@ -21,6 +21,10 @@ export interface ConsortiumOptions {
   readonly checkout?: string;
   /** File of the command. Default: the built command of that package. */
   readonly command?: string;
+  /** The TypeScript module of an application with accounts. Default: the orders of the buyers. */
+  readonly source?: string;
+  /** Whether the application is packed as trusted code. Default: false. */
+  readonly isTrusted?: boolean;
   /** Time of the genesis, ms since the epoch. Default: the present. */
   readonly time?: number;
   /** Further flags of `cairn member`, by the index of the node. */
@@ -30,6 +34,7 @@ export interface ConsortiumOptions {
 /** Runs a command in a folder. */
 type Run = (cwd: string, ...words: string[]) => Promise<unknown>;
 
+const PACKED = "application.cairn";
 const FOUNDER_FLAGS = ["--governance-key", "governance", "--admin", "ann", "--admin", "bob"];
 /** A command ends within this time, also on a busy machine. */
 const COMMAND_TIMEOUT_MS = 180_000;
@@ -40,14 +45,19 @@ export class Consortium extends NetworkProcesses {
     const { dir, producers, followers, checkout = PACKAGE, command = join(checkout, "bin", "cairn.js") } = options;
     const run: Run = (cwd, ...words) =>
       runProgram(process.execPath, [command, ...words], { cwd, withinMs: COMMAND_TIMEOUT_MS });
-    const nodes: NetworkNode[] = [];
-    for (let index = 0; index < producers + followers; index++) nodes.push(await createMember(options, index, run));
+    const nodes = await Promise.all(
+      Array.from({ length: producers + followers }, (_, index) => createMember(options, index, run)),
+    );
     const files = nodes.map((node) => join(node.dir, `${node.name}.member.json`));
-    await run(dir, "pack", writeProject(dir, ORDERS_WITH_ACCOUNTS, checkout), "--out", "orders.cairn");
-    await run(dir, "found", ...files.slice(0, producers), "--name", "consortium", "--application", "orders.cairn");
+    // Members come before the project, because within a project their keys would all go to its root.
+    const { source = ORDERS_WITH_ACCOUNTS, isTrusted = false } = options;
+    await run(dir, "pack", writeProject(dir, source, checkout), "--out", PACKED, ...(isTrusted ? ["--trusted"] : []));
+    await run(dir, "found", ...files.slice(0, producers), "--name", "consortium", "--application", PACKED);
     if (options.time !== undefined) backdateGenesis(join(dir, "genesis.json"), options.time);
-    for (const node of nodes)
-      await run(dir, "join", node.dir, "genesis.json", "--yes", ...(node.role === "follower" ? ["--follower"] : []));
+    const consent = ["genesis.json", "--yes", ...(isTrusted ? ["--application", PACKED] : [])];
+    await Promise.all(
+      nodes.map((node) => run(dir, "join", node.dir, ...consent, ...(node.role === "follower" ? ["--follower"] : []))),
+    );
     const [first] = nodes as [NetworkNode];
     for (const file of files.slice(producers)) await run(dir, "followers", "admit", first.dir, file);
     return new Consortium(nodes.map((node) => new NodeProcess(node)));

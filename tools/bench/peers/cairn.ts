@@ -1,11 +1,9 @@
 /** Cairn in the comparison. A checkout makes its own network with its newest rules, and is used by its own client. */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
-import type * as ClientModule from "../../../src/client/index.ts";
 import { Buyers } from "../../consortium/buyers.ts";
 import { Consortium } from "../../consortium/consortium.ts";
 import { NetworkProcesses, type NodeProcess, runProgram } from "../../network/processes.ts";
+import { type Client, COMMAND, hasAccounts, loadClient, readVersion } from "../comparison/checkouts.ts";
 import { orderOf, ORDERS } from "../orders.ts";
 import { writeProject } from "../project.ts";
 import {
@@ -18,7 +16,6 @@ import {
   VALUE_BYTES,
 } from "./system.ts";
 
-type Client = typeof ClientModule;
 type Writer = (client: Client, url: string) => Promise<() => Promise<void>>;
 type Connect = (url: string) => Promise<Omit<Connection, "close">>;
 
@@ -27,18 +24,9 @@ export const NETWORKS = {
   bft: { engine: "bft", producers: 4 },
 } as const;
 
-const COMMAND = join("bin", "cairn.js");
-const CLIENT = join("dist", "src", "client", "index.js");
-/** Releases before 0.4.0 lack this library, and the flags with which the consortium is founded. */
-const ACCOUNTS = join("dist", "src", "accounts", "v2");
-
-export function isBuiltCheckout(dir: string): boolean {
-  return existsSync(join(dir, COMMAND)) && existsSync(join(dir, CLIENT));
-}
-
 export async function cairnSystem(name: string, checkout: string, kind: keyof typeof NETWORKS): Promise<System> {
   const command = join(checkout, COMMAND);
-  const client = (await import(pathToFileURL(join(checkout, CLIENT)).href)) as Client;
+  const client = await loadClient(checkout);
   const { engine, producers } = NETWORKS[kind];
   const prepare = async ({ dir, basePort }: ClusterPlace, application: string, writer: Writer): Promise<Cluster> => {
     const flags = `--engine ${engine} --producers ${producers} --followers 0 --base-port ${basePort} --newest-rules`;
@@ -51,10 +39,10 @@ export async function cairnSystem(name: string, checkout: string, kind: keyof ty
     const consortium = await Consortium.found({ ...place, producers, followers: 0, checkout });
     return makeCluster(consortium.nodes, command, (url) => connectBuyers(client, url, consortium));
   };
-  const hasConsortium = engine === "bft" && existsSync(join(checkout, ACCOUNTS));
+  const hasConsortium = engine === "bft" && hasAccounts(checkout);
   return {
     name,
-    version: (await runProgram(process.execPath, [command, "--version"])).trim(),
+    version: await readVersion(checkout),
     prepare: (place) => prepare(place, "kv", valueWriter),
     prepareOrders: {
       orders: (place) => prepare(place, writeProject(place.dir, ORDERS, checkout), orderWriter),

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 import { join } from "node:path";
 import { lengthDelimitedBytes, writeLengthPrefix } from "../../../chain/block/scan.ts";
-import { ServerProcess } from "./programs.ts";
+import { ServerProcess } from "../comparison/programs.ts";
 import {
   type Cluster,
   type ClusterPlace,

@@ -1,11 +1,7 @@
 /** One turn of a system in the comparison: a new cluster, on which the chosen rows are measured one after another. */
-import { once } from "node:events";
-import { createServer } from "node:net";
 import { makeScratch, removeScratch } from "../../../src/inspect/scratch.ts";
-import { poll } from "../../network/processes.ts";
-import { processorSecondsOf, residentMegabytesOf } from "../../network/usage.ts";
-import { quantile } from "../common.ts";
-import { besideBusyProcesses } from "./programs.ts";
+import { type LoadEnd, measureLoad } from "../comparison/load.ts";
+import { besideBusyProcesses, eventually, requireFree } from "../comparison/programs.ts";
 import {
   type Cluster,
   type ClusterPlace,
@@ -21,18 +17,8 @@ import {
 export const ROWS = ["cold", "warm", "busy", "64", "1024", "catch-up", "failover", ...ORDER_ROWS] as const;
 export type RowName = (typeof ROWS)[number];
 
-export interface Figures {
-  readonly p50Ms?: number;
-  readonly p99Ms?: number;
-  readonly writesPerSecond?: number;
-  /** CPU time of all servers together for a write, µs. */
-  readonly serversUs?: number;
-  /** CPU time of the client for a write, µs. */
-  readonly clientUs?: number;
-  /** Resident memory of the largest server. */
-  readonly residentMegabytes?: number;
-  readonly seconds?: number;
-}
+export type Figure = "p50Ms" | "p99Ms" | "writesPerSecond" | "serversUs" | "clientUs" | "residentMegabytes" | "seconds";
+type Figures = Partial<Record<Figure, number>>;
 
 export interface TurnSettings {
   readonly rows: readonly RowName[];
@@ -69,7 +55,7 @@ export async function measureTurn(
     if (prepare === undefined || !rows.includes(row)) continue;
     await withCluster(basePort, prepare, (cluster) =>
       atLeader(cluster, async (connection) => {
-        await load(cluster, connection, ORDERS_IN_FLIGHT, { writes: warmUp });
+        await load(cluster, connection, ORDERS_IN_FLIGHT, { calls: warmUp });
         const figures = await load(cluster, connection, ORDERS_IN_FLIGHT, { seconds });
         await connection.checkState?.();
         report(row, figures);
@@ -88,14 +74,14 @@ async function measureValues(
     const run = (inFlight: number, end: LoadEnd): Promise<Figures> => load(cluster, connection, inFlight, end);
     // The first write may wait for links between the servers.
     await connection.write();
-    if (rows.includes("cold")) report("cold", await run(1, { writes: COLD_WRITES }));
-    if (rows.includes("warm") || rows.includes("busy")) await run(WARM_UP_IN_FLIGHT, { writes: warmUp });
+    if (rows.includes("cold")) report("cold", await run(1, { calls: COLD_WRITES }));
+    if (rows.includes("warm") || rows.includes("busy")) await run(WARM_UP_IN_FLIGHT, { calls: warmUp });
     if (rows.includes("warm")) report("warm", await run(1, { seconds }));
     if (rows.includes("busy")) report("busy", await besideBusyProcesses(BUSY_PROCESSES, () => run(1, { seconds })));
   });
   for (const row of rows.filter((each) => each === "64" || each === "1024")) {
     await atLeader(cluster, async (connection) => {
-      await load(cluster, connection, Number(row), { writes: warmUp });
+      await load(cluster, connection, Number(row), { calls: warmUp });
       report(row, await load(cluster, connection, Number(row), { seconds }));
     });
   }
@@ -124,26 +110,6 @@ async function withCluster(
   }
 }
 
-/** Throws if a program listens on the port: the benchmark would write to that program instead of its own server. */
-async function requireFree(port: number): Promise<void> {
-  const probe = createServer().listen(port, "127.0.0.1");
-  try {
-    await once(probe, "listening");
-  } catch {
-    throw new Error(`port ${port} is in use; choose other ports with --base-port`);
-  }
-  await once(probe.close(), "close");
-}
-
-/** Asks until there is an answer. Errors are expected while servers start, so only the last error is reported. */
-async function eventually<T>(what: string, timeoutMs: number, ask: () => Promise<T | undefined>): Promise<T> {
-  let last = "";
-  const note = (error: Error): undefined => void (last = ` (${error.message})`);
-  return poll(what, timeoutMs, () => ask().catch(note)).catch((error: Error) => {
-    throw new Error(error.message + last);
-  });
-}
-
 function leaderOf(cluster: Cluster): Promise<Server> {
   return eventually("a leader", PATIENCE_MS, () => cluster.leader());
 }
@@ -157,42 +123,15 @@ async function atLeader(cluster: Cluster, work: (connection: Connection) => Prom
   }
 }
 
-type LoadEnd = { readonly writes: number } | { readonly seconds: number };
-
-/** Keeps a number of writes in flight. The figures cover all writes, from the first request to the last answer. */
+/** Keeps a number of writes in flight. */
 export async function load(
   { servers }: Pick<Cluster, "servers">,
   connection: Connection,
   inFlight: number,
   end: LoadEnd,
 ): Promise<Figures> {
-  const serverSeconds = (): number => servers.reduce((sum, { pid }) => sum + processorSecondsOf(pid), 0);
-  const [serversBefore, clientBefore, began] = [serverSeconds(), process.cpuUsage(), performance.now()];
-  const until = "seconds" in end ? began + 1_000 * end.seconds : Number.POSITIVE_INFINITY;
-  let left = "writes" in end ? end.writes : Number.POSITIVE_INFINITY;
-  let failure: Error | undefined;
-  const latencies: number[] = [];
-  const writer = async (): Promise<void> => {
-    for (let sent = performance.now(); failure === undefined && sent < until && left-- > 0;) {
-      await connection.write();
-      const answered = performance.now();
-      latencies.push(answered - sent);
-      sent = answered;
-    }
-  };
-  await Promise.all(Array.from({ length: inFlight }, () => writer().catch((error: Error) => (failure ??= error))));
-  if (failure !== undefined) throw failure;
-  const elapsedMs = performance.now() - began;
-  const { user, system } = process.cpuUsage(clientBefore);
-  const writes = latencies.length;
-  return {
-    serversUs: (1e6 * (serverSeconds() - serversBefore)) / writes,
-    clientUs: (user + system) / writes,
-    writesPerSecond: (1_000 * writes) / elapsedMs,
-    p50Ms: quantile(latencies, 0.5),
-    p99Ms: quantile(latencies, 0.99),
-    residentMegabytes: Math.max(...servers.map(({ pid }) => residentMegabytesOf(pid))),
-  };
+  const { perSecond, ...figures } = await measureLoad({ servers, call: () => connection.write(), inFlight, end });
+  return { ...figures, writesPerSecond: perSecond };
 }
 
 /** Measures the time from the start of a follower until it has applied the entries that were written while it was down. */
@@ -202,7 +141,7 @@ async function catchUp(cluster: Cluster, entries: number): Promise<Figures> {
   const connection = await leader.connect();
   try {
     await follower.kill();
-    await load(cluster, connection, FILL_IN_FLIGHT, { writes: entries });
+    await load(cluster, connection, FILL_IN_FLIGHT, { calls: entries });
   } finally {
     connection.close();
   }

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
-import { ServerProcess } from "./programs.ts";
+import { ServerProcess } from "../comparison/programs.ts";
 import {
   type Cluster,
   type ClusterPlace,

@@ -1,28 +1,63 @@
-/** Processes of the comparison besides Cairn's nodes: servers of other systems, and busy processes. */
+/** Processes of a comparison: their ports and their start, servers of other systems, and busy processes. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { endWithThisProcess, runProgram } from "../../network/processes.ts";
+import { createServer } from "node:net";
+import { endWithThisProcess, poll, runProgram } from "../../network/processes.ts";
 
 /** Version of a program on the PATH, or undefined if there is no such program. */
-export async function versionOf(program: string): Promise<string | undefined> {
+export async function versionOf(program: string, word = "--version"): Promise<string | undefined> {
   try {
-    return /\d{1,9}\.\d{1,9}\.\d{1,9}/.exec((await runProgram(program, ["--version"])).slice(0, 200))?.[0] ?? "unknown";
+    return /\d{1,9}\.\d{1,9}\.\d{1,9}/.exec((await runProgram(program, [word])).slice(0, 200))?.[0] ?? "unknown";
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
     throw error;
   }
 }
 
+/** Throws if a program listens on the port: the benchmark would write to that program instead of its own server. */
+export async function requireFree(port: number): Promise<void> {
+  const probe = createServer().listen(port, "127.0.0.1");
+  try {
+    await once(probe, "listening");
+  } catch {
+    throw new Error(`port ${port} is in use; choose other ports with --base-port`);
+  }
+  await once(probe.close(), "close");
+}
+
+/**
+ * Asks until there is an answer. Errors are expected while servers start, so only the last error is reported.
+ * @param onError runs before the next attempt, and ends the wait if it rejects
+ */
+export async function eventually<T>(
+  what: string,
+  timeoutMs: number,
+  ask: () => Promise<T | undefined>,
+  onError?: () => Promise<void>,
+): Promise<T> {
+  let last = "";
+  const note = async (error: Error): Promise<undefined> => {
+    last = ` (${error.message})`;
+    await onError?.();
+  };
+  return poll(what, timeoutMs, () => ask().catch(note)).catch((error: Error) => {
+    throw new Error(error.message + last);
+  });
+}
+
 /** A server's process, which can be killed and started again. */
 export class ServerProcess {
   readonly #program: string;
   readonly #args: readonly string[];
+  readonly #env: NodeJS.ProcessEnv;
   #child: ChildProcess | undefined;
   #stderr = "";
 
-  constructor(program: string, args: readonly string[]) {
+  /** @param env variables besides those of this process */
+  constructor(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
     this.#program = program;
     this.#args = args;
+    this.#env = env;
   }
 
   get pid(): number | undefined {
@@ -32,15 +67,18 @@ export class ServerProcess {
   async start(): Promise<void> {
     // Variables such as ETCD_DATA_DIR belong to the user's own servers.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ETCD_")));
-    const child = spawn(this.#program, this.#args, { stdio: ["ignore", "ignore", "pipe"], env });
+    const child = spawn(this.#program, this.#args, {
+      stdio: ["ignore", "ignore", "pipe"],
+      env: { ...env, ...this.#env },
+    });
     this.#child = child;
     endWithThisProcess(child, () => child.kill("SIGKILL"));
     child.stderr.on("data", (chunk: Buffer) => (this.#stderr = (this.#stderr + chunk.toString()).slice(-1_000)));
     await once(child, "spawn");
   }
 
-  async kill(): Promise<void> {
-    if (this.#child !== undefined) await kill(this.#child);
+  async kill(signal?: NodeJS.Signals): Promise<void> {
+    if (this.#child !== undefined) await kill(this.#child, signal);
   }
 
   /** Throws if the process has ended, with its last output. */
@@ -54,10 +92,10 @@ function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
   return exitCode !== null || signalCode !== null;
 }
 
-async function kill(child: ChildProcess): Promise<void> {
+async function kill(child: ChildProcess, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
   if (hasEnded(child)) return;
   const exited = once(child, "exit");
-  child.kill("SIGKILL");
+  child.kill(signal);
   await exited;
 }
 
@@ -83,6 +121,6 @@ export async function besideBusyProcesses<T>(count: number, work: () => Promise<
     for (const { stdin } of children) stdin.end("\n");
     return await work();
   } finally {
-    await Promise.all(children.map(kill));
+    await Promise.all(children.map((child) => kill(child)));
   }
 }

@@ -1,0 +1,60 @@
+/** Keeps calls in flight, and measures their rate, latency and cost. */
+import { ioBytes, processorSecondsOf, residentMegabytesOf } from "../../network/usage.ts";
+import { quantile, sumOf } from "../common.ts";
+
+export type LoadEnd = { readonly calls: number } | { readonly seconds: number };
+
+export interface Load {
+  readonly servers: readonly { readonly pid: number | undefined }[];
+  /** Makes a call for the caller with this index. A conflict is no success, and a rejection ends the load. */
+  readonly call: (caller: number) => Promise<"conflict" | void>;
+  readonly inFlight: number;
+  readonly end: LoadEnd;
+  /** Waits for servers that lag. Their work counts as cost, but the wait does not lower the rate. */
+  readonly settle?: () => Promise<unknown>;
+}
+
+/** The figures cover all calls, from the first request to the last answer. Costs are divided among the successes. */
+export async function measureLoad({ servers, call, inFlight, end, settle }: Load) {
+  const serverSeconds = (): number => sumOf(servers, ({ pid }) => processorSecondsOf(pid));
+  const writtenBytes = (): number => sumOf(servers, ({ pid }) => ioBytes(pid, "write_bytes") ?? 0);
+  const before = { seconds: serverSeconds(), bytes: writtenBytes(), client: process.cpuUsage() };
+  const began = performance.now();
+  const until = "seconds" in end ? began + 1_000 * end.seconds : Number.POSITIVE_INFINITY;
+  let left = "calls" in end ? end.calls : Number.POSITIVE_INFINITY;
+  let failure: Error | undefined;
+  let conflicts = 0;
+  const latencies: number[] = [];
+  const keepCalling = async (caller: number): Promise<void> => {
+    for (let sent = performance.now(); failure === undefined && left-- > 0;) {
+      const outcome = await call(caller);
+      const answered = performance.now();
+      if (outcome === "conflict") conflicts++;
+      else latencies.push(answered - sent);
+      if (answered >= until) return;
+      sent = answered;
+    }
+  };
+  await Promise.all(
+    Array.from({ length: inFlight }, (_, caller) => keepCalling(caller).catch((error: Error) => (failure ??= error))),
+  );
+  if (failure !== undefined) throw failure;
+  const elapsedMs = performance.now() - began;
+  const { user, system } = process.cpuUsage(before.client);
+  await settle?.();
+  const successes = latencies.length;
+  if (successes === 0) throw new Error("no call succeeded");
+  return {
+    perSecond: (1_000 * successes) / elapsedMs,
+    p50Ms: quantile(latencies, 0.5),
+    p99Ms: quantile(latencies, 0.99),
+    conflictPercent: (100 * conflicts) / (conflicts + successes),
+    /** CPU time of all servers together. */
+    serversUs: (1e6 * (serverSeconds() - before.seconds)) / successes,
+    clientUs: (user + system) / successes,
+    /** Bytes that all servers together wrote to disk. */
+    writtenBytes: (writtenBytes() - before.bytes) / successes,
+    /** Resident memory of the largest server. */
+    residentMegabytes: Math.max(...servers.map(({ pid }) => residentMegabytesOf(pid))),
+  };
+}

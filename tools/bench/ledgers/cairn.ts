@@ -1,0 +1,101 @@
+/** The bank on the consortium preset of a checkout. Clients use HTTPS and a token. */
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import tls from "node:tls";
+import type { NodeKey } from "../../../src/directory/keys.ts";
+import { Consortium, readAdminKey, readKey } from "../../consortium/consortium.ts";
+import { type NodeProcess, runProgram } from "../../network/processes.ts";
+import { type Client, COMMAND, loadClient } from "../comparison/checkouts.ts";
+import { type Member, ORGANISATIONS, type StartLedger, TIMEOUT_MS } from "./ledger.ts";
+
+/** tools/fabric/chaincode/bank.cjs is the same bank for Fabric. */
+const BANK = `
+import { accounts, allow } from "cairn-ledger/accounts/v2";
+import { application, collection, fail } from "cairn-ledger/application";
+import { z } from "zod";
+
+const name = z.string().min(1).max(64);
+const amount = z.number().int().positive();
+const clerk = allow("clerk");
+
+export default application("bank", { balances: collection<number>() })
+  .strict()
+  .use(accounts({ roles: ["clerk"] }))
+  .operation("open", z.object({ ids: z.array(name), amount }), clerk, ({ ids, amount }, { balances }) => {
+    for (const id of ids) balances.set(id, amount);
+  })
+  .operation("transfer", z.object({ from: name, to: name, amount }), clerk, ({ from, to, amount }, { balances }) => {
+    const source = balances.get(from) ?? fail("NO_BALANCE", from);
+    const target = balances.get(to) ?? fail("NO_BALANCE", to);
+    if (from === to || source < amount) fail("REFUSED", from);
+    balances.set(from, source - amount);
+    balances.set(to, target + amount);
+  })
+  .query("balance", z.object({ id: name, nonce: z.number() }), ({ id }, { balances }) => balances.get(id) ?? null)
+  .query("page", z.object({ after: z.string() }), ({ after }, { balances }) => [
+    ...balances.entries({ after, limit: 2000 }),
+  ]);
+`;
+
+type Call = (input: object, options: { readonly timeoutMs: number }) => Promise<unknown>;
+
+interface BankClient {
+  readonly submit: Record<"addAccount" | "open" | "transfer", Call>;
+  readonly query: Record<"balance" | "page", Call>;
+}
+
+export async function prepareCairn(checkout: string, isTrusted: boolean): Promise<StartLedger> {
+  if (tls.setDefaultCACertificates === undefined) throw new Error("this benchmark needs Node.js 24.5 or newer");
+  const client = await loadClient(checkout);
+  return async (place) => {
+    const token = await configureNodes(place.dir);
+    const options = { producers: ORGANISATIONS.length, followers: 0, checkout, source: BANK, isTrusted };
+    const { nodes } = await Consortium.found({ ...place, ...options });
+    // `NodeProcess` takes a shortcut for the command of this build. By the project's link all checkouts start alike.
+    const command = join(place.dir, "node_modules", "cairn-ledger", COMMAND);
+    await Promise.all(nodes.map((node) => node.start([], command)));
+    return Promise.all(nodes.map((node) => connectClerk(client, node, command, token)));
+  };
+}
+
+/** Makes a certificate that this process trusts, and sets the variables that the nodes inherit. Returns their token. */
+async function configureNodes(dir: string): Promise<string> {
+  const key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key";
+  const names = "-subj /CN=bank -addext subjectAltName=IP:127.0.0.1";
+  await runProgram("openssl", `req -x509 ${key} ${names} -out tls.crt`.split(" "), { cwd: dir });
+  tls.setDefaultCACertificates([readFileSync(join(dir, "tls.crt"), "utf8")]);
+  const token = randomUUID();
+  Object.assign(process.env, {
+    CAIRN_HTTP_CERTIFICATE: join(dir, "tls.crt"),
+    CAIRN_HTTP_CERTIFICATE_KEY: join(dir, "tls.key"),
+    CAIRN_HTTP_TOKEN: token,
+    CAIRN_HTTP_READ_WITHOUT_TOKEN: "false",
+    // Snapshots come by the clock, so they would disturb only some turns.
+    CAIRN_STORAGE_SNAPSHOT_SECONDS: "0",
+  });
+  return token;
+}
+
+async function connectClerk(
+  { CairnClient }: Client,
+  node: NodeProcess,
+  command: string,
+  token: string,
+): Promise<Member> {
+  const client = new CairnClient(node.url.replace("http:", "https:"), { token, onStale: () => undefined });
+  const signAs = (signer: NodeKey) => client.for("bank", { signer }) as unknown as BankClient;
+  const keyFile = join(node.node.dir, "..", "clerk.key");
+  await runProgram(process.execPath, [command, "keys", "generate", keyFile]);
+  const key = readKey(keyFile);
+  const [admin, clerk] = [signAs(readAdminKey(node.node.dir)), signAs(key)];
+  const options = { timeoutMs: TIMEOUT_MS };
+  await admin.submit.addAccount({ name: "clerk", roles: ["clerk"], key: key.publicKey }, options);
+  return {
+    servers: [node],
+    submit: async (name, input) => void (await clerk.submit[name](input, options)),
+    query: (name, input) => clerk.query[name](input, options),
+    stopNode: () => node.end("SIGTERM"),
+    startNode: () => node.start([], command),
+  };
+}

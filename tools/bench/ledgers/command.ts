@@ -1,0 +1,114 @@
+/** `cairn bench ledgers`: compares a consortium of Cairn with Hyperledger Fabric, and with other checkouts of Cairn. */
+import { constants } from "node:os";
+import { join } from "node:path";
+import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { ENDING_SIGNALS } from "../../../src/system/signals.ts";
+import { duration, type FlagsOf, integer, parse, someOf } from "../common.ts";
+import { addCheckout, hasAccounts, nameColumn, readVersion } from "../comparison/checkouts.ts";
+import { versionOf } from "../comparison/programs.ts";
+import { printReport } from "../comparison/report.ts";
+import { type Column, takeTurns } from "../comparison/turns.ts";
+import { PACKAGE } from "../project.ts";
+import { REPEATED_INPUTS } from "./bank.ts";
+import { findBinaries } from "./fabric.ts";
+import { makeLayout } from "./measurements.ts";
+import { runTurn, type Turn } from "./turn.ts";
+
+const SYSTEMS = ["isolated", "trusted"] as const;
+
+function makeCommand() {
+  return new Command("bench ledgers")
+    .description(
+      "Measures a bank of four organisations with BFT, TLS and roles, on Cairn and on Hyperledger Fabric.\n" +
+        "The exit status is 1 if a call fails, or if any organisation has a wrong balance.",
+    )
+    .option(
+      "--systems <list>",
+      `how this build runs the code: some of ${SYSTEMS.join(",")} (default: all)`,
+      someOf(SYSTEMS),
+    )
+    .option(
+      "--cairn <dir>",
+      "another built checkout, with its own commands and client and isolated code; repeatable",
+      addCheckoutWithAccounts,
+    )
+    .option(
+      "--fabric <dir>",
+      "a folder with the binaries of Fabric 3.1; needs tools/fabric of a checkout",
+      findBinaries,
+    )
+    .option("--repeat <n>", "number of turns; the report has medians and ranges", integer(1, 99), 3)
+    .option("--seconds <duration>", "time of each row under load; a bare number is seconds", duration("s", 1, 600), 5)
+    .option("--warm-up <duration>", "time under load before the first of those rows", duration("s", 0, 600), 10)
+    .option("--inflight <n>", "calls in flight, spread over the organisations", integer(1, 1_024), 256)
+    .option("--accounts <n>", "number of balances", integer(2, 1_000_000), 10_000)
+    .option("--base-port <port>", "first port that the servers use", integer(1024, 65_000), 27_600)
+    .option("--json", "print the report as JSON, with the figures of each turn", false)
+    .addHelpText(
+      "after",
+      `
+Rows:
+  transfers     signed transfers between random accounts, each until its commit
+  queries       reads of a balance whose inputs never repeat, so that no answer can be reused
+  repeated      reads of the same ${REPEATED_INPUTS} balances
+  lone          one transfer at a time, and the bytes that each organisation writes for it
+  restart       time from the start of a stopped node until it answers a query
+  first-commit  time from an empty folder to the first commit
+
+Each system takes about a minute for a turn. Ctrl-C reports the finished turns as a partial result.
+The servers keep their data below TMPDIR, which must be on a disk. Their CPU time and writes come from /proc.
+The benchmark needs openssl on the PATH.
+
+Examples:
+  cairn bench ledgers
+  cairn bench ledgers --systems isolated --cairn ../before
+  cairn bench ledgers --fabric ../fabric/bin --repeat 5 --json > report.json`,
+    );
+}
+
+function addCheckoutWithAccounts(dir: string, earlier: readonly string[] | undefined): string[] {
+  const checkouts = addCheckout(dir, earlier);
+  if (!hasAccounts(dir)) throw new InvalidArgumentError("must be a checkout of release 0.4.0 or later");
+  return checkouts;
+}
+
+/**
+ * Runs the command.
+ * @returns the exit status: 1 if a turn failed, or 128 plus the number of the signal that stopped the run
+ */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
+  const status = parse(command, argv);
+  if (status !== undefined) return status;
+  const flags = command.opts();
+  if ((await versionOf("openssl", "version")) === undefined) {
+    process.stderr.write("openssl is not on the PATH; install it, because it makes the certificate of the nodes\n");
+    return 1;
+  }
+  const stop = new AbortController();
+  const columns = await makeColumns(flags, stop.signal);
+  for (const signal of ENDING_SIGNALS) process.on(signal, () => stop.abort(128 + constants.signals[signal]));
+  const results = await takeTurns(columns, flags.repeat, stop.signal);
+  printReport(columns, results, makeLayout(flags), flags);
+  if (stop.signal.aborted) return stop.signal.reason as number;
+  return results.failures.length === 0 ? 0 : 1;
+}
+
+async function makeColumns(flags: FlagsOf<typeof makeCommand>, signal: AbortSignal): Promise<Column[]> {
+  const columns: Column[] = [];
+  const add = (name: string, version: string, system: Turn["system"]): void => {
+    const measure: Column["measure"] = async (report, note) => {
+      note("founding a network");
+      const rows = await runTurn({ ...flags, system }, note, signal);
+      for (const [row, figures] of Object.entries(rows)) report(row, figures);
+    };
+    columns.push({ name, version, measure });
+  };
+  const version = await readVersion(PACKAGE);
+  for (const name of flags.systems ?? SYSTEMS) add(name, version, { checkout: PACKAGE, isTrusted: name === "trusted" });
+  for (const checkout of flags.cairn ?? [])
+    add(nameColumn("isolated", checkout, columns), await readVersion(checkout), { checkout, isTrusted: false });
+  if (flags.fabric !== undefined)
+    add("fabric", (await versionOf(join(flags.fabric, "orderer"), "version")) ?? "unknown", { binaries: flags.fabric });
+  return columns;
+}

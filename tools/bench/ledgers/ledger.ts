@@ -1,0 +1,28 @@
+/** The interface behind which `cairn bench ledgers` treats Cairn and Hyperledger Fabric alike. */
+import type { Load } from "../comparison/load.ts";
+
+export const ORGANISATIONS = [0, 1, 2, 3];
+/** Number of ports that each organisation may use. */
+export const PORTS_EACH = 10;
+/** Time after which a call or a start counts as failed, ms. */
+export const TIMEOUT_MS = 120_000;
+
+/** The servers of one organisation, and a clerk's client that asks only them. */
+export interface Member {
+  readonly servers: Load["servers"];
+  /** Resolves at the commit, or when the transaction has lost against a concurrent one. Rejects otherwise. */
+  submit(name: "open" | "transfer", input: object): Promise<"conflict" | void>;
+  query(name: "balance" | "page", input: object): Promise<unknown>;
+  /** Stops the server that holds the state, with SIGTERM. */
+  stopNode(): Promise<unknown>;
+  startNode(): Promise<void>;
+}
+
+export interface Place {
+  /** An empty directory. */
+  readonly dir: string;
+  readonly basePort: number;
+}
+
+/** Founds and starts a network that runs the bank. Its servers end with this process. */
+export type StartLedger = (place: Place) => Promise<Member[]>;

@@ -1,0 +1,99 @@
+/** The rows of `cairn bench ledgers`, which are measured one after another on a new network. */
+import { type Load, measureLoad } from "../comparison/load.ts";
+import type { Layout } from "../comparison/report.ts";
+import type { Figures } from "../comparison/turns.ts";
+import { Bank, REPEATED_INPUTS } from "./bank.ts";
+import type { Member } from "./ledger.ts";
+
+export interface Workload {
+  readonly accounts: number;
+  readonly inflight: number;
+  /** Time of each row under load. */
+  readonly seconds: number;
+  /** Time of the warm-up, s. One half is transfers, and the other half queries. */
+  readonly warmUp: number;
+}
+
+/** Transfers in flight during the warm-up. They are few, so that the code for each block runs often, too. */
+const WARM_UP_IN_FLIGHT = 32;
+
+export function makeLayout({ inflight }: Workload): Layout {
+  const rate = ["perSecond", "serversUs", "clientUs"];
+  return {
+    rows: [
+      { row: "transfers", title: `transfers, ${inflight} in flight`, figures: [...rate, "conflictPercent"] },
+      { row: "queries", title: `queries with new inputs, ${inflight} in flight`, figures: rate },
+      { row: "repeated", title: `queries that repeat ${REPEATED_INPUTS} inputs, ${inflight} in flight`, figures: rate },
+      { row: "lone", title: "one transfer at a time", figures: ["p50Ms", "writtenKiB", "serversUs", "clientUs"] },
+      { row: "restart", title: "restart of a node", figures: ["seconds"] },
+      { row: "first-commit", title: "from an empty folder to the first commit", figures: ["seconds"] },
+    ],
+    units: {
+      perSecond: "per second",
+      serversUs: "CPU of all servers, µs each",
+      clientUs: "CPU of the client, µs each",
+      conflictPercent: "conflicts, %",
+      p50Ms: "p50, ms",
+      writtenKiB: "written to each disk, KiB",
+      seconds: "s",
+    },
+    showsRanges: true,
+  };
+}
+
+/** Returns the figures by row. Rejects if a call fails or a balance is wrong, so that no figure of that network counts. */
+export async function measureLedger(
+  start: () => Promise<Member[]>,
+  { accounts, inflight, seconds, warmUp }: Workload,
+  note: (text: string) => void,
+): Promise<Record<string, Figures>> {
+  const rows: Record<string, Figures> = {};
+  const record = (row: string, figures: Figures): void => {
+    rows[row] = figures;
+    const rate = figures["perSecond"];
+    note(`${row}, ${rate === undefined ? `${figures["seconds"]?.toFixed(1)} s` : `${Math.round(rate)} a second`}`);
+  };
+
+  const began = performance.now();
+  const members = await start();
+  const bank = new Bank(members, accounts);
+  await bank.commitFirst(0);
+  record("first-commit", measureSince(began));
+  await bank.openAccounts();
+  note("opened the accounts");
+
+  const load = { servers: members.flatMap(({ servers }) => servers), inFlight: inflight, end: { seconds } };
+  const transfers: Load = { ...load, call: (caller) => bank.transfer(caller), settle: () => bank.settle() };
+  const queries: Load = { ...load, call: (caller) => bank.queryNew(caller) };
+  if (warmUp > 0) {
+    const end = { seconds: warmUp / 2 };
+    await measureLoad({ ...transfers, inFlight: Math.min(inflight, WARM_UP_IN_FLIGHT), end });
+    await measureLoad({ ...queries, end });
+    note("warmed up");
+  }
+  // The queries come first, while the connections of the warm-up are open.
+  record("queries", await measureLoad(queries));
+  record("repeated", await measureLoad({ ...load, call: (caller) => bank.queryRepeated(caller) }));
+  record("transfers", await measureLoad(transfers));
+  const lone = await measureLoad({ ...transfers, inFlight: 1 });
+  record("lone", { ...lone, writtenKiB: lone.writtenBytes / 1_024 / members.length });
+  record("restart", await measureRestart(bank, members));
+  await bank.checkState();
+  note("every organisation has the right balances");
+  return rows;
+}
+
+/** Measures the time from the start of a node that has missed no transaction until it answers with the newest state. */
+async function measureRestart(bank: Bank, members: readonly Member[]): Promise<Figures> {
+  const newest = await bank.settle();
+  const last = members.at(-1) as Member;
+  await last.stopNode();
+  const began = performance.now();
+  await last.startNode();
+  await bank.awaitAccount(members.length - 1, newest);
+  return measureSince(began);
+}
+
+function measureSince(began: number): Figures {
+  return { seconds: (performance.now() - began) / 1_000 };
+}

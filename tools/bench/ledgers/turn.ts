@@ -1,0 +1,46 @@
+/** Runs the turn of a system in a new process, so that no system finds a client that an earlier one has warmed up. */
+import { fork } from "node:child_process";
+import { once } from "node:events";
+import { tmpdir } from "node:os";
+import { extname } from "node:path";
+import { killGroup } from "../../network/processes.ts";
+import type { Figures } from "../comparison/turns.ts";
+import type { Workload } from "./measurements.ts";
+
+export interface Turn extends Workload {
+  readonly system: { readonly checkout: string; readonly isTrusted: boolean } | { readonly binaries: string };
+  readonly basePort: number;
+}
+
+type Outcome = { readonly rows: Record<string, Figures> } | { readonly failure: string };
+export type TurnMessage = Outcome | { readonly progress: string };
+
+const PROGRAM = new URL(`./turnProcess${extname(import.meta.url)}`, import.meta.url);
+
+/** Returns the figures by row. Settles when the process has ended, also after an abort. */
+export async function runTurn(
+  turn: Turn,
+  note: (text: string) => void,
+  signal: AbortSignal,
+): Promise<Record<string, Figures>> {
+  // No setting or cache of the user reaches the servers. In a group of their own, they do not get the terminal's Ctrl-C.
+  const child = fork(PROGRAM, [JSON.stringify(turn)], {
+    env: { PATH: process.env["PATH"], TMPDIR: tmpdir() },
+    execArgv: [],
+    detached: true,
+    stdio: ["ignore", "ignore", "inherit", "ipc"],
+  });
+  let outcome = { failure: "the process of the client ended without a result" } as Outcome;
+  child.on("message", (message: TurnMessage) => {
+    if ("progress" in message) note(message.progress);
+    else outcome = message;
+  });
+  const onAbort = (): void => void child.kill("SIGTERM");
+  signal.addEventListener("abort", onAbort);
+  await once(child, "close");
+  signal.removeEventListener("abort", onAbort);
+  // A process that has crashed leaves its servers behind.
+  killGroup(child);
+  if ("failure" in outcome) throw new Error(outcome.failure);
+  return outcome.rows;
+}

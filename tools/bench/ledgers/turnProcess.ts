@@ -1,0 +1,34 @@
+/** The process of one turn. Its exit kills the servers and removes their files. */
+import { resolve } from "node:path";
+import { makeScratch } from "../../../src/inspect/scratch.ts";
+import { eventually, requireFree } from "../comparison/programs.ts";
+import { prepareCairn } from "./cairn.ts";
+import { prepareFabric } from "./fabric.ts";
+import { ORGANISATIONS, PORTS_EACH } from "./ledger.ts";
+import { measureLedger } from "./measurements.ts";
+import type { Turn, TurnMessage } from "./turn.ts";
+
+/** The killed servers of the turn before release their ports within this time, ms. */
+const RELEASE_MS = 3_000;
+
+function send(message: TurnMessage): Promise<unknown> {
+  return new Promise((sent) => process.send?.(message, sent));
+}
+
+async function measureTurn({ system, basePort, ...workload }: Turn): Promise<TurnMessage> {
+  const start = await ("binaries" in system
+    ? prepareFabric(system.binaries)
+    : prepareCairn(system.checkout, system.isTrusted));
+  const ports = Array.from({ length: ORGANISATIONS.length * PORTS_EACH }, (_, index) => basePort + index);
+  await eventually("free ports", RELEASE_MS, () => Promise.all(ports.map(requireFree)));
+  const dir = resolve(makeScratch("cairn-ledgers-"));
+  // Commands and servers keep their caches in these folders, so each turn begins without any.
+  Object.assign(process.env, { HOME: dir, TMPDIR: dir });
+  const note = (progress: string): void => void send({ progress });
+  return { rows: await measureLedger(() => start({ dir, basePort }), workload, note) };
+}
+
+process.on("disconnect", () => process.exit());
+const turn = JSON.parse(String(process.argv[2])) as Turn;
+await send(await measureTurn(turn).catch((error: Error) => ({ failure: error.message })));
+process.exit();
