@@ -13,7 +13,7 @@ export const NOT_JSON = "is not JSON";
 
 /** The value, or why there is none. The reason follows a name of the text, such as "the body". */
 export function parseJson(text: string): Result<unknown, string> {
-  const fault = faultOf(text);
+  const fault = findLoss(text);
   if (fault !== undefined) return err(fault);
   try {
     return ok(JSON.parse(text) as unknown);
@@ -22,8 +22,8 @@ export function parseJson(text: string): Result<unknown, string> {
   }
 }
 
-/** Looks at brackets and numbers only. Nothing is parsed; strings are skipped. */
-function faultOf(text: string): string | undefined {
+/** Finds what could not be kept. Looks at brackets and numbers only. Nothing is parsed; strings are skipped. */
+export function findLoss(text: string): string | undefined {
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);

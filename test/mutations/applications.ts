@@ -59,7 +59,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "accounts",
     name: "the accounts of a removed organisation still sign",
     file: "src/accounts/v2/members.ts",
-    find: "return organisations.has(organisation) ? {",
+    find: "return state.organisations.has(organisation) ? {",
     replace: 'return organisation !== "" ? {',
     tests: MODEL,
   },

@@ -86,10 +86,10 @@ export type Policy<P, Input> =
 /** The accounts behind an operation. The outermost guard finds them, and the guards of nested calls take them from there. */
 class Identity implements Principal {
   /** The first is the account for which the operation runs. */
-  readonly signers: readonly Signer[];
-  readonly author: string;
+  declare readonly signers: readonly Signer[];
+  declare readonly author: string;
   /** An organisation can make any number of accounts and keys, so its scheduled calls count together. */
-  readonly party: string;
+  declare readonly party: string;
   constructor(signers: readonly Signer[]) {
     this.signers = signers;
     this.author = (signers[0] as Signer).key;
@@ -97,8 +97,8 @@ class Identity implements Principal {
   }
 }
 
-function identityOf({ principal }: GuardedCall<unknown>, state: View, context: CallContext): Identity {
-  return principal instanceof Identity ? principal : new Identity([signerOf(state, context.author)]);
+function identityOf(call: GuardedCall<unknown>, state: View, context: CallContext): Identity {
+  return call.principal instanceof Identity ? call.principal : new Identity([signerOf(state, context.author)]);
 }
 
 function requireRole(caller: Caller, roles: readonly string[] | undefined): void {
@@ -124,7 +124,7 @@ export function allow<P, Input>(
 ): Guard<P, Input, { readonly caller: Caller<RoleOf<P>> }> {
   const roles = role === undefined ? undefined : listOf<string>(role);
   const guard: Guard<AccountParts, Input, { readonly caller: Caller }> = {
-    admit: (_, state, { author }) => requireRole(signerOf(state, author), roles),
+    admit: (_, state, context) => requireRole(signerOf(state, context.author), roles),
     run(call, state, context, next) {
       const identity = identityOf(call, state, context);
       const caller = callerOf(identity.signers[0] as Signer);

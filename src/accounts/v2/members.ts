@@ -26,24 +26,27 @@ export interface Founding {
 }
 
 /** The account for which a key signs at present; undefined if there is none. */
-export function findSigner({ authorNames, namedAccounts, organisations }: View, key: string): Signer | undefined {
-  const name = authorNames.get(key)?.name;
-  const account = name === undefined ? undefined : namedAccounts.get(name);
-  if (name === undefined || account === undefined || !account.keys.includes(key)) return undefined;
+export function findSigner(state: View, key: string): Signer | undefined {
+  const name = state.authorNames.get(key)?.name;
+  if (name === undefined) return undefined;
+  const account = state.namedAccounts.get(name);
+  if (account === undefined || !account.keys.includes(key)) return undefined;
   const { organisation, roles, demotions = 0 } = account;
-  return organisations.has(organisation) ? { name, organisation, roles, key, demotions } : undefined;
+  return state.organisations.has(organisation) ? { name, organisation, roles, key, demotions } : undefined;
 }
 
 export function signerOf(state: View, key: string): Signer {
-  const signer = findSigner(state, key);
-  if (signer !== undefined) return signer;
+  return findSigner(state, key) ?? refuseKey(state, key);
+}
+
+function refuseKey(state: View, key: string): never {
   const { name } = state.authorNames.get(key) ?? refuse("NO_ACCOUNT", "the key that has signed belongs to no account");
   accountOf(state, name);
   return refuse("KEY_REPLACED", `this key does not sign for ${name} any more`);
 }
 
-export function callerOf({ name, organisation, roles }: Signer): Caller {
-  return { name, organisation, roles };
+export function callerOf(signer: Signer): Caller {
+  return { name: signer.name, organisation: signer.organisation, roles: signer.roles };
 }
 
 /** The roles of a signer that its account has held ever since; undefined if its key does not sign any more. */

@@ -89,6 +89,7 @@ function organisationOfAccount(name: string, { namedAccounts }: View): string {
 }
 
 export function hasRole(caller: Caller, roles: readonly string[] | undefined): boolean {
+  if (roles?.length === 1) return caller.roles.includes(roles[0] as string);
   return roles === undefined || roles.some((role) => caller.roles.includes(role));
 }
 

@@ -20,10 +20,10 @@ const state: StateAccess = {
   put: host.put as never,
   delete: host.delete,
   range(start, end, limit, reverse = false) {
-    const found = parse(host.range(stringify([start, end, Math.ceil(limit), Boolean(reverse)]))) as string[];
+    const found = parse(host.range(`[${stringify(start)},${stringify(end ?? null)},${Math.ceil(limit)},${Boolean(reverse)}]`)) as string[];
     const rows = [];
     for (let i = 0; i < found.length; i += 2)
-      rows.push({ key: found[i] as string, value: asBytes(found[i + 1] as string) });
+      rows.push({ key: found[i] as string, value: found[i + 1] as never });
     return rows;
   },
 };
@@ -40,7 +40,8 @@ class BlockContext implements ExecutionContext {
   time = 0;
   author: string | undefined;
   view = 0;
-  rules = 0;
+  /** Collections are made before any block, and decode keys as the newest rules do. */
+  rules = Number.POSITIVE_INFINITY;
   isScheduled = false;
 
   fill(facts: Facts): this {
@@ -105,6 +106,7 @@ function callsOf(
   zods: readonly Zod[],
 ): Readonly<Record<string, (input: string, facts: Facts) => string>> {
   const { screen } = application;
+  let execute = (payload: Uint8Array): Uint8Array => application.execute(payload, state, block);
   let migration: Iterator<unknown> | undefined;
   return {
     outline: () => {
@@ -112,9 +114,9 @@ function callsOf(
       return stringify({ name, version, screens: screen !== undefined });
     },
     warmUp: () => {
-      block.version = application.version;
-      block.rules = Number.POSITIVE_INFINITY;
-      warmUp(application, state, block, zods);
+      warmUp(application.schemas, zods);
+      application.view(state);
+      execute = application.prepareExecution(state, block);
       return "";
     },
     describe: (_, [version]) => stringify(application.describe(version)),
@@ -129,7 +131,7 @@ function callsOf(
     check: (input, facts) => stringifyResult(application.check(asBytes(input), state, facts[0])),
     screen: (input, facts) => stringifyResult(screen?.(asBytes(input), state, block.fill(facts))),
     trim: (input, facts) => stringify(application.trim(asBytes(input), facts[0]) ?? null),
-    execute: (input, facts) => application.execute(asBytes(input), state, block.fill(facts)) as never,
+    execute: (input, facts) => (block.fill(facts), execute(input as never) as never),
     ask: (given, facts) => {
       const { query, input } = parse(given) as { query: string; input: unknown };
       queryContext.version = facts[0];

@@ -30,17 +30,22 @@ export function byteLength(text: string): number {
 
 export const parseValue = JSON.parse;
 
-export function tryEncodeKey(key: unknown): string | undefined {
-  if (typeof key !== "string") return isArray(key) ? tryEncodeList(key) : tryEncodeNumber(key);
-  if (key.length > SHORT_KEY || !key.isWellFormed()) return undefined;
-  // Most names and all hashes pass the first test, which takes a third of the steps.
-  return escapeUri(key).length === key.length || !NOT_PLAIN.test(key) ? `\x02${key}\0` : undefined;
+/** @param isPart whether the key is an element of a list */
+export function tryEncodeKey(key: unknown, isPart?: true): string | undefined {
+  if (typeof key !== "string") return !isPart && isArray(key) ? tryEncodeList(key) : tryEncodeNumber(key);
+  if (key.length > SHORT_KEY) return undefined;
+  try {
+    // Most names and all hashes pass the first test, which takes a third of the steps.
+    return escapeUri(key).length > key.length && NOT_PLAIN.test(key) ? undefined : `\x02${key}\0`;
+  } catch {
+    return undefined; // The text is not well-formed.
+  }
 }
 
 function tryEncodeList(parts: readonly unknown[]): string | undefined {
   let encoded = "";
   for (let i = 0; i < parts.length; i++) {
-    const part = isArray(parts[i]) ? undefined : tryEncodeKey(parts[i]);
+    const part = tryEncodeKey(parts[i], true);
     if (!part) return undefined;
     encoded += part;
   }

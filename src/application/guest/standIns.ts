@@ -15,7 +15,7 @@ export const fromBinaryString = textOfBinary;
 export const noteDefinition = same;
 
 export function fromUtf8(text: string): string {
-  return text[0] === "\ufeff" ? text.slice(1) : text;
+  return text.charCodeAt(0) === 0xfeff ? text.slice(1) : text;
 }
 
 export class Slabs {

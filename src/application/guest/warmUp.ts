@@ -2,9 +2,7 @@
  * Libraries and the engine do much of their work at the first use of a schema or a built-in object. Whatever is not done before
  * the node takes the image of the memory is done again in every call.
  */
-import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
-import type { DefinedApplication } from "../define.ts";
-import { jsonSchemaOf, validate } from "../schema.ts";
+import { jsonSchemaOf, type Schema, validate } from "../schema.ts";
 import { compileSchema, type Zod } from "./compiledSchemas.ts";
 
 /** Variants of a union that are tried, and levels of a schema. */
@@ -38,23 +36,11 @@ function samplesOf(schema: unknown): Set<string> {
   return new Set(Array.from({ length: VARIANTS_MAX }, (_, at) => JSON.stringify(sampleOf(schema as JsonSchema, at))));
 }
 
-/** Runs and compiles the schemas, and makes the collections. No operation or query runs. */
-export function warmUp(
-  application: DefinedApplication<never, never, never>,
-  state: StateAccess,
-  context: ExecutionContext,
-  zods: readonly Zod[],
-): void {
-  for (const schema of application.schemas) {
+/** Runs and compiles schemas, and touches the built-in objects. */
+export function warmUp(schemas: Iterable<Schema>, zods: readonly Zod[]): void {
+  for (const schema of schemas) {
     for (const sample of samplesOf(jsonSchemaOf(schema) ?? {})) validate(schema, JSON.parse(sample));
     compileSchema(schema, zods);
-  }
-  application.view(state);
-  try {
-    // This binds the collections to the state. No operation has this name, so nothing is read or written.
-    application.execute('{"":0}' as never, state, context);
-  } catch {
-    // The call fails, because the operation does not exist.
   }
   for (const name of Object.getOwnPropertyNames(globalThis)) {
     const builtIn = Object(Reflect.get(globalThis, name)) as { readonly prototype?: object };

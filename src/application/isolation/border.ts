@@ -36,6 +36,11 @@ const WRITTEN_MAX_BYTES = 512 * 1024 * 1024;
 const ENTRY_BYTES = 128;
 /** The beginning of the key of an entry, or with its second group, that of an index or a number of entries (indexes.ts). */
 const KEY_START = /^[A-Za-z]\w{0,63}([.#]\w{0,64})?\0/;
+/** Keys of ASCII texts and of numbers that are not negative. They are valid without being decoded. */
+// oxlint-disable-next-line no-control-regex -- keys are binary strings
+const USUAL_KEY = /^[A-Za-z]\w{0,63}(?:[.#]\w{0,64})?\0(?:\x02[\x01-\x7f]*\0|\x21[\x80-\xfe][\0-\xff]{7})+$/;
+/** Short whole numbers and `true`, which indexes and counts consist of. They are JSON without being parsed. */
+const USUAL_VALUE = /^(?:true|0|[1-9]\d{0,20})$/;
 /** Most lines that one call of an application prints, and their length. More is dropped. */
 const LINES_MAX = 20;
 const LINE_MAX = 1_000;
@@ -49,8 +54,6 @@ export interface Reach {
   readonly scheduler?: ExecutionContext["scheduler"];
   readonly transactionId?: ExecutionContext["transactionId"];
   readonly query?: QueryContext;
-  /** Takes the lines of `console`. */
-  readonly print?: ((line: string) => void) | undefined;
 }
 
 /** Parses JSON from an application. It is nested at most 100 deep, and its numbers are finite. Throws Stopped. */
@@ -66,8 +69,8 @@ export function jsonFrom(text: string): unknown {
   return value;
 }
 
-/** @param charge takes steps for work of the host */
-export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
+/** @param charge takes steps for work of the host @param print takes the lines of `console` */
+export function hostOf(reach: Reach, charge: (steps: number) => void, print?: (line: string) => void): Host {
   let [lines, bytes] = [0, 0];
   const writes = (length: number): void => {
     if ((bytes += ENTRY_BYTES + length) > WRITTEN_MAX_BYTES) throw tooMuchMemory(WRITTEN_MAX_BYTES, "are written");
@@ -114,7 +117,7 @@ export function hostOf(reach: Reach, charge: (steps: number) => void): Host {
         return hash(first, second);
       case "log":
         for (const line of first.split("\n", LINES_MAX))
-          if (lines++ < LINES_MAX) reach.print?.(printable(line.slice(0, LINE_MAX)));
+          if (lines++ < LINES_MAX) print?.(printable(line.slice(0, LINE_MAX)));
         return undefined;
       case "refuse":
         throw notDeterministic(first === "Date.now()" ? first : "Math.random()");
@@ -135,6 +138,7 @@ function keyFrom(value: unknown): string {
 
 /** Only keys that a collection can have are stored, because routes, clients and tools decode them. */
 function storedKeyFrom(value: string): string {
+  if (value.length <= KEY_MAX_BYTES && USUAL_KEY.test(value)) return value;
   const key = keyFrom(value);
   const [start, ofIndex] = KEY_START.exec(key) ?? [];
   const rest = key.slice(start?.length);
@@ -146,7 +150,7 @@ function storedKeyFrom(value: string): string {
 function valueFrom(text: string): Uint8Array {
   const value = written.utf8(text);
   if (value.length > VALUE_MAX_BYTES) throw tooMuchMemory(VALUE_MAX_BYTES, "in a value");
-  jsonFrom(text);
+  if (!USUAL_VALUE.test(text)) jsonFrom(text);
   return value;
 }
 

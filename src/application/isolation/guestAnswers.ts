@@ -1,7 +1,7 @@
 /** The answers of an isolated application, which are checked like its calls. An answer is `+` and a result, or `-` and an error. */
 import { z } from "zod";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
-import { RECEIPT_MAX_BYTES, readNamed } from "../json.ts";
+import { PLAIN_SUCCESS, RECEIPT_MAX_BYTES, readNamed } from "../json.ts";
 import { jsonFrom } from "./border.ts";
 import { engineFault } from "./stops.ts";
 
@@ -59,6 +59,7 @@ export function resultOf(answer: string): string {
 
 /** Throws Stopped unless a text is the receipt of a successful transaction. */
 export function requireReceipt(receipt: string): void {
+  if (receipt === PLAIN_SUCCESS) return;
   if (Buffer.byteLength(receipt) > RECEIPT_MAX_BYTES) throw engineFault("the receipt is too large");
   const { ok, result: _, events = [], ...others } = Object(jsonFrom(receipt)) as Readonly<Record<string, unknown>>;
   if (ok !== true || Object.keys(others).length > 0 || !Array.isArray(events) || !events.every(readNamed))

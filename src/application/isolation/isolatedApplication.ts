@@ -1,5 +1,5 @@
 /** Puts an application that runs in the engine behind the chain's interface. `src/application/guest/serve.ts` is the other side. */
-import { exactText, fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { exactText, utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import {
   type Application,
@@ -13,8 +13,8 @@ import {
 import { CALL_STEPS_MAX, LOAD_STEPS_MAX, MIGRATION_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { written } from "../indexes.ts";
-import { decodeJson, readOperations } from "../json.ts";
-import { NOT_JSON, parseJson } from "../parseJson.ts";
+import { decodeJson, PLAIN_SUCCESS, readOperations } from "../json.ts";
+import { findLoss } from "../parseJson.ts";
 import { hostOf, type Reach } from "./border.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { modulesOf } from "./guestModules.ts";
@@ -227,7 +227,7 @@ class Isolated implements Isolate {
   }
 
   #hostOf(machine: Machine, reach: Reach): Host {
-    return hostOf({ ...reach, print: this.#options.print }, (steps) => machine.charge(steps));
+    return hostOf(reach, (steps) => machine.charge(steps), this.#options.print);
   }
 
   #callIn(machine: Machine, texts: Parameters<Machine["call"]>[0], host: Host, steps: number): string {
@@ -279,7 +279,9 @@ class Isolated implements Isolate {
     steps?: number,
   ): Checked {
     return refusing(() => {
-      const checked = readAnswer("checked", this.#call(kind, submittedText(payload), facts, { read }, steps));
+      const answer = this.#call(kind, submittedText(payload), facts, { read }, steps);
+      if (answer === PLAIN_SUCCESS) return ok(undefined);
+      const checked = readAnswer("checked", answer);
       return checked.ok ? ok(checked.value) : checked;
     });
   }
@@ -322,9 +324,10 @@ class Isolated implements Isolate {
 
 /** The host looks for numbers and nesting that JSON would lose, because that takes long in the engine. */
 function submittedText(payload: Uint8Array): string {
-  const parsed = parseJson(fromUtf8(payload) ?? "");
-  if (parsed.ok || parsed.error === NOT_JSON) return exactText(payload) ?? "";
-  throw new TransactionFailed("NOT_AN_OPERATION", `the transaction's JSON ${parsed.error}`);
+  const text = exactText(payload) ?? "";
+  const loss = findLoss(text);
+  if (loss === undefined) return text;
+  throw new TransactionFailed("NOT_AN_OPERATION", `the transaction's JSON ${loss}`);
 }
 
 /** Turns whatever an application throws into a refusal. */

@@ -297,7 +297,7 @@ export class Machine {
 
   /** Takes steps for work of the host. */
   charge(steps: number): void {
-    if (!this.#room.countsSteps) return;
+    if (steps === 0 || !this.#room.countsSteps) return;
     const left = this.#engine.steps.value - steps;
     this.#engine.steps.value = Math.max(0, left);
     if (left < 0) throw tooManySteps(this.#stepsMax);

@@ -2,7 +2,6 @@
 import { type ExecutionContext, type ScreenContext, TransactionFailed } from "../../../chain/execution/application.ts";
 import type { AdmissionContext, CallContext, Guard, Principal } from "../guard.ts";
 import type { Recorder } from "../history/recorder.ts";
-import type { NamedValue } from "../json.ts";
 import type { Parts } from "../parts.ts";
 import { scheduleCall } from "../scheduling.ts";
 import { isPromise, type Schema, validate } from "../schema.ts";
@@ -33,32 +32,41 @@ export function refuse(code: string, message: string): never {
   throw new TransactionFailed(code, message);
 }
 
-export function runOperation(scope: Scope, named: NamedValue, isAlone: boolean, nesting?: Nesting): unknown {
-  const name = named.name;
-  const operation = scope.operations.get(name);
-  const read = operation && validate(operation.schema, named.value);
-  if (!operation || !read || "problem" in read)
-    return refuse("INVALID_INPUT", `not what ${name} takes in this version of ${scope.name}`);
-  const input = read.value;
+/**
+ * Makes the objects that one call of an operation needs, apart from the call, so that the engine's image can hold them.
+ * @returns the function that makes the call with the JSON of its input. It may be used once
+ */
+export function prepareCall(scope: Scope, name: string, isAlone: boolean, nesting?: Nesting): (sent: unknown) => unknown {
+  const operation = scope.operations.get(name) ?? refuseInput(scope, name);
   const outer = nesting?.principal;
-  const run = (added?: object, principal = outer): unknown => {
+  let input: unknown;
+  let unused: KnownContext | undefined = new KnownContext(scope, outer);
+  const next = (added?: object, principal = outer): unknown => {
     scope.recorder.runs(name, principal?.author);
-    const result = operation.run(
-      input as never,
-      scope.state as never,
-      Object.assign(new KnownContext(scope, principal), added),
-    );
+    // A guard may run the operation several times.
+    const context = unused ?? new KnownContext(scope, outer);
+    unused = undefined;
+    setPrincipal(context, principal);
+    const result = operation.run(input as never, scope.state as never, added ? Object.assign(context, added) : context);
     return result && isPromise(result) ? refuseLate(name) : result;
   };
-  if (!operation.guard) return run();
-  scope.recorder.runs(name, outer?.author);
-  const result = operation.guard.run(
-    { name, input, sent: named.value, note: nesting?.note, isNested: !!nesting, isAlone, principal: outer },
-    scope.state as never,
-    new KnownContext(scope, outer),
-    run,
-  );
-  return result && isPromise(result) ? refuseLate(name) : result;
+  const guard = operation.guard;
+  const guardContext = guard && new KnownContext(scope, outer);
+  const call = guard && { name, input, sent: input, note: nesting?.note, isNested: !!nesting, isAlone, principal: outer };
+  return (sent) => {
+    const read = validate(operation.schema, sent);
+    input = "value" in read ? read.value : refuseInput(scope, name);
+    if (!call) return next();
+    call.input = input;
+    call.sent = sent;
+    scope.recorder.runs(name, outer?.author);
+    const result = guard.run(call, scope.state as never, guardContext as CallContext, next);
+    return result && isPromise(result) ? refuseLate(name) : result;
+  };
+}
+
+function refuseInput(scope: Scope, name: string): never {
+  return refuse("INVALID_INPUT", `not what ${name} takes in this version of ${scope.name}`);
 }
 
 function refuseLate(name: string): never {
@@ -88,11 +96,17 @@ export class KnownAuthor implements AdmissionContext {
   }
 }
 
+/** Operations get their contexts, so a context has no method that changes its principal. */
+let setPrincipal: (context: KnownContext, principal: Principal | undefined) => void;
+
 /** This class does not extend {@link KnownAuthor}, because a second constructor would double its steps. */
 class KnownContext implements CallContext {
   readonly #scope: Scope;
-  readonly #principal: Principal | undefined;
+  #principal: Principal | undefined;
   #call: CallContext["call"] | undefined;
+  static {
+    setPrincipal = (context, principal) => void (context.#principal = principal);
+  }
   constructor(scope: Scope, principal: Principal | undefined) {
     this.#scope = scope;
     this.#principal = principal;
@@ -140,7 +154,7 @@ class KnownContext implements CallContext {
   get call(): CallContext["call"] {
     return (this.#call ??= (name, value, note) =>
       this.#scope.recorder.nested(() =>
-        runOperation(this.#scope, { name, value }, false, { note, principal: this.#principal }),
+        prepareCall(this.#scope, name, false, { note, principal: this.#principal })(value),
       ));
   }
   get version(): number {
