@@ -20,10 +20,11 @@ const state: StateAccess = {
   put: host.put as never,
   delete: host.delete,
   range(start, end, limit, reverse = false) {
-    const found = parse(host.range(`[${stringify(start)},${stringify(end ?? null)},${Math.ceil(limit)},${Boolean(reverse)}]`)) as string[];
+    const found = parse(
+      host.range(`[${stringify(start)},${stringify(end ?? null)},${Math.ceil(limit)},${Boolean(reverse)}]`),
+    ) as string[];
     const rows = [];
-    for (let i = 0; i < found.length; i += 2)
-      rows.push({ key: found[i] as string, value: found[i + 1] as never });
+    for (let i = 0; i < found.length; i += 2) rows.push({ key: found[i] as string, value: found[i + 1] as never });
     return rows;
   },
 };

@@ -35,11 +35,22 @@ export function tryEncodeKey(key: unknown, isPart?: true): string | undefined {
   if (typeof key !== "string") return !isPart && isArray(key) ? tryEncodeList(key) : tryEncodeNumber(key);
   if (key.length > SHORT_KEY) return undefined;
   try {
-    // Most names and all hashes pass the first test, which takes a third of the steps.
-    return escapeUri(key).length > key.length && NOT_PLAIN.test(key) ? undefined : `\x02${key}\0`;
+    const escaped = escapeUri(key);
+    return escaped.length > key.length ? (knownTexts[key] ?? tryEncodeEscaped(key, escaped)) : `\x02${key}\0`;
   } catch {
     return undefined; // The text is not well-formed.
   }
+}
+
+/** Encodings of the first texts of a call that have needed escapes. A text is often a part of several keys. */
+const knownTexts = Object.create(null) as Record<string, string>;
+let roomForTexts = 16;
+
+function tryEncodeEscaped(text: string, escaped: string): string | undefined {
+  const encoded = `\x02${unescape(escaped)}\0`;
+  if (encoded.length > SHORT_KEY || text.includes("\0")) return undefined;
+  if (roomForTexts-- > 0) knownTexts[text] = encoded;
+  return encoded;
 }
 
 function tryEncodeList(parts: readonly unknown[]): string | undefined {

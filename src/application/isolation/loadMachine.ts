@@ -43,6 +43,7 @@ export function disableImageCache(): void {
 export function machineOf(isolated: IsolatedCode): Machine {
   const { code } = isolated;
   const machine = machines.get(code) ?? loadMachine(isolated, cache);
+  if (machines.size === 1 && machines.has(code)) return machine;
   machines.delete(code);
   machines.set(code, machine);
   for (const old of machines.keys()) if (machines.size > MACHINES_MAX) machines.delete(old);

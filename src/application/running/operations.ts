@@ -36,7 +36,12 @@ export function refuse(code: string, message: string): never {
  * Makes the objects that one call of an operation needs, apart from the call, so that the engine's image can hold them.
  * @returns the function that makes the call with the JSON of its input. It may be used once
  */
-export function prepareCall(scope: Scope, name: string, isAlone: boolean, nesting?: Nesting): (sent: unknown) => unknown {
+export function prepareCall(
+  scope: Scope,
+  name: string,
+  isAlone: boolean,
+  nesting?: Nesting,
+): (sent: unknown) => unknown {
   const operation = scope.operations.get(name) ?? refuseInput(scope, name);
   const outer = nesting?.principal;
   let input: unknown;
@@ -52,7 +57,15 @@ export function prepareCall(scope: Scope, name: string, isAlone: boolean, nestin
   };
   const guard = operation.guard;
   const guardContext = guard && new KnownContext(scope, outer);
-  const call = guard && { name, input, sent: input, note: nesting?.note, isNested: !!nesting, isAlone, principal: outer };
+  const call = guard && {
+    name,
+    input,
+    sent: input,
+    note: nesting?.note,
+    isNested: !!nesting,
+    isAlone,
+    principal: outer,
+  };
   return (sent) => {
     const read = validate(operation.schema, sent);
     input = "value" in read ? read.value : refuseInput(scope, name);

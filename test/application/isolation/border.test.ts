@@ -1,5 +1,8 @@
 /** The node checks everything that isolated code gives it, since such code need not use the library. */
+import fc from "fast-check";
 import { expect, it } from "vitest";
+import { hostOf, jsonFrom } from "../../../src/application/isolation/border.ts";
+import { isEncodedKey } from "../../../src/application/key.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { BudgetedState } from "../../../chain/execution/executionBudget.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
@@ -161,4 +164,31 @@ it("A range whose values exceed the engine's memory fails the call, and not the 
   const large = { get: () => undefined, range: () => [{ key: "a", value: new Uint8Array(95e6) }] };
   const reading = utf8(JSON.stringify(`host.range('["",null,1]')`));
   expect(evaluating.check(reading, large, 1)).toMatchObject({ error: { code: "TOO_MUCH_MEMORY" } });
+});
+
+it("The border stores exactly the keys that can be decoded, and the values that are finite JSON", () => {
+  const host = hostOf({ write: newState() }, () => undefined);
+  const succeeds = (run: () => unknown): boolean => {
+    try {
+      run();
+      return true;
+    } catch {
+      return false;
+    }
+  };
+  const sample = (...pieces: string[]): string[] =>
+    fc.sample(fc.string({ unit: fc.constantFrom(...pieces), minLength: 1, maxLength: 3 }), { numRuns: 2_000, seed: 1 });
+  const numbers = ["\x80\0", "\x7f\xff", "\xfe\xff", "\xff\xef", "\xff\xf0"].flatMap((start) =>
+    ["\0", "\xff"].map((rest) => `!${start.padEnd(8, rest)}`),
+  );
+  for (const key of sample("\x02a\0", "\x02\x80\0", "\x02", "\0", "\xff", "\n", "!", "&", ...numbers))
+    expect(
+      succeeds(() => host("put", `rows\0${key}`, "1")),
+      JSON.stringify(key),
+    ).toBe(isEncodedKey(key));
+  for (const value of sample("0", "1", "9".repeat(200), "true", "e", "-", "\n"))
+    expect(
+      succeeds(() => host("put", "rows\0&", value)),
+      value,
+    ).toBe(succeeds(() => jsonFrom(value)));
 });

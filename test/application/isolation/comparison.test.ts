@@ -162,3 +162,70 @@ it("Generated programs give the same receipts and the same state", async () => {
   const receipts = await expectSame(fc.sample(expression, { numRuns: 2_000, seed }).map((each) => `return ${each}`));
   expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(1_000);
 });
+
+/** Expressions at the edges of the shortcuts, which only the engine takes. */
+const ODD =
+  String.raw`""; "a"; "a b"; "%00"; "%41"; "%u0041 "; "a\0b"; "\x7f"; "\x80"; "ÿ"; "🧀"; "\ud800"; "a\udc00"; "\ufeffa"; "\u2028\"\\";
+  "__proto__"; "a".repeat(600); "a".repeat(1022); "a".repeat(1023); "ä".repeat(511); "ä".repeat(512); 0; -0; 1; -1; 0.1; 1e21; 5e-324;
+  Number.MAX_VALUE; NaN; Infinity; -Infinity; true; false; null; undefined; 1n; Symbol(); () => 1; new Date(0); new Map(); new String("a");
+  Uint8Array.of(1, 2); []; {}; new (class {})(); ((o) => (o.self = o))({}); JSON.parse("[".repeat(98) + "]".repeat(98))`.split(
+    /;\s+/,
+  );
+const AROUND = `[A, B]; [A, B, 1]; [A]; [A, , B]; {a: A, b: B}; {get a() { return A }}; {toJSON: () => A}; {toJSON: A};
+  Object.defineProperty({}, "toJSON", {value: () => [A]}); Object.assign([A, 1], {more: B}); {__proto__: null, a: A};
+  {__proto__: {a: A}}; {["__proto__"]: A}; {[Symbol()]: A}`.split(/;\s+/);
+
+it("Odd keys, values, results and events give the same receipts and the same state", async () => {
+  const { odd } = fc.letrec<{ odd: string }>((tie) => ({
+    odd: fc
+      .tuple(
+        fc.constantFrom(...AROUND),
+        ...[0, 1].map(() => fc.oneof({ maxDepth: 1, depthIdentifier: "odd" }, fc.constantFrom(...ODD), tie("odd"))),
+      )
+      .map(([form, a, b]) => form.replace(/\b[AB]\b/g, (name) => `(${name === "A" ? a : b})`)),
+  }));
+  const seed = Number(process.env["PROPERTY_SEED"] ?? 1);
+  const values = [...ODD, ...ODD.map((each) => `[${each}, ${each}]`), ...fc.sample(odd, { numRuns: 200, seed })];
+  const receipts = await expectSame(
+    values.flatMap((value, index) => [
+      `const key = ${value}; state.rows.set(key, ${index}); return [state.rows.get(key), ...state.rows.keys({ from: key, limit: 1 })]`,
+      `state.rows.set("value ${index}", ${value})`,
+      `return ${value}`,
+      `state.happened(${value}); state.happened(); return 1`,
+    ]),
+  );
+  expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(400);
+});
+
+it("Odd payloads have the same checks and receipts, also behind a guard that runs its operation twice", async () => {
+  const [inEngine, inNode] = (
+    await both(`const keep = (value) => Array.isArray(value) ? value.slice(0, 1).map(keep) : value?.a ? { a: keep(value.a) } : value;
+      const twice = { run: (call, _, context, next) => [call.isAlone, next({ first: 1 }, { author: "other" }), next({}), context.author] };
+      export default application("odd", {}).strict().operation("put", { "~standard": { validate: (value) => ({ value: keep(value) }) } },
+        twice, (input, _, { author, first }) => [typeof input, author, first]);`)
+  ).map((application) => {
+    const deep = [20, 21, 99, 100].map((depth) => "[".repeat(depth) + "]".repeat(depth));
+    const inputs = [
+      '{"a":1}',
+      '{"a":1,"a":2}',
+      '{"a":[{"a":1,"b":2}]}',
+      '{"a":1,"__proto__":{}}',
+      "[1,2]",
+      '{"a":1,"b":1e999}',
+      "1e999",
+      '1,"b":2',
+    ];
+    const texts = [...inputs, ...deep].flatMap((input) => [
+      `{"put":${input}}`,
+      `[{"put":${input}}]`,
+      `{"other":${input}}`,
+    ]);
+    return texts
+      .map(utf8)
+      .map((payload) => [application.screen?.(payload, newState(), BLOCK), outcomeOf(application, payload)]);
+  });
+  expect(inEngine).toEqual(inNode);
+  const result = [true, ["object", "other", 1], ["object", BLOCK.author, null], BLOCK.author];
+  expect(inNode?.[0]?.[1]).toBe(JSON.stringify({ ok: true, result }));
+  expect(inNode?.at(-3)?.[0]).toMatchObject({ error: { message: "the transaction's JSON is nested deeper than 100" } });
+});

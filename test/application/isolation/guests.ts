@@ -29,8 +29,12 @@ const any = { "~standard": { version: 1, vendor: "none", validate: (value) => ({
 `;
 
 /** Packs the source of the application `odd`, with the library. */
-export async function packSource(source: string, version = 1): Promise<Packed> {
-  return packed(await isolate(contentOf(HEAD + source, version), "default"));
+export function packSource(source: string, version = 1): Promise<Packed> {
+  return packModules(contentOf(HEAD + source, version));
+}
+
+export async function packModules(content: Parameters<typeof isolate>[0]): Promise<Packed> {
+  return packed(await isolate(content, "default"));
 }
 
 /** Source of an application whose operation and query `run` execute the body that their input numbers. */
@@ -72,7 +76,8 @@ export const QUERY = { height: 7, time: 1_000, now: 2_000, version: 1, rules: RU
 /** The receipt of a transaction, or the text that the chain keeps of its failure. */
 export function outcomeOf(application: Application, json: unknown, state: StateAccess = newState()): string {
   try {
-    return Buffer.from(application.execute(encodePayload(json), state, BLOCK)).toString();
+    const payload = json instanceof Uint8Array ? json : encodePayload(json);
+    return Buffer.from(application.execute(payload, state, BLOCK)).toString();
   } catch (error) {
     const { name, code, message } = Object(error) as Record<string, string>;
     return name === "TransactionFailed" ? `${code}: ${message}` : (name ?? "");
