@@ -4,7 +4,7 @@
  */
 import { fromUtf8 } from "../../base/bytes.ts";
 
-export const tryEncodeKey = (_key: unknown): string | undefined => undefined;
+export const tryEncodeKey = (_key: unknown, _isPart?: true): string | undefined => undefined;
 export const tryDecodeKey = (_encoded: string): string | undefined => undefined;
 export const tryStringify = (_value: unknown): string | undefined => undefined;
 export const tryValidate = (_schema: object, _input: unknown): { readonly value: unknown } | undefined => undefined;
