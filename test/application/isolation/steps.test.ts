@@ -38,7 +38,7 @@ function start(packed: Parameters<typeof isolatedApplication>[0], lines: string[
     return result;
   };
   return {
-    submit(signer: string, operations: object): unknown {
+    submit: (signer: string, operations: object): unknown => {
       const name = [operations].flat().flatMap(Object.keys).join("+");
       const [payload, id] = [encodePayload(operations), sha256(String(lines.length))];
       const context = { ...BLOCK, version, author: sha256(signer), transactionId: () => id };
