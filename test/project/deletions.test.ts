@@ -50,7 +50,7 @@ const HARMLESS = `
   directory/memberDirectory directory/network directory/restoredNode inspect/scratch node/disk/snapshots
   node/disk/treeFile recovery/newChain snapshot/fillDatabases snapshot/foundingState snapshot/installSnapshot
   snapshot/joining storage/chain/chainSchema storage/derived/changedKeys storage/derived/indexSegments storage/errors
-  storage/derived/treeTable storage/chain/chunkRoots inspect/replay/audit application/isolation/imageCache
+  storage/derived/treeTable storage/derived/treeLog storage/chain/chunkRoots inspect/replay/audit application/isolation/imageCache
   storage/lock system/removeAtEnd system/streamedFile system/wholeFile directory/findApplication
 `.split(/\s+/);
 

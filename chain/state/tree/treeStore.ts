@@ -5,7 +5,7 @@
  * A change loads each branch that it touches, for all trees that share it. So a branch that is not loaded is equal in all
  * trees, and no flush has changed its row or its entries.
  *
- * A row begins with a line of numbers: depth, entries, digits, the last id in use (only at the root), and for each digit the
+ * A row begins with varints: depth + 1, entries, digits, the last id in use (only at the root), and for each digit the
  * id of the branch below, or 0. The hashes of the parts follow, and then the key up to where the branch divides.
  */
 import { HASH_BYTES } from "../../../base/hash.ts";
@@ -20,6 +20,7 @@ const ENTRIES_MIN = 1_000;
 /** From this depth on, the key has a row of its own under the negative id, which is written only once. */
 const LONG_KEY_DEPTH = 4 * 256;
 const REBUILD_ENTRIES = 64;
+const ROW_NUMBERS = 5 + DIGIT_MAX;
 
 export interface TreeRow {
   readonly id: number;
@@ -77,8 +78,9 @@ export class TreeStore {
   #read(id: number): Branch | undefined {
     const content = this.#rows.read(id);
     if (content === undefined) return undefined;
-    const hashesAt = content.indexOf("\n") + 1;
-    const [depth = 0, size = 0, digits = 0, lastId = 0, ...below] = content.slice(0, hashesAt).split(",").map(Number);
+    const { numbers, hashesAt } = decodeNumbers(content);
+    const [level = 0, size = 0, digits = 0, lastId = 0, ...below] = numbers;
+    const depth = level - 1;
     const keyAt = hashesAt + HASH_BYTES * below.filter((_, digit) => (digits & (1 << digit)) !== 0).length;
     const key = depth < LONG_KEY_DEPTH ? content.slice(keyAt) : this.#rows.read(-id);
     if (key === undefined) return undefined;
@@ -116,34 +118,86 @@ export function isWorthStoring(tree: StateTree, entriesMin = ENTRIES_MIN): boole
 
 /** Lists the rows that turn one stored tree into another, and marks its branches as saved. Shared branches are skipped. */
 export function listChangedRows(before: Branch | undefined, after: Branch, { lastBranchId }: Leaves): TreeRow[] {
+  const { copies, added, removed } = pairBranches(before, after);
   const shared = new Set<Branch>();
-  const changed = collectBranches(after, (branch) => {
+  const moved = collectBranches(added, (branch) => {
     if (branch.isSaved) shared.add(branch);
     return !branch.isSaved;
   });
   const replaced = new Map<number, Branch>();
-  for (const branch of collectBranches(before, (each) => !shared.has(each))) replaced.set(branch.id, branch);
+  for (const branch of collectBranches(removed, (each) => !shared.has(each))) replaced.set(branch.id, branch);
   const rows: TreeRow[] = [];
-  for (const branch of changed.reverse()) {
-    const { id, depth, size, digits, hashes } = branch;
-    const key = branch.key.slice(0, (depth >> 2) + 1);
-    const isLong = depth >= LONG_KEY_DEPTH;
-    if (!replaced.delete(id) && isLong) rows.push({ id: -id, content: key });
-    let line = `${depth},${size},${digits},${id === ROOT_ID ? lastBranchId : 0}`;
-    for (let digit = 0; digit <= DIGIT_MAX; digit++) {
-      const part = branch.peek(digit);
-      line += typeof part === "number" ? ",0" : `,${part.id}`;
-    }
-    rows.push({ id, content: `${line}\n${hashes}${isLong ? "" : key}` });
+  for (const branch of moved)
+    if (!replaced.delete(branch.id) && branch.depth >= LONG_KEY_DEPTH)
+      rows.push({ id: -branch.id, content: cutKey(branch) });
+  for (const branch of copies.concat(moved).reverse()) {
+    rows.push({ id: branch.id, content: encodeBranch(branch, lastBranchId) });
     branch.isSaved = true;
   }
   const gone = [...replaced.values()].flatMap(({ id, depth }) => (depth < LONG_KEY_DEPTH ? id : [id, -id]));
   return gone.map((id): TreeRow => ({ id, content: null })).concat(rows);
 }
 
+/**
+ * Walks two trees together while they have the same shape, which most changes keep.
+ * @returns the changed branches on that way, and the tops of both trees where the shapes differ
+ */
+function pairBranches(before: Branch | undefined, after: Branch): Record<"copies" | "added" | "removed", Branch[]> {
+  const [originals, copies, added, removed]: [Branch[], Branch[], Branch[], Branch[]] = [[], [], [], []];
+  const pair = (old: unknown, part: unknown): void => {
+    if (old === part) return;
+    if (old instanceof Branch && part instanceof Branch && old.id === part.id && !part.isSaved) {
+      originals.push(old);
+      copies.push(part);
+      return;
+    }
+    if (old instanceof Branch) removed.push(old);
+    if (part instanceof Branch) added.push(part);
+  };
+  pair(before, after);
+  for (let at = 0; at < copies.length; at++)
+    for (let digit = 0; digit <= DIGIT_MAX; digit++) pair(originals[at]?.peek(digit), copies[at]?.peek(digit));
+  return { copies, added, removed };
+}
+
+function encodeBranch(branch: Branch, lastBranchId: number): string {
+  const { id, depth, size, digits, hashes } = branch;
+  const codes: number[] = [];
+  for (const number of [depth + 1, size, digits, id === ROOT_ID ? lastBranchId : 0]) pushVarint(codes, number);
+  for (let digit = 0; digit <= DIGIT_MAX; digit++) {
+    const part = branch.peek(digit);
+    pushVarint(codes, typeof part === "number" ? 0 : part.id);
+  }
+  return String.fromCharCode(...codes) + hashes + (depth < LONG_KEY_DEPTH ? cutKey(branch) : "");
+}
+
+function pushVarint(codes: number[], number: number): void {
+  let rest = number;
+  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) codes.push(0x80 | (rest & 0x7f));
+  codes.push(rest & 0x7f);
+}
+
+function decodeNumbers(content: string): { readonly numbers: number[]; readonly hashesAt: number } {
+  const numbers: number[] = [];
+  let at = 0;
+  while (numbers.length < ROW_NUMBERS) {
+    let number = 0;
+    for (let weight = 1, code = 0x80; code >= 0x80; weight *= 0x80) {
+      code = content.charCodeAt(at++);
+      number += weight * (code & 0x7f);
+    }
+    numbers.push(number);
+  }
+  return { numbers, hashesAt: at };
+}
+
+function cutKey({ key, depth }: Branch): string {
+  return key.slice(0, (depth >> 2) + 1);
+}
+
 /** Lists loaded branches level by level, without those that fail a test and all below them. */
-function collectBranches(top: Branch | undefined, isTaken: (branch: Branch) => boolean): Branch[] {
-  const found = top !== undefined && isTaken(top) ? [top] : [];
+function collectBranches(tops: readonly Branch[], isTaken: (branch: Branch) => boolean): Branch[] {
+  const found = tops.filter(isTaken);
   for (const branch of found)
     for (let digit = 0; digit <= DIGIT_MAX; digit++) {
       const part = branch.peek(digit);

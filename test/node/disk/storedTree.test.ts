@@ -30,8 +30,8 @@ async function buildsTree(dir: string): Promise<boolean> {
 }
 
 it.each([
-  ["no table", true, "DROP TABLE tree"],
-  ["a damaged root", true, "UPDATE tree SET crc = crc + 1 WHERE id = 0"],
+  ["no table", true, "DROP TABLE tree; DROP TABLE tree_log"],
+  ["a damaged root", true, "UPDATE tree SET crc = crc + 1 WHERE id = 0; UPDATE tree_log SET crc = crc + 1"],
   ["wrong depths in other rows", false, "UPDATE tree SET content = CAST('1' || content AS BLOB) WHERE id > 0"],
 ])("With %s, the first start reads the whole state: %s; the second does not", async (name, builds, damage) => {
   const dir = join(root, name);

@@ -1,5 +1,5 @@
 import * as fc from "fast-check";
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
 import { openDerivedWriter } from "../../../src/storage/derived/derivedFile.ts";
 import { packDerivedWrite, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
 import { StateReader, STATE_FORMAT, stateFile, StateTables } from "../../../src/storage/derived/stateDatabase.ts";
@@ -88,5 +88,22 @@ test("a snapshot reads large values a few at a time", () => {
   expect(Math.max(...runs)).toBeLessThan(8 * 1024 * 1024);
   expect(runs.reduce((sum, each) => sum + each, 0)).toBe(12 * (8 + 1 + 3 * 1024 * 1024));
   reader.close();
+  connection.close();
+});
+
+test("new keys are inserted many at a time, and existing keys among them get their values", () => {
+  const connection = openDerivedWriter(stateFile(dir), STATE_FORMAT, CHAIN_ID);
+  const tables = new StateTables(connection);
+  const run = vi.spyOn(Object.getPrototypeOf(connection.prepare("SELECT 1")) as { run(): unknown }, "run");
+  const countCalls = connection.transaction((height: number, step: number) => {
+    const changes = Array.from({ length: 1_600 / step }, (_, i) => ({ key: `k${i * step}`, value: Buffer.of(height) }));
+    run.mockClear();
+    tables.write(unpackDerivedWrite(packDerivedWrite({ height, id: blockId(height), changes, blocks: [] }, [])));
+    return run.mock.calls.length;
+  });
+  expect(countCalls(1, 2)).toBeLessThan(60);
+  expect(countCalls(2, 1)).toBeLessThan(1_610);
+  expect(connection.prepare("SELECT count(*) FROM state WHERE value = x'02'").pluck().get()).toBe(1_600);
+  run.mockRestore();
   connection.close();
 });

@@ -1,0 +1,75 @@
+/**
+ * The table `tree_log` of state.db has the newest rows of the tree, as one record for each flush. The branches above a key
+ * lie on many pages of the table `tree`, so that table takes many flushes together, and only the last version of each row.
+ *
+ * A damaged record is skipped. That leaves stale rows, which `TreeStore` notices by their hashes.
+ */
+import { crc32 } from "node:zlib";
+import { ROOT_ID } from "../../../chain/state/tree/stateBranch.ts";
+import type { Connection } from "../connection.ts";
+import { visitTreeRows } from "./derivedMessage.ts";
+import { prepareTreeReads, prepareTreeWrites } from "./treeTable.ts";
+
+/** The log grows to about twice the size of the table. A start reads all of it, so it has a fixed bound, too. */
+const BYTES_PER_BRANCH = 400;
+const LOG_BYTES_MAX = 8 * 1024 * 1024;
+
+interface Log {
+  /** Whether the rows of the table are void. */
+  readonly replacesTable: boolean;
+  /** The newest content by id; null for a deleted row. */
+  readonly rows: ReadonlyMap<number, Buffer | null>;
+}
+
+/** Creates both tables. @returns a function that writes packed rows within the caller's transaction */
+export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => void {
+  const writeRow = prepareTreeWrites(connection);
+  // The position of a record is the size of the log up to its end.
+  connection.exec(
+    "CREATE TABLE IF NOT EXISTS tree_log (position INTEGER PRIMARY KEY, crc INTEGER NOT NULL, content BLOB NOT NULL)",
+  );
+  const append = connection.prepare("INSERT INTO tree_log (position, crc, content) VALUES (?, ?, ?)");
+  const logBytes = connection.prepare<[], number | null>("SELECT max(position) FROM tree_log").pluck();
+  const lastId = connection.prepare<[], number | null>("SELECT max(id) FROM tree").pluck();
+  return (packed) => {
+    const position = (logBytes.get() ?? 0) + packed.length;
+    if (position <= Math.min(LOG_BYTES_MAX, BYTES_PER_BRANCH * (lastId.get() ?? 0)))
+      return void append.run(position, crc32(packed), packed);
+    const { replacesTable, rows } = mergeRecords([...readRecords(connection), packed]);
+    if (replacesTable) writeRow(ROOT_ID, null);
+    for (const id of Float64Array.from(rows.keys()).sort()) writeRow(id, rows.get(id) ?? null);
+    connection.exec("DELETE FROM tree_log");
+  };
+}
+
+/**
+ * Returns a function that reads a row as `TreeRows` does. The log is read with the root: `TreeStore` asks only for rows
+ * that no flush has changed since then.
+ */
+export function prepareLoggedReads(connection: Connection): (id: number) => string | undefined {
+  const readRow = prepareTreeReads(connection);
+  if (connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'tree_log'").get() === undefined) return readRow;
+  let log: Log | undefined;
+  return (id) => {
+    if (log === undefined || id === ROOT_ID) log = mergeRecords(readRecords(connection));
+    return log.replacesTable || log.rows.has(id) ? log.rows.get(id)?.toString("latin1") : readRow(id);
+  };
+}
+
+function readRecords(connection: Connection): Buffer[] {
+  const records = connection.prepare<[], unknown[]>("SELECT crc, content FROM tree_log ORDER BY position").raw().all();
+  return records.flatMap(([crc, content]) => (Buffer.isBuffer(content) && crc === crc32(content) ? [content] : []));
+}
+
+function mergeRecords(records: readonly Buffer[]): Log {
+  const log = { replacesTable: false, rows: new Map<number, Buffer | null>() };
+  for (const record of records)
+    visitTreeRows(record, (id, content) => {
+      if (id !== ROOT_ID || content !== null) log.rows.set(id, content);
+      else {
+        log.replacesTable = true;
+        log.rows.clear();
+      }
+    });
+  return log;
+}

@@ -1,0 +1,54 @@
+import { statSync } from "node:fs";
+import fc from "fast-check";
+import { expect, onTestFinished, test } from "vitest";
+import type { TreeRow } from "../../../chain/state/tree/treeStore.ts";
+import { openWriter } from "../../../src/storage/connection.ts";
+import { packTreeRows, unpackDerivedWrite } from "../../../src/storage/derived/derivedMessage.ts";
+import { STATE_FORMAT, stateFile } from "../../../src/storage/derived/stateDatabase.ts";
+import { prepareLoggedReads, prepareLoggedWrites } from "../../../src/storage/derived/treeLog.ts";
+import { applyTreeRows } from "../../../tools/sim/world/disk.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+
+const makeRows = (count: number, version: number, findId = (index: number) => index): TreeRow[] =>
+  Array.from({ length: count }, (_, index) => ({ id: findId(index), content: String(version).padEnd(170) }));
+
+function openTree() {
+  const connection = openWriter(stateFile(scratchDirectory()), STATE_FORMAT.writer);
+  onTestFinished(() => void connection.close());
+  const writePacked = prepareLoggedWrites(connection);
+  const write = connection.transaction((rows: TreeRow[]) =>
+    writePacked(unpackDerivedWrite(packTreeRows(0, rows)).tree),
+  );
+  return { connection, write, read: prepareLoggedReads(connection) };
+}
+
+test("A start finds the newest version of each row, in the log or in the table", () => {
+  const { write, read } = openTree();
+  const model = new Map<number, string>();
+  const ids = [0, -2, -1, 1, 2, 3];
+  const row = fc.record({ id: fc.constantFrom(...ids), content: fc.option(fc.string({ minLength: 40 })) });
+  const property = fc.property(fc.array(row, { minLength: 1, maxLength: 5 }), (rows) => {
+    write(rows);
+    applyTreeRows(model, rows);
+    expect(ids.map(read)).toEqual(ids.map((id) => model.get(id)));
+  });
+  fc.assert(property, { numRuns: 500 });
+});
+
+test("A scattered row costs less than a quarter of a page, and the log stays bounded", () => {
+  const { connection, write } = openTree();
+  write(makeRows(5_000, 0));
+  connection.pragma("wal_checkpoint(TRUNCATE)");
+  for (let flush = 1; flush <= 300; flush++) write(makeRows(50, flush, (index) => (100 * index + flush) % 5_000));
+  expect(statSync(`${connection.name}-wal`).size / (300 * 50)).toBeLessThan(1_024);
+  expect(connection.prepare("SELECT total(length(content)) FROM tree_log").pluck().get()).toBeLessThan(2e6);
+});
+
+test("A damaged record of the log is skipped", () => {
+  const { connection, write, read } = openTree();
+  write(makeRows(100, 1));
+  write(makeRows(2, 2));
+  connection.exec("UPDATE tree_log SET content = substr(content, 2)");
+  write(makeRows(1, 3));
+  expect([0, 1].map((id) => Number(read(id)))).toEqual([3, 1]);
+});
