@@ -20,7 +20,7 @@ type OnEnd = (error: unknown) => void;
 export class DurableFile {
   readonly #descriptor: number;
   readonly #head: Uint8Array;
-  /** Begins with the bytes of the last page that lie before the position. */
+  /** Begins with the bytes of the last page before the position. */
   readonly #buffer = allocateAligned(BUFFER_BYTES);
   readonly #zeros = allocateAligned(GROW_BYTES);
   #position = 0;

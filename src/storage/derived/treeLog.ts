@@ -1,6 +1,6 @@
 /**
  * The table `tree_log` of state.db has the newest rows of the tree, as one record for each flush. The branches above a key
- * lie on many pages of the table `tree`, so that table takes many flushes together, and only the last version of each row.
+ * are on many pages of the table `tree`, so that table takes many flushes together, and only the last version of each row.
  *
  * A damaged record is skipped. That leaves stale rows, which `TreeStore` notices by their hashes.
  */
