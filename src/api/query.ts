@@ -1,8 +1,8 @@
 /** Routes for the queries of an application that is not built in. The input is in the URL, or in the body if it is long. */
 import { z } from "zod";
-import { QUERY_BODY_BYTES } from "../directory/limits.ts";
+import { QUERIES_A_BATCH, QUERY_BODY_BYTES } from "../directory/limits.ts";
 import { route } from "./route.ts";
-import { at, height, linearizable } from "./schemas.ts";
+import { at, height, linearizable, NDJSON } from "./schemas.ts";
 
 const stateQuery = z.strictObject({ at, linearizable });
 
@@ -64,4 +64,32 @@ export const queryWithBodyRoute = route({
   bodyBytes: QUERY_BODY_BYTES,
   bodies: { "application/json": { schema: z.unknown(), examples: { list: { after: "a" } } } },
   errors: ERRORS,
+});
+
+export const queryBatchBody = z.strictObject({
+  queries: z
+    .array(z.strictObject({ name: z.string(), input: z.unknown().optional().describe("default: {}") }))
+    .min(1)
+    .max(QUERIES_A_BATCH),
+});
+
+export const queryBatchRoute = route({
+  method: "POST",
+  path: "/v1/queries",
+  right: "read",
+  tag: "application",
+  notForKv: true,
+  operationId: "queryBatch",
+  summary: "Runs several short queries",
+  description:
+    "The answer has a line for each query, in order: the HTTP status and the members that /v1/query/{name} would give. " +
+    "Heights may differ. A line is null if its query is long, or if those before it took too much time or space: " +
+    "ask that query by itself.",
+  query: stateQuery,
+  bodyBytes: QUERY_BODY_BYTES,
+  bodies: { "application/json": { schema: queryBatchBody, examples: { list: { queries: [{ name: "list" }] } } } },
+  answer: z.string().describe("a line for each query: status, and result and height or error; or null"),
+  answerType: NDJSON,
+  example: '{"status":200,"result":[["a",{"title":"It leaks"}]],"height":2}\n',
+  errors: ["NO_LEADER", "NO_QUORUM", "BEHIND"],
 });

@@ -13,6 +13,8 @@ export const SINGLE_BODY_BYTES = Math.ceil((HARD_LIMITS.transactionBytes * 4) / 
  * input.
  */
 export const QUERY_BODY_BYTES = 256 * 1024;
+/** Most queries in one request to /v1/queries. */
+export const QUERIES_A_BATCH = 100;
 /** Maximum body with a batch of transactions. */
 export const BATCH_BODY_BYTES = 16 * MIB;
 /** Maximum body with a proposal, enough for 200 producers with all signatures. */

@@ -2,7 +2,6 @@
 import { getEventListeners, once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
-import { text } from "node:stream/consumers";
 import { gzipSync } from "node:zlib";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { Caller, type HttpRequest } from "../../src/client/request/httpRequest.ts";
@@ -12,15 +11,15 @@ import { type Platform, WEB } from "../../src/client/request/platform.ts";
 // The first call sets the dispatcher up.
 beforeAll(async () => void (await fetch("data:,")));
 
-describe.each<[string, Platform["fetch"]]>([
-  ["the dispatcher", WEB.fetch],
-  ["fetch", (url, init) => fetch(url, init)],
-])("A request through %s", (way, fetch) => {
+describe.each<[string, Partial<Platform>]>([
+  ["the dispatcher", {}],
+  ["fetch", { fetch: (url, init) => fetch(url, init) }],
+])("A request through %s", (way, replaced) => {
   async function serve(listener: RequestListener) {
     const server = createServer(listener).listen(0, "127.0.0.1");
     onTestFinished(() => server.close().closeAllConnections());
     await once(server, "listening");
-    const platform = { ...WEB, fetch, now: () => 1_000 };
+    const platform = { ...WEB, ...replaced, now: () => 1_000 };
     const nodes = new Nodes([`http://127.0.0.1:${(server.address() as AddressInfo).port}/a b`], "secret", platform);
     const send = (request?: Partial<HttpRequest>) =>
       new Caller(nodes, platform).exchange(nodes.all[0]!, {
@@ -33,12 +32,12 @@ describe.each<[string, Platform["fetch"]]>([
   }
 
   test.each(["é", new TextEncoder().encode("-é").subarray(1)])("carries its headers and the body %j", async (body) => {
-    const { send } = await serve(async (request, response) => {
+    const { send } = await serve((request, response) => {
       const { url, headers } = request;
       response.writeEarlyHints({ link: "</a>; rel=preload" });
       response.writeHead(503, { "Retry-After": 2, "Cairn-Time": 1_500, "cairn-stale": "BEHIND" });
       response.write(`${url} ${headers.authorization} ${"sec-fetch-mode" in headers ? "fetch" : "the dispatcher"} `);
-      response.end(await text(request));
+      request.pipe(response);
     });
     const { signal } = new AbortController();
     const answer = await send({ method: "POST", body, signal });

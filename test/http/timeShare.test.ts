@@ -105,6 +105,20 @@ test.each([
   expect(happened).toEqual(["run", "pause 490", "run", "pause 490", "run", "pause 490"]);
 });
 
+test("Another client's query passes between the queries of a batch", async () => {
+  let other: Promise<unknown> | undefined;
+  const ask = (name: string) => {
+    work(name, 5)();
+    other ??= app.inject({ url: "/v1/query/other", remoteAddress: "192.0.2.1" }).then(() => undefined);
+    return { ok: true, value: 1 };
+  };
+  const app = await appOf(Object.assign(slowNode(false), { ask }));
+  await app.inject({ method: "POST", url: "/v1/queries", payload: { queries: Array(30).fill({ name: "batched" }) } });
+  await other;
+  expect(happened).toHaveLength(31);
+  expect(happened.indexOf("other")).toBeLessThan(10);
+});
+
 test("A node pauses after each slow live query", async () => {
   const app = await appOf(slowNode(false));
   const queries = [{ name: "a" }, { name: "b" }];

@@ -5,6 +5,7 @@ import { type Begun, read, type ReadResult } from "../request/reads.ts";
 import type { OnStale } from "../request/stale.ts";
 import { isHeight, isObject } from "../shape.ts";
 import type { QueryOptions } from "../typedApplication.ts";
+import type { QueryBatcher } from "./queryBatcher.ts";
 
 /** Longest URL of a GET, in characters. Proxies commonly refuse more than 8,000. */
 const URL_LENGTH = 4_000;
@@ -32,7 +33,7 @@ export interface QueryAnswer {
  */
 export async function askQuery(
   { name, input }: Query,
-  options: QueryOptions & Begun & { readonly onStale?: OnStale },
+  options: QueryOptions & Begun & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher },
   caller: Caller,
   minHeightOf = (_chainId: string | undefined): number => options.minHeight ?? caller.writtenHeight,
 ): Promise<QueryAnswer> {
@@ -42,10 +43,15 @@ export async function askQuery(
     const minHeight = minHeightOf(chainId);
     return value.height < minHeight ? { kind: "behind", height: value.height, minHeight } : { kind: "value", value };
   };
-  const { at = "irreversible", linearizable = false } = options;
+  const { at = "irreversible", linearizable = false, batcher } = options;
   const state = `at=${at}${linearizable ? "&linearizable=true" : ""}`;
   const withInput = `/v1/query/${name}?input=${encodeURIComponent(input)}&${state}`;
-  if (withInput.length <= URL_LENGTH) return read(withInput, options, caller, take);
+  if (withInput.length <= URL_LENGTH) {
+    const json = `{"name":${JSON.stringify(name)},"input":${input}}`;
+    const exchange: Caller["exchange"] = (node, request) =>
+      batcher?.exchange(node, request, json, state) ?? caller.exchange(node, request);
+    return read(withInput, { ...options, sender: { exchange } }, caller, take);
+  }
 
   // Nodes of earlier releases refuse the POST. Each refusal makes the client prefer its next node.
   for (const _ of caller.nodes.all) {

@@ -1,5 +1,23 @@
-/** The JSON of a query's result or error, for single and for live queries. */
+/** The JSON of queries and their results or errors, for single, batched and live queries. */
+import type { FastifyRequest } from "fastify";
+import type { z } from "zod";
 import type { QueryRefusal } from "../../node/queries/readerCall.ts";
+import { httpError } from "../errors.ts";
+import { takeBody } from "../guards/bodies.ts";
+
+/** Takes a body that lists queries. Throws HttpError. */
+export function takeQueries<T>(request: FastifyRequest, schema: z.ZodType<T>): T {
+  const body = takeBody(request);
+  if (body === undefined || Buffer.isBuffer(body))
+    throw httpError(
+      "UNSUPPORTED_MEDIA_TYPE",
+      'the body must be application/json, such as {"queries":[{"name":"list"}]}',
+    );
+  const parsed = schema.safeParse(body);
+  if (parsed.success) return parsed.data;
+  const [issue] = parsed.error.issues;
+  throw httpError("INVALID_REQUEST", `${issue?.path.join(".") || "the body"}: ${issue?.message}`);
+}
 
 /** Members of an answer. */
 export function resultText(json: string | undefined): string {

@@ -2,19 +2,22 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { FastifyInstance, FastifyReply } from "fastify";
 import { dryRunRoute } from "../../api/dryRun.ts";
-import { queryRoute, queryWithBodyRoute } from "../../api/query.ts";
+import type { Failure } from "../../api/errorCodes.ts";
+import { queryBatchBody, queryBatchRoute, queryRoute, queryWithBodyRoute } from "../../api/query.ts";
 import type { Received } from "../../api/route.ts";
+import { NDJSON } from "../../api/schemas.ts";
+import { err, ok, type Result } from "../../../base/result.ts";
 import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
 import { parseJson } from "../../application/parseJson.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
-import type { ReaderCall, ReaderOutcome } from "../../node/queries/readerCall.ts";
+import type { QueryCall, ReaderCall, ReaderOutcome } from "../../node/queries/readerCall.ts";
 import { ReadInterrupted } from "../../node/queries/statePins.ts";
 import type { PinnedState } from "../../node/api.ts";
 import { type HttpContext, isKv } from "../context.ts";
-import { HttpError, httpError, JSON_TYPE } from "../errors.ts";
+import { errorBody, HttpError, httpError, JSON_TYPE } from "../errors.ts";
 import { takeBody } from "../guards/bodies.ts";
 import { clientOf, working } from "../guards/budget.ts";
-import { refusalOf, resultText, tooLong } from "../json/queryJson.ts";
+import { refusalOf, resultText, takeQueries, tooLong } from "../json/queryJson.ts";
 import { Nonces, transactionFromJson } from "../json/transactionJson.ts";
 import { serve } from "../serve.ts";
 import { needLinearizable } from "./kvRoutes.ts";
@@ -22,6 +25,10 @@ import { needLinearizable } from "./kvRoutes.ts";
 /** Attempts of a call that is interrupted, and the time between them, in which a large change reaches the database. */
 const ATTEMPTS = 5;
 const RETRY_MS = 250;
+/** Length of the answers and time of the work after which a batch leaves out its further queries. */
+const BATCH_LENGTH = 64 * 1024;
+const BATCH_MS = 250;
+const LEFT_OUT = "null\n";
 
 export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void {
   const { api } = context;
@@ -33,12 +40,10 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
     reply: FastifyReply,
   ) => {
     if (query.linearizable) await needLinearizable(api, query.at);
-    const { json, height, now } = await working(reply.raw, runCall(context, reply, { name, input }, query.at));
-    if (!json.ok)
-      throw new HttpError({ statusCode: json.error.code === "UNKNOWN_QUERY" ? 404 : 400, ...refusalOf(json.error) });
-    const text = `{${resultText(json.value)},"height":${height}${now === undefined ? "" : `,"now":${now}`}}`;
-    if (text.length > LIST_BYTES) throw httpError("QUERY_TOO_LARGE", tooLong(name).message);
-    return reply.type(JSON_TYPE).send(text);
+    const outcome = await working(reply.raw, runCall(context, reply, { name, input }, query.at));
+    const members = printAnswer(name, outcome, outcome.height);
+    if (!members.ok) throw new HttpError(members.error);
+    return reply.type(JSON_TYPE).send(`{${members.value}}`);
   };
 
   serve(app, queryRoute, ({ params, query }, reply) => answer(params.name, inputOf(query.input), query, reply));
@@ -48,6 +53,14 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
     if (input === undefined || Buffer.isBuffer(input))
       throw httpError("UNSUPPORTED_MEDIA_TYPE", "the body must be the input of the query, as application/json");
     return answer(request.params.name, input, request.query, reply);
+  });
+
+  serve(app, queryBatchRoute, async (request, reply) => {
+    const calls = takeQueries(request, queryBatchBody).queries.map(({ name, input = {} }) => ({ name, input }));
+    const { at, linearizable } = request.query;
+    if (linearizable) await needLinearizable(api, at);
+    const text = await working(reply.raw, runBatch(context, reply, calls, at));
+    return reply.type(NDJSON).send(text);
   });
 
   const nonces = new Nonces(api.json);
@@ -65,19 +78,65 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
   });
 }
 
+/** Gives the JSON members of a query's answer. */
+function printAnswer(name: string, { json, now }: ReaderOutcome, height: number): Result<string, Failure> {
+  if (!json.ok) return err({ statusCode: json.error.code === "UNKNOWN_QUERY" ? 404 : 400, ...refusalOf(json.error) });
+  const text = `${resultText(json.value)},"height":${height}${now === undefined ? "" : `,"now":${now}`}`;
+  return text.length > LIST_BYTES ? err({ statusCode: 400, ...tooLong(name) }) : ok(text);
+}
+
+function printLine(members: ReturnType<typeof printAnswer>): string {
+  if (members.ok) return `{"status":200,${members.value}}\n`;
+  return `${JSON.stringify({ status: members.error.statusCode, ...errorBody(members.error) })}\n`;
+}
+
+/** Throws HttpError if nobody would get the answer. */
+function pinState({ api, closing }: HttpContext, { raw }: FastifyReply, at: "irreversible" | "head"): PinnedState {
+  if (closing.hasBegun) throw httpError("STOPPING");
+  if (raw.destroyed) throw httpError("BUSY");
+  return api.pinState(at);
+}
+
+/** Runs queries in line, each in a turn of its own. A long one is left out, because all answers would wait for it. */
+async function runBatch(
+  context: HttpContext,
+  reply: FastifyReply,
+  calls: readonly QueryCall[],
+  at: "irreversible" | "head",
+): Promise<string> {
+  let [text, count, workMs] = ["", 0, 0];
+  const runNext = (): void => {
+    const [call, began, state] = [calls[count] as QueryCall, performance.now(), pinState(context, reply, at)];
+    try {
+      const outcome = state.runInLine(call);
+      text += outcome === undefined ? LEFT_OUT : printLine(printAnswer(call.name, outcome, state.height));
+    } finally {
+      state.release();
+    }
+    count++;
+    workMs += performance.now() - began;
+  };
+  const hasMore = (): boolean => count < calls.length && text.length < BATCH_LENGTH && workMs < BATCH_MS;
+  try {
+    await context.readers.run(clientOf(reply.raw.req.socket.remoteAddress), runNext, hasMore);
+  } catch (error) {
+    if (!(error instanceof ReadInterrupted)) throw error;
+  }
+  return text + LEFT_OUT.repeat(calls.length - count);
+}
+
 /** Runs a call in line if it is short, and else in a thread. Its state is pinned only when its turn has come. */
 async function runCall(
-  { api, readers, threads, closing }: HttpContext,
-  { raw }: FastifyReply,
+  context: HttpContext,
+  reply: FastifyReply,
   call: ReaderCall,
   at: "irreversible" | "head",
 ): Promise<ReaderOutcome & { readonly height: number }> {
-  const client = clientOf(raw.req.socket.remoteAddress);
+  const { readers, threads } = context;
+  const client = clientOf(reply.raw.req.socket.remoteAddress);
   const runInTurn = <T>(run: (state: PinnedState) => T) =>
     readers.run(client, async () => {
-      if (closing.hasBegun) throw httpError("STOPPING");
-      if (raw.destroyed) throw httpError("BUSY");
-      const state = api.pinState(at);
+      const state = pinState(context, reply, at);
       try {
         return { outcome: await run(state), height: state.height };
       } finally {

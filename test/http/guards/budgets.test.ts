@@ -51,6 +51,7 @@ const ONE_ANSWER = { ...MEMORY, answersBytes: 1, smallAnswerBytes: 0 };
 const BYTES = "application/octet-stream";
 const STREAM = "/v1/transactions/stream";
 const QUERY = "/v1/query/list";
+const QUERIES = "/v1/queries";
 const DRY_RUN = "/v1/dry-run";
 const LIVE = "/v1/live";
 const PROPOSALS = "/v1/proposals";
@@ -188,7 +189,7 @@ function requestOf({ method, path, types }: Route): (string | Uint8Array)[] {
   if (types.length === 0) return [head(method, path)];
   if (path === QUERY) return post(path, "application/json", "{}");
   if (path === DRY_RUN) return post(path, "application/json", '{"open":{}}');
-  if (path === LIVE) return post(path, "application/json", '{"queries":[{"name":"list"}]}');
+  if (path === LIVE || path === QUERIES) return post(path, "application/json", '{"queries":[{"name":"list"}]}');
   if (path === PROPOSALS) return post(path, "application/json", JSON.stringify(PROPOSAL.signed));
   return post(path, BYTES, path === "/v1/transactions" ? PUT : framed(5_000));
 }
@@ -355,6 +356,7 @@ describe("Bodies", () => {
       [PROPOSALS]: PROPOSAL_BODY_BYTES,
       [QUERY]: QUERY_BODY_BYTES,
       [DRY_RUN]: QUERY_BODY_BYTES,
+      [QUERIES]: QUERY_BODY_BYTES,
       [LIVE]: QUERY_BODY_BYTES,
     })[path] ?? SINGLE_BODY_BYTES;
   /** The beginning of a body that is too large not to count: a transaction of 60,000 bytes, behind its length. */

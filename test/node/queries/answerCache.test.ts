@@ -3,7 +3,9 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { err, ok } from "../../../base/result.ts";
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
+import { ISOLATE } from "../../../src/application/isolation/isolatedApplication.ts";
 import { AnswerCache } from "../../../src/node/queries/answerCache.ts";
+import { NodeQueries } from "../../../src/node/queries/nodeQueries.ts";
 import { runCall } from "../../../src/node/queries/readerCall.ts";
 import { rangeOf } from "../../fixtures/naiveChain.ts";
 import { Chain, KEYS } from "./modelChain.ts";
@@ -92,4 +94,27 @@ test("Answers beyond the memory limit replace those that nobody asks for", () =>
   }
   const kept = keys.filter((key) => ask("key", "irreversible", key).reused !== undefined);
   expect(2 * kept.join("").length).toBeLessThan(LIMITS.answersBytes);
+});
+
+test("No answer outlasts blocks whose changes are unknown", () => {
+  const { chain, ask } = setUp();
+  ask("key").store();
+  chain.onIrreversible = () => undefined;
+  chain.grow(2);
+  chain.grow(3);
+  chain.commit();
+  expect(ask("key").reused).toBeUndefined();
+});
+
+test("Other code runs a query again, and trusted code runs it each time", () => {
+  const { genesis, node } = new Chain();
+  let runs = 0;
+  const counting = { ask: () => ok(++runs) };
+  const host = { ...node, application: counting, operations: { without: (run) => run() }, now: () => 0 };
+  const queries = new NodeQueries({ genesis: { ...genesis, application: {} } } as never, host as never);
+  const answers = ["old", "old", "new", "new", undefined, undefined].map((code) => {
+    counting[ISOLATE] = code && { code: { code }, tryWithin: (_, state, work) => work(state, []) };
+    return queries.pinState("irreversible").runInLine({ name: "runs", input: {} })?.json;
+  });
+  expect(answers).toEqual(["1", "1", "2", "2", "3", "4"].map((json) => ok(json)));
 });

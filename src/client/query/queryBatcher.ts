@@ -1,0 +1,99 @@
+/**
+ * Sends concurrent queries to a node in one request, because a request costs both sides more than a short query does. Each
+ * query gets the answer that its own request would have got, and makes that request if the batch brings none.
+ */
+import type { Answer, Caller, HttpRequest, NoAnswer } from "../request/httpRequest.ts";
+import type { NodeEntry } from "../request/nodes.ts";
+
+/** Fewest and most queries of a batch. */
+const BATCH_MIN = 4;
+const BATCH_MAX = 32;
+/** With this many requests under way, further queries wait a moment for each other. */
+const PARALLEL_REQUESTS = 8;
+const COLLECT_MS = 1;
+/** The time limits of the queries of a batch differ by less than this. */
+const TIMEOUT_STEP_MS = 50;
+/** Time without batches for a node that has not answered one. Releases up to 0.4.0 lack the route. */
+const PAUSE_MS = 60_000;
+
+interface WaitingQuery {
+  /** Name and input as JSON. */
+  readonly json: string;
+  readonly request: HttpRequest;
+  readonly resolve: (answer: Answer | NoAnswer | Promise<Answer | NoAnswer>) => void;
+}
+
+export class QueryBatcher {
+  readonly #caller: Caller;
+  readonly #waiting = new Map<string, WaitingQuery[]>();
+  readonly #pausedUntil = new Map<NodeEntry, number>();
+  #underWay = 0;
+
+  constructor(caller: Caller) {
+    this.#caller = caller;
+  }
+
+  /**
+   * Takes the place of {@link Caller.exchange} for the request of a query.
+   * @param state the parameters that choose the state
+   */
+  exchange(node: NodeEntry, request: HttpRequest, json: string, state: string): Promise<Answer | NoAnswer> {
+    const { platform } = this.#caller;
+    // A signal could not take its query out of a batch.
+    if (request.signal !== undefined || platform.now() < (this.#pausedUntil.get(node) ?? 0))
+      return this.#caller.exchange(node, request);
+    const key = `${Math.round(request.timeoutMs / TIMEOUT_STEP_MS)} ${state} ${node.url}`;
+    const waiting = this.#waiting.get(key) ?? [];
+    if (waiting.length === 0) {
+      this.#waiting.set(key, waiting);
+      void (this.#underWay < PARALLEL_REQUESTS ? Promise.resolve() : platform.sleep(COLLECT_MS)).then(() => {
+        this.#waiting.delete(key);
+        for (let i = 0; i < waiting.length; i += BATCH_MAX)
+          void this.#answerAll(node, waiting.slice(i, i + BATCH_MAX), state);
+      });
+    }
+    return new Promise((resolve) => waiting.push({ json, request, resolve }));
+  }
+
+  async #answerAll(node: NodeEntry, queries: readonly WaitingQuery[], state: string): Promise<void> {
+    const { platform } = this.#caller;
+    const began = platform.now();
+    const answers = queries.length < BATCH_MIN ? [] : await this.#sendBatch(node, queries, state);
+    const tookMs = platform.now() - began;
+    for (const [i, { request, resolve }] of queries.entries())
+      resolve(answers[i] ?? this.#send(node, { ...request, timeoutMs: Math.max(0, request.timeoutMs - tookMs) }));
+  }
+
+  async #sendBatch(
+    node: NodeEntry,
+    queries: readonly WaitingQuery[],
+    state: string,
+  ): Promise<(Answer | NoAnswer | undefined)[]> {
+    const answer = await this.#send(node, {
+      path: `/v1/queries?${state}`,
+      method: "POST",
+      body: `{"queries":[${queries.map(({ json }) => json).join()}]}`,
+      timeoutMs: Math.max(...queries.map(({ request }) => request.timeoutMs)),
+      maxBytes: Math.min(...queries.map(({ request }) => request.maxBytes)),
+    });
+    if (answer.kind === "answer") {
+      if (answer.status === 429 || answer.status === 503) return queries.map(() => answer);
+      const lines = answer.status === 200 ? answer.text.split("\n", queries.length + 2) : [];
+      if (lines.length === queries.length + 1) return lines.map((line) => readLine(line, answer));
+    }
+    this.#pausedUntil.set(node, this.#caller.platform.now() + PAUSE_MS);
+    return answer.kind === "lost" && answer.why === "timeout" ? queries.map(() => answer) : [];
+  }
+
+  async #send(node: NodeEntry, request: HttpRequest): Promise<Answer | NoAnswer> {
+    this.#underWay++;
+    const answer = await this.#caller.exchange(node, request);
+    this.#underWay--;
+    return answer;
+  }
+}
+
+function readLine(text: string, batch: Answer): Answer | undefined {
+  const status = /^\{"status":(\d{3}),/.exec(text)?.[1];
+  return status === undefined ? undefined : { ...batch, status: Number(status), text };
+}
