@@ -2,7 +2,7 @@
 // few of its functions. So a start would compile the others again, which takes a fifth of its time.
 
 import { subscribe } from "node:diagnostics_channel";
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import module from "node:module";
 import { dirname, join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
@@ -67,13 +67,26 @@ function serializeCode(script) {
 
 function read(file) {
   try {
-    const content = readFileSync(file);
+    const content = readPrivate(file);
     const code = content.subarray(SUM_BYTES);
     if (content.readUInt32LE() === crc32(code)) return v8.deserialize(code);
   } catch (error) {
-    // There is none yet, or it is damaged.
+    // There is none yet, or it cannot be trusted.
   }
   return new Map();
+}
+
+/** Throws if another user can have written the file. */
+function readPrivate(file) {
+  const descriptor = openSync(file);
+  try {
+    const { uid, mode } = fstatSync(descriptor);
+    if (process.geteuid && (uid !== process.geteuid() || (mode & 0o022) !== 0))
+      throw new Error(`${file} is not private`);
+    return readFileSync(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
 }
 
 function write(file, scripts) {
@@ -86,7 +99,7 @@ function write(file, scripts) {
   sum.writeUInt32LE(crc32(code));
   try {
     mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(`${file}.${process.pid}`, Buffer.concat([sum, code]));
+    writeFileSync(`${file}.${process.pid}`, Buffer.concat([sum, code]), { mode: 0o600 });
     renameSync(`${file}.${process.pid}`, file);
   } catch (error) {
     // Where nothing can be written, each start compiles again.

@@ -2,8 +2,12 @@
 //
 //   node scripts/build-engine.mjs
 
-import { writeFileSync } from "node:fs";
+import { copyFileSync, writeFileSync } from "node:fs";
 
 const compiled = new URL("../dist/src/application/isolation/engine.js", import.meta.url);
 const { BUILT_ENGINE, engineBinary } = await import(compiled.href);
 writeFileSync(BUILT_ENGINE, engineBinary());
+copyFileSync(
+  new URL("LICENSE", import.meta.resolve("quickjs-wasi/quickjs.wasm")),
+  new URL("engine.LICENSE", BUILT_ENGINE),
+);

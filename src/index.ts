@@ -4,6 +4,10 @@
  * A genesis names the {@link Application} that its chain runs. `cairn-ledger/application` helps to write one, and
  * `cairn-ledger/client` is the client.
  */
+import type { HttpOptions, HttpServer } from "./http/server.ts";
+import type { NodeApi } from "./node/api.ts";
+import type { RunningNode, StartOptions } from "./node/startTypes.ts";
+
 export {
   type Application,
   type ApplicationRefusal,
@@ -34,10 +38,42 @@ export {
   parseGenesis,
   readGenesisFile,
 } from "./directory/genesisFile.ts";
-export { type HttpServer, startHttp } from "./http/server.ts";
+export type { HttpServer } from "./http/server.ts";
 export { generateNodeKey, type KeyError, type NodeKey, readNodeKey, writeNodeKey } from "./directory/keys.ts";
 export { type Logger, type LoggerOptions, makeLogger, SILENT } from "./system/logging.ts";
 export { createNetwork, type NetworkNode, type NetworkPlan } from "./directory/network.ts";
 export { StartError } from "./node/startTypes.ts";
-export { startNode } from "./node/startNode.ts";
 export type { RunningNode, StartOptions } from "./node/startTypes.ts";
+
+// A node has a thousand modules, which a program that only reads a key or a genesis does not load.
+
+/**
+ * Starts a node in this process. {@link RunningNode} stops it, and `startHttp` serves its HTTP API.
+ *
+ * A node that lacks the file that its genesis names waits here until a peer has sent it. Rejects with a StorageError,
+ * RestoreError, LinkError or StartError.
+ * @example
+ * import { makeLogger, readNodeDirectory, startHttp, startNode } from "cairn-ledger";
+ *
+ * const read = readNodeDirectory("node", {}); // made by `cairn init node`
+ * if (!read.ok) throw new Error(read.error.messages.join("\n"));
+ * const { dir, config, genesis, key } = read.value;
+ * const log = makeLogger(config.log);
+ * const node = await startNode({ dir, config, genesis, key, log, onFatal: console.error });
+ * const http = await startHttp(node.api, { ...config.http, transactionBytes: config.transactionBytes, log });
+ * console.log(node.api.status().head.height, http.url);
+ *
+ * await node.handOver();
+ * await http.close();
+ * await node.stop();
+ */
+export async function startNode(options: StartOptions): Promise<RunningNode> {
+  // Loading the server later would hold up the running node.
+  const [node] = await Promise.all([import("./node/startNode.ts"), import("./http/server.ts")]);
+  return node.startNode(options);
+}
+
+/** Starts the server. Rejects with an error of the system, such as EADDRINUSE, or with CertificateError. */
+export async function startHttp(api: NodeApi, options: HttpOptions): Promise<HttpServer> {
+  return (await import("./http/server.ts")).startHttp(api, options);
+}

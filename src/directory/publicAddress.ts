@@ -8,7 +8,7 @@ import type { GenesisProducer } from "./genesisFile.ts";
 
 function networks(...prefixes: readonly string[]): (host: string) => boolean {
   const list = new BlockList();
-  const familyOf = (host: string): "ipv4" | "ipv6" => (isIP(host) === 4 ? "ipv4" : "ipv6");
+  const familyOf = (host: string): "ipv4" | "ipv6" => (host.includes(":") ? "ipv6" : "ipv4");
   for (const [host = "", bits] of prefixes.map((prefix) => prefix.split("/")))
     list.addSubnet(host, Number(bits), familyOf(host));
   return (host) => isIP(host) !== 0 && list.check(host, familyOf(host));

@@ -83,7 +83,11 @@ test("isolated code has its pinned receipts and steps under each release of Node
 }) => {
   const vectors = join(REPOSITORY, "test", "vectors");
   const expectPinned = (program: string, ...flags: string[]): void => {
-    const { stdout, stderr } = spawnSync(program, [...flags, join(vectors, "isolatedSteps.mjs")], { encoding: "utf8" });
+    const env = { ...process.env, NODE_DISABLE_COMPILE_CACHE: "1" }; // so that each loads the code itself
+    const { stdout, stderr } = spawnSync(program, [...flags, join(vectors, "isolatedSteps.mjs")], {
+      env,
+      encoding: "utf8",
+    });
     expect(stdout + stderr, `${program} ${flags.join()}`).toBe(readFileSync(join(vectors, "isolated.txt"), "utf8"));
   };
   for (const flag of ["--liftoff-only", "--no-liftoff"]) expectPinned(process.execPath, flag);

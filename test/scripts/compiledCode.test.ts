@@ -1,6 +1,6 @@
 /** The compiled code of a node, which bin/compiledCode.js keeps for the next start. */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -32,6 +32,11 @@ function run(): { readonly says: string; readonly kept: number | undefined } {
     import { keepCompiledCode } from ${JSON.stringify(KEEPER)};
     keepCompiledCode(${JSON.stringify(modules)}, ${JSON.stringify(caches)});
     console.log(await createRequire(import.meta.url)(${JSON.stringify(join(modules, "main.js"))}).say());
+    // A node keeps its code after it has changed a flag of V8.
+    const { mock } = await import("node:test");
+    mock.timers.enable({ apis: ["setTimeout"] });
+    (await import(${JSON.stringify(join(KEEPER, "../heapGrowth.js"))})).limitGrowthSoon("--heap-growing-percent=50");
+    mock.timers.runAll();
     channel("cairn.serves").publish();`;
   const says = execFileSync(process.execPath, ["--input-type=module", "-e", program], {
     encoding: "utf8",
@@ -41,7 +46,7 @@ function run(): { readonly says: string; readonly kept: number | undefined } {
   return { says, kept: file === undefined ? undefined : statSync(join(caches, file)).ino };
 }
 
-test("A second start takes the kept code, and makes it anew when it is damaged or the modules have changed", () => {
+test("A second start takes the kept code, and makes it anew when it is damaged, open to others or outdated", () => {
   write("hello");
   const first = run();
   expect(first.says).toBe("hello from word.js");
@@ -55,8 +60,12 @@ test("A second start takes the kept code, and makes it anew when it is damaged o
   expect(mended.says).toBe("hello from word.js");
   expect(mended.kept).not.toBe(first.kept);
 
+  chmodSync(file, 0o666);
+  const replaced = run();
+  expect(replaced.kept).not.toBe(mended.kept);
+
   write("salve"); // of the same length
   const changed = run();
   expect(changed.says).toBe("salve from word.js");
-  expect(changed.kept).not.toBe(mended.kept);
+  expect(changed.kept).not.toBe(replaced.kept);
 });

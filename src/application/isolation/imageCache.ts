@@ -1,6 +1,6 @@
 /**
- * Keeps the images of loaded applications in files, so that other processes need not load them again. An image decides results
- * and steps. So a file counts only if it is intact, was made for the same key, and no other user can have written it.
+ * Keeps the images and descriptions of applications in files, for other processes. An image decides results and steps. So a
+ * file counts only if it is intact, was made for the same key, and no other user can have written it.
  */
 import { createHash, randomUUID } from "node:crypto";
 import {
@@ -21,10 +21,11 @@ import { join } from "node:path";
 import { deserialize, serialize } from "node:v8";
 import { MODES } from "../../system/ownership.ts";
 import { readBytes } from "../../system/textFile.ts";
-import type { Image } from "./machine.ts";
 
 /** Most bytes of all files. The least recently used ones are deleted first. */
 const CACHE_MAX_BYTES = 128 * 1024 * 1024;
+/** A smaller file counts as this large, which bounds the number of files. */
+const FILE_MIN_BYTES = 64 * 1024;
 const CHECKSUM_BYTES = 32;
 const SUFFIX = ".image";
 
@@ -41,43 +42,43 @@ export class ImageCache {
     this.#maxBytes = maxBytes;
   }
 
-  /** @param code the hash of a packed file */
-  read(code: string): Image | undefined {
+  /** Returns undefined if no file counts. */
+  read(key: string): unknown {
     return ignoreErrors(() => {
-      const file = this.#locate(code);
+      const file = this.#locate(key);
       const bytes = isPrivate(lstatSync(this.#folder)) ? readPrivate(file) : undefined;
       if (bytes === undefined) return undefined;
       const content = bytes.subarray(CHECKSUM_BYTES);
-      if (!this.#hash(code, content).equals(bytes.subarray(0, CHECKSUM_BYTES))) return undefined;
+      if (!this.#hash(key, content).equals(bytes.subarray(0, CHECKSUM_BYTES))) return undefined;
       ignoreErrors(() => utimesSync(file, new Date(), new Date()));
-      return deserialize(content) as Image;
+      return deserialize(content) as unknown;
     });
   }
 
-  write(code: string, image: Image): void {
+  write(key: string, value: unknown): void {
     ignoreErrors(() => {
       mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
       if (!isPrivate(lstatSync(this.#folder))) return;
-      const content = serialize(image);
-      const bytes = Buffer.concat([this.#hash(code, content), content]);
+      const content = serialize(value);
+      const bytes = Buffer.concat([this.#hash(key, content), content]);
       this.#makeRoom(bytes.length);
       const unfinished = join(this.#folder, randomUUID() + SUFFIX);
       try {
         // The checksum finds a torn file, so nothing waits for the disk.
         writeFileSync(unfinished, bytes, { flag: "wx", mode: MODES.ownerOnly });
-        renameSync(unfinished, this.#locate(code));
+        renameSync(unfinished, this.#locate(key));
       } finally {
         rmSync(unfinished, { force: true });
       }
     });
   }
 
-  #locate(code: string): string {
-    return join(this.#folder, this.#hash(code, "").toString("hex") + SUFFIX);
+  #locate(key: string): string {
+    return join(this.#folder, this.#hash(key, "").toString("hex") + SUFFIX);
   }
 
-  #hash(code: string, content: Uint8Array | string): Buffer {
-    return createHash("sha256").update(`${this.#build} ${code}\n`).update(content).digest();
+  #hash(key: string, content: Uint8Array | string): Buffer {
+    return createHash("sha256").update(`${this.#build} ${key}\n`).update(content).digest();
   }
 
   #makeRoom(bytes: number): void {
@@ -88,7 +89,7 @@ export class ImageCache {
     });
     let total = bytes;
     for (const { file, stats } of files.sort((a, b) => b.stats.mtimeMs - a.stats.mtimeMs))
-      if ((total += stats.size) > this.#maxBytes) rmSync(file, { force: true });
+      if ((total += Math.max(stats.size, FILE_MIN_BYTES)) > this.#maxBytes) rmSync(file, { force: true });
   }
 }
 

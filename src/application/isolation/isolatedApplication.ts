@@ -18,7 +18,7 @@ import { findLoss } from "../parseJson.ts";
 import { hostOf, type Reach } from "./border.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { modulesOf } from "./guestModules.ts";
-import { type IsolatedCode, machineOf } from "./loadMachine.ts";
+import { cacheResult, type IsolatedCode, machineOf } from "./loadMachine.ts";
 import { type Host, Machine } from "./machine.ts";
 import { engineFault, Stopped, tooManySteps } from "./stops.ts";
 import { FOUNDER_ROOM } from "./meter.ts";
@@ -311,11 +311,20 @@ class Isolated implements Isolate {
     };
   }
 
+  #callDescribe(version: number): string {
+    const before = this.#usedSteps;
+    const call = () => ({ text: this.#call("describe", "", [version], {}), steps: this.#usedSteps - before });
+    const { text, steps } =
+      this.#options.isFounding === true ? call() : cacheResult(this.#isolated, `description ${version}`, call);
+    this.#usedSteps = before + steps;
+    return text;
+  }
+
   /** An application that cannot describe itself has no description. No result depends on it. */
   #describe(version: number): ApplicationDescription {
     const known = this.#descriptions.get(version);
     if (known !== undefined) return known;
-    const read = refusing(() => ok(readAnswer("described", this.#call("describe", "", [version], {}))));
+    const read = refusing(() => ok(readAnswer("described", this.#callDescribe(version))));
     const description = read.ok ? read.value : { operations: {}, queries: {} };
     this.#descriptions.set(version, description);
     return description;

@@ -5,7 +5,7 @@ import { VERSION } from "../../node/release.ts";
 import { hostOf } from "./border.ts";
 import { type GuestModule, modulesOf } from "./guestModules.ts";
 import { ImageCache } from "./imageCache.ts";
-import { Machine } from "./machine.ts";
+import { type Image, Machine } from "./machine.ts";
 import { Stopped } from "./stops.ts";
 
 export interface IsolatedCode {
@@ -59,9 +59,19 @@ export function cacheImage(isolated: IsolatedCode): void {
   }
 }
 
+/** Gives the result of work that depends only on the code and a name, from the cache if possible. */
+export function cacheResult<T>({ code }: IsolatedCode, name: string, work: () => T): T {
+  const key = `${code} ${name}`;
+  const known = cache?.read(key) as T | undefined;
+  if (known !== undefined) return known;
+  const result = work();
+  cache?.write(key, result);
+  return result;
+}
+
 /** Makes a new machine. Throws Stopped if the code cannot be loaded. */
 export function loadMachine({ code, entry, modules }: IsolatedCode, images: ImageCache | undefined): Machine {
-  const image = images?.read(code);
+  const image = images?.read(code) as Image | undefined;
   if (image !== undefined) return Machine.restore(image);
   const host = hostOf({}, () => undefined);
   const machine = Machine.load(modulesOf(entry, modules), host);

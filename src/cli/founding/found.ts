@@ -5,6 +5,7 @@ import { err } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { STATE_FILE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
+import { expectFewCalls } from "../../application/isolation/engine.ts";
 import { initialRecord } from "../../directory/directory.ts";
 import { findApplication } from "../../directory/findApplication.ts";
 import { type GenesisFile, genesisFileText, type GenesisProducer } from "../../directory/genesisFile.ts";
@@ -49,6 +50,7 @@ export function foundCommand(files: readonly string[], flags: FoundFlags): ExitS
   const isPrivate = flags.open !== true;
   if (isPrivate && (rules ?? 1) < TERMS_RULES)
     throw new CliError(EXIT.usage, `--rules: a private chain needs version ${TERMS_RULES} or later; or add --open`);
+  if (flags.initialState === undefined) expectFewCalls();
   const chosen = chooseFirstApplication(flags.application);
   const isKv = (chosen?.packed?.name ?? chosen?.application.name ?? "kv") === "kv";
   const takesFile = (rules ?? 1) >= STATE_FILE_RULES;

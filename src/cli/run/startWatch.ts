@@ -33,11 +33,13 @@ export async function watchStart(
 ): Promise<StartWatch> {
   const { host, port, tls } = http;
   const colours = process.stderr.isTTY && !process.env["NO_COLOR"];
-  const workerData: StartWatchData = { host, port, tls, log: { ...log, colours }, logEveryMs };
+  const isLarge = hasLargeFile(dir);
+  const servesAfterMs = isLarge ? 0 : logEveryMs;
+  const workerData: StartWatchData = { host, port, tls, log: { ...log, colours }, logEveryMs, servesAfterMs };
   const worker = new Worker(WORKER, { workerData, execArgv: [] });
   worker.on("error", () => undefined); // the node starts all the same
   // Process 1 of a container is not ended by a signal that has no listener: it would never hear of it.
-  const listenAgain = process.pid !== 1 && hasLargeFile(dir) ? await leaveSignalsToSystem() : () => undefined;
+  const listenAgain = process.pid !== 1 && isLarge ? await leaveSignalsToSystem() : () => undefined;
   return {
     progress: (doing, pauses = false) => {
       if (pauses) listenAgain();

@@ -1,6 +1,6 @@
 /** The thread of `startWatch.ts`. It loads little code, because every start of a node pays for it. */
 import { writeSync } from "node:fs";
-import { createServer, type RequestListener } from "node:http";
+import type { RequestListener } from "node:http";
 import { parentPort, workerData } from "node:worker_threads";
 import { addressOfHost } from "../../http/hostAddress.ts";
 import type { Config } from "../../directory/config.ts";
@@ -11,6 +11,8 @@ export interface StartWatchData extends Pick<Config["http"], "host" | "port" | "
   readonly log: LoggerOptions;
   /** Interval of the lines of progress, ms. A start that is shorter logs none. */
   readonly logEveryMs: number;
+  /** Time after which the thread answers HTTP, ms. Its server would only delay a short start. */
+  readonly servesAfterMs: number;
 }
 
 const CONNECTIONS_MAX = 64;
@@ -35,7 +37,9 @@ const answer: RequestListener = ({ url = "" }, response) => {
 async function serve({ host, port, tls }: StartWatchData): Promise<void> {
   if (port === 0) return; // nobody knows the port yet
   const files = tls && { cert: readPem(tls.certificate), key: readPem(tls.key), handshakeTimeout: IDLE_MS };
-  const server = files ? (await import("node:https")).createServer(files, answer) : createServer(answer);
+  const server = files
+    ? (await import("node:https")).createServer(files, answer)
+    : (await import("node:http")).createServer(answer);
   server.maxConnections = CONNECTIONS_MAX;
   server.setTimeout(IDLE_MS);
   server.on("error", ignore);
@@ -58,4 +62,4 @@ function ignore(): void {}
 
 parentPort?.on("message", (told: string) => (doing = told));
 setInterval(() => void log(`starts: ${doing}`), data.logEveryMs);
-serve(data).catch(ignore);
+setTimeout(() => void serve(data).catch(ignore), data.servesAfterMs);
