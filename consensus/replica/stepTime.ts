@@ -4,11 +4,15 @@
  */
 import { BLOCK_MS, HEAD_OVERDUE_MS, STEP_MS } from "./constants.ts";
 
+/** After a new head, its votes come within this time on a quick network, and execution pauses for them this often, ms. */
+const VOTING = { withinMs: 15, sliceMs: 2 } as const;
+
 export class StepTime {
   readonly #now: () => number;
   readonly #nowWithin: () => number;
   /** Time since which steps have left work towards the next head, ms; Infinity if none is left. */
   #unfinishedSince = Number.POSITIVE_INFINITY;
+  #headMovedAt = Number.NEGATIVE_INFINITY;
 
   /** @param now time of the step @param nowWithin the same clock as it goes on during a step */
   constructor(now: () => number, nowWithin: () => number = now) {
@@ -23,6 +27,10 @@ export class StepTime {
 
   /** Is the rest of the work left for the next step? */
   readonly isLong = (): boolean => this.lastedMs >= STEP_MS;
+
+  /** The same for the execution of a block, which each round of votes for its parent has to wait for. */
+  readonly isSliceOver = (): boolean =>
+    this.lastedMs >= (this.#now() < this.#headMovedAt + VOTING.withinMs ? VOTING.sliceMs : STEP_MS);
 
   /** Notes whether this step leaves work for the next one. */
   worked(hasMore: boolean): void {
@@ -39,6 +47,7 @@ export class StepTime {
   }
 
   headMoved(): void {
+    this.#headMovedAt = this.#now();
     this.#unfinishedSince = Number.POSITIVE_INFINITY;
   }
 }
