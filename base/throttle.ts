@@ -27,6 +27,17 @@ export class Throttle<To, News> {
     else this.#now(to, news, now);
   }
 
+  /** Lets a value wait even if it is the first one, because it may be withdrawn. */
+  defer(to: To, news: News, now: number): void {
+    const told = this.#told.get(to);
+    this.#told.set(to, { at: told?.waiting === undefined ? now : told.at, waiting: news });
+  }
+
+  withdraw(to: To, isNeedless: (news: News) => boolean): void {
+    const told = this.#told.get(to);
+    if (told?.waiting !== undefined && isNeedless(told.waiting)) told.waiting = undefined;
+  }
+
   tick(now: number): void {
     for (const [to, { at, waiting }] of this.#told)
       if (waiting !== undefined && now >= at + this.#pauseMs) this.#now(to, waiting, now);

@@ -14,6 +14,14 @@ import { EMPTY_BLOCKS_MAX } from "./guarantees.ts";
 const VOTER_PAUSE = 0.15;
 export const REMIND_AFTER = 0.1;
 const LEADER_PAUSE = VOTER_PAUSE + REMIND_AFTER;
+/**
+ * Length from which a pause shows that no transaction was waiting. The leader may hear of the next one only by a reminder, so it
+ * needs a longer pause, and the voters leave out that much of the work that follows.
+ */
+const VOTER_IDLE = 0.17;
+const LEADER_IDLE = 0.29;
+/** Such a pause still counts a little, which bounds the number of transactions that a leader can delay in its turn. */
+const IDLE_COUNTS = 0.025;
 
 /** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
 export const VOTERS_ALLOW = 1.5;
@@ -27,6 +35,7 @@ export type TurnSettings = Pick<ConsensusSettings, "tenureBlocks" | "tenureMs" |
 
 export class Turn {
   readonly #settings: TurnSettings;
+  readonly #isIdleFree: () => boolean;
   #view = -1;
   #isOwn = false;
   /** Time of work in this turn, ms. */
@@ -40,7 +49,9 @@ export class Turn {
   /** The counts before the current work, until a block arrives. */
   #before: { readonly usedMs: number; readonly pausedMs: number } | undefined;
 
-  constructor(settings: TurnSettings) {
+  /** @param isIdleFree whether long pauses hardly count */
+  constructor(settings: TurnSettings, isIdleFree = (): boolean => false) {
+    this.#isIdleFree = isIdleFree;
     this.#settings = settings;
   }
 
@@ -59,9 +70,20 @@ export class Turn {
       this.#before = undefined;
     } else if (this.#pausedMs === undefined) this.#usedMs += passedMs;
     else {
-      this.#usedMs += Math.max(0, Math.min(passedMs, this.#countedPauseMs - this.#pausedMs));
+      const countedMs = this.#countPause(this.#pausedMs);
       this.#pausedMs += passedMs;
+      this.#usedMs = Math.max(0, this.#usedMs + this.#countPause(this.#pausedMs) - countedMs);
     }
+  }
+
+  /** Returns the part of a pause that counts as work, ms. */
+  #countPause(pausedMs: number): number {
+    if (this.#isIdle(pausedMs)) return IDLE_COUNTS * this.#settings.viewTimeoutMs;
+    return Math.min(pausedMs, this.#countedPauseMs);
+  }
+
+  #isIdle(pausedMs: number): boolean {
+    return pausedMs >= (this.#isOwn ? LEADER_IDLE : VOTER_IDLE) * this.#settings.viewTimeoutMs && this.#isIdleFree();
   }
 
   /** Says whether there is work to do from the last {@link count} on. */
@@ -80,6 +102,8 @@ export class Turn {
 
   blockArrived({ header, transactions }: Pick<Block, "header" | "transactions">): void {
     if (header.view !== this.#view) return;
+    if (this.#before !== undefined && this.#isIdle(this.#before.pausedMs))
+      this.#usedMs = Math.max(this.#before.usedMs, this.#usedMs - REMIND_AFTER * this.#settings.viewTimeoutMs);
     this.#pausedMs = this.#before = undefined;
     this.#blocks++;
     if (transactions.count === 0) this.#emptyBlocks++;

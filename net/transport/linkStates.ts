@@ -127,6 +127,17 @@ export class LinkStates {
     return first === undefined;
   }
 
+  /** Counts a copy as the first one, and an earlier copy as the second. Its sender would go on sending after a prune. */
+  prefer(id: string, from: PeerKey): void {
+    const first = this.firstFrom(id);
+    const link = this.#links.get(from);
+    if (link?.state === "backup") this.graft(from);
+    if (link === undefined || first === undefined || first === OWN || first === from) return;
+    this.#remember(id, from);
+    this.#source = from;
+    this.arrived(id, first);
+  }
+
   /**
    * Whether a second copy shows that a link is unnecessary. Shortly after a link has broken it does not, because copies
    * may still arrive that used the broken link. Pruning then could leave this node without any active link.

@@ -10,6 +10,7 @@ import type { Block } from "../../../chain/block/block.ts";
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import type { Delivery } from "../../../net/transport/types.ts";
 import type { EvidenceError } from "../../bft/evidence.ts";
+import type { SignedVote } from "../../bft/messages.ts";
 import { type CertificateError, claimsOf } from "../../certificate.ts";
 import {
   type ConsensusMessage,
@@ -118,13 +119,23 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       const take = (): void => hear(parts, message, from);
       return { claims: [...own, ...checks.unverified(beside.value)], isCertified, take };
     },
-    votes({ votes: { signer, votes: all } }, { source, isForOthers }) {
+    votes({ votes: { signer, votes: all } }, { from, source, isForOthers }) {
       const refused = notOf(source, signer, "votes");
       if (refused !== undefined) return refused;
+      const last = all.at(-1);
+      if (signer === from && last !== undefined) parts.sync.onVote(from, last.vote);
       const votes = isForOthers ? all : all.filter((vote) => parts.engine.bft?.isVoteNews(signer, vote) === true);
       if (votes.length === 0) return "drop";
-      const claims = votes.map((vote) => ({ key: signer, digest: checks.digests.of(vote), signature: vote.signature }));
-      const take = (): void => parts.engine.bft?.receiveVotes({ signer, votes });
+      const isSurplus = (vote: SignedVote): boolean => parts.engine.bft?.isVoteSurplus(vote) === true;
+      const checked = new Set(signer === from && !isForOthers ? votes.filter((vote) => !isSurplus(vote)) : votes);
+      const claims = Array.from(checked, (vote) => ({
+        key: signer,
+        digest: checks.digests.of(vote),
+        signature: vote.signature,
+      }));
+      // The engine may forget a quorum while the message waits, and an unchecked vote must not count then.
+      const take = (): void =>
+        parts.engine.bft?.receiveVotes({ signer, votes: votes.filter((vote) => checked.has(vote) || isSurplus(vote)) });
       return { claims: checks.unverified(claims), isCertified: true, take };
     },
     certificate: ({ bytes }, { from }) => checks.certificate(from, bytes),

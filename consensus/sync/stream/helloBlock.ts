@@ -91,6 +91,8 @@ export class Connection {
   #lastReceived: BlockRef | undefined;
   /** The last block that this node announced. */
   #announced: string | undefined;
+  /** The block of their last vote. */
+  #voted: BlockRef | undefined;
   readonly #awaited: AnnouncedBlocks;
   readonly #known: PeerKnowledge;
   /** Ids of blocks that the peer has requested, and that wait for the budget. */
@@ -141,7 +143,7 @@ export class Connection {
   }
   /** Head of the best chain that the peer is known to have. */
   get peerHead(): BlockRef | undefined {
-    return [this.#theirHead(), this.#lastSent].reduce(greater, undefined);
+    return [this.#theirHead(), this.#lastSent, this.#voted].reduce(greater, undefined);
   }
   /** Highest view of a head that the peer's hellos have named. Blocks that were sent to it may not have arrived. */
   get peerView(): number {
@@ -257,6 +259,13 @@ export class Connection {
     this.#learnAgain();
     this.#awaited.announced(refOf(block), now);
     if (this.#isCalm()) this.#progressAt = now;
+  }
+
+  /** Reports that they voted for a block. They have it and its ancestors. */
+  onVote(block: BlockRef): void {
+    if (block.id === this.#voted?.id) return;
+    if (this.#voted !== undefined) this.#known.learn(this.#voted);
+    this.#voted = refOf(block);
   }
 
   /** The announced block that is overdue here, so that some peer must be asked for it. */
@@ -382,7 +391,7 @@ export class Connection {
 
   /** Updates what the peer is known to have. Blocks that they named earlier may have arrived here since. */
   #learnAgain(): void {
-    const toldOf = [this.#lastReceived, this.#theirs?.head, this.#awaited.newest];
+    const toldOf = [this.#lastReceived, this.#theirs?.head, this.#awaited.newest, this.#voted];
     for (const block of toldOf) if (block !== undefined) this.#known.learn(block);
   }
 

@@ -141,7 +141,9 @@ describe("the detector of misbehaviour", () => {
       const evidence = open(bytes);
       found.push(proves(bytes) === BYZANTINE && evidence.ok ? evidence.value.kind : "wrong");
     };
-    return { found, misbehaviour: new MisbehaviourDetector({ self: KEYS[1] as string, ledger, reportEvidence }) };
+    const isVoteSigned = (_, { signature }): boolean => signature.some(Boolean);
+    const host = { self: KEYS[1] as string, ledger, reportEvidence, isVoteSigned };
+    return { found, misbehaviour: new MisbehaviourDetector(host) };
   }
 
   it.each([
@@ -151,6 +153,14 @@ describe("the detector of misbehaviour", () => {
     const { found, misbehaviour } = detector();
     misbehaviour.vote(BYZANTINE, vote(one));
     for (const block of blocks) misbehaviour.vote(BYZANTINE, vote(block));
+    misbehaviour.vote(BYZANTINE, vote(threeB));
+    expect(found).toEqual(["twoVotes"]);
+  });
+
+  it("A surplus prepare with a false signature hides no earlier vote from the detector", () => {
+    const { found, misbehaviour } = detector();
+    misbehaviour.vote(BYZANTINE, vote(twoA));
+    misbehaviour.vote(BYZANTINE, { ...vote(threeA), signature: new Uint8Array(64) }, true);
     misbehaviour.vote(BYZANTINE, vote(threeB));
     expect(found).toEqual(["twoVotes"]);
   });

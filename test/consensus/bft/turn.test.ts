@@ -5,8 +5,11 @@ import { Turn } from "../../../consensus/bft/turn.ts";
 
 const TURN_MS = 1_000;
 
-function begun(isOwn: boolean, settings = {}) {
-  const turn = new Turn({ tenureBlocks: 10_000, tenureMs: 600_000, viewTimeoutMs: TURN_MS, ...settings });
+function begun(isOwn: boolean, settings = {}, isIdleFree = false) {
+  const turn = new Turn(
+    { tenureBlocks: 10_000, tenureMs: 600_000, viewTimeoutMs: TURN_MS, ...settings },
+    () => isIdleFree,
+  );
   let now = 5_000;
   turn.count(1, isOwn, now);
   const pass = (ms: number, hasWork: boolean, view = 1): boolean => {
@@ -35,9 +38,19 @@ it("Only the start of a pause counts as work, however often it is measured", () 
 });
 
 it("A leader that makes a block every 140 ms uses up its turn, although the voter sees no work between them", () => {
-  const { pass, block } = begun(false);
+  const { pass, block } = begun(false, {}, true);
   const over = Array.from({ length: 11 }, () => (block(1), pass(140, false)));
   expect(over.indexOf(true)).toBe(10);
+});
+
+it.each([
+  [160, 160, 150],
+  [280, 250, 25],
+  [300, 25, 25],
+])("From rules 7, a pause of %i ms counts %i ms for the leader and %i ms for a voter", (ms, ...counted) => {
+  const turns = [begun(true, {}, true), begun(false, {}, true)];
+  for (const { pass } of turns) for (let i = 0; i < ms; i += 10) pass(10, false);
+  expect(turns.map(({ turn }) => turn.usedMs)).toEqual(counted);
 });
 
 it("The settings shorten an own turn, and neither shorten nor extend what a voter allows", () => {

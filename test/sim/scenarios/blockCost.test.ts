@@ -5,11 +5,12 @@
 import { expect, it } from "vitest";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { packChainWrite } from "../../../src/storage/chain/chainMessage.ts";
-import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
+import { Cluster, type ClusterOptions } from "../../../tools/sim/scenarios/cluster.ts";
 
 const BLOCKS = 50;
 
 interface Cost {
+  blocks: number;
   steps: number;
   checks: number;
   frames: number;
@@ -19,10 +20,11 @@ interface Cost {
 }
 
 /** Cost of each of some blocks that are made one after the other. */
-function costOfBlocks(engine: EngineName, producers: number, pauseMs: number): Cost {
-  const cost: Cost = { steps: 0, checks: 0, frames: 0, frameBytes: 0, writes: 0, writtenBytes: 0 };
+function costOfBlocks(engine: EngineName, producers: number, pauseMs: number, options: ClusterOptions = {}): Cost {
+  const cost: Cost = { blocks: 0, steps: 0, checks: 0, frames: 0, frameBytes: 0, writes: 0, writtenBytes: 0 };
   const cluster = Cluster.open(producers, {
     engine,
+    ...options,
     listener: {
       stepped: (node, _input, effects) => {
         cost.steps++;
@@ -46,15 +48,16 @@ function costOfBlocks(engine: EngineName, producers: number, pauseMs: number): C
     cluster.commit(cluster.leader);
     cluster.advance(pauseMs);
   }
-  expect(cluster.simulation.oracles.finality.height - height).toBeGreaterThanOrEqual(BLOCKS - 1);
+  cost.blocks = cluster.simulation.oracles.finality.height - height;
+  expect(cost.blocks).toBeGreaterThanOrEqual(BLOCKS - 1);
   for (const name of Object.keys(cost) as (keyof Cost)[]) cost[name] = (cost[name] - before[name]) / BLOCKS;
   return cost;
 }
 
 const CASES: readonly (readonly [EngineName, number, Cost])[] = [
-  ["raft", 3, { steps: 13, checks: 3, frames: 5, frameBytes: 1_400, writes: 3, writtenBytes: 2_800 }],
-  ["vsr", 3, { steps: 16, checks: 3, frames: 7, frameBytes: 1_400, writes: 3, writtenBytes: 2_800 }],
-  ["bft", 4, { steps: 60, checks: 26, frames: 37, frameBytes: 10_200, writes: 8, writtenBytes: 12_200 }],
+  ["raft", 3, { blocks: 1, steps: 13, checks: 3, frames: 5, frameBytes: 1_400, writes: 3, writtenBytes: 2_800 }],
+  ["vsr", 3, { blocks: 1, steps: 16, checks: 3, frames: 7, frameBytes: 1_400, writes: 3, writtenBytes: 2_800 }],
+  ["bft", 4, { blocks: 1, steps: 46, checks: 21.5, frames: 25, frameBytes: 8_000, writes: 8, writtenBytes: 12_200 }],
 ];
 
 it.each(CASES)(
@@ -69,3 +72,16 @@ it.each(CASES.slice(0, 2))(
   "%s with %d producers: blocks with pauses between them cost no more writes",
   (engine, producers, most) => expect(costOfBlocks(engine, producers, 30).writes).toBeLessThanOrEqual(most.writes),
 );
+
+// Long pauses add the summaries and notices that an idle chain has, too.
+it.each([
+  [15, { blocks: 1.04, checks: 22.5, frames: 26.5 }],
+  [300, { blocks: 1.04, checks: 27.5, frames: 33.5 }],
+])("A private BFT chain with pauses of %i ms between its writes stays within %j for each", (pauseMs, most) => {
+  const cost = costOfBlocks("bft", 4, pauseMs, { private: true });
+  for (const [name, bound] of Object.entries(most)) expect.soft(cost[name], name).toBeLessThanOrEqual(bound);
+});
+
+it("Under rules 6 long pauses end a BFT leader's turn, because voters of release 0.4.0 count them", () => {
+  expect(costOfBlocks("bft", 4, 300, { rules: 6 }).blocks).toBeGreaterThan(1.15);
+});

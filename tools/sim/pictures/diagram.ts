@@ -96,7 +96,8 @@ export class Recorder implements Listener {
     const label = isGivenBack ? `${labelOf(wire)}, given back` : labelOf(wire);
     const isSame = isRoutine(wire) && this.#repeated.get(`${node.index} ${to}`) === label;
     if (isRoutine(wire)) this.#repeated.set(`${node.index} ${to}`, label);
-    const isCounted = wire.kind === "ack" || wire.kind === "heartbeatReply";
+    const isPrepare = wire.kind === "votes" && !isGivenBack && wire.votes.some(({ commit }) => !commit);
+    const isCounted = isPrepare || wire.kind === "ack" || wire.kind === "heartbeatReply";
     const message = { label, target: to, isRoutine: isSame, isCounted, receivedUs: undefined, changedNothing: false };
     const key = keyOf(node.index, to, concatBytes(...parts));
     this.#underWay.set(key, [...(this.#underWay.get(key) ?? []), message]);

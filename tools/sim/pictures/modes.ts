@@ -232,7 +232,7 @@ const BFT_MODES: readonly DrawnScenario[] = [
       "The leader receives a transaction and produces a block at once. Each producer executes and stores the block, " +
       "and sends a prepare to all others. Three prepares of four certify the block, and the producer sends a commit " +
       "vote. Three commit votes commit the block. A commit thus takes three message delays: block, prepare and " +
-      "commit. The leader pipelines further blocks meanwhile.",
+      "commit. The leader sends its prepare with its commit vote, and pipelines further blocks meanwhile.",
     record: () =>
       recordMode(BFT_SIZE, (cluster) => {
         cluster.commit(cluster.leader);

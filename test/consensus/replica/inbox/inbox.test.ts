@@ -38,6 +38,7 @@ import type { FaultClass } from "../../../../consensus/replica/peers/faults.ts";
 import { GATE_BOUNDS } from "../../../../consensus/replica/constants.ts";
 import { STEPS_A_MS } from "../../../../chain/execution/isolation.ts";
 import { WORK_FEES, WorkAccounts } from "../../../../consensus/replica/peers/workAccounts.ts";
+import { VerifiedSignatures } from "../../../../consensus/replica/inbox/claims.ts";
 import { Inbox } from "../../../../consensus/replica/inbox/inbox.ts";
 import {
   fakeSignature,
@@ -116,6 +117,7 @@ class Node {
     state: { status: "leader", leader: undefined },
     bft: {
       isVoteNews: (_, { vote }) => vote.height > this.ledger.oldest.height,
+      isVoteSurplus: () => false,
       receiveVotes: (votes) => this.#got(votes.signer, "votes", { votes }),
     },
     receive: (message) => this.#got(message.signer, "consensus", { message }),
@@ -149,6 +151,7 @@ class Node {
   );
   readonly inbox = new Inbox({
     accounts: this.accounts,
+    verified: new VerifiedSignatures(),
     start: { self: SELF, genesis },
     kit: () => this.kit,
     ledger: this.ledger,
@@ -173,6 +176,7 @@ class Node {
       dropped: (peer, { id }) => void this.dropped.push([peer, id]),
     },
     sync: {
+      onVote: () => undefined,
       asked: (id) => this.requested.has(id),
       receive: (from, message, certificate) => this.#got(from, message.kind, { message, certificate }),
       connections: () => ({

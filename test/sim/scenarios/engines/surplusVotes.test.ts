@@ -1,0 +1,47 @@
+/** A prepare beyond the quorum is taken unchecked from its signer's link, and checked before any other node sees it. */
+import { expect, it } from "vitest";
+import type { SignedVote } from "../../../../consensus/bft/messages.ts";
+import { forge } from "../../../../tools/sim/byzantine/forgery.ts";
+import { readWire } from "../../../../tools/sim/oracles/wire.ts";
+import { withFaultyLeader } from "../guarantees/faultyLeader.ts";
+
+/** The honest producers certify a block without its leader. Their commit votes are lost, so that it stays uncommitted. */
+function withCertifiedBlock(isValid: boolean) {
+  const faulty = withFaultyLeader();
+  const { cluster, honest, toolkit, timeMs, show, tell } = faulty;
+  for (const index of honest)
+    cluster.intercept(index, (lane, parts) => {
+      const message = readWire(lane, parts);
+      return message.kind === "votes" && message.votes.some(({ commit }) => commit) ? [] : [parts];
+    });
+  const { block } = forge(toolkit, cluster.head(honest[0]), { time: timeMs() });
+  show(block);
+  cluster.advance(20);
+  const send = (vote: SignedVote): void => {
+    tell(toolkit.votes([vote]));
+    cluster.advance(20);
+  };
+  const surplus = toolkit.vote(false, { ...block.header, id: block.id });
+  send(isValid ? surplus : { ...surplus, signature: new Uint8Array(64) });
+  return { ...faulty, ref: surplus.vote, send };
+}
+
+it.each([true, false])("A surplus prepare becomes evidence only if its signature is valid (%s)", (isValid) => {
+  const { cluster, honest, toolkit, ref, send } = withCertifiedBlock(isValid);
+  send(toolkit.vote(false, { ...ref, id: "f".repeat(64) }));
+  for (const index of honest) expect(cluster.node(index).replica.evidence).toHaveLength(Number(isValid));
+});
+
+it.each([true, false])("A surplus prepare returns to its signer only if its signature is valid (%s)", (isValid) => {
+  const { cluster, honest, peer, ref } = withCertifiedBlock(isValid);
+  peer.disconnect(honest[0]);
+  cluster.advance(20);
+  peer.connect(honest[0]);
+  const returned = peer.heard
+    .map(({ lane, frame }) => readWire(lane, [frame]))
+    .flatMap((message) =>
+      message.kind === "votes" && message.signer === peer.key ? message.votes.map(({ id }) => id) : [],
+    );
+  expect(returned.length).toBeGreaterThan(0);
+  expect(returned.includes(ref.id)).toBe(isValid);
+});
