@@ -16,14 +16,16 @@ const MIN_NODE_WITHOUT_DATABASES = [22, 12];
 const IS_WINDOWS = process.platform === "win32";
 const WRONG_USAGE = 2;
 const STARTED_BY_OLD_NODE = "CAIRN_STARTED_BY_OLD_NODE";
+const MEMORY_BYTES = process.constrainedMemory?.() || Infinity;
 // MiB a semi-space. No vote leaves during a collection. On a busy machine each collection waits for the CPU, however
 // little it has to do: with 16 MiB there are a quarter as many as with 4, they take a third of the time in all, and the
 // longest ones are as long. Node's default is 32, whose collections take up to 29 ms on a quiet machine.
 // There are three such spaces, which is too much for a small container.
-const IS_MEMORY_SMALL = (process.constrainedMemory?.() || Infinity) < 2 ** 30;
+const IS_MEMORY_SMALL = MEMORY_BYTES < 2 ** 30;
 const YOUNG_GENERATION = `--max-semi-space-size=${IS_MEMORY_SMALL ? 4 : 16}`;
 // By default V8 lets the old generation grow to four times what is alive, and a busy leader keeps 90 MB of garbage.
-const OLD_GENERATION = "--heap-growing-percent=50";
+// With half, such a leader marks all its code every 6,000 writes, which is worth it only where memory is scarce.
+const OLD_GENERATION = `--heap-growing-percent=${MEMORY_BYTES < 2 ** 31 ? 50 : 100}`;
 /** Variable that tells a node to set that flag itself (heapGrowth.js). */
 const LIMITS_GROWTH = "CAIRN_LIMITS_GROWTH";
 const LONG_RUNNING = ["start", "bench"];

@@ -50,4 +50,4 @@ export function memoryRoomBytes(): number {
 }
 
 /** V8 flags of a node. Without them, `bin/cairn.js` restarts the process, which loses the channel to its parent. */
-export const HEAP_FLAGS = ["--max-semi-space-size=16", "--heap-growing-percent=50"];
+export const HEAP_FLAGS = ["--max-semi-space-size=16", "--heap-growing-percent=100"];

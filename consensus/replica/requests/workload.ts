@@ -31,9 +31,16 @@ const BLOCK_OVERHEAD_MS = 2;
 /** Shortest time to retry, ms. */
 const RETRY_MIN_MS = 50;
 
+interface Waiting {
+  readonly author: string;
+  readonly cost: number;
+  /** Kept only for the estimates of steps, because each view that waits burdens the garbage collector. */
+  readonly payload: Uint8Array | undefined;
+}
+
 export class Workload {
   readonly #core: Pick<Core, "start" | "now" | "time">;
-  readonly #waiting = new Map<PoolEntry, { readonly transaction: Transaction; readonly cost: number }>();
+  readonly #waiting = new Map<PoolEntry, Waiting>();
   /** Estimated cost of each author's waiting transactions. */
   readonly #authors = new Map<string, number>();
   /** Waiting transactions whose operation had not run when they came. */
@@ -89,12 +96,12 @@ export class Workload {
   }
 
   /** @param checkSteps those of its check, which the leader repeats */
-  add(entry: PoolEntry, transaction: Transaction, checkSteps = 0): void {
+  add(entry: PoolEntry, { author = "", payload }: Transaction, checkSteps = 0): void {
     if (this.#waiting.size === 0) this.#countedAt = this.#core.now();
-    const cost = countFee(entry.bytes) + Math.max(checkSteps, this.#steps?.estimate(transaction.payload) ?? 0);
-    this.#waiting.set(entry, { transaction, cost });
-    if (this.#steps?.isUntried(transaction.payload) === true) this.#untried.add(entry);
-    addCount(this.#authors, transaction.author ?? "", cost);
+    const cost = countFee(entry.bytes) + Math.max(checkSteps, this.#steps?.estimate(payload) ?? 0);
+    this.#waiting.set(entry, { author, cost, payload: this.#steps && payload });
+    if (this.#steps?.isUntried(payload) === true) this.#untried.add(entry);
+    addCount(this.#authors, author, cost);
     this.#waitingBytes += entry.bytes.length;
     this.#waitingCost += cost;
   }
@@ -106,13 +113,13 @@ export class Workload {
   remove(entry: PoolEntry, steps?: number): boolean {
     const waiting = this.#waiting.get(entry);
     if (waiting === undefined) return false;
-    const { transaction, cost } = waiting;
+    const { author, cost, payload } = waiting;
     this.#waiting.delete(entry);
     this.#untried.delete(entry);
-    addCount(this.#authors, transaction.author ?? "", -cost);
+    addCount(this.#authors, author, -cost);
     this.#waitingBytes -= entry.bytes.length;
     this.#waitingCost -= cost;
-    if (steps !== undefined) this.#steps?.learn(transaction.payload, steps);
+    if (steps !== undefined && payload !== undefined) this.#steps?.learn(payload, steps);
     return true;
   }
 
