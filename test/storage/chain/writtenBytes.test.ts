@@ -37,8 +37,8 @@ test.runIf(process.platform === "linux")("A small append writes one page, also a
     await append(Buffer.alloc(3_000, 2));
     costs.push(countBytes() - before);
   }
-  // Some writes also pay for the file's time stamp.
-  expect(costs.filter((bytes) => bytes <= 4_096).length).toBeGreaterThan(0);
+  // The first folios of a file are small anyway, and some writes also pay for the file's time stamp.
+  expect(Math.min(...costs.slice(10))).toBeLessThanOrEqual(4_096);
   expect(file.position).toBe(20 * 4_096 + 3_000);
 });
 
