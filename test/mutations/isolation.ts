@@ -43,7 +43,7 @@ export const ISOLATION: readonly MutationSpec[] = [
     tag: "isolation",
     name: "isolated code stores any value",
     file: `${FOLDER}/border.ts`,
-    find: "  jsonFrom(text);\n",
+    find: "  if (!USUAL_VALUE.test(text)) jsonFrom(text);\n",
     replace: "",
     tests: BORDER,
   },
