@@ -2,11 +2,13 @@
 import { getEventListeners, once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
-import { gzipSync } from "node:zlib";
-import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
+import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { Caller, type HttpRequest } from "../../src/client/request/httpRequest.ts";
 import { Nodes } from "../../src/client/request/nodes.ts";
-import { type Platform, WEB } from "../../src/client/request/platform.ts";
+import { isDirect, type Platform, WEB } from "../../src/client/request/platform.ts";
+
+const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 
 // The first call sets the dispatcher up.
 beforeAll(async () => void (await fetch("data:,")));
@@ -46,18 +48,31 @@ describe.each<[string, Partial<Platform>]>([
     expect(getEventListeners(signal, "abort")).toEqual([]);
   });
 
-  test.each(["identity", "gzip"])("bounds an answer with the encoding %s", async (encoding) => {
+  test.each<[string, (text: string) => Buffer]>([
+    ["identity", (text) => Buffer.from(text)],
+    ["gzip", gzipSync],
+    ["X-Gzip", gzipSync],
+    ["deflate", deflateSync],
+    ["br", brotliCompressSync],
+  ])("bounds an answer with the encoding %s", async (encoding, encode) => {
     const body = "x".repeat(100);
-    const { send } = await serve((_, response) =>
-      response.setHeader("content-encoding", encoding).end(encoding === "gzip" ? gzipSync(body) : body),
-    );
+    const { send } = await serve((_, response) => response.setHeader("content-encoding", encoding).end(encode(body)));
     expect(await send({ maxBytes: 99 })).toMatchObject({ why: "invalid" });
     for (const maxBytes of [100, Infinity]) expect(await send({ maxBytes })).toMatchObject({ text: body });
   });
 
+  test("keeps the status of a compressed answer without a body", async () => {
+    const { send } = await serve((_, response) => response.writeHead(503, { "content-encoding": "gzip" }).end());
+    expect(await send()).toMatchObject({ status: 503, text: "" });
+  });
+
   test("follows no redirect", async () => {
     const { send } = await serve((_, response) => response.writeHead(307, { location: "/other" }).end());
+    const dispatch = vi.spyOn(Object.getPrototypeOf(globalThis[DISPATCHER]), "dispatch");
+    onTestFinished(() => dispatch.mockRestore());
     expect(await send()).toMatchObject({ why: "invalid", message: expect.stringContaining("redirects to /other") });
+    // Without this option, an agent of undici 6 follows as many redirects as it was made for.
+    for (const [options] of dispatch.mock.calls) expect(options).toHaveProperty("maxRedirections", 0);
   });
 
   test("ends with its signal, which closes the connection, and at its time limit", async () => {
@@ -80,4 +95,18 @@ describe.each<[string, Partial<Platform>]>([
     await once(server.close(), "close");
     expect(await send()).toMatchObject({ systemCode: "ECONNREFUSED", wasNotSent: true });
   });
+});
+
+test("No request bypasses a wrapper of fetch that shows the source of the original", () => {
+  const original = fetch;
+  onTestFinished(() => void (globalThis.fetch = original));
+  globalThis.fetch = Object.assign((url) => original(url), { toString: () => String(original) });
+  expect(isDirect(WEB)).toBe(false);
+});
+
+test("No request bypasses a dispatcher that an older release of undici has set", () => {
+  const original = globalThis[DISPATCHER];
+  onTestFinished(() => void (globalThis[DISPATCHER] = original));
+  globalThis[DISPATCHER] = { dispatch: () => true };
+  expect(isDirect(WEB)).toBe(false);
 });

@@ -105,11 +105,14 @@ test.each([
   expect(happened).toEqual(["run", "pause 490", "run", "pause 490", "run", "pause 490"]);
 });
 
-test("Another client's query passes between the queries of a batch", async () => {
+test.each([
+  ["another address", "192.0.2.1"],
+  ["the same proxy", "127.0.0.1"],
+])("A query from %s passes between the queries of a batch", async (_, remoteAddress) => {
   let other: Promise<unknown> | undefined;
   const ask = (name: string) => {
     work(name, 5)();
-    other ??= app.inject({ url: "/v1/query/other", remoteAddress: "192.0.2.1" }).then(() => undefined);
+    other ??= app.inject({ url: "/v1/query/other", remoteAddress }).then(() => undefined);
     return { ok: true, value: 1 };
   };
   const app = await appOf(Object.assign(slowNode(false), { ask }));

@@ -4,6 +4,7 @@
  */
 import type { Answer, Caller, HttpRequest, NoAnswer } from "../request/httpRequest.ts";
 import type { NodeEntry } from "../request/nodes.ts";
+import { isDirect } from "../request/platform.ts";
 
 /** Fewest and most queries of a batch. */
 const BATCH_MIN = 4;
@@ -13,6 +14,10 @@ const PARALLEL_REQUESTS = 8;
 const COLLECT_MS = 1;
 /** The time limits of the queries of a batch differ by less than this. */
 const TIMEOUT_STEP_MS = 50;
+/** A query with less time is sent by itself, because a batch ends only with its last query. */
+const TIMEOUT_MIN_MS = 2_000;
+/** Refusals of a linearizable read. Any other refusal may be due to the route or the size of the batch. */
+const NOT_LINEARIZABLE = /"code":"(?:NO_LEADER|NO_QUORUM|BEHIND)"/;
 /** Time without batches for a node that has not answered one. Releases up to 0.4.0 lack the route. */
 const PAUSE_MS = 60_000;
 
@@ -20,7 +25,7 @@ interface WaitingQuery {
   /** Name and input as JSON. */
   readonly json: string;
   readonly request: HttpRequest;
-  readonly resolve: (answer: Answer | NoAnswer | Promise<Answer | NoAnswer>) => void;
+  readonly resolve: (answer: Answer | NoAnswer | undefined) => void;
 }
 
 export class QueryBatcher {
@@ -37,12 +42,24 @@ export class QueryBatcher {
    * Takes the place of {@link Caller.exchange} for the request of a query.
    * @param state the parameters that choose the state
    */
-  exchange(node: NodeEntry, request: HttpRequest, json: string, state: string): Promise<Answer | NoAnswer> {
+  async exchange(node: NodeEntry, request: HttpRequest, json: string, state: string): Promise<Answer | NoAnswer> {
     const { platform } = this.#caller;
-    // A signal could not take its query out of a batch.
-    if (request.signal !== undefined || platform.now() < (this.#pausedUntil.get(node) ?? 0))
-      return this.#caller.exchange(node, request);
-    const key = `${Math.round(request.timeoutMs / TIMEOUT_STEP_MS)} ${state} ${node.url}`;
+    const began = platform.now();
+    // A signal could not take its query out of a batch. A replaced `fetch` may answer or authorize each query in its own way.
+    const canShare = request.signal === undefined && request.timeoutMs >= TIMEOUT_MIN_MS && isDirect(platform);
+    if (!canShare || began < (this.#pausedUntil.get(node) ?? 0)) return this.#caller.exchange(node, request);
+    const answer = await new Promise<Answer | NoAnswer | undefined>((resolve) =>
+      this.#enqueue(node, { json, request, resolve }, state),
+    );
+    // From here, the request has the asynchronous context of its own caller.
+    return (
+      answer ?? this.#send(node, { ...request, timeoutMs: Math.max(0, began + request.timeoutMs - platform.now()) })
+    );
+  }
+
+  #enqueue(node: NodeEntry, query: WaitingQuery, state: string): void {
+    const { platform } = this.#caller;
+    const key = `${Math.round(query.request.timeoutMs / TIMEOUT_STEP_MS)} ${state} ${node.url}`;
     const waiting = this.#waiting.get(key) ?? [];
     if (waiting.length === 0) {
       this.#waiting.set(key, waiting);
@@ -52,16 +69,12 @@ export class QueryBatcher {
           void this.#answerAll(node, waiting.slice(i, i + BATCH_MAX), state);
       });
     }
-    return new Promise((resolve) => waiting.push({ json, request, resolve }));
+    waiting.push(query);
   }
 
   async #answerAll(node: NodeEntry, queries: readonly WaitingQuery[], state: string): Promise<void> {
-    const { platform } = this.#caller;
-    const began = platform.now();
     const answers = queries.length < BATCH_MIN ? [] : await this.#sendBatch(node, queries, state);
-    const tookMs = platform.now() - began;
-    for (const [i, { request, resolve }] of queries.entries())
-      resolve(answers[i] ?? this.#send(node, { ...request, timeoutMs: Math.max(0, request.timeoutMs - tookMs) }));
+    for (const [i, { resolve }] of queries.entries()) resolve(answers[i]);
   }
 
   async #sendBatch(
@@ -77,10 +90,11 @@ export class QueryBatcher {
       maxBytes: Math.min(...queries.map(({ request }) => request.maxBytes)),
     });
     if (answer.kind === "answer") {
-      if (answer.status === 429 || answer.status === 503) return queries.map(() => answer);
+      if (answer.status === 429 || answer.status === 503)
+        return NOT_LINEARIZABLE.test(answer.text) ? queries.map(() => answer) : [];
       const lines = answer.status === 200 ? answer.text.split("\n", queries.length + 2) : [];
       if (lines.length === queries.length + 1) return lines.map((line) => readLine(line, answer));
-    }
+    } else if (answer.wasNotSent) return queries.map(() => answer);
     this.#pausedUntil.set(node, this.#caller.platform.now() + PAUSE_MS);
     return answer.kind === "lost" && answer.why === "timeout" ? queries.map(() => answer) : [];
   }

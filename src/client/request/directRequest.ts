@@ -7,6 +7,13 @@ import { isDirect, type Platform, TIMER_MAX_MS, WEB } from "./platform.ts";
 /** Every release of undici keeps a dispatcher with version 1 of its interface here, from the first `fetch` on. */
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 const DEFAULT_HEADERS = { accept: "*/*", "accept-encoding": "gzip", "user-agent": "node" };
+/** Functions of zlib by content coding. Only a proxy compresses answers. */
+const DECOMPRESSORS = new Map<string | undefined, "unzip" | "brotliDecompress">([
+  ["gzip", "unzip"],
+  ["x-gzip", "unzip"],
+  ["deflate", "unzip"],
+  ["br", "brotliDecompress"],
+]);
 
 interface Dispatcher {
   dispatch(request: object, handler: Exchange): void;
@@ -51,7 +58,7 @@ export function sendDirectly(
     limits.signal?.throwIfAborted();
     const { origin, pathname, search } = new URL(url);
     const request = { origin, path: pathname + search, method, headers: { ...DEFAULT_HEADERS, ...headers }, body };
-    dispatcher.dispatch(request, new Exchange(limits, platform, { resolve, reject }));
+    dispatcher.dispatch({ ...request, maxRedirections: 0 }, new Exchange(limits, platform, { resolve, reject }));
   });
 }
 
@@ -105,10 +112,11 @@ class Exchange {
 
   onComplete(): void {
     const body = Buffer.concat(this.#chunks);
-    if (this.#head.headers.get("content-encoding") !== "gzip") return this.#resolve(body);
-    // Only a proxy compresses answers.
+    const decompress = DECOMPRESSORS.get(this.#head.headers.get("content-encoding")?.trim().toLowerCase());
+    if (decompress === undefined || body.length === 0) return this.#resolve(body);
     const maxOutputLength = Math.min(this.#limits.maxBytes, Number.MAX_SAFE_INTEGER);
-    process.getBuiltinModule("node:zlib").gunzip(body, { maxOutputLength }, (error, plain) => {
+    const zlib = process.getBuiltinModule("node:zlib");
+    (zlib[decompress] as typeof zlib.unzip)(body, { maxOutputLength }, (error, plain) => {
       if (error === null) this.#resolve(plain);
       else if (error instanceof RangeError) this.#resolve(undefined);
       else this.onError(error);

@@ -47,12 +47,18 @@ function randomBytes(count: number): Uint8Array {
  * for connections would not apply to a request that is made in another way.
  */
 export function isDirect(platform: Pick<Platform, "fetch">): boolean {
-  if (platform.fetch !== WEB.fetch || !String(globalThis.fetch).includes("internal/deps/undici")) return false;
-  // The package undici and Node.js keep the dispatcher of `fetch` under these names.
-  const [dispatcher] = [2, 1].flatMap(
-    (version) => Reflect.get(globalThis, Symbol.for(`undici.globalDispatcher.${version}`)) ?? [],
-  ) as object[];
-  if (dispatcher === undefined) return true;
+  if (platform.fetch !== WEB.fetch || typeof fetch !== "function") return false;
+  // The `toString` of a wrapper may give the source of the original.
+  if (!Function.prototype.toString.call(fetch).includes("internal/deps/undici")) return false;
+  return DISPATCHERS.every((name) => isPlainAgent(Reflect.get(globalThis, name) as object | undefined));
+}
+
+/** The package undici and Node.js keep the dispatcher of `fetch` under these names. Older releases set only the first. */
+const DISPATCHERS = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
+
+function isPlainAgent(dispatcher: object | undefined): boolean {
+  // This wrapper stands under the first name for the dispatcher under the second.
+  if (dispatcher === undefined || dispatcher.constructor.name.endsWith("Dispatcher1Wrapper")) return true;
   const isComposed = Reflect.get(dispatcher, "dispatch") !== Reflect.get(Object.getPrototypeOf(dispatcher), "dispatch");
   const options = Object.getOwnPropertySymbols(dispatcher).find(({ description }) => description === "options");
   const { connect } = (options && Reflect.get(dispatcher, options)) ?? {};

@@ -28,6 +28,8 @@ const RETRY_MS = 250;
 /** Length of the answers and time of the work after which a batch leaves out its further queries. */
 const BATCH_LENGTH = 64 * 1024;
 const BATCH_MS = 250;
+/** Work after which a batch queues again behind the other requests of its address, which all clients of a proxy share. */
+const BATCH_TURN_MS = 10;
 const LEFT_OUT = "null\n";
 
 export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void {
@@ -117,8 +119,10 @@ async function runBatch(
     workMs += performance.now() - began;
   };
   const hasMore = (): boolean => count < calls.length && text.length < BATCH_LENGTH && workMs < BATCH_MS;
+  const client = clientOf(reply.raw.req.socket.remoteAddress);
+  const runTurn = (untilMs: number) => context.readers.run(client, runNext, () => hasMore() && workMs < untilMs);
   try {
-    await context.readers.run(clientOf(reply.raw.req.socket.remoteAddress), runNext, hasMore);
+    while (hasMore()) await runTurn(workMs + BATCH_TURN_MS);
   } catch (error) {
     if (!(error instanceof ReadInterrupted)) throw error;
   }

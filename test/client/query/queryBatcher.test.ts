@@ -1,11 +1,19 @@
 /** Concurrent queries of a client, against the real routes. */
+import { AsyncLocalStorage } from "node:async_hooks";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { err, ok } from "../../../base/result.ts";
 import { CairnClient, type ClientError } from "../../../src/client/index.ts";
+import { QueryBatcher } from "../../../src/client/query/queryBatcher.ts";
+import type { Answer, NoAnswer } from "../../../src/client/request/httpRequest.ts";
+import { WEB } from "../../../src/client/request/platform.ts";
 import { appOf, FakeNode, testGenesis } from "../../http/fakeNode.ts";
 
 /** @param answerBatch takes the place of the first node's route for batches */
-async function setUp(answerBatch?: () => Promise<Response>) {
+async function setUp(answerBatch?: () => Promise<Response>, nodes = 2) {
   const clock = vi.spyOn(performance, "now").mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
   const run = ({ name, input }, at: string) => {
@@ -25,14 +33,22 @@ async function setUp(answerBatch?: () => Promise<Response>) {
   });
   const app = await appOf(node);
   const asked: string[] = [];
-  const fetch = async (url: string, { method, headers, body }) => {
-    const { port, pathname, search } = new URL(url);
-    if (pathname.startsWith("/v1/quer")) asked.push(pathname.split("/").at(-1)!);
-    if (answerBatch && port === "1" && pathname === "/v1/queries") return answerBatch();
-    const answer = await app.inject({ url: pathname + search, method, headers, body });
-    return new Response(answer.body, { status: answer.statusCode, headers: answer.headers as never });
-  };
-  const { query } = new CairnClient(["localhost:1", "localhost:2"], { platform: { fetch, now: () => 0 } }).for("own");
+  const servers = [answerBatch, undefined].slice(0, nodes).map((replaced) =>
+    createServer((request, response) => {
+      const [path = ""] = request.url!.split("?");
+      if (path.startsWith("/v1/quer")) asked.push(path.split("/").at(-1)!);
+      response.setHeader("connection", "close");
+      if (replaced === undefined || path !== "/v1/queries") return app.routing(request, response);
+      replaced().then(
+        async (answer) => response.writeHead(answer.status, [...answer.headers].flat()).end(await answer.text()),
+        () => response.destroy(),
+      );
+    }).listen(0, "127.0.0.1"),
+  );
+  onTestFinished(() => servers.forEach((server) => server.close().closeAllConnections()));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const urls = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const { query } = new CairnClient(urls, { platform: { now: () => 0, random: () => 0 } }).for("own");
   const ask = (name: string, input?: unknown, options = {}) =>
     query[name](input, options).catch((error: ClientError) => ({ ...error.toJSON(), url: undefined }));
   return { asked, ask };
@@ -83,7 +99,7 @@ test.each([
 });
 
 test.each([
-  ["is busy", refuse(503, "BUSY")],
+  ["has no quorum", refuse(503, "NO_QUORUM")],
   ["gives invalid answers", async () => new Response('{"status":200,"result":9,"height":-1}\n'.repeat(4))],
   [
     "is stale",
@@ -94,4 +110,52 @@ test.each([
   const { asked, ask } = await setUp(answerBatch);
   expect(await Promise.all(NUMBERS.map((each) => ask("echo", each)))).toEqual(NUMBERS);
   expect(asked[0]).toBe("queries");
+});
+
+test("Queries pass a proxy that has no backend for batches", async () => {
+  const { asked, ask } = await setUp(async () => new Response("", { status: 503 }), 1);
+  expect(await Promise.all(NUMBERS.map((each) => ask("echo", each)))).toEqual(NUMBERS);
+  expect(asked).toEqual(["queries", ...Array(4).fill("echo")]);
+});
+
+test.each<[string, number, Partial<Answer | NoAnswer>]>([
+  ["a quorum", 0, { kind: "answer", status: 503, text: '{"error":{"code":"NO_QUORUM"}}' }],
+  ["a connection", 0, { kind: "lost", why: "unreachable", wasNotSent: true }],
+  ["room in the node", 4, { kind: "answer", status: 503, text: '{"error":{"code":"BUSY"}}' }],
+  ["room for its client", 4, { kind: "answer", status: 429, text: '{"error":{"code":"CLIENT_LIMIT"}}' }],
+])("A batch that lacks %s leads to %i single queries, and batches go on", async (_, singles, failure) => {
+  const exchange = vi.fn(async () => failure);
+  const batcher = new QueryBatcher({ platform: WEB, exchange } as never);
+  const [node, request] = [{ url: "" } as never, { path: "", timeoutMs: 30_000, maxBytes: 100 }];
+  for (let i = 0; i < 2; i++) await Promise.all(NUMBERS.map(() => batcher.exchange(node, request, "", "")));
+  expect(exchange).toHaveBeenCalledTimes(2 * (1 + singles));
+});
+
+test("Queries with a short time limit do not wait for each other", async () => {
+  const { ask } = await setUp(() => new Promise(() => undefined), 1);
+  expect(await Promise.all(NUMBERS.map((each) => ask("echo", each, { timeoutMs: 1_900 })))).toEqual(NUMBERS);
+});
+
+test("A replaced fetch sees each query, in the asynchronous context of its caller", async () => {
+  const { ask } = await setUp();
+  await ask("echo");
+  const [user, original, seen] = [new AsyncLocalStorage<number>(), fetch, [] as string[]];
+  const replaced = vi.spyOn(globalThis, "fetch").mockImplementation((url, init) => {
+    seen.push(`${user.getStore()} asks ${new URL(url as string).searchParams.get("input")}`);
+    return original(url, init);
+  });
+  onTestFinished(() => replaced.mockRestore());
+  await Promise.all(NUMBERS.map((each) => user.run(each, () => ask("echo", each))));
+  expect(seen).toEqual(NUMBERS.map((each) => `${each} asks ${each}`));
+});
+
+test("A tracer sees a single query in the asynchronous context of its caller", async () => {
+  const { ask } = await setUp();
+  await ask("echo");
+  const [trace, seen] = [new AsyncLocalStorage<number>(), [] as unknown[]];
+  const onRequest = () => void seen.push(trace.getStore());
+  subscribe("undici:request:create", onRequest);
+  onTestFinished(() => void unsubscribe("undici:request:create", onRequest));
+  await Promise.all([0, 1].map((each) => trace.run(each, () => ask("echo"))));
+  expect(seen).toEqual([0, 1]);
 });
