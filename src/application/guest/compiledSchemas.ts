@@ -2,6 +2,7 @@
  * Compiles schemas with the compiler of the application's own Zod, if it has one. A compiled schema only accepts input. The
  * schema itself decides about all other input, and words the refusal.
  */
+import type { core } from "zod";
 import type { Schema } from "../schema.ts";
 
 type Parser = (input: unknown) => unknown;
@@ -19,17 +20,64 @@ export interface Zod {
 const INVALID = Symbol.for("zod.compile.invalid");
 const parsers = new Map<Schema, Parser>();
 
-export function compileSchema(schema: Schema, libraries: readonly Zod[]): void {
+/** Work that may still be done. Each schema within a compiled one takes a unit. */
+interface Budget {
+  left: number;
+}
+
+export function compileSchema(schema: Schema, libraries: readonly Zod[], budget: Budget): void {
   const version = (schema as { readonly _zod?: { readonly version: object } })._zod?.version;
-  const zod = libraries.find(({ core }) => core?.INVALID === INVALID && core.version === version);
+  const zod = libraries.find((each) => each.core?.INVALID === INVALID && each.core.version === version);
   if (zod?.core?.compileFn === undefined) return;
   // The compiler would not see a function that the application has put in the place of Zod's.
   if (String(schema["~standard"].validate) !== String(zod.string()["~standard"].validate)) return;
   try {
-    parsers.set(schema, zod.core.compileFn(schema));
+    if (isDeclarative(schema as never, [], budget)) parsers.set(schema, zod.core.compileFn(schema));
   } catch {
-    // Some schemas cannot be compiled, such as recursive ones.
+    // Some schemas cannot be compiled, such as those that coerce.
   }
+}
+
+/** Deeper schemas are not compiled, because an overflow of the stack would undo the whole warm-up. */
+const DEPTH_MAX = 16;
+
+/**
+ * Whether a schema only describes its input. A refinement or a transform would run twice for refused input, and could accept it
+ * the second time. Compiled code also differs in intersections, and makes a lazy schema anew in each call.
+ */
+function isDeclarative(schema: core.$ZodType, outer: readonly core.$ZodType[], budget: Budget): boolean {
+  if (--budget.left < 0 || outer.length === DEPTH_MAX || outer.includes(schema)) return false;
+  const { def } = (schema as core.$ZodTypes)._zod;
+  if (def.checks?.length && !CHECKED.test(def.type)) return false;
+  const checks = [def, ...(def.checks ?? []).map((check) => check._zod.def)];
+  if (checks.some((check) => isCustom(check, def.type))) return false;
+  const path = [...outer, schema];
+  return listInnerSchemas(def)?.every((inner) => isDeclarative(inner, path, budget)) === true;
+}
+
+function isCustom(definition: object, type: string): boolean {
+  const { check, fn, pattern } = definition as Readonly<Record<string, unknown>>;
+  // Zod's own `trim` and `toLowerCase` are of this kind.
+  if (check === "overwrite") return type !== "string";
+  // A format such as `hex` is a function around a pattern. With these flags, the pattern has a state.
+  if (fn !== undefined) return !(pattern instanceof RegExp) || pattern.global || pattern.sticky;
+  return check === "custom" || check === "property" || check === "properties";
+}
+
+/** A compiled check relies on the type of its value. */
+const CHECKED = /^(?:string|number|array)$/;
+const LEAF = /^(?:string|number|boolean|null|undefined|void|never|any|unknown|literal|enum|template_literal)$/;
+const WRAPPER = /^(?:optional|nonoptional|nullable|default|readonly)$/;
+
+/** Returns undefined for a kind of schema that is not compiled. */
+function listInnerSchemas(def: core.$ZodTypes["_zod"]["def"]): readonly core.$ZodType[] | undefined {
+  if (def.type === "object") return Object.values(def.shape).concat(def.catchall ?? []);
+  if (def.type === "array") return [def.element];
+  if (def.type === "tuple" && !def.rest) return def.items;
+  if (def.type === "record") return [def.keyType, def.valueType];
+  if (def.type === "union") return def.options;
+  if ("innerType" in def && WRAPPER.test(def.type)) return [def.innerType];
+  return LEAF.test(def.type) ? [] : undefined;
 }
 
 export function tryValidate(schema: Schema, input: unknown): { readonly value: unknown } | undefined {

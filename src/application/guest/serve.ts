@@ -115,8 +115,8 @@ function callsOf(
       return stringify({ name, version, screens: screen !== undefined });
     },
     warmUp: () => {
-      warmUp(application.schemas, zods);
-      application.view(state);
+      const { operations, queries } = application.schemas;
+      warmUp(operations, queries, zods);
       execute = application.prepareExecution(state, block);
       return "";
     },

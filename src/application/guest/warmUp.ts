@@ -8,6 +8,11 @@ import { compileSchema, type Zod } from "./compiledSchemas.ts";
 /** Variants of a union that are tried, and levels of a schema. */
 const VARIANTS_MAX = 8;
 const DEPTH_MAX = 8;
+/**
+ * A warm-up that exceeds the steps of a call is lost as a whole, and code cannot read its steps. So the work is estimated by the
+ * sizes of the schemas. A unit takes about 40,000 steps.
+ */
+const WORK_MAX = 1_800;
 
 interface JsonSchema {
   readonly type?: string;
@@ -36,12 +41,23 @@ function samplesOf(schema: unknown): Set<string> {
   return new Set(Array.from({ length: VARIANTS_MAX }, (_, at) => JSON.stringify(sampleOf(schema as JsonSchema, at))));
 }
 
-/** Runs and compiles schemas, and touches the built-in objects. */
-export function warmUp(schemas: Iterable<Schema>, zods: readonly Zod[]): void {
-  for (const schema of schemas) {
-    for (const sample of samplesOf(jsonSchemaOf(schema) ?? {})) validate(schema, JSON.parse(sample));
-    compileSchema(schema, zods);
+/** Counts the objects of a JSON Schema. Long lists, such as the values of an enum, add to that. */
+function measureSize(json: unknown): number {
+  const text = JSON.stringify(json);
+  return text.split("{").length + text.length / 500;
+}
+
+/** Tries the schemas of all operations, and touches the built-in objects. Queries and compiling get the work that is left. */
+export function warmUp(operations: readonly Schema[], queries: readonly Schema[], zods: readonly Zod[]): void {
+  const schemas = [...new Set([...operations, ...queries])];
+  const budget = { left: WORK_MAX };
+  for (const [index, schema] of schemas.entries()) {
+    const json = jsonSchemaOf(schema) ?? {};
+    budget.left -= measureSize(json);
+    if (budget.left < 0 && index >= operations.length) break;
+    for (const sample of samplesOf(json)) validate(schema, JSON.parse(sample));
   }
+  for (const schema of schemas) if (budget.left > 0) compileSchema(schema, zods, budget);
   for (const name of Object.getOwnPropertyNames(globalThis)) {
     const builtIn = Object(Reflect.get(globalThis, name)) as { readonly prototype?: object };
     for (const each of [builtIn, builtIn.prototype ?? {}]) Object.getOwnPropertyDescriptors(each);

@@ -229,3 +229,16 @@ it("Odd payloads have the same checks and receipts, also behind a guard that run
   expect(inNode?.[0]?.[1]).toBe(JSON.stringify({ ok: true, result }));
   expect(inNode?.at(-3)?.[0]).toMatchObject({ error: { message: "the transaction's JSON is nested deeper than 100" } });
 });
+
+it("A query or an admission check finds nothing that an earlier one has attached to its state", async () => {
+  const applications = await both(`const count = (state) => (state.calls = (state.calls ?? 0) + 1);
+    export default application("odd", {}).query("count", any, (_, state) => count(state))
+      .operation("put", any, { admit: (_, state) => count(state) > 1 && fail("AGAIN", "") , run() {} }, () => {});`);
+  for (const application of applications) {
+    const state = newState();
+    for (let i = 0; i < 2; i++) {
+      expect(application.ask?.("count", null, state, QUERY)).toEqual({ ok: true, value: 1 });
+      expect(application.screen?.(utf8('{"put":1}'), state, BLOCK)).toEqual({ ok: true });
+    }
+  }
+});

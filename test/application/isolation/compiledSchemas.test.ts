@@ -5,7 +5,7 @@ import { compileSchema, tryValidate } from "../../../src/application/guest/compi
 import { type Schema, validate } from "../../../src/application/schema.ts";
 
 function compile(schema: Schema, library: object = z): Schema {
-  compileSchema(schema, [library as never]);
+  compileSchema(schema, [library as never], { left: 1_000 });
   return schema;
 }
 
@@ -19,6 +19,13 @@ const LEAVES: readonly z.ZodType[] = [
   z.enum(["a", "ab"]),
   z.literal(0),
   z.unknown(),
+  z.null(),
+  z.string().toUpperCase().length(2),
+  z.string().includes("b", { position: 1 }),
+  z.hex(),
+  z.stringFormat("a", /a/g),
+  z.any().check(z.gt(0)),
+  z.templateLiteral([z.int()]),
   z.custom((value) => value !== null),
   z.string().refine((text) => BigInt(text) > 0n),
   z.string().refine(() => Promise.resolve(true)),
@@ -35,6 +42,17 @@ const FORMS: readonly ((a: z.ZodType, b: z.ZodType) => z.ZodType)[] = [
   (a, b) => z.union([a, b]),
   (a, b) => a.pipe(b),
   (a) => a.nullish(),
+  (a) => a.optional(),
+  (a) => a.exactOptional(),
+  (a) => a.nonoptional(),
+  (a) => a.readonly(),
+  (a, b) => z.tuple([a, b]),
+  (a, b) => z.object({ a }).catchall(b),
+  (a) => z.record(z.enum(["a", "b"]), a),
+  (a) => z.partialRecord(z.enum(["a", "b"]), a),
+  (a) => z.looseRecord(z.string().regex(/a/), a),
+  (a) => z.union([a, z.unknown()]),
+  (a, b) => z.discriminatedUnion("a", [z.object({ a: z.literal(0), b }), z.object({ a: z.null().optional(), b: a })]),
   (a) => a.default(1),
   (a) => a.catch(2),
   (a) => a.transform((value) => [value]),
@@ -57,7 +75,7 @@ it("A compiled schema accepts only what the schema accepts, and gives the same o
   const seed = Number(process.env["PROPERTY_SEED"] ?? 1);
   const inputs = fc.sample(generated.json, { numRuns: 150, seed });
   let accepted = 0;
-  for (const schema of fc.sample(generated.schema, { numRuns: 300, seed })) {
+  for (const schema of fc.sample(generated.schema, { numRuns: 1_000, seed })) {
     compile(schema);
     for (const input of inputs) {
       const read = tryValidate(schema, input);
@@ -68,6 +86,21 @@ it("A compiled schema accepts only what the schema accepts, and gives the same o
     }
   }
   expect(accepted).toBeGreaterThan(3_000);
+});
+
+const toCents = (price: { amount: number }) => Object.assign(price, { amount: 100 * price.amount });
+const [hasA, hasB] = [z.strictObject({ a: z.int() }), z.strictObject({ b: z.int() })];
+
+it.each<[string, () => z.ZodType, unknown]>([
+  ["changes its input", () => z.preprocess(toCents, z.object({ amount: z.int().min(500) })), { amount: 1 }],
+  ["remembers values", (seen = new Set()) => z.array(z.int().refine((id) => !seen.has(id) && seen.add(id))), [1, 2, 2]],
+  ["throws in a variant", () => z.union([z.string().regex(/\d/).refine(BigInt), z.string()]), "x"],
+  ["has an intersection as a variant", () => z.union([hasA.and(hasB), hasA.strip()]), { a: 1, b: 2 }],
+  ["has a tuple with a rest as a variant", () => z.union([z.tuple([z.any()], z.any()), z.any()]), []],
+  ["is made at its first use", (made = 0) => z.lazy(() => z.int().default(++made)), undefined],
+])("Compiling does not change the result of a schema that %s", (_, make, given) => {
+  const [schema, input] = [compile(make()), structuredClone(given)];
+  expect(tryValidate(schema, input) ?? validate(schema, input)).toEqual(validate(make(), given));
 });
 
 it("A schema stays as it is if it has its own validation, is recursive, or comes from another Zod", () => {

@@ -97,27 +97,41 @@ function runRegistry({ submit, ask }: Chain): void {
   ask("expiring", { before: expiresAt + 1 });
 }
 
-it("The examples take their pinned steps; npm run generate steps writes them", async () => {
-  const trade = packIsolated({ file: join(EXAMPLES, "trade/src/application.ts") });
-  if (!trade.ok) throw new Error(trade.error.message);
-  // The other applications take the Zod of this one, because packing it takes seconds.
-  const { modules } = trade.value.packed;
+const trade = packIsolated({ file: join(EXAMPLES, "trade/src/application.ts") });
+if (!trade.ok) throw new Error(trade.error.message);
+const { modules } = trade.value.packed;
+
+/** Packs an application with the Zod of the trade example, because packing Zod takes seconds. */
+function pack(name: string, version: number, files = readExample(name)) {
   const zod = modules.flatMap(({ imports }) => imports["zod"] ?? [])[0] as string;
-  const pack = (name: string, version: number, files = readExample(name)) => {
-    const own = Object.entries(files).map(([path, text]) => ({ path, text, imports: { zod } }));
-    return packModules({
-      name,
-      version,
-      entry: "application.ts",
-      modules: [...own, ...modules.filter(({ path }) => path === zod)],
-    });
-  };
+  const own = Object.entries(files).map(([path, text]) => ({ path, text, imports: { zod } }));
+  return packModules({
+    name,
+    version,
+    entry: "application.ts",
+    modules: [...own, ...modules.filter(({ path }) => path === zod)],
+  });
+}
+
+it("The examples take their pinned steps; npm run generate steps writes them", async () => {
   const lines: string[] = [];
   runTrade(start(trade.value.packed, lines));
   runSupply(start(await pack("supply", 2), lines));
   runRegistry(start(await pack("registry", 2), lines));
   start(await pack("orders", 1, { "application.ts": ORDERS }), lines).submit("ann", orderOf(1, sha256("bob")));
   await expect(`${lines.join("\n")}\n`).toMatchFileSnapshot("steps.txt");
+});
+
+it("An application with too many schemas to compile is still warmed up", async () => {
+  const source = `import { application } from "cairn-ledger/application";
+    import { z } from "zod";
+    const make = () => z.object({ id: z.string().min(1), lines: z.array(z.object({ a: z.int(), b: z.int().min(0) })) });
+    const large = application("large", {});
+    for (let i = 0; i < 120; i++) large.operation("set" + i, make(), () => {}).query("get" + i, make(), () => 1);
+    export default large;`;
+  const lines: string[] = [];
+  start(await pack("large", 1, { "application.ts": source }), lines).submit("ann", { set119: { id: "a", lines: [] } });
+  expect(Math.max(...lines.map((line) => Number(line.split(" ").at(-1))))).toBeLessThan(20_000);
 });
 
 it("Collections, operations and versions that a call does not use add no steps", async () => {
