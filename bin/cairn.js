@@ -164,11 +164,11 @@ async function runHere() {
     refuse("cairn is not built: dist/ is missing.", "Run `npm run build` in the checkout.");
     return;
   }
-  if (LIMITS_GROWTH in process.env) require("./heapGrowth.js").limitGrowthSoon(OLD_GENERATION);
+  if (LIMITS_GROWTH in process.env) (await import("./heapGrowth.js")).limitGrowthSoon(OLD_GENERATION);
   delete process.env[LIMITS_GROWTH];
   const caches = module.getCompileCacheDir();
   if (process.argv[2] === "start" && caches) {
-    const { keepCompiledCode } = require("./compiledCode.js");
+    const { keepCompiledCode } = await import("./compiledCode.js");
     keepCompiledCode(dirname(main), caches);
   }
   const cli = require(main);

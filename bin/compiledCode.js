@@ -2,7 +2,7 @@
 // few of its functions. So a start would compile the others again, which takes a fifth of its time.
 
 import { subscribe } from "node:diagnostics_channel";
-import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { closeSync, fstatSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import module from "node:module";
 import { dirname, join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
@@ -99,8 +99,13 @@ function write(file, scripts) {
   sum.writeUInt32LE(crc32(code));
   try {
     mkdirSync(dirname(file), { recursive: true });
-    writeFileSync(`${file}.${process.pid}`, Buffer.concat([sum, code]), { mode: 0o600 });
-    renameSync(`${file}.${process.pid}`, file);
+    const unfinished = `${file}.${process.pid}`;
+    try {
+      writeFileSync(unfinished, Buffer.concat([sum, code]), { mode: 0o600 });
+      renameSync(unfinished, file);
+    } finally {
+      rmSync(unfinished, { force: true });
+    }
   } catch (error) {
     // Where nothing can be written, each start compiles again.
   }

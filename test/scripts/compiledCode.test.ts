@@ -1,6 +1,6 @@
 /** The compiled code of a node, which bin/compiledCode.js keeps for the next start. */
 import { execFileSync } from "node:child_process";
-import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -68,4 +68,15 @@ test("A second start takes the kept code, and makes it anew when it is damaged, 
   const changed = run();
   expect(changed.says).toBe("salve from word.js");
   expect(changed.kept).not.toBe(replaced.kept);
+});
+
+test("Code that cannot be kept leaves no file behind", () => {
+  write("hello");
+  run();
+  const [name = ""] = readdirSync(caches);
+  rmSync(join(caches, name));
+  mkdirSync(join(caches, name));
+  expect(run().says).toBe("hello from word.js");
+  expect(readdirSync(caches)).toEqual([name]);
+  rmSync(caches, { recursive: true });
 });

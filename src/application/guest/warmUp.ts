@@ -41,10 +41,10 @@ function samplesOf(schema: unknown): Set<string> {
   return new Set(Array.from({ length: VARIANTS_MAX }, (_, at) => JSON.stringify(sampleOf(schema as JsonSchema, at))));
 }
 
-/** Counts the objects of a JSON Schema. Long lists, such as the values of an enum, add to that. */
+/** Two members of a JSON Schema make a unit. Long lists, such as the values of an enum, add to that. */
 function measureSize(json: unknown): number {
   const text = JSON.stringify(json);
-  return text.split("{").length + text.length / 500;
+  return text.split('":').length / 2 + text.length / 500;
 }
 
 /** Tries the schemas of all operations, and touches the built-in objects. Queries and compiling get the work that is left. */

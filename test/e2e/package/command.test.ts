@@ -43,3 +43,8 @@ test("a node begins with memory that is given back when it is freed", () => {
   const { stderr } = spawnSync(process.execPath, [COMMAND, "start", join(caches, "none")], { env, encoding: "utf8" });
   expect(stderr.match(/freed:.*/g)).toEqual(["freed:undefined", "freed:131072"]);
 });
+
+test("cairn start also loads where Node.js may not require ES modules", () => {
+  const args = ["--no-experimental-require-module", COMMAND, "start", "--help"];
+  expect(spawnSync(process.execPath, args, { encoding: "utf8" }).stdout).toContain("Usage: cairn start");
+});
