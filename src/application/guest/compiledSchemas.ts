@@ -2,7 +2,6 @@
  * Compiles schemas with the compiler of the application's own Zod, if it has one. A compiled schema only accepts input. The
  * schema itself decides about all other input, and words the refusal.
  */
-import type { core } from "zod";
 import type { Schema } from "../schema.ts";
 
 type Parser = (input: unknown) => unknown;
@@ -15,6 +14,21 @@ export interface Zod {
     readonly INVALID?: symbol;
     readonly compileFn?: (schema: Schema) => Parser;
   };
+}
+
+interface ZodSchema {
+  readonly _zod: { readonly def: Definition };
+}
+
+/** Zod's definition of a schema. It has only the members of its type. */
+interface Definition extends Readonly<Record<"element" | "keyType" | "valueType" | "innerType", ZodSchema>> {
+  readonly type: string;
+  readonly checks?: readonly ZodSchema[];
+  readonly shape: Readonly<Record<string, ZodSchema>>;
+  readonly catchall?: ZodSchema;
+  readonly items: readonly ZodSchema[];
+  readonly rest?: ZodSchema;
+  readonly options: readonly ZodSchema[];
 }
 
 const INVALID = Symbol.for("zod.compile.invalid");
@@ -45,9 +59,9 @@ const DEPTH_MAX = 16;
  * Whether a schema only describes its input. A refinement or a transform would run twice for refused input, and could accept it
  * the second time. Compiled code also differs in intersections, and makes a lazy schema anew in each call.
  */
-function isDeclarative(schema: core.$ZodType, outer: readonly core.$ZodType[], budget: Budget): boolean {
+function isDeclarative(schema: ZodSchema, outer: readonly ZodSchema[], budget: Budget): boolean {
   if (--budget.left < 0 || outer.length === DEPTH_MAX || outer.includes(schema)) return false;
-  const { def } = (schema as core.$ZodTypes)._zod;
+  const { def } = schema._zod;
   if (def.checks?.length && !CHECKED.test(def.type)) return false;
   const checks = [def, ...(def.checks ?? []).map((check) => check._zod.def)];
   if (checks.some((check) => isCustom(check, def.type))) return false;
@@ -70,13 +84,13 @@ const LEAF = /^(?:string|number|boolean|null|undefined|void|never|any|unknown|li
 const WRAPPER = /^(?:optional|nonoptional|nullable|default|readonly)$/;
 
 /** Returns undefined for a kind of schema that is not compiled. */
-function listInnerSchemas(def: core.$ZodTypes["_zod"]["def"]): readonly core.$ZodType[] | undefined {
+function listInnerSchemas(def: Definition): readonly ZodSchema[] | undefined {
   if (def.type === "object") return Object.values(def.shape).concat(def.catchall ?? []);
   if (def.type === "array") return [def.element];
   if (def.type === "tuple" && !def.rest) return def.items;
   if (def.type === "record") return [def.keyType, def.valueType];
   if (def.type === "union") return def.options;
-  if ("innerType" in def && WRAPPER.test(def.type)) return [def.innerType];
+  if (WRAPPER.test(def.type)) return [def.innerType];
   return LEAF.test(def.type) ? [] : undefined;
 }
 
