@@ -9,7 +9,7 @@ import { syncDirectory } from "../../system/diskSync.ts";
 const PAGE_BYTES = 4_096;
 /** Steps in which the file grows. */
 const GROW_BYTES = 1024 * 1024;
-/** Longer appends get memory of their own. Only the used part of the buffer takes memory. */
+/** Longer appends are written in pieces. Only the used part of the buffer takes memory. */
 const BUFFER_BYTES = 8 * 1024 * 1024;
 
 /** On Linux the file is opened so that a write returns when it is on the disk. Elsewhere a sync follows. */
@@ -21,6 +21,7 @@ export class DurableFile {
   readonly #descriptor: number;
   readonly #head: Uint8Array;
   /** Begins with the bytes of the last page before the position. */
+  readonly #lastPage = new Uint8Array(PAGE_BYTES);
   readonly #buffer = allocateAligned(BUFFER_BYTES);
   readonly #zeros = allocateAligned(GROW_BYTES);
   #position = 0;
@@ -30,7 +31,7 @@ export class DurableFile {
   constructor(file: string, head: Uint8Array) {
     this.#head = head;
     this.rewind();
-    this.#descriptor = create(file, this.#buffer.subarray(0, PAGE_BYTES), SYNCS_BY_ITSELF);
+    this.#descriptor = create(file, this.#fillPages([head], 0), SYNCS_BY_ITSELF);
   }
 
   /** End of the last append. */
@@ -45,13 +46,13 @@ export class DurableFile {
 
   /** Lets the next append follow the head. */
   rewind(): void {
-    this.#buffer.set(this.#head);
+    this.#lastPage.set(this.#head);
     this.#position = this.#head.length;
   }
 
   /**
-   * Appends with one call, so that a failure has its true code. Zeros fill the last page. An append begins on a new page
-   * if it then covers fewer, but the first one always follows the head. Only one may be under way.
+   * Appends the parts, and fills the last page with zeros. An append begins on a new page if it then covers fewer, but the
+   * first one always follows the head. Only one may be under way.
    * @param bytes length of all parts
    */
   append(parts: readonly Uint8Array[], bytes: number, onEnd: OnEnd): void {
@@ -60,29 +61,34 @@ export class DurableFile {
       this.#position = roundUp(this.#position);
     const kept = this.#position % PAGE_BYTES;
     const start = this.#position - kept;
-    const pages = this.#fillPages(kept, parts, roundUp(kept + bytes));
-    this.#write(pages, start, (error) => {
-      if (error === null) {
+    const content = [this.#lastPage.subarray(0, kept), ...parts];
+    const writeFrom = (offset: number): void => {
+      const pages = this.#fillPages(content, offset);
+      this.#write(pages, start + offset, (error) => {
+        if (error !== null) return onEnd(error);
+        if (offset + pages.length < kept + bytes) return writeFrom(offset + pages.length);
         this.#position += bytes;
-        if (pages.length > PAGE_BYTES) this.#buffer.set(pages.subarray(-PAGE_BYTES));
-      }
-      onEnd(error);
-    });
+        this.#lastPage.set(pages.subarray(-PAGE_BYTES));
+        onEnd(null);
+      });
+    };
+    writeFrom(0);
   }
 
   close(): void {
     closeSync(this.#descriptor);
   }
 
-  #fillPages(kept: number, parts: readonly Uint8Array[], length: number): Uint8Array {
-    const pages = length > BUFFER_BYTES ? allocateAligned(length) : this.#buffer.subarray(0, length);
-    if (length > BUFFER_BYTES) pages.set(this.#buffer.subarray(0, kept));
-    let at = kept;
+  /** Copies the bytes of the parts from an offset on into the buffer, as far as they fit. */
+  #fillPages(parts: readonly Uint8Array[], offset: number): Uint8Array {
+    let [toSkip, length] = [offset, 0];
     for (const part of parts) {
-      pages.set(part, at);
-      at += part.length;
+      const piece = part.subarray(toSkip, toSkip + BUFFER_BYTES - length);
+      this.#buffer.set(piece, length);
+      length += piece.length;
+      toSkip = Math.max(0, toSkip - part.length);
     }
-    return pages.fill(0, at);
+    return this.#buffer.subarray(0, roundUp(length)).fill(0, length);
   }
 
   #write(pages: Uint8Array, start: number, onEnd: OnEnd): void {
@@ -120,7 +126,8 @@ function create(file: string, firstPage: Uint8Array, isDirect: boolean): number 
   } catch (error) {
     if (descriptor !== undefined) closeSync(descriptor);
     // Some file systems have no direct I/O, or need larger pages for it.
-    if (isDirect && (error as NodeJS.ErrnoException).code === "EINVAL") return create(file, firstPage, false);
+    const { code } = error as NodeJS.ErrnoException;
+    if (isDirect && (code === "EINVAL" || code === "ENOTSUP")) return create(file, firstPage, false);
     throw error;
   }
 }

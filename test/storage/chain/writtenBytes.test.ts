@@ -1,4 +1,5 @@
 /** The bytes and commits that small writes cost. */
+import { randomBytes } from "node:crypto";
 import fs, { constants, readFileSync, statSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
@@ -42,11 +43,11 @@ test.runIf(process.platform === "linux")("A small append writes one page, also a
   expect(file.position).toBe(20 * 4_096 + 3_000);
 });
 
-test.each([true, false])("Appends of any size keep all earlier ones; direct I/O is offered: %s", async (isOffered) => {
+test.each(["OK", "EINVAL", "ENOTSUP"])("Appends of any size keep all earlier ones; direct I/O: %s", async (code) => {
   const { openSync } = fs;
   vi.spyOn(fs, "openSync").mockImplementation((path, flags, mode) => {
-    if (isOffered || (Number(flags) & constants.O_DIRECT) === 0) return openSync(path, flags, mode);
-    throw Object.assign(new Error("refused"), { code: "EINVAL" });
+    if (code === "OK" || (Number(flags) & constants.O_DIRECT) === 0) return openSync(path, flags, mode);
+    throw Object.assign(new Error("refused"), { code });
   });
   syncBuiltinESMExports();
   const { path, file, append } = openFile();
@@ -57,6 +58,30 @@ test.each([true, false])("Appends of any size keep all earlier ones; direct I/O 
     expected.fill(index + 1, file.position - length, file.position);
   }
   expect(readFileSync(path).subarray(0, expected.length).equals(expected)).toBe(true);
+});
+
+test("A long append takes no memory of its own, and can be repeated after a short write", async () => {
+  const { path, file, append } = openFile();
+  const [first, last] = [randomBytes(30), randomBytes(30)];
+  const parts = [randomBytes(5), randomBytes(8 * MIB), randomBytes(7)];
+  const appendParts = () => promisify(file.append.bind(file))(parts, 8 * MIB + 12);
+  const { writev } = fs;
+  const memories = new Set<ArrayBufferLike>();
+  let room = 8 * MIB;
+  const writeWithinRoom = (descriptor: number, [pages]: [Uint8Array], start: number, onEnd: () => void): void => {
+    memories.add(pages.buffer);
+    writev(descriptor, [pages.subarray(0, room - start)], start, onEnd);
+  };
+  vi.spyOn(fs, "writev").mockImplementation(writeWithinRoom as unknown as typeof writev);
+  syncBuiltinESMExports();
+  await append(first);
+  await expect(appendParts()).rejects.toMatchObject({ code: "ENOSPC" });
+  room = Infinity;
+  await appendParts();
+  await append(last);
+  const expected = Buffer.concat([HEAD, first, ...parts, last], statSync(path).size);
+  expect(readFileSync(path).equals(expected)).toBe(true);
+  expect(memories.size).toBe(1);
 });
 
 test("chain.db takes twenty small blocks with one message, and less than 64 KiB of log", async () => {
