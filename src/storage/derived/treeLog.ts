@@ -2,7 +2,8 @@
  * The table `tree_log` of state.db has the newest rows of the tree, as one record for each flush. The branches above a key
  * are on many pages of the table `tree`, so that table takes many flushes together, and only the last version of each row.
  *
- * A damaged record is skipped. That leaves stale rows, which `TreeStore` notices by their hashes.
+ * A damaged record is skipped. That leaves stale rows, which `TreeStore` notices by their hashes. No hash covers the
+ * row of a long key, whose id has another key in another tree. So a new tree empties both tables at once.
  */
 import { crc32 } from "node:zlib";
 import { ROOT_ID } from "../../../chain/state/tree/stateBranch.ts";
@@ -14,12 +15,8 @@ import { prepareTreeReads, prepareTreeWrites } from "./treeTable.ts";
 const BYTES_PER_BRANCH = 400;
 const LOG_BYTES_MAX = 8 * 1024 * 1024;
 
-interface Log {
-  /** Whether the rows of the table are void. */
-  readonly replacesTable: boolean;
-  /** The newest content by id; null for a deleted row. */
-  readonly rows: ReadonlyMap<number, Buffer | null>;
-}
+/** The newest content by id; null for a deleted row. */
+type Rows = Map<number, Buffer | null>;
 
 /** Creates both tables. @returns a function that writes packed rows within the caller's transaction */
 export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => void {
@@ -32,11 +29,12 @@ export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => v
   const logBytes = connection.prepare<[], number | null>("SELECT max(position) FROM tree_log").pluck();
   const lastId = connection.prepare<[], number | null>("SELECT max(id) FROM tree").pluck();
   return (packed) => {
+    const replaces = replacesTree(packed);
     const position = (logBytes.get() ?? 0) + packed.length;
-    if (position <= Math.min(LOG_BYTES_MAX, BYTES_PER_BRANCH * (lastId.get() ?? 0)))
+    if (position <= Math.min(LOG_BYTES_MAX, BYTES_PER_BRANCH * (lastId.get() ?? 0)) && !replaces)
       return void append.run(position, crc32(packed), packed);
-    const { replacesTable, rows } = mergeRecords([...readRecords(connection), packed]);
-    if (replacesTable) writeRow(ROOT_ID, null);
+    const rows = mergeRecords([...readRecords(connection), packed]);
+    if (replaces) writeRow(ROOT_ID, null);
     for (const id of Float64Array.from(rows.keys()).sort()) writeRow(id, rows.get(id) ?? null);
     connection.exec("DELETE FROM tree_log");
   };
@@ -49,10 +47,10 @@ export function prepareLoggedWrites(connection: Connection): (rows: Buffer) => v
 export function prepareLoggedReads(connection: Connection): (id: number) => string | undefined {
   const readRow = prepareTreeReads(connection);
   if (connection.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'tree_log'").get() === undefined) return readRow;
-  let log: Log | undefined;
+  let log: Rows | undefined;
   return (id) => {
     if (log === undefined || id === ROOT_ID) log = mergeRecords(readRecords(connection));
-    return log.replacesTable || log.rows.has(id) ? log.rows.get(id)?.toString("latin1") : readRow(id);
+    return log.has(id) ? log.get(id)?.toString("latin1") : readRow(id);
   };
 }
 
@@ -61,15 +59,19 @@ function readRecords(connection: Connection): Buffer[] {
   return records.flatMap(([crc, content]) => (Buffer.isBuffer(content) && crc === crc32(content) ? [content] : []));
 }
 
-function mergeRecords(records: readonly Buffer[]): Log {
-  const log = { replacesTable: false, rows: new Map<number, Buffer | null>() };
+function replacesTree(record: Buffer): boolean {
+  let replaces = false;
+  visitTreeRows(record, (id, content) => (replaces ||= deletesAll(id, content)));
+  return replaces;
+}
+
+function mergeRecords(records: readonly Buffer[]): Rows {
+  const rows: Rows = new Map();
   for (const record of records)
-    visitTreeRows(record, (id, content) => {
-      if (id !== ROOT_ID || content !== null) log.rows.set(id, content);
-      else {
-        log.replacesTable = true;
-        log.rows.clear();
-      }
-    });
-  return log;
+    visitTreeRows(record, (id, content) => (deletesAll(id, content) ? rows.clear() : rows.set(id, content)));
+  return rows;
+}
+
+function deletesAll(id: number, content: Buffer | null): boolean {
+  return id === ROOT_ID && content === null;
 }

@@ -52,3 +52,12 @@ test("A damaged record of the log is skipped", () => {
   write(makeRows(1, 3));
   expect([0, 1].map((id) => Number(read(id)))).toEqual([3, 1]);
 });
+
+test("Damage of the log never brings back a row of a replaced tree", () => {
+  const { connection, write, read } = openTree();
+  write([{ id: -1, content: "old key" }, ...makeRows(100, 1)]);
+  write([{ id: 0, content: null }, { id: -1, content: "new key" }, ...makeRows(100, 2)]);
+  connection.exec("UPDATE tree_log SET crc = crc + 1");
+  write(makeRows(2, 3));
+  expect(read(-1)).toBe("new key");
+});
