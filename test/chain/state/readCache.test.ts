@@ -8,12 +8,15 @@ function makeState() {
   base.apply([{ key: "account", value: utf8("first") }]);
   const state = new State(base, 0);
   let height = 0;
-  const write = (key: string, value: string | null): void => {
-    state.beginBlock(++height);
-    if (value === null) state.delete(key);
-    else state.put(key, utf8(value));
-    state.commitTransaction();
-    const undos = [state.endBlock()];
+  /** Writes each value in a block of its own, and flushes them together. */
+  const write = (key: string, ...values: (string | null)[]): void => {
+    const undos = values.map((value) => {
+      state.beginBlock(++height);
+      if (value === null) state.delete(key);
+      else state.put(key, utf8(value));
+      state.commitTransaction();
+      return state.endBlock();
+    });
     base.apply(state.netChanges(undos, [], height));
     state.flushed(height, undos);
   };
@@ -25,7 +28,7 @@ it.each(["account", "absent"])("The key %s is read from the database once, howev
   const { state, write, countReads } = makeState();
   expect(state.get(key)).toEqual(state.getBelow(key, []));
   for (const value of ["second", null, "third"]) {
-    write(key, value);
+    write(key, "earlier", value);
     expect(state.get(key)).toEqual(value === null ? undefined : utf8(value));
   }
   expect(countReads(key)).toBe(1);
