@@ -20,8 +20,11 @@ const LEADER_PAUSE = VOTER_PAUSE + REMIND_AFTER;
  */
 const VOTER_IDLE = 0.17;
 const LEADER_IDLE = 0.29;
-/** Such a pause still counts a little, which bounds the number of transactions that a leader can delay in its turn. */
-const IDLE_COUNTS = 0.025;
+/**
+ * Part of such a pause that still counts. A leader can delay each write by two reminders at this price, so with less it could
+ * take more than half of a client's rate.
+ */
+const IDLE_COUNTS = 0.075;
 
 /** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
 export const VOTERS_ALLOW = 1.5;

@@ -116,6 +116,11 @@ export class TurnLimit {
     return view === this.#view && this.#isSpent && this.#slowSteps.has(this.#leader);
   }
 
+  /** Whether a producer's blocks have made a step slow. */
+  hasSlowed(producer: string): boolean {
+    return this.#slowSteps.has(producer);
+  }
+
   /** Whether the leader misses this turn for its overdraft. After 2f views without a commit nobody does. */
   get isOwed(): boolean {
     const { view, setsAfter } = this.#host.ledger.committed;

@@ -100,7 +100,7 @@ export class BroadcastTree {
 
   receive(from: PeerKey, message: TreeMessage): void {
     const { links } = this.#host;
-    if (message.kind === "prune") links.pruned(from);
+    if (message.kind === "prune") links.pruned(from, message.id);
     else if (message.kind === "announcement") for (const id of message.ids) this.#announced(from, id);
     else {
       links.grafted(from);

@@ -147,10 +147,14 @@ export class LinkStates {
     return first === OWN || this.isActive(first);
   }
 
-  /** Reports that the other end wants only announcements. */
-  pruned(from: PeerKey): void {
+  /** Reports that the other end wants only announcements. @param id id of the message that it got twice */
+  pruned(from: PeerKey, id?: string): void {
     const link = this.#links.get(from);
-    if (link !== undefined) this.#set(from, link, "backup");
+    if (link?.state !== "active") return;
+    this.#set(from, link, "backup");
+    if (id === undefined || this.firstFrom(id) === OWN) return;
+    // This node may have pruned its other links meanwhile, because it relied on this one.
+    if (this.state(this.#source) === "backup") this.graft(this.#source);
   }
 
   /** Reports that the other end wants complete messages. */

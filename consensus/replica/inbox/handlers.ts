@@ -126,7 +126,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
       if (signer === from && last !== undefined) parts.sync.onVote(from, last.vote);
       const votes = isForOthers ? all : all.filter((vote) => parts.engine.bft?.isVoteNews(signer, vote) === true);
       if (votes.length === 0) return "drop";
-      const isSurplus = (vote: SignedVote): boolean => parts.engine.bft?.isVoteSurplus(vote) === true;
+      const isSurplus = (vote: SignedVote): boolean => parts.engine.bft?.isVoteSurplus(signer, vote) === true;
       const checked = new Set(signer === from && !isForOthers ? votes.filter((vote) => !isSurplus(vote)) : votes);
       const claims = Array.from(checked, (vote) => ({
         key: signer,

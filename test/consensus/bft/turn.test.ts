@@ -1,7 +1,7 @@
 /** The turn of a BFT leader, as the leader and a voter measure it. */
 import { expect, it } from "vitest";
-import { EMPTY_BLOCKS_MAX } from "../../../consensus/bft/guarantees.ts";
-import { Turn } from "../../../consensus/bft/turn.ts";
+import { EMPTY_BLOCKS_MAX, RATE_SHARE_MIN } from "../../../consensus/bft/guarantees.ts";
+import { REMIND_AFTER, Turn } from "../../../consensus/bft/turn.ts";
 
 const TURN_MS = 1_000;
 
@@ -45,8 +45,8 @@ it("A leader that makes a block every 140 ms uses up its turn, although the vote
 
 it.each([
   [160, 160, 150],
-  [280, 250, 25],
-  [300, 25, 25],
+  [280, 250, 75],
+  [300, 75, 75],
 ])("From rules 7, a pause of %i ms counts %i ms for the leader and %i ms for a voter", (ms, ...counted) => {
   const turns = [begun(true, {}, true), begun(false, {}, true)];
   for (const { pass } of turns) for (let i = 0; i < ms; i += 10) pass(10, false);
@@ -82,4 +82,17 @@ it("Work that vanishes without a block does not use up the turn of a leader that
     turn.works(false);
   }
   expect(turn.isOver(1_000)).toBe(false);
+});
+
+it.each([0, 70, 120, 240])("A leader that delays each write leaves a client with pauses of %i ms its share", (ms) => {
+  const { pass, block } = begun(false, {}, true);
+  const [remindMs, commitMs, honestMs] = [REMIND_AFTER * TURN_MS, 5, 3 * TURN_MS];
+  let writes = 0;
+  // The voter hears of a write by the reminder, and the leader waits as long again.
+  for (; !pass(ms + remindMs, false) && !pass(remindMs, true); writes++) {
+    block(1);
+    pass(commitMs, true);
+  }
+  const share = (honestMs + writes * (ms + commitMs)) / (honestMs + writes * (ms + commitMs + 2 * remindMs));
+  expect(share).toBeGreaterThan(RATE_SHARE_MIN);
 });

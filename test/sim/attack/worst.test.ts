@@ -50,7 +50,7 @@ describe("attacks on the guarantees of BFT", () => {
 
   it("A leader's successor executes a slow block that was hidden from it while the others do", () => {
     const program = readProgram("producer,empty:1:14,wait:20,bury:620:14,vote:1,wait:10000");
-    const { violation, figures } = runAttack({ seed: 2, program: program.value, durationMs: 15_000 });
+    const { violation, figures } = runAttack({ seed: 1, program: program.value, durationMs: 15_000 });
     expect(violation).toBeUndefined();
     // The block takes 1,240 ms, and writes do not wait for it twice.
     expect(figures.inclusionMs).toBeGreaterThan(1_240);

@@ -73,10 +73,10 @@ it.each(CASES.slice(0, 2))(
   (engine, producers, most) => expect(costOfBlocks(engine, producers, 30).writes).toBeLessThanOrEqual(most.writes),
 );
 
-// Long pauses add the summaries and notices that an idle chain has, too.
+// Long pauses add the leader's certificate, and the summaries and notices that an idle chain has, too.
 it.each([
-  [15, { blocks: 1.04, checks: 22.5, frames: 26.5 }],
-  [300, { blocks: 1.04, checks: 27.5, frames: 33.5 }],
+  [15, { blocks: 1.04, checks: 22.5, frames: 27 }],
+  [300, { blocks: 1.08, checks: 27.5, frames: 37.5 }],
 ])("A private BFT chain with pauses of %i ms between its writes stays within %j for each", (pauseMs, most) => {
   const cost = costOfBlocks("bft", 4, pauseMs, { private: true });
   for (const [name, bound] of Object.entries(most)) expect.soft(cost[name], name).toBeLessThanOrEqual(bound);

@@ -541,7 +541,7 @@ describe("The block producer and the mempool", () => {
         { ...core, start, commonTime: { agreed: START_TIME, earlyByMs: () => 0 }, stepTime: new StepTime(core.now) },
         { links: { own: nothing, activateAll: nothing } },
         { added: nothing },
-        { markAwaited: nothing },
+        { markAwaited: nothing, onProduced: nothing },
         { connections: () => new Map() },
         () => ({ lead: { nextBlock: () => made.permit, produced: nothing } }),
       ),

@@ -6,7 +6,7 @@ import { readWire } from "../../../../tools/sim/oracles/wire.ts";
 import { withFaultyLeader } from "../guarantees/faultyLeader.ts";
 
 /** The honest producers certify a block without its leader. Their commit votes are lost, so that it stays uncommitted. */
-function withCertifiedBlock(isValid: boolean) {
+function withCertifiedBlock(isValid?: boolean) {
   const faulty = withFaultyLeader();
   const { cluster, honest, toolkit, timeMs, show, tell } = faulty;
   for (const index of honest)
@@ -22,7 +22,7 @@ function withCertifiedBlock(isValid: boolean) {
     cluster.advance(20);
   };
   const surplus = toolkit.vote(false, { ...block.header, id: block.id });
-  send(isValid ? surplus : { ...surplus, signature: new Uint8Array(64) });
+  if (isValid !== undefined) send(isValid ? surplus : { ...surplus, signature: new Uint8Array(64) });
   return { ...faulty, ref: surplus.vote, send };
 }
 
@@ -44,4 +44,26 @@ it.each([true, false])("A surplus prepare returns to its signer only if its sign
     );
   expect(returned.length).toBeGreaterThan(0);
   expect(returned.includes(ref.id)).toBe(isValid);
+});
+
+it("A false surplus prepare does not hide two signed prepares at its place", () => {
+  const { cluster, honest, toolkit, ref, send } = withCertifiedBlock(false);
+  for (const digit of "ef") send(toolkit.vote(false, { ...ref, id: digit.repeat(64) }));
+  for (const index of honest) expect(cluster.node(index).replica.evidence).toHaveLength(1);
+});
+
+it("False prepares that contradict a signed one cost a node one check within its steps", () => {
+  const { cluster, honest, toolkit, ref, tell } = withCertifiedBlock();
+  const other = toolkit.vote(false, { ...ref, id: "f".repeat(64) });
+  const forged = Array.from({ length: 100 }, () => ({ commit: false, vote: ref, signature: new Uint8Array(64) }));
+  let checks = 0;
+  cluster.simulation.listeners.push({
+    stepped: (node) => void (checks += node.index === honest[0] ? node.checksInStep : 0),
+  });
+  for (let i = 0; i < 10; i++) {
+    tell(toolkit.votes([other, ...forged]));
+    cluster.advance(5);
+  }
+  // The signed prepare is checked, too.
+  expect(checks).toBeLessThanOrEqual(2);
 });
