@@ -61,9 +61,10 @@ it("A slow block earns time only for the other leaders", () => {
   expect(producers.map((leader) => steps.estimateMs(5, leader, { producers }))).toEqual([3_000, 0, 3_000, 3_000]);
 });
 
-it("A leader closes its view after a check at the step limit, because the execution would not fit", () => {
+// After ten quick transactions the turn is too old for the check, and after five only for the execution.
+it.each([5, 10])("A check and an execution at the step limit cause no view change after %i quick writes", (count) => {
   const { simulation, commit, viewChanges } = openChain([]);
-  for (let i = 0; i < 10; i++) {
+  for (let i = 0; i < count; i++) {
     commit(countWork(1), 1, 1_000);
     simulation.advance(400);
   }
