@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { BLOCK_STEPS_MAX, STEPS_A_MS } from "../../chain/execution/isolation.ts";
 import { Cluster } from "../../tools/sim/scenarios/cluster.ts";
-import { OPERATION_STEPS, SIGNATURE_US } from "../../tools/sim/world/costs.ts";
+import { OPERATION_STEPS } from "../../tools/sim/world/costs.ts";
 
 /** Submits equal transactions of one operation each. @returns the virtual time until all are irreversible, ms */
 function commitBatch(cluster: Cluster, count: number): number {
@@ -14,9 +14,9 @@ function commitBatch(cluster: Cluster, count: number): number {
   return cluster.until("all are irreversible", () => workload.counts.irreversible === count, 5_000);
 }
 
-it("With costs, a transaction takes the time of its signature, its check and its execution", () => {
+it("With costs, a transaction takes a lone producer the time of one check and one execution", () => {
   const [free, costly] = [false, true].map((costs) => commitBatch(Cluster.open(1, { costs }), 150));
-  const eachMs = (OPERATION_STEPS.check + OPERATION_STEPS.execute) / STEPS_A_MS + SIGNATURE_US.verify / 1_000;
+  const eachMs = (OPERATION_STEPS.check + OPERATION_STEPS.execute) / STEPS_A_MS;
   expect(free).toBeLessThan(20);
   expect(Math.abs(costly - 150 * eachMs)).toBeLessThan(6);
 });

@@ -9,7 +9,7 @@ import { countOperations } from "./application.ts";
 /** Time of one signature with libsodium, microseconds: 11 batches of 1,000 over a digest. */
 export const SIGNATURE_US = { sign: 39, verify: 104 } as const;
 
-/** Steps of one `pay` of examples/trade, as `usedSteps` counts them. */
+/** Steps of one `pay` of examples/trade, as release 0.4.0 packs it. */
 export const OPERATION_STEPS = { check: 37_000, execute: 67_000 } as const;
 
 /** Makes an application count steps, and check forwarded transactions, as isolated code with accounts does. */
