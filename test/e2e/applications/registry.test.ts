@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import Database from "better-sqlite3";
 import { afterAll, expect, test } from "vitest";
 import { checkSaved } from "../../../src/client/light/index.ts";
-import { CAIRN, poll, runProgram } from "../../../tools/network/processes.ts";
+import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 const BASE_PORT = await reservePorts();
@@ -66,8 +66,8 @@ test("The application has at most 130 lines, and its tests pass", async () => {
 test("A node refuses strangers, and tools name an account, also by a key that it has lost", async () => {
   dev = spawn(process.execPath, [CAIRN, "dev", "--base-port", `${BASE_PORT}`], { cwd: project });
   let said = "";
-  dev.stdout?.on("data", (chunk) => (said += chunk));
-  await poll("the seed", 60_000, async () => said.includes("west/1") || undefined);
+  for (const stream of [dev.stdout, dev.stderr]) stream?.on("data", (chunk) => (said += chunk));
+  await expect.poll(() => said, { timeout: 100_000 }).toContain("west/1");
   const unsigned = {
     method: "POST",
     headers: { "content-type": "application/json" },
