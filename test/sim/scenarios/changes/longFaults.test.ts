@@ -100,6 +100,15 @@ describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (
   });
 });
 
+it("BFT goes on after blocks have reached only one producer for so long that every leader has stopped", () => {
+  const cluster = Cluster.open(4, { engine: "bft", settings: HASTY });
+  for (const index of cluster.others(0)) cluster.simulation.network.clog(index);
+  for (const index of cluster.up) cluster.write(index, "meanwhile");
+  cluster.until("80 views pass", () => cluster.status(0).engine.view >= 80, LONG_MS);
+  cluster.heal();
+  expectToGoOn(cluster, "bft");
+});
+
 it("Producers that catch up with many uncommitted views say so, and the leader waits for no idle hello", () => {
   const cluster = withDeafNewcomers("raft", "bft");
   cluster.advance(LONG_MS / 2);
