@@ -72,6 +72,7 @@ const SEALS = {
 
 const STALLED = "[What to do](../guides/monitoring.md#the-chain-is-stalled).";
 const BEHIND = "[What to do](../guides/monitoring.md#a-node-is-behind).";
+const MIGRATION = "[What to do](../guides/monitoring.md#a-migration-runs-or-has-failed).";
 const DISK = "[What to do](../guides/monitoring.md#the-disk-is-full-or-slow).";
 const REPLACE = "[Replace it](../guides/producers.md#replace-a-failed-producer).";
 const PORTS = "See [access control](../security.md#access-control).";
@@ -93,6 +94,7 @@ export const PROBLEMS = {
   NO_LEADER: critical("Enough producers are reachable, but none leads."),
   UNDECIDED: critical("Transactions have waited for 10 s, although enough producers vote."),
   NO_PEERS: critical(`No peer is connected. ${BEHIND}`),
+  MIGRATION_STOPS_WRITES: warning(`A migration runs in one step, and writes wait for it. ${MIGRATION}`),
   LINK_REFUSED: warning("A link that the node wants is refused."),
   SEARCHING: warning("No peer has reported its chain yet."),
   STALLED: warning("The node is behind, and its sync has [stalled](#stalls)."),
@@ -122,6 +124,11 @@ export const PROBLEMS = {
   DISK_SLOW: warning(`A write has taken 0.1 s or more. ${DISK}`),
   SATURATED: warning(
     "More is submitted than the chain can take. [What to do](../guides/monitoring.md#the-chain-is-busy).",
+  ),
+  MIGRATING: notice(`A migration runs in the background. ${MIGRATION}`),
+  MIGRATION_FAILED: warning(`The newest migration has thrown. ${MIGRATION}`),
+  SCHEDULED_CALL_FAILED: warning(
+    "A scheduled call or a job has failed in the last 24 hours. [What to do](../guides/monitoring.md#a-call-or-job-has-failed).",
   ),
   HISTORY_GAP: warning(
     "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",
