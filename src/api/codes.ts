@@ -18,6 +18,7 @@ const TRANSACTION = {
     "The scheduler has used its share of five seconds or of the calls without priority, or schedules over 1,000 calls at once.",
   NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",
   NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
+  OLD_FORM: "`asOf` cannot convert a value of an earlier version. Give `nextVersion` the option `history`.",
   NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
   INVALID_KEY: "The application has used an invalid key for a collection.",
   NOT_JSON: "A result or an event has a value that JSON cannot represent.",

@@ -170,6 +170,9 @@ type Migrating<Old, New> =
       : Collection<V, K>
     : never;
 
+/** A function for each of some collections, which converts a value to the form of the next version. */
+export type ValueConverters<Old, New> = Exclude<Migration<Old, New>, (state: never) => unknown>;
+
 /**
  * Converts the state for a new version. It is a function for the values of each collection that changes, or a generator
  * for the whole state. The node does other work at each `yield`, so yield after each entry.
