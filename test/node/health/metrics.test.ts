@@ -1,7 +1,7 @@
 /** Metrics are named as Prometheus names them: what only grows is a counter and ends with `_total`, nothing else does. */
 import { globSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { LANES } from "../../../net/types.ts";
 import { type LaneInfo } from "../../../net/link/types.ts";
 import { type ProblemCode, PROBLEMS } from "../../../src/api/codes.ts";
@@ -118,13 +118,14 @@ test("each scrape has the present counts, and peers that are gone leave no serie
   expect(await metrics.registry.metrics()).not.toContain('peer="ab",lane');
 });
 
-test("Each problem has a series, and the heap is no more than what the process uses", async () => {
+test("Each problem has a series, and the heap is what V8 and its buffers use", async () => {
+  const usage = { ...process.memoryUsage(), heapUsed: 5_000, external: 300 };
+  const spy = vi.spyOn(process, "memoryUsage").mockReturnValue(usage);
+  onTestFinished(() => spy.mockRestore());
   const text = await make().metrics.registry.metrics();
   expect(text).toContain('cairn_problem{code="PRODUCER_SILENT",severity="warning",about="node2 (cd)"} 1');
   expect(text).toContain("cairn_consensus_spare_producers 0");
-  const heap = Number(/^cairn_process_heap_bytes (.*)$/m.exec(text)?.[1]);
-  expect(heap).toBeGreaterThan(1e6);
-  expect(heap).toBeLessThan(1.5 * process.memoryUsage().rss);
+  expect(text).toContain("cairn_process_heap_bytes 5300\n");
 });
 
 test("Every problem that somebody has to act on has an alarm", () => {
