@@ -40,6 +40,26 @@ describe.each(ENGINE_NAMES)("Under %s", (engine) => {
     expect(blocksFor(20)).toBeLessThan(10);
     cluster.settle();
   });
+
+  it.each([
+    ["producer", 3],
+    ["follower", 4],
+  ])("a %s of an idle chain reports the expiry of a transaction that a lowered limit excludes", (_, place) => {
+    const { cluster } = open({ engine, followers: 1 });
+    const { workload } = cluster.simulation;
+    cluster.commit(0);
+    cluster.settle();
+    const { leader } = cluster;
+    const node = cluster.node(place === leader ? 0 : place);
+    cluster.simulation.proposeClauses(leader, { "limit/transactionBytes": "150000" });
+    cluster.until("the leader ends the change", () => cluster.head(leader).block.header.closing, 5_000);
+    const expiresAt = Math.floor(node.timeMs) + 3_000;
+    workload.submit(node, [
+      encodeTransaction({ payload: payloadOfSize(160_000), nonce: new Uint8Array(16), expiresAt }),
+    ]);
+    cluster.settle(10_000);
+    expect(workload.counts.expired).toBe(1);
+  });
 });
 
 it.each([
