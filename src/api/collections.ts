@@ -45,6 +45,10 @@ const collectionSchema = z.object({
       key: z.unknown().describe("a string, a number, a boolean or an array"),
       value: z.unknown(),
       indexed: z.unknown().optional().describe("with index: the value of the entry in that index"),
+      oldForm: z
+        .literal(true)
+        .optional()
+        .describe("the value has the form of the application's previous version: a migration has yet to rewrite it"),
     }),
   ),
   height: height.describe("height of the state that was read"),
@@ -210,5 +214,5 @@ export const changesRoute = route({
   }),
   answer: changesSchema,
   example: { entries: [{ collection: "tickets", key: "a", value: { title: "It leaks" } }], height: 2, next: null },
-  errors: ["NO_COLLECTIONS", "OTHER_CHAIN", "CHANGES_GONE"],
+  errors: ["NO_COLLECTIONS", "OTHER_CHAIN", "CHANGES_GONE", "CONVERTING"],
 });

@@ -21,7 +21,7 @@ import { stateProof } from "../stateProof.ts";
 import { verifyEntry } from "../verify.ts";
 import { accountLink, authorLink } from "./authors.ts";
 import { formTo, labelled, orError, paged } from "./controls.ts";
-import { askCollections, askValue, entryRequest } from "./state.ts";
+import { askCollections, entryRequest, makeOldFormNotice } from "./state.ts";
 import { differenceOf, entryAddress, fullValue, keyParts, keyText } from "./values.ts";
 
 type Version = EntryHistoryAnswer["versions"][number];
@@ -82,7 +82,8 @@ function isSame(one: unknown, other: unknown): boolean {
 }
 
 async function presentFields(collection: string, key: unknown): Promise<HTMLElement[]> {
-  const value = await askValue(collection, key);
+  const { value, oldForm } = (await ask(entryRequest(collection, key))).entries[0] ?? {};
+  if (oldForm) return [makeOldFormNotice(), element("div", "record", fullValue(value))];
   const what = value === undefined ? "that there is no such entry" : "that the entry has these fields";
   return [
     element("div", "record", value === undefined ? "There is no such entry." : fullValue(value)),

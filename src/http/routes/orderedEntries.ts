@@ -7,10 +7,12 @@ import { collectionPrefix } from "../../application/collection.ts";
 import { indexPrefix } from "../../application/indexes.ts";
 import { decodeKey, encodeParts, isEncodedKey, type Key, startOfText } from "../../application/key.ts";
 import { parseJson } from "../../application/parseJson.ts";
+import { makeOldFormTest } from "../../application/upgrading/storedForms.ts";
 import { KV_PAGE, LIST_BYTES } from "../../directory/limits.ts";
 import type { NodeApi } from "../../node/api.ts";
 import { httpError } from "../errors.ts";
 import { keyBytes } from "../json/receiptText.ts";
+import { viewState } from "./stateList.ts";
 
 type Query = Received<typeof collectionRoute, "query">;
 
@@ -19,6 +21,7 @@ export interface ListedEntry {
   readonly value: Uint8Array;
   /** The value of the entry in the index. */
   readonly indexed?: Key;
+  readonly oldForm: boolean;
 }
 
 /** Names of the indexes of a collection. */
@@ -40,13 +43,18 @@ export function orderedEntries(
   if (index !== undefined && !known.includes(index))
     throw httpError("INVALID_REQUEST", `index: ${collection} has no such index, it has ${known.join(", ") || "none"}`);
   const begin = index === undefined ? collectionPrefix(collection) : indexPrefix(collection, index);
+  const state = viewState(api, at);
+  const hasOldForm = makeOldFormTest(state);
   const entryOf = (row: string, stored: Uint8Array): ListedEntry | undefined => {
-    if (index === undefined) return { key: decodeKey(row), value: stored };
+    if (index === undefined) return { key: decodeKey(row), value: stored, oldForm: hasOldForm(begin + row) };
     const length = Number(fromUtf8(stored));
     const [indexed, key] = [row.slice(0, length), row.slice(length)];
-    const value = api.read(fromBinaryString(collectionPrefix(collection) + key), at);
+    const place = collectionPrefix(collection) + key;
+    const value = state.get(place);
     // Isolated code writes the rows of its indexes itself, and may write anything.
-    return value && isEncodedKey(indexed) ? { key: decodeKey(key), value, indexed: decodeKey(indexed) } : undefined;
+    return value && isEncodedKey(indexed)
+      ? { key: decodeKey(key), value, indexed: decodeKey(indexed), oldForm: hasOldForm(place) }
+      : undefined;
   };
   let [start, end] = rangeOf(begin, query);
   const entries: ListedEntry[] = [];

@@ -1,10 +1,12 @@
 /** Problems that come from the application's own work: migrations and scheduled calls. */
 import { type ProblemCode, PROBLEMS } from "../../api/codes.ts";
-import type { MigrationStatus, Problem } from "../../api/node.ts";
+import type { Problem } from "../../api/node.ts";
 import { nextAttempt } from "../../application/faultMessages.ts";
 import type { CallFailure } from "./callWatch.ts";
+import type { MigrationFacts } from "./migrationWatch.ts";
 
-export function describeMigration({ version, serving, phase, entries, collection, failure }: MigrationStatus): Problem {
+export function describeMigration({ status, isSkipped }: MigrationFacts): Problem {
+  const { version, serving, phase, entries, collection, failure } = status;
   const facts = { version, phase, entries };
   const subject = `the migration to version ${version} of the application`;
   const done = `${entries.toLocaleString("en-US")} entries are done${collection === undefined ? "" : `, it is in ${collection}`}`;
@@ -23,9 +25,9 @@ export function describeMigration({ version, serving, phase, entries, collection
       return makeProblem("MIGRATING", `${subject} rewrites the stored entries: ${done}`, action, facts);
     }
     case "failed": {
-      const entry = failure?.key === undefined ? "" : ` at the entry ${JSON.stringify(failure.key)} of ${collection}`;
-      const message = `${subject} has failed${entry}: ${failure?.message ?? "the log of that time says why"}`;
-      const action = `Version ${serving} goes on, and no data is lost. ${nextAttempt(version, serving)}. Then propose it.`;
+      const message = `${subject} has failed: ${failure ?? "the log of that time says why"}`;
+      const fix = isSkipped ? nextAttempt(version, serving) : "Correct the code, which can keep its version";
+      const action = `Version ${serving} serves, and no data is lost. ${fix}. Then pack and propose it.`;
       return makeProblem("MIGRATION_FAILED", message, action, facts);
     }
   }

@@ -3,6 +3,7 @@ import type { Ledger } from "../../../chain/ledger.ts";
 import { PRODUCER_SET_KEY, readProducerSetRecord } from "../../../chain/producers/producerChange.ts";
 import type { MigrationStatus } from "../../api/node.ts";
 import { placedText } from "../../application/faultMessages.ts";
+import { findServingVersion, readMigration } from "../../application/upgrading/progress.ts";
 
 /** Time after its last step for which a migration explains that nothing is committed, ms. Its block is large. */
 const EXPLAINS_MS = 30_000;
@@ -12,9 +13,11 @@ export interface MigrationFacts {
   readonly status: MigrationStatus;
   /** Whether this node itself executes a migration in one step. */
   readonly runsHere?: boolean;
+  /** Whether the chain skips the version for ever, because its migration threw in one step. */
+  readonly isSkipped?: boolean;
 }
 
-type WatchedLedger = Pick<Ledger, "preparations" | "nextVersions" | "versionsAt" | "read">;
+type WatchedLedger = Pick<Ledger, "hasSchedule" | "preparations" | "nextVersions" | "versionsAt" | "read">;
 
 export class MigrationWatch {
   readonly #ledger: WatchedLedger;
@@ -27,15 +30,28 @@ export class MigrationWatch {
   /** @param isReported whether another producer reports that it executes a migration in one step */
   find(now: number, isReported: boolean): MigrationFacts | undefined {
     const ledger = this.#ledger;
-    const [serving, version] = [ledger.versionsAt("irreversible").application, ledger.nextVersions.application];
-    if (version <= serving) return this.#findSkipped(serving);
+    const [named, version] = [ledger.versionsAt("irreversible").application, ledger.nextVersions.application];
+    const state = { get: (key: string) => ledger.read(key, "irreversible") };
+    const serving = ledger.hasSchedule ? findServingVersion(state, named) : named;
     const progress = ledger.preparations?.progress;
     const yields = progress?.version === version ? progress.yields : 0;
     if (yields !== this.#last.yields) this.#last = { yields, at: now };
     const runsHere = yields > 0 && now < this.#last.at + EXPLAINS_MS;
-    return runsHere || isReported
-      ? { status: { version, serving, phase: "blocking", entries: yields }, runsHere }
-      : undefined;
+    if (version > named && (runsHere || isReported))
+      return { status: { version, serving, phase: "blocking", entries: yields }, runsHere };
+    const background = ledger.hasSchedule ? readMigration(state) : undefined;
+    if (background === undefined) return this.#findSkipped(serving);
+    const { phase, entries, collection, failure } = background;
+    return {
+      status: {
+        version: background.version,
+        serving,
+        phase: failure === undefined ? phase : "failed",
+        entries,
+        ...(collection !== undefined && { collection: collection.slice(0, MESSAGE_MAX) }),
+        ...(failure && { failure: failure.message }),
+      },
+    };
   }
 
   #findSkipped(serving: number): MigrationFacts | undefined {
@@ -44,7 +60,7 @@ export class MigrationWatch {
     const progress = this.#ledger.preparations?.progress;
     // The state does not keep the exception, so a node knows it only until it restarts.
     const { yields = 0, error } = progress?.version === version ? progress : {};
-    const failure = error !== undefined && { failure: { message: placedText(error).slice(0, MESSAGE_MAX) } };
-    return { status: { version, serving, phase: "failed", entries: yields, ...failure } };
+    const failure = error !== undefined && { failure: placedText(error).slice(0, MESSAGE_MAX) };
+    return { status: { version, serving, phase: "failed", entries: yields, ...failure }, isSkipped: true };
   }
 }
