@@ -1,7 +1,7 @@
 /** Scheduled calls as the author of an application meets them, in `testChain`. test/e2e/applications/deadlines.test.ts has isolated code. */
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { SCHEDULE_LIMITS } from "../../chain/execution/blockSchedule.ts";
+import { SCHEDULE_LIMITS } from "../../chain/execution/calls/limits.ts";
 import { accounts, allow } from "../../src/accounts/v2/index.ts";
 import { application } from "../../src/application/index.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";

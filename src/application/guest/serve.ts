@@ -32,6 +32,7 @@ const state: StateAccess = {
 const scheduler: Scheduler = {
   schedule: (key, at, payload, terms) =>
     (parse(host.schedule(key, `${stringify({ at, ...terms })}\n${payload}`)) as never) ?? undefined,
+  retry: () => false,
   cancel: (key) => key.isWellFormed() && host.schedule(key, "") === "true",
 };
 

@@ -80,6 +80,7 @@ class Pair {
           const real = context.scheduler;
           const scheduler: ExecutionContext["scheduler"] = real && {
             schedule: (...call) => once([{ call }], () => real.schedule(...call)),
+            retry: () => false,
             cancel: (key) => once([{ key }], () => real.cancel(key)),
           };
           return each.execute(payload, taped, { ...context, proposeProducers, scheduler });

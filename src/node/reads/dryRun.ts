@@ -128,6 +128,7 @@ function noting(application: Application, scheduled: Map<string, unknown>): Appl
     application.execute(payload, state, {
       ...context,
       scheduler: scheduler && {
+        ...scheduler,
         schedule: (key, at, call, terms) => {
           const refusal = scheduler.schedule(key, at, call, terms);
           const due = Math.max(Math.ceil(at), context.time + 1);

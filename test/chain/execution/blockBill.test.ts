@@ -5,7 +5,7 @@ import { BILL_VOUCHERS_MAX, NO_VOUCHER, readBill } from "../../../chain/block/bi
 import { transactionId } from "../../../chain/block/transaction.ts";
 import { countFee } from "../../../chain/execution/cost.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
-import { nextCallTime } from "../../../chain/execution/schedule.ts";
+import { nextCallTime } from "../../../chain/execution/calls/nextCalls.ts";
 import { decodeCap } from "../../../chain/producers/caps.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { judgeProposal } from "../../../chain/producers/producerChange.ts";
@@ -124,8 +124,7 @@ it("A call repeats itself once a day under a cap of zero, and goes on when that 
     ({ time } = makeBlock(FREE, [], { afterMs: nextCallTime(state) - time, newCap }).header);
     return nextCallTime(state) - time;
   };
-  for (let calls = 0; calls < 8; calls++) findPauseMs("10000000,");
-  expect(["0,", "0,", "10000000,"].map(findPauseMs)).toEqual([DAY_MS, DAY_MS, 1_000]);
+  expect(["0,", "0,", "10000000,"].map(findPauseMs)).toEqual([DAY_MS, DAY_MS, 1]);
 });
 
 it("A proposal that changes a cap keeps the account that waiting calls name", () => {

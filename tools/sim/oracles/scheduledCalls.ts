@@ -59,6 +59,7 @@ export class ScheduleOracle {
 
 function noting(context: ExecutionContext, real: Scheduler, changes: Map<string, Call | undefined>): Scheduler {
   return {
+    ...real,
     schedule: (key, at, payload, terms) => {
       const refusal = real.schedule(key, at, payload, terms);
       const call = { at: Math.max(at, context.time + 1), payload, isFirst: context.isScheduled !== true };

@@ -1,0 +1,67 @@
+/**
+ * The pace at which a leader runs calls without priority [Q3]. Each node derives it from the blocks that it has executed, so it
+ * outlasts a change of the leader. No block's validity depends on it.
+ */
+import { STEPS_A_MS } from "../isolation.ts";
+import type { Tier } from "./lanes.ts";
+
+export type PacedTier = Exclude<Tier, "priority">;
+
+/** Parts of a node's time that the tiers get while transactions are submitted. */
+const SHARES = { chain: 2 / 5, parties: 1 / 5 } as const;
+/** The parties' share is one of the time that other transactions leave, and they count for at most this part. */
+const LOAD_MAX = 2 / 3;
+/** Time whose steps the calls may take at once, ms. */
+const BURST_MS = 1_000;
+/** Most time by which the calls can be ahead of their pace, ms. A faulty leader cannot suspend them for longer. */
+const AHEAD_MAX_MS = 4_000;
+/** Time after a submitted transaction in which its submitter's next one is expected, ms. */
+const BUSY_MS = 1_000;
+/** Least time between two blocks with such calls, ms. Light calls that never end would otherwise fill the disks with blocks. */
+const REST_MIN_MS = 20;
+
+/** Steps of such calls after which a leader begins no other in the block, so that no transaction waits long behind them. */
+export const PACED_BLOCK_STEPS = 50 * STEPS_A_MS;
+
+/** All times are those of the chain, ms. */
+export interface CallPace {
+  /** The calls of each tier have used its share up to this time. */
+  readonly usedUntil: Readonly<Record<PacedTier, number>>;
+  readonly busyUntil: number;
+  /** The last block with such calls: the tier of its first one, and the time at which an ordinary node has executed them. */
+  readonly last?: { readonly height: number; readonly tier: PacedTier; readonly doneAt: number } | undefined;
+}
+
+export const IDLE_PACE: CallPace = { usedUntil: { chain: 0, parties: 0 }, busyUntil: 0 };
+
+export interface BlockWork {
+  readonly height: number;
+  readonly time: number;
+  readonly parentTime: number;
+  readonly steps: Readonly<Record<PacedTier, number>>;
+  /** Steps of submitted transactions, and of calls with priority. */
+  readonly otherSteps: number;
+  /** Tier of the first call without priority, if there is one. */
+  readonly tier: PacedTier | undefined;
+  readonly hasSubmitted: boolean;
+}
+
+/** The pace after a block. Calls use no share on a chain that nobody else uses. */
+export function advancePace(before: CallPace, work: BlockWork): CallPace {
+  const { height, time, steps, tier } = work;
+  const doneAt = time + Math.max(REST_MIN_MS, Math.ceil((steps.chain + steps.parties) / STEPS_A_MS));
+  const last = tier === undefined ? before.last : { height, tier, doneAt };
+  const busyUntil = work.hasSubmitted ? time + BUSY_MS : before.busyUntil;
+  if (time >= busyUntil) return { ...before, last };
+  const advance = (each: PacedTier, lostMs: number): number => {
+    const from = Math.max(before.usedUntil[each] + lostMs, time - BURST_MS);
+    return Math.min(from + steps[each] / (SHARES[each] * STEPS_A_MS), time + AHEAD_MAX_MS);
+  };
+  const loadMs = Math.min(work.otherSteps / STEPS_A_MS, LOAD_MAX * (time - work.parentTime));
+  return { usedUntil: { chain: advance("chain", 0), parties: advance("parties", loadMs) }, busyUntil, last };
+}
+
+/** Time from which the next call of a tier may run, ms. */
+export function findResumeTime({ usedUntil, busyUntil, last }: CallPace, tier: Tier): number {
+  return tier === "priority" ? 0 : Math.max(last?.doneAt ?? 0, Math.ceil(Math.min(usedUntil[tier], busyUntil)));
+}
