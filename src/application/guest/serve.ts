@@ -1,6 +1,14 @@
 /** Answers the calls of a node with an application. `../isolation/isolatedApplication.ts` is the other side. */
 import { err, type Result } from "../../../base/result.ts";
-import type { ExecutionContext, QueryContext, Scheduler, StateAccess } from "../../../chain/execution/application.ts";
+import type {
+  ExecutionContext,
+  MigrationPlace,
+  PieceControl,
+  QueryContext,
+  Scheduler,
+  StateAccess,
+} from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../define.ts";
 import { PLAIN_SUCCESS } from "../json.ts";
 import type { Zod } from "./compiledSchemas.ts";
@@ -32,9 +40,19 @@ const state: StateAccess = {
 const scheduler: Scheduler = {
   schedule: (key, at, payload, terms) =>
     (parse(host.schedule(key, `${stringify({ at, ...terms })}\n${payload}`)) as never) ?? undefined,
-  retry: () => false,
   cancel: (key) => key.isWellFormed() && host.schedule(key, "") === "true",
+  retry: (key) => key.isWellFormed() && (parse(host.schedule(key, "retry")) as never),
 };
+
+const piece: PieceControl = {
+  admit: () => host.fact("admit") === "true",
+  label: (text) => void host.fact("label", text.toWellFormed()),
+};
+
+function locateMigration([, rules, height, time]: Facts): MigrationPlace {
+  const runsCalls = (rules ?? 0) >= PIECE_RULES && host.fact("scheduler") === "true";
+  return { height, time, ...(runsCalls && { scheduler }) } as never;
+}
 
 class BlockContext implements ExecutionContext {
   version = 0;
@@ -63,6 +81,10 @@ class BlockContext implements ExecutionContext {
 
   get scheduler(): Scheduler {
     return scheduler;
+  }
+
+  get piece(): PieceControl {
+    return piece;
   }
 
   get producers(): ExecutionContext["producers"] {
@@ -126,9 +148,9 @@ function callsOf(
       application.initialize((parse(input) as { initialState: unknown }).initialState, state, version);
       return "";
     },
-    migrate: (_, [version, rules, height, time]) =>
+    migrate: (_, facts) =>
       String(
-        (migration ??= application.prepare(state, version, rules, { height, time } as never))?.next().done !== false,
+        (migration ??= application.prepare(state, facts[0], facts[1], locateMigration(facts)))?.next().done !== false,
       ),
     check: (input, facts) => stringifyResult(application.check(asBytes(input), state, facts[0])),
     screen: (input, facts) => stringifyResult(screen?.(asBytes(input), state, block.fill(facts))),

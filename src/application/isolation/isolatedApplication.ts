@@ -187,7 +187,10 @@ class Isolated implements Isolate {
         this.#call("initialize", input, [inForce], { read: state, write: state }, LOAD_STEPS_MAX);
       },
       prepare: (state, inForce, rules, place) =>
-        this.#prepare(state, [inForce, rules, ...(place ? [place.height, place.time] : [])]),
+        this.#prepare(state, [inForce, rules, ...(place ? [place.height, place.time] : [])], {
+          rules,
+          scheduler: place?.scheduler,
+        }),
       check: (payload, read, inForce) => this.#check("check", payload, [inForce], read),
       ...(outline.screens && {
         screen: (payload, read, { version: inForce, height, time, author, stepsMax }) =>
@@ -227,7 +230,12 @@ class Isolated implements Isolate {
   }
 
   #hostOf(machine: Machine, reach: Reach): Host {
-    return hostOf(reach, (steps) => machine.charge(steps), this.#options.print);
+    return hostOf(
+      reach,
+      (steps) => machine.charge(steps),
+      this.#options.print,
+      () => machine.stepsSoFar,
+    );
   }
 
   #callIn(machine: Machine, texts: Parameters<Machine["call"]>[0], host: Host, steps: number): string {
@@ -261,6 +269,8 @@ class Isolated implements Isolate {
         proposeProducers,
         scheduler,
         transactionId,
+        rules,
+        piece: context.piece,
       };
       const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach, context.stepsMax);
       requireReceipt(receipt);
@@ -295,10 +305,10 @@ class Isolated implements Isolate {
   }
 
   /** A migration keeps its variables from one step to the next, and queries come in between. So it has a machine of its own. */
-  #prepare(state: StateAccess, facts: readonly unknown[]): Iterator<unknown> | undefined {
+  #prepare(state: StateAccess, facts: readonly unknown[], reach: Reach): Iterator<unknown> | undefined {
     if (facts[0] === 1) return undefined;
     const machine = machineOf(this.#isolated).copy();
-    const host = this.#hostOf(machine, { read: state, write: state });
+    const host = this.#hostOf(machine, { ...reach, read: state, write: state });
     const texts = ["migrate", "", JSON.stringify(facts)] as const;
     let steps = 0;
     return {
