@@ -19,8 +19,14 @@ const versionSchema = z.object({
   author: z.string().optional().describe("the public key that the operation saw as its author"),
   authorName: z.string().optional(),
   applicationVersion: count.optional().describe("version of the application that wrote it; absent for version 1"),
-  value: z.unknown().optional(),
+  value: z.unknown().optional().describe("as it is stored, in the form of applicationVersion"),
   deleted: z.literal(true).optional(),
+  converted: z
+    .object({ applicationVersion: count, value: z.unknown() })
+    .optional()
+    .describe("the value in the present form, if that differs, and the last version that has converted it"),
+  unconverted: z.string().optional().describe("why the value cannot be given in the present form"),
+  pending: z.literal(true).optional().describe("a migration has yet to store this version, so it has no proof yet"),
 });
 
 const entryHistorySchema = z.object({
@@ -72,11 +78,16 @@ export const entryHistoryRoute = route({
     next: null,
     height: 2,
   },
-  errors: ["NO_HISTORY", "BEFORE_HISTORY", "BEHIND"],
+  errors: ["NO_HISTORY", "BEFORE_HISTORY", "BEHIND", "BUSY"],
 });
 
 const transactionChangesSchema = z.object({
-  changes: z.array(entryChange.extend({ number: count.describe("of the version that the transaction has left") })),
+  changes: z.array(
+    entryChange.extend({
+      number: count.describe("of the version that the transaction has left"),
+      applicationVersion: versionSchema.shape.applicationVersion,
+    }),
+  ),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
   height: height.describe("height of the state that was read"),
 });

@@ -98,7 +98,7 @@ async function pastFields(collection: string, key: unknown, { time, version }: M
   const notice = (...told: readonly Child[]) =>
     element("p", "past", ...when, ...told, " ", link(entryAddress(collection, key), "Show the present entry"));
   if (found === undefined) return [notice("the entry did not exist yet.")];
-  const { number, authorName: _, ...stored } = found;
+  const { number, authorName: _, converted, unconverted: __, pending, ...stored } = found;
   const isShown = (proven: unknown): boolean =>
     Object.entries(stored).every(([name, value]) => isSame(Object(proven)[name], value));
   const written = found.time === undefined ? "" : `, written ${timeText(found.time)}`;
@@ -107,10 +107,21 @@ async function pastFields(collection: string, key: unknown, { time, version }: M
       `${time === undefined ? "This is" : "the entry had"} version ${number}${written} in `,
       ...causeOf(found),
       ".",
+      ...noteOldForm(found),
     ),
     element("div", "record", found.deleted ? "The entry was deleted." : fullValue(found.value)),
-    proofOf(historyName(collection), [...keyParts(key), number], isShown, `that version ${number} is as shown`),
+    pending
+      ? element("p", "faint", "This version has a proof once the migration has reached the entry.")
+      : proofOf(historyName(collection), [...keyParts(key), number], isShown, `that version ${number} is as shown`),
+    ...(converted
+      ? [element("h3", "", "In the present form"), element("div", "record", fullValue(converted.value))]
+      : []),
   ];
+}
+
+function noteOldForm({ converted, unconverted, applicationVersion = 1 }: Version): HTMLElement[] {
+  if ((converted ?? unconverted) === undefined) return [];
+  return [element("span", "faint", ` (in the form of version ${applicationVersion} of the application)`)];
 }
 
 function timeForm(collection: string, key: unknown, { time = "" }: Moment): HTMLElement {
@@ -159,7 +170,7 @@ async function history(collection: string, key: unknown): Promise<HTMLElement[]>
           " ",
           element("span", "faint", time === undefined ? "" : timeText(time)),
         ),
-        element("div", "", ...causeOf(version)),
+        element("div", "", ...causeOf(version), ...noteOldForm(version)),
         differenceOf((page.versions[at + 1] ?? earlier[0])?.value, value),
       );
     });

@@ -130,7 +130,7 @@ async function runBatch(
 }
 
 /** Runs a call in line if it is short, and else in a thread. Its state is pinned only when its turn has come. */
-async function runCall(
+export async function runCall(
   context: HttpContext,
   reply: FastifyReply,
   call: ReaderCall,
