@@ -75,7 +75,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "accounts",
     name: "a vote outlives a change of the organisations",
     file: "src/accounts/v2/requests.ts",
-    find: "isBeforeExpiry(request, change) || ",
+    find: "isBeforeExpiry(request, change, state) || ",
     replace: "",
     tests: MODEL,
   },

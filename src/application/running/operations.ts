@@ -112,12 +112,16 @@ export class KnownAuthor implements AdmissionContext {
 /** Operations get their contexts, so a context has no method that changes its principal. */
 let setPrincipal: (context: KnownContext, principal: Principal | undefined) => void;
 
+/** Finds an operation of the version that runs with this context. */
+export let findOperation: (context: CallContext, name: string) => Operation | undefined;
+
 /** This class does not extend {@link KnownAuthor}, because a second constructor would double its steps. */
 class KnownContext implements CallContext {
   readonly #scope: Scope;
   #principal: Principal | undefined;
   #call: CallContext["call"] | undefined;
   static {
+    findOperation = (context, name) => (context as KnownContext).#scope.operations.get(name);
     setPrincipal = (context, principal) => void (context.#principal = principal);
   }
   constructor(scope: Scope, principal: Principal | undefined) {
