@@ -45,7 +45,8 @@ function beginMigration(engine: EngineName) {
   cluster.simulation.proposeVersions(0, { application: 2 });
   cluster.advance(2_000);
   const isUpgraded = (index: number): boolean => findLedger(index).versionsAt("irreversible").application === 2;
-  const awaitEnd = (): number => cluster.until("all have migrated", () => cluster.up.every(isUpgraded), 6 * MIGRATION_MS);
+  const awaitEnd = (): number =>
+    cluster.until("all have migrated", () => cluster.up.every(isUpgraded), 6 * MIGRATION_MS);
   return { cluster, findLedger, awaitEnd };
 }
 
