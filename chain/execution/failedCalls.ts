@@ -10,9 +10,18 @@
  */
 import type { StateAccess, StateView } from "./application.ts";
 import { SCHEDULE_LIMITS } from "./calls/limits.ts";
-import { addToCounter, encodeText, findFirstSuffix, parseRecord, readCounter, writeRecord } from "./calls/records.ts";
+import {
+  addToCounter,
+  CHAIN_PARTY,
+  encodeText,
+  findFirstSuffix,
+  parseRecord,
+  readCounter,
+  SCHEDULE_PREFIX,
+  writeRecord,
+} from "./calls/records.ts";
 import type { TransactionFailure } from "./failure.ts";
-import { CHAIN_PARTY, SCHEDULE_PREFIX, type WaitingCall } from "./schedule.ts";
+import type { WaitingCall } from "./schedule.ts";
 
 const CALLS = `${SCHEDULE_PREFIX}fc`;
 const CALLS_END = `${SCHEDULE_PREFIX}fd`;

@@ -16,17 +16,14 @@ import { encodeTransaction } from "../block/transaction.ts";
 import { NONCE_BYTES } from "../constants.ts";
 import { SCHEDULE_RULES } from "../versions.ts";
 import type { Application, CallTerms, StateAccess, StateView } from "./application.ts";
-import { encodeText, parseRecord, writeRecord } from "./calls/records.ts";
+import { encodeText, parseRecord, SCHEDULE_PREFIX, writeRecord } from "./calls/records.ts";
 
-/** Beginning of all keys of the schedule. No application may write them. */
-export const SCHEDULE_PREFIX = "\0cairn/schedule/";
+export { CHAIN_PARTY, SCHEDULE_PREFIX } from "./calls/records.ts";
+
 const COUNTS_KEY = `${SCHEDULE_PREFIX}n`;
 
 /** Length of the periods that each have one room for calls with priority, from rules 7 on [Q5]. */
 export const PERIOD_SECONDS = 5;
-
-/** The party of the calls that a migration schedules, and of their descendants. */
-export const CHAIN_PARTY = "(chain)";
 
 const QUEUES = [0, 1, 2] as const;
 type Queue = (typeof QUEUES)[number];

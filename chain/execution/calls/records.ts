@@ -2,6 +2,12 @@
 import { fromUtf8, toBinaryString, utf8 } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../application.ts";
 
+/** Beginning of all keys of the schedule. No application may write them. */
+export const SCHEDULE_PREFIX = "\0cairn/schedule/";
+
+/** The party of the calls that a migration schedules, and of their descendants. */
+export const CHAIN_PARTY = "(chain)";
+
 /** Under earlier rules, an application with its own keys could write anything there. */
 export function parseRecord(value: Uint8Array | undefined): unknown {
   if (value === undefined) return undefined;

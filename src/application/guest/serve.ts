@@ -49,9 +49,9 @@ const piece: PieceControl = {
   label: (text) => void host.fact("label", text.toWellFormed()),
 };
 
-function locateMigration([, rules, height, time]: Facts): MigrationPlace {
+function locateMigration([, rules, height, time, code]: Facts): MigrationPlace {
   const runsCalls = (rules ?? 0) >= PIECE_RULES && host.fact("scheduler") === "true";
-  return { height, time, ...(runsCalls && { scheduler }) } as never;
+  return { height, time, code, ...(runsCalls && { scheduler }) } as never;
 }
 
 class BlockContext implements ExecutionContext {
@@ -135,7 +135,7 @@ function callsOf(
   return {
     outline: () => {
       const { name, version } = application;
-      return stringify({ name, version, screens: screen !== undefined });
+      return stringify({ name, version, screens: screen !== undefined, migratesInBackground: true });
     },
     warmUp: () => {
       const { operations, queries } = application.schemas;

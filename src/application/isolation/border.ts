@@ -15,7 +15,7 @@ import type {
 } from "../../../chain/execution/application.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { printable } from "../../system/shownText.ts";
-import { VERSION_KEY, written } from "../indexes.ts";
+import { VALUE_MAX_BYTES, VERSION_KEY, written } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
 import { isEncodedKey } from "../key.ts";
 import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
@@ -31,7 +31,6 @@ const PROPOSAL_STEPS = 100_000;
 /** Steps for scheduling or cancelling a call, which reads and writes several entries. */
 const SCHEDULE_STEPS = 20_000;
 const KEY_MAX_BYTES = 4_096;
-const VALUE_MAX_BYTES = 1024 * 1024;
 /** Most bytes that a migration writes. They stay in memory until its block is irreversible. */
 const WRITTEN_MAX_BYTES = 512 * 1024 * 1024;
 /** Memory of an entry besides its key and value. */

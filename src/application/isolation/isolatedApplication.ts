@@ -15,6 +15,7 @@ import { NodeFault } from "../../../chain/nodeFault.ts";
 import { written } from "../indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../json.ts";
 import { findLoss } from "../parseJson.ts";
+import { guardEarlierFile } from "../upgrading/earlierFiles.ts";
 import { hostOf, type Reach } from "./border.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { modulesOf } from "./guestModules.ts";
@@ -176,7 +177,7 @@ class Isolated implements Isolate {
     const outline = readAnswer("outline", this.#call("outline", "", [], {}));
     if (outline.name !== name || outline.version !== version)
       throw engineFault(`it has another name or version than its first line, which says ${version} of ${name}`);
-    return {
+    const application: Application & { readonly [ISOLATE]: Isolate } = {
       name,
       version,
       code,
@@ -187,10 +188,14 @@ class Isolated implements Isolate {
         this.#call("initialize", input, [inForce], { read: state, write: state }, LOAD_STEPS_MAX);
       },
       prepare: (state, inForce, rules, place) =>
-        this.#prepare(state, [inForce, rules, ...(place ? [place.height, place.time] : [])], {
-          rules,
-          scheduler: place?.scheduler,
-        }),
+        this.#prepare(
+          state,
+          [inForce, rules, ...(place ? [place.height, place.time] : []), ...(place?.code ? [place.code] : [])],
+          {
+            rules,
+            scheduler: place?.scheduler,
+          },
+        ),
       check: (payload, read, inForce) => this.#check("check", payload, [inForce], read),
       ...(outline.screens && {
         screen: (payload, read, { version: inForce, height, time, author, stepsMax }) =>
@@ -210,6 +215,7 @@ class Isolated implements Isolate {
       describe: (inForce = version) => this.#describe(inForce),
       watch: (watcher) => (this.#watcher = watcher),
     };
+    return outline.migratesInBackground ? application : guardEarlierFile(application);
   }
 
   #call(kind: string, input: string, facts: readonly unknown[], reach: Reach, steps = CALL_STEPS_MAX): string {

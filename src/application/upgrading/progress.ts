@@ -7,8 +7,9 @@
  *     shipments#_new\0 KEY        converting: the entry was written ahead of the cursor, so it has the new form
  *     shipments._0\0 VALUE KEY    the shadow of the first index, if its rows change; its numbers are in shipments#_0
  */
-import { fromUtf8 } from "../../../base/bytes.ts";
-import type { StateView } from "../../../chain/execution/application.ts";
+import { exactText, fromUtf8 } from "../../../base/bytes.ts";
+import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
+import { findFailedCall } from "../../../chain/execution/failedCalls.ts";
 import { countKey, VERSION_KEY } from "../indexes.ts";
 
 export const MIGRATION_KEY = "\0migration";
@@ -76,7 +77,9 @@ export function readMigration(state: Readable): MigrationProgress | undefined {
   const record = stored && parseRecord(stored);
   if (record === undefined) return undefined;
   const pass = record.passes.find(isUnfinished);
-  return { ...record, collection: pass?.collection, cursor: pass?.cursor, failure: undefined };
+  const failed = findFailedCall(state as StateView, MIGRATION_CALL.key);
+  const failure = failed && { code: failed.code, message: failed.message };
+  return { ...record, collection: pass?.collection, cursor: pass?.cursor, failure };
 }
 
 function parseRecord(stored: Uint8Array): MigrationRecord | undefined {
@@ -131,4 +134,20 @@ export function findServingVersion(state: Readable, named: number): number {
 export function readStateVersion(state: Readable): number {
   const stored = state.get(VERSION_KEY);
   return stored === undefined ? 1 : Number(fromUtf8(stored));
+}
+
+/** Follows the stored version while converting. The number stays the same, and {@link isSettled} needs only one read. */
+export const CONVERTING_SUFFIX = ".0";
+
+/** Whether the migration to a version above 1 has ended, and no later version has begun to serve. */
+export function isSettled(state: Readable, version: number): boolean {
+  const stored = state.get(VERSION_KEY);
+  return stored !== undefined && exactText(stored) === `${version}`;
+}
+
+export const MIGRATION_MISSING = "MIGRATION_MISSING";
+
+/** Fails a call of code that cannot go on with the unfinished migration. */
+export function refuseCode(message: string): never {
+  throw new TransactionFailed(MIGRATION_MISSING, message);
 }

@@ -60,18 +60,8 @@ export function* migrateInOneStep(
     yield* new VersionedCollection(name, state, undefined, rules, recorder).recordAll();
   }
   for (const name of remade) yield* new StoredCollection(name, state, keptOf(parts, name), rules).fill();
-  beginVersion(upgrade, state, rules, place);
-}
-
-/** Lets a version serve a state that shows its form. */
-export function beginVersion(
-  upgrade: Upgrade,
-  state: StateAccess,
-  rules: number,
-  place: MigrationPlace | undefined,
-): void {
   upgrade.setUp(state, rules, place);
-  state.put(VERSION_KEY, utf8(String(upgrade.version)));
+  state.put(VERSION_KEY, utf8(String(version)));
 }
 
 /** Converts each entry of some collections. */
