@@ -145,7 +145,8 @@ export class BlockSchedule {
   onCallEnded(call: NextCall, id: string, receipt: Uint8Array, steps: number): void {
     const { state, height, time, hasShares } = this.#setting;
     const failure = hasShares ? decodeFailure(receipt) : undefined;
-    if (failure !== undefined) recordFailedCall(state, call, failure, { id, height, index: this.#index, time });
+    const failed = failure && this.#scheduler.onCallFailed(call);
+    if (failure && failed) recordFailedCall(state, failed, failure, { id, height, index: this.#index, time });
     if (call.tier === "priority") return;
     this.#tiers.push(call.tier);
     this.#steps[call.tier] += steps;

@@ -64,7 +64,7 @@ export function recordFailedCall(
   failure: TransactionFailure,
   run: CallRun,
 ): void {
-  const { key, payload, kind, steps, places, party, account } = call;
+  const { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated } = call;
   const end = failure.code === "TRANSACTION_FAILED" ? failure.message.indexOf(": ") : -1;
   const code = end > 0 ? failure.message.slice(0, end) : failure.code;
   const message = end > 0 ? failure.message.slice(end + 2) : failure.message;
@@ -72,7 +72,8 @@ export function recordFailedCall(
   dismissFailedCall(state, key);
   if (readCounter(state, COUNT + owner) >= SCHEDULE_LIMITS.partyFailures) dismissOldest(state, BY_OWNER + owner);
   else if (countFailedCalls(state) >= SCHEDULE_LIMITS.failures) dismissOldest(state, BY_AGE);
-  writeRecord(state, CALLS + place, { key, payload, kind, steps, places, party, account, code, message, ...run });
+  const kept = { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated };
+  writeRecord(state, CALLS + place, { ...kept, code, message, ...run });
   writeRecord(state, BY_KEY + encodeText(key), place);
   writeRecord(state, BY_OWNER + owner + place, 0);
   if (party !== CHAIN_PARTY) writeRecord(state, BY_AGE + place, 0);

@@ -11,12 +11,12 @@
  * calls/lanes.ts, calls/scheduleRoom.ts and failedCalls.ts have further keys.
  */
 import { fromBinaryString, toBinaryString, utf8 } from "../../base/bytes.ts";
-import { SCHEDULED_EXPIRY } from "../block/scheduledCall.ts";
+import { SCHEDULED_EXPIRY, timeInNonce } from "../block/scheduledCall.ts";
 import { encodeTransaction } from "../block/transaction.ts";
 import { NONCE_BYTES } from "../constants.ts";
 import { SCHEDULE_RULES } from "../versions.ts";
-import type { Application, CallTerms, StateAccess, StateView } from "./application.ts";
-import { encodeText, parseRecord, SCHEDULE_PREFIX, writeRecord } from "./calls/records.ts";
+import type { Application, CallTerms, RunningCall, StateAccess, StateView } from "./application.ts";
+import { keyOfName, parseRecord, SCHEDULE_PREFIX, writeRecord } from "./calls/records.ts";
 
 export { CHAIN_PARTY, SCHEDULE_PREFIX } from "./calls/records.ts";
 
@@ -49,6 +49,13 @@ export interface WaitingCall {
   readonly places?: number | undefined;
   /** Account of the cap to which the call is charged, if its first transaction had one [M3]. */
   readonly account?: number | undefined;
+  /** See {@link RunningCall}. The time is absent if the nonce has it. */
+  readonly plannedAt?: number | undefined;
+  readonly hasRepeated?: boolean | undefined;
+}
+
+export function describeRunningCall({ key, steps, nonce, plannedAt, hasRepeated = false }: WaitingCall): RunningCall {
+  return { key, steps, plannedAt: plannedAt ?? timeInNonce(nonce), hasRepeated };
 }
 
 export function hasSchedule({ usesAllKeys }: Pick<Application, "usesAllKeys">, rules: number): boolean {
@@ -103,21 +110,24 @@ export function readCall(state: StateView, place: string): WaitingCall | undefin
 /** Reads an entry of a queue. Under earlier rules, an application with its own keys could write anything there. */
 export function callAt(place: string, value: Uint8Array | undefined): WaitingCall | undefined {
   const record = Object(parseRecord(value)) as Partial<WaitingCall>;
-  const { key, payload, kind, credit, steps, booked, party, places, account } = record;
+  const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = record;
   if (typeof key !== "string" || typeof payload !== "string" || typeof party !== "string") return undefined;
   if (typeof steps !== "number" || typeof booked !== "number") return undefined;
   const nonce = fromBinaryString(place.slice(SCHEDULE_PREFIX.length + 1));
   if (nonce.length !== NONCE_BYTES || !payload.startsWith("{")) return undefined;
   if (typeof credit === "number") return { key, payload, credit, nonce, steps, booked, party };
-  return isCallKind(kind) ? { key, payload, kind, nonce, steps, booked, party, places, account } : undefined;
+  return isCallKind(kind)
+    ? { key, payload, kind, nonce, steps, booked, party, places, account, plannedAt, hasRepeated }
+    : undefined;
 }
 
 /** Adds a call whose key no other has to its queue. `enqueueCall` also adds it to its lane. */
 export function addCall(state: StateAccess, call: WaitingCall): void {
-  const { key, payload, kind, credit, steps, booked, party, places, account } = call;
+  const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = call;
   const queue = queueOf(call);
   const place = `${queue}${toBinaryString(call.nonce)}`;
-  writeRecord(state, SCHEDULE_PREFIX + place, { key, payload, kind, credit, steps, booked, party, places, account });
+  const record = { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated };
+  writeRecord(state, SCHEDULE_PREFIX + place, record);
   writeRecord(state, keyOfName(key), place);
   count(state, queue, 1);
 }
@@ -135,8 +145,4 @@ function count(state: StateAccess, queue: Queue, more: number): void {
   if (counts[0] + counts[1] + counts[2] === 0) state.delete(COUNTS_KEY);
   // Rules 6 know two queues.
   else writeRecord(state, COUNTS_KEY, counts[2] === 0 ? counts.slice(0, 2) : counts);
-}
-
-function keyOfName(key: string): string {
-  return `${SCHEDULE_PREFIX}k${encodeText(key)}`;
 }

@@ -13,9 +13,12 @@ const TRANSACTION = {
   NOT_AN_OPERATION: "The payload is not a transaction of this application.",
   INVALID_INPUT: "The input does not match the operation's schema in the version that executes it.",
   INVALID_SCHEDULE:
-    "An operation has scheduled a call with a wrong key, time, name, input or number of steps, or the chain's rules are before version 6.",
+    "An operation has scheduled a call or a job with a wrong key, time, name, input or number of steps, or the chain's rules are too old for it.",
   TOO_MANY_SCHEDULED:
     "The scheduler has used its share of five seconds or of the calls without priority, or schedules over 1,000 calls at once.",
+  JOB_EXISTS: "A job with this id is running or has failed. Wait for it, retry it or cancel it.",
+  JOB_CHANGED:
+    "An upgrade has removed an unfinished job, refuses its input, or gives it other entries. Cancel the job, or restore its definition and retry it.",
   NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",
   NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
   OLD_FORM: "`asOf` cannot convert a value of an earlier version. Give `nextVersion` the option `history`.",

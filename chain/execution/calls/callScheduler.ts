@@ -1,10 +1,10 @@
 /** Schedules, cancels and retries calls for a transaction or a migration. Receipts contain the messages, so they have to stay. */
 import { utf8 } from "../../../base/bytes.ts";
-import { SCHEDULED_TIME_MAX, scheduledNonce } from "../../block/scheduledCall.ts";
+import { SCHEDULED_TIME_MAX, scheduledNonce, timeInNonce } from "../../block/scheduledCall.ts";
 import type { ChainLimits } from "../../genesis.ts";
 import type { ApplicationRefusal, CallTerms, Scheduler, StateAccess } from "../application.ts";
 import { dismissFailedCall } from "../failedCalls.ts";
-import { callWithKey, CHAIN_PARTY, isCallKind, type WaitingCall } from "../schedule.ts";
+import { callWithKey, CHAIN_PARTY, describeRunningCall, isCallKind, type WaitingCall } from "../schedule.ts";
 import { placeByCredit } from "./creditPlacement.ts";
 import { dequeueCall, enqueueCall, type Moment } from "./lanes.ts";
 import { ENVELOPE_BYTES, findPayloadBytesMax, SCHEDULE_LIMITS } from "./limits.ts";
@@ -48,6 +48,10 @@ export class CallScheduler {
   #caller: Caller = { index: MIGRATION_INDEX };
   /** Number of calls that the caller has scheduled. */
   #ordinal = 0;
+  /** Whether the caller has changed nothing, so that a call has the same room after its failure. */
+  #isUntouched = true;
+  /** The successor that outlasts a failure of the caller. */
+  #repetition: WaitingCall | undefined;
 
   /** The methods that an application gets. Before {@link begin}, they act for the chain itself. */
   readonly methods: Scheduler = {
@@ -63,6 +67,22 @@ export class CallScheduler {
   begin(caller: Caller): void {
     this.#caller = caller;
     this.#ordinal = 0;
+    this.#isUntouched = true;
+    this.#repetition = undefined;
+  }
+
+  /**
+   * Restores the successor of a repeating call whose changes were undone.
+   * @returns the call as its failure is kept; undefined if a call waits under that key
+   */
+  onCallFailed(call: WaitingCall): WaitingCall | undefined {
+    const { plannedAt } = describeRunningCall(call);
+    if (this.#repetition === undefined) return { ...call, plannedAt };
+    this.#ordinal = 0;
+    this.#add(this.#repetition);
+    const key = `${call.key}@${plannedAt}`;
+    dismissFailedCall(this.#setting.state, key);
+    return callWithKey(this.#setting.state, key) ? undefined : { ...call, key, plannedAt, hasRepeated: true };
   }
 
   get #origin(): Moment & { readonly ordinal: number } {
@@ -110,7 +130,12 @@ export class CallScheduler {
     }
     if (replaced !== undefined) dequeueCall(state, replaced, this.#origin);
     else if (hasShares) dismissFailedCall(state, key);
-    this.#add(placed.value);
+    const plannedAt = Math.max(0, Math.ceil(at));
+    const isLate = placed.value.kind === "flexible" && plannedAt < timeInNonce(placed.value.nonce);
+    const added = isLate ? { ...placed.value, plannedAt } : placed.value;
+    const repeats = terms.repeats === true && added.kind === "flexible" && key === parent?.key && this.#isUntouched;
+    if (repeats) this.#repetition = added;
+    this.#add(added);
     return undefined;
   }
 
@@ -123,6 +148,7 @@ export class CallScheduler {
     if (call === undefined) return false;
     dequeueCall(state, call, this.#origin);
     freeRoom(state, call);
+    this.#isUntouched = false;
     return true;
   }
 
@@ -134,12 +160,12 @@ export class CallScheduler {
     charge(this.#ordinal === transactionCalls ? Number.POSITIVE_INFINITY : OPERATIONS, key.length);
     const failed = hasShares && isKey(key) && !callWithKey(state, key) ? dismissFailedCall(state, key) : undefined;
     if (failed === undefined) return false;
-    const { payload, steps, party, places } = failed;
+    const { payload, steps, party, places, plannedAt, hasRepeated } = failed;
     charge(0, payload.length);
     const kind = failed.kind === "background" ? "background" : "flexible";
     const account = party === CHAIN_PARTY ? undefined : (failed.account ?? this.#caller.account);
     const nonce = scheduledNonce(time + 1, this.#origin);
-    this.#add({ key, payload, kind, nonce, steps, booked: 0, places, party, account });
+    this.#add({ key, payload, kind, nonce, steps, booked: 0, places, party, account, plannedAt, hasRepeated });
     return true;
   }
 
@@ -147,6 +173,7 @@ export class CallScheduler {
     takeRoom(this.#setting.state, call);
     enqueueCall(this.#setting.state, call, this.#origin);
     this.#ordinal++;
+    this.#isUntouched = false;
   }
 }
 

@@ -8,6 +8,11 @@ export const SCHEDULE_PREFIX = "\0cairn/schedule/";
 /** The party of the calls that a migration schedules, and of their descendants. */
 export const CHAIN_PARTY = "(chain)";
 
+/** Key of the entry that exists while a call with this key waits. Packed code reads it, and the failed calls. */
+export function keyOfName(key: string): string {
+  return `${SCHEDULE_PREFIX}k${encodeText(key)}`;
+}
+
 /** Under earlier rules, an application with its own keys could write anything there. */
 export function parseRecord(value: Uint8Array | undefined): unknown {
   if (value === undefined) return undefined;

@@ -8,7 +8,7 @@ interface Host {
   readonly delete: (key: string) => void;
   readonly range: (asked: string) => string;
   readonly fact: (
-    name: "height" | "time" | "now" | "producers" | "transaction" | "scheduler" | "admit" | "label",
+    name: "height" | "time" | "now" | "producers" | "transaction" | "scheduler" | "call" | "admit" | "label",
     text?: string,
   ) => string;
   readonly propose: (keys: string) => string;

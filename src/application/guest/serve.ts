@@ -83,6 +83,10 @@ class BlockContext implements ExecutionContext {
     return scheduler;
   }
 
+  get runningCall(): ExecutionContext["runningCall"] {
+    return (parse(host.fact("call")) as never) ?? undefined;
+  }
+
   get piece(): PieceControl {
     return piece;
   }

@@ -57,6 +57,7 @@ export interface Reach {
   readonly proposeProducers?: ExecutionContext["proposeProducers"] | undefined;
   readonly scheduler?: ExecutionContext["scheduler"];
   readonly transactionId?: ExecutionContext["transactionId"];
+  readonly runningCall?: ExecutionContext["runningCall"];
   readonly piece?: ExecutionContext["piece"];
   /** Version of the rules, in a transaction or a migration. */
   readonly rules?: number;
@@ -111,6 +112,7 @@ export function hostOf(
         if (first === "height" || first === "time" || first === "now") return String(need("query", name)[first]);
         if (first === "transaction") return need("transactionId", name)();
         if (hasPieces && first === "scheduler") return String(reach.scheduler !== undefined);
+        if (hasPieces && first === "call") return JSON.stringify(reach.runningCall ?? null);
         if (hasPieces && first === "admit") return String(need("piece", name).admit(countSteps?.()));
         if (hasPieces && first === "label") return void need("piece", name).label(second);
         return producersText(need("producers", name));
@@ -138,11 +140,11 @@ function schedule(scheduler: Scheduler, key: string, call: string, hasPieces: bo
   if (call === "") return String(scheduler.cancel(key));
   if (hasPieces && call === "retry") return JSON.stringify(scheduler.retry(key));
   const end = call.indexOf("\n");
-  const { at, steps, party, kind } = Object(jsonFrom(call.slice(0, end))) as Readonly<Record<string, unknown>>;
+  const { at, steps, party, kind, repeats } = Object(jsonFrom(call.slice(0, end))) as Readonly<Record<string, unknown>>;
   if (typeof at !== "number" || typeof (steps ?? 0) !== "number" || typeof (party ?? "") !== "string")
     throw engineFault("a call has a time, and may have a number of steps and the name of a party");
   // The scheduler checks the kind.
-  const terms = { steps: steps ?? undefined, party: party ?? undefined, kind } as CallTerms;
+  const terms = { steps: steps ?? undefined, party: party ?? undefined, kind, repeats } as CallTerms;
   return JSON.stringify(scheduler.schedule(key, at, call.slice(end + 1), terms) ?? null);
 }
 

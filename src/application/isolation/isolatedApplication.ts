@@ -276,6 +276,7 @@ class Isolated implements Isolate {
         scheduler,
         transactionId,
         rules,
+        runningCall: context.runningCall,
         piece: context.piece,
       };
       const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach, context.stepsMax);
