@@ -60,7 +60,7 @@ const SOAKS = {
   },
   migration: {
     about: "upgrades a large registry under load, during a kill, a restore of a backup and a join by a snapshot",
-    defaults: { entries: 100_000, seconds: 10, dir: "" },
+    defaults: { entries: 100_000, transactions: 20, seconds: 10, dir: "" },
     run: async (options) => (await import("./migration/migration.ts")).migrateUnderLoad(options),
   },
   "grow-shrink": {
@@ -197,7 +197,7 @@ async function main(): Promise<number> {
     .option("--seconds <n>", "how long something goes wrong (migration: the load before and after it)", count)
     .option("--seed <n>", "seed of the delays before kills", count)
     .option("--blocks <n>", "length of the chain at the beginning", count)
-    .option("--transactions <n>", "number of transactions (client: in flight at a time)", count)
+    .option("--transactions <n>", "number of transactions (client: in flight at a time; migration: a second)", count)
     .option("--entries <n>", "number of certificates at the beginning", integer(1, 100_000_000))
     .option(
       "--dir <dir>",

@@ -4,11 +4,11 @@ import { generateNodeKey, type NodeKey } from "../../../src/directory/keys.ts";
 import { messageOf } from "../../../src/system/systemError.ts";
 import { signOperations } from "../../../tools/bench/project.ts";
 import type { Consortium } from "../../../tools/consortium/consortium.ts";
+import type { SoakOptions } from "../underLoad.ts";
 import { describeCertificate, PRODUCERS } from "./registry.ts";
 
 /** A certificate with this title becomes a diploma, whichever version issues it. */
 export const NEW_TITLE = "Bachelor of Arts";
-const WRITE_EVERY_MS = 50;
 /** After the switch, one write of so many suspends an old certificate. */
 const SUSPEND_EVERY = 5;
 const timeoutMs = 300_000;
@@ -51,7 +51,7 @@ export class Issuers {
   }
 
   /** @param isSwitched whether the first producer serves version 2 */
-  start(entries: number, isSwitched: () => boolean): void {
+  start({ entries, transactions }: SoakOptions, isSwitched: () => boolean): void {
     const first = new CairnClient(this.#consortium.nodes[0].url);
     let [turn, issued, suspended] = [0, 0, 0];
     this.#timer = setInterval(() => {
@@ -69,7 +69,7 @@ export class Issuers {
         this.#pending.delete(ended);
       });
       this.#pending.add(ended);
-    }, WRITE_EVERY_MS);
+    }, 1_000 / transactions);
   }
 
   /** Resolves when all writes have ended. */

@@ -51,7 +51,8 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
   }
 }
 
-async function measureUpgrade(operator: Operator, issuers: Issuers, { entries, seconds, note }: SoakOptions) {
+async function measureUpgrade(operator: Operator, issuers: Issuers, options: SoakOptions) {
+  const { seconds, note } = options;
   const timeline = new Timeline([...operator.nodes], issuers.writes, note);
   const [figures, faults] = [{}, [] as string[]];
   const onFault = (error: unknown): void => {
@@ -76,7 +77,7 @@ async function measureUpgrade(operator: Operator, issuers: Issuers, { entries, s
     await timeline.awaitPhase("after");
   };
 
-  issuers.start(entries, () => SWITCHED.includes(timeline.phase));
+  issuers.start(options, () => SWITCHED.includes(timeline.phase));
   await sleep(seconds * 1_000);
   timeline.beginProposal();
   const works = [attempt("propose and approve", () => operator.upgrade(note)), disturbBuilding(), disturbConverting()];

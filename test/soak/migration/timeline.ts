@@ -114,7 +114,11 @@ export class Timeline {
     const answer = await (await fetch(`${node.url}/v1/query/expiring?input={"before":0}`)).json();
     const { migration } = await node.status();
     const name = migration?.phase ?? ("result" in answer ? "after" : this.phase);
-    const text = migration?.failure ? JSON.stringify(migration.failure) : migration ? `${migration.entries} entries` : "";
+    const text = migration?.failure
+      ? JSON.stringify(migration.failure)
+      : migration
+        ? `${migration.entries} entries`
+        : "";
     if (text !== this.#progress.text) this.#progress = { text, since: performance.now() };
     if (name !== this.phase) this.#enter(name);
   }
