@@ -6,7 +6,7 @@ import type { Block } from "../../chain/block/block.ts";
 import { application, collection, onlyScheduled } from "../../src/application/index.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import { CALL_BLOCKS_MAX } from "../../src/node/devClock.ts";
-import { signPayload } from "../../tools/bench/project.ts";
+import { makeProject, signPayload } from "../../tools/bench/project.ts";
 import { ChainFiller } from "../../tools/network/chainFiller.ts";
 import { openDirectory } from "../../tools/network/offlineChain.ts";
 import { NetworkProcesses } from "../../tools/network/processes.ts";
@@ -16,6 +16,11 @@ import { scratchDirectory } from "../fixtures/resources.ts";
 
 const START = 1_700_000_000_000;
 const HOUR_MS = 3_600_000;
+/** A new directory needs the application as a file. */
+const FOUNDING = makeProject(
+  scratchDirectory(),
+  'import { application } from "cairn-ledger/application"; export default application("runs", {});',
+);
 /** Times and operations of the chain before an edit. Its call runs a little late, as on a node. */
 const FIRST_BLOCKS = [[START, "begin"], [START + HOUR_MS + 7], [START + 10 * HOUR_MS, "look", "look", "look"]] as const;
 
@@ -33,7 +38,7 @@ async function replay(blocks: readonly Block[] | undefined, { afterMs = HOUR_MS,
     .operation("look", z.object({}), (_, { runs }) => void seen.push(runs.get("all") ?? 0));
   const root = scratchDirectory();
   const plan = { producers: 1, followers: 0, basePort: 26_600, time: START - 60_000, limits: { blockTransactions: 10 } };
-  NetworkProcesses.create({ ...plan, dir: root });
+  NetworkProcesses.create({ ...plan, dir: root, application: FOUNDING });
   const { dir, genesis, key } = openDirectory(join(root, "node0"));
   const sign = (name: string, time: number) =>
     signPayload(genesis.chainId, key, encodePayload({ [name]: {} }), time + 30_000).bytes;
