@@ -124,6 +124,11 @@ export class BlockSchedule {
     return this.#setting.knowsSteps || this.#tiers.length === 0 ? next : undefined;
   }
 
+  /** Notes the call of a dry run, which is not in the schedule. */
+  assumeRunning(call: NextCall | undefined): void {
+    this.#running = call;
+  }
+
   /** Notes a transaction of the block before it runs. A call leaves the schedule, whatever its result will be. */
   take(index: number, call: NextCall | undefined, account: number | undefined): void {
     this.#account = account;

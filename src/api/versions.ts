@@ -2,7 +2,20 @@
 import { z } from "zod";
 import { KV_LIMIT } from "../directory/limits.ts";
 import { route } from "./route.ts";
-import { type AnswerOf, at, count, cursor, entryChange, height, hex, ID, KEY, time, wholeNumber } from "./schemas.ts";
+import {
+  type AnswerOf,
+  at,
+  count,
+  cursor,
+  entryChange,
+  height,
+  hex,
+  ID,
+  KEY,
+  time,
+  timeParameter,
+  wholeNumber,
+} from "./schemas.ts";
 
 export type EntryHistoryAnswer = AnswerOf<typeof entryHistorySchema>;
 export type TransactionChangesAnswer = AnswerOf<typeof transactionChangesSchema>;
@@ -57,13 +70,7 @@ export const entryHistoryRoute = route({
     key: z.string().meta({ description: 'JSON of the key, such as "a" or ["ann",2]', example: '"a"' }),
     before: anyNumber.optional().meta({ description: "only versions with lower numbers", example: "3" }),
     height: anyNumber.optional().meta({ description: "only versions up to this block", example: "2" }),
-    time: z
-      .string()
-      .pipe(
-        z.union([anyNumber, z.iso.datetime({ offset: true }).transform(Date.parse)], {
-          error: "must be milliseconds since the epoch, or such as 2026-03-17T12:00:00Z",
-        }),
-      )
+    time: timeParameter
       .optional()
       .meta({ description: "only versions up to this time: ms, or ISO 8601", example: "2026-03-17T12:00:00Z" }),
     limit,

@@ -8,7 +8,7 @@ import type { CallRequest } from "./placement.ts";
 import { hasRoom } from "./scheduleRoom.ts";
 
 /** Credit of a call that a submitted transaction schedules. With its descendants, at most 128 calls have priority. */
-const FIRST_CREDIT = 8;
+export const FIRST_CREDIT = 8;
 
 const SECOND_IS_FULL = "the scheduler has used its share of that second; choose another second, or fewer steps";
 const QUEUE_IS_FULL = "the scheduler has used its share of the calls without priority";

@@ -80,10 +80,13 @@ function addTransactions(program: Command, runs: Runs): void {
     .argument("<operation>", "name of the operation")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
     .option("--dry-run", "show what it would do, and submit nothing; --key may be a public key")
+    .option("--scheduled", "with --dry-run: run it as a scheduled call")
+    .option("--time <time>", "with --dry-run: the time that it sees, such as 2040-01-31T18:00:00Z")
     .addHelpText(
       ...examples(
         `cairn call open '{"id": "a", "title": "It leaks"}' --key me.key`,
         `cairn call close '{"id": "a"}' --key me.key --dry-run`,
+        `cairn call remind '{"id": "a"}' --dry-run --scheduled --time 2040-01-31`,
       ),
     )
     .action(runs(() => import("./kv.ts"), "callCommand"));

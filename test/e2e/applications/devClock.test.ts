@@ -53,6 +53,9 @@ test("The clock of cairn dev runs each call at its time, and outlasts a changed 
   const app = new CairnClient(url).for("fees");
   let dev = startDev(dir, "--base-port", `${port}`);
   await dev.awaitOutput("ready http");
+  const charge = ["call", "charge", '{"since": 0}', "--scheduled", "--time", "1970-01-08"];
+  expect((await cairn(...charge, "--dry-run")).out).toContain("adds fees 7: true");
+  expect(await cairn(...charge)).toMatchObject({ status: 2 });
   await app.submit.begin({});
   expect(await cairn("clock", "35d")).toMatchObject({ status: 0, err: "" });
   expect((await app.submit.list({})).result).toEqual([10, 20, 30]);
