@@ -35,9 +35,10 @@ export interface JobRecord extends JobName {
   entries: number;
   /** Key of the last entry that was read. */
   cursor?: Key | undefined;
-  /** Describes the entries to which the cursor belongs. It is absent before the first piece. */
+  /** Describes the range and the order to which the cursor belongs. It is absent before the first piece. */
   source?: string;
-  hasNotes?: boolean;
+  /** The collection whose entries the job notes, if it goes through a whole index. */
+  noted?: string | undefined;
 }
 
 export function recordKey({ name, id }: JobName): string {

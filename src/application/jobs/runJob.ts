@@ -69,11 +69,12 @@ function openJob(parts: Parts, state: unknown, record: JobRecord) {
     refuse("INVALID_SCHEDULE", `job ${record.name}: over must return a collection, or the result of its by()`);
   const range = job.range?.(input) ?? {};
   const [, collection, index] = /^(\w+)(\.\w+.$)?/.exec(entries.begin) ?? [];
-  const hasNotes = index !== undefined;
+  const noted = index && collection;
   const { from, after, before, prefix, reverse = false } = range;
-  const source = JSON.stringify(hasNotes ? collection : [entries.begin, from, after, before, prefix, reverse]);
-  if ((record.source ?? source) !== source) refuseChange("it began with other entries");
-  return { job, input, entries: entries as StoredEntries<unknown, Key>, range, source, hasNotes, collection };
+  const source = JSON.stringify([entries.begin, from, after, before, prefix, reverse]);
+  const canGoOn = record.source === undefined || record.source === source || (noted && noted === record.noted);
+  if (!canGoOn) refuseChange("it began with other entries");
+  return { job, input, entries: entries as StoredEntries<unknown, Key>, range, source, noted, collection };
 }
 
 function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRecord): unknown {
@@ -82,10 +83,10 @@ function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRec
   const { version } = scope.context;
   scope.recorder.runs(name, undefined);
   piece.reserve();
-  const { job, input, entries, range, source, hasNotes, collection } = openJob(parts, scope.state, record);
+  const { job, input, entries, range, source, noted, collection } = openJob(parts, scope.state, record);
   // Another version may have given the index another order. The notes keep the job from repeating an entry.
-  if (hasNotes && record.version !== version) record.cursor = undefined;
-  scope.job = Object.assign(record, { total: convertTotal(job, record), version, source, hasNotes });
+  if (noted && (record.version !== version || record.source !== source)) record.cursor = undefined;
+  scope.job = Object.assign(record, { total: convertTotal(job, record), version, source, noted });
   const context = Object.assign(makeContext(scope), { id, input, total: record.total });
   const notes = notesPrefix(record);
   const rest = readRest(entries, range, record);
@@ -100,7 +101,7 @@ function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRec
       return { entries: record.entries, isDone: true };
     }
     const [key] = entry;
-    const own = hasNotes ? entries.findEntryKey(key) : undefined;
+    const own = noted ? entries.findEntryKey(key) : undefined;
     piece.admit(() => `${collection} ${JSON.stringify(own === undefined ? key : decodeKey(own))}`);
     record.cursor = typeof key === "object" ? [...key] : key;
     if (own !== undefined && !noteOnce(access, notes + own)) continue;

@@ -111,7 +111,7 @@ export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): 
   if (scope.job === record) scope.job = undefined;
   state.delete(recordKey(record));
   scheduler.cancel(describePiece(record).key);
-  if (record.hasNotes === true) schedulePiece(scheduler, { ...describeSweep(record), party: scope.principal?.party });
+  if (record.noted !== undefined) schedulePiece(scheduler, { ...describeSweep(record), party: scope.principal?.party });
 }
 
 export function describeSweep({ name, id, height }: JobRecord): PieceCall {

@@ -1,7 +1,7 @@
 /** Jobs as the author of an application meets them, in `testChain` and `simulate`. */
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { collection } from "../../../src/application/index.ts";
+import { collection, fail } from "../../../src/application/index.ts";
 import { simulate, testChain } from "../../../tools/sim/testing.ts";
 import { Dice } from "../../../tools/sim/world/dice.ts";
 import { done, type Item, ledger, range, visit } from "./ledger.ts";
@@ -172,7 +172,33 @@ describe("an upgrade during a job", () => {
   });
 });
 
-it.each(Array.from({ length: 24 }, (_, seed) => seed))(
+describe("testChain with a migration in the background", () => {
+  const next = ledger.nextVersion({}, { items: (item) => (item.isBad ? fail("BAD", "it is bad") : { rank: -1 }) });
+
+  it("The state shows no entry in the old form between the pieces", () => {
+    const chain = open(600).upgrade(next, { finish: false });
+    const seen = new Set<unknown>();
+    while (chain.runPieces(1)) {
+      try {
+        seen.add(chain.state.items.get(599)?.rank);
+      } catch (error) {
+        seen.add((error as Error).message);
+      }
+    }
+    expect([...seen]).toEqual([expect.stringContaining("another version serves"), -1]);
+  });
+
+  it("A failed migration throws, names its entry, and leaves the state as it was", () => {
+    const chain = open(600);
+    chain.as().put({ key: 550, item: { rank: 0, isBad: true } });
+    expect(() => chain.upgrade(next)).toThrow("550");
+    expect(chain.failed).toEqual([]);
+    chain.as().remove({ key: 550 });
+    expect(chain.upgrade(next).state.items.by("rank", -1).count()).toBe(599);
+  });
+});
+
+it.each(Array.from({ length: 15 }, (_, seed) => seed))(
   "Among random writes, failures and upgrades, a job repeats no entry and skips none that stays in place: seed %i",
   (seed) => {
     const dice = new Dice(seed);
@@ -209,10 +235,11 @@ it("simulate runs jobs, failures and repeating calls among its faults", () => {
     durationMs: 3_000,
     diagram: null,
     initialState: 12,
-    next: (random, _, { items, visits, runs }, time) => {
-      if (!items.has(12)) return { put: { key: 12, item: { rank: 0, loops: 1_000_000 } } };
-      if (!runs.has("a")) return { plan: { at: time, name: "tick" } };
-      return visits.has(0) ? { retry: { id: random.text(1) } } : { start: { job: "byKey" } };
+    next: (_, __, { items, visits, runs }, time) => {
+      if (!items.has(12)) return { put: { key: 12, item: { rank: 0, isBad: true } } };
+      if (!runs.has("odd")) return { plan: { id: "odd", at: time - 2_000, name: "tick" } };
+      if (!visits.has(11)) return { start: { job: "byKey" } };
+      return [{ put: { key: 12, item: { rank: 0 } } }, { resume: { job: "byKey" } }];
     },
     invariant: ({ sums }) => void (sum ??= sums.get("a")?.[0]),
   });

@@ -52,6 +52,7 @@ function noteRun({ id }: { id: string }, { runs, sums }: State, context: CallCon
   const times = [...(runs.get(id) ?? []), context.scheduledFor];
   runs.set(id, times);
   if (id === "thrice" && times.length === 3) context.cancel(id);
+  if (id === "odd" && context.scheduledFor % 4_000 < 2_000) fail("EVEN", "every second run fails");
   if (sums.has("endless")) for (;;);
   if (sums.has("blocked")) fail("BLOCKED", "no run is taken");
 }
