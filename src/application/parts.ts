@@ -185,7 +185,8 @@ export type ValueConverters<Old, New> = Exclude<Migration<Old, New>, (state: nev
 
 /**
  * Converts the state for a new version. It is a function for the values of each collection that changes, or a generator
- * for the whole state. The node does other work at each `yield`, so yield after each entry.
+ * for the whole state. The functions run in the background, and must depend only on their arguments. A generator stops all
+ * writes. The node does other work at each `yield`, so yield after each entry.
  */
 export type Migration<Old, New> =
   | {

@@ -72,8 +72,7 @@ export class Migrator {
     place: MigrationPlace,
   ): Steps {
     const pending = this.#listPending(state, goal);
-    const findScheduler = (rest: readonly Upgrade[]) =>
-      rest.every(({ converters }) => converters !== undefined) ? place.scheduler : undefined;
+    const findScheduler = (rest: readonly Upgrade[]) => (rest.every(isGradual) ? place.scheduler : undefined);
     if (record !== undefined) {
       const plan = this.#findPlan(record);
       const scheduler = findScheduler(pending);
@@ -95,6 +94,12 @@ export class Migrator {
     }
   }
 
+  /** Whether the next block may begin a migration in the background. This reads few entries, so it can err towards yes. */
+  mayBeginBuilding(state: StateView, target: number): boolean {
+    const pending = this.#listPending(state, { target });
+    return pending.every(isGradual) && pending.some((each) => !isSmall(state, this.#plan(each).changes, PAGE));
+  }
+
   runPiece(state: StateAccess, stored: Uint8Array, context: ExecutionContext): void {
     const { height, time, scheduler } = context;
     const piece = new Piece(context, MIGRATION_CALL);
@@ -109,7 +114,7 @@ export class Migrator {
       state.delete(MIGRATION_KEY);
       return piece.end();
     }
-    if (next.converters === undefined) refuseCode(`version ${next.version} has a generator, so propose it anew`);
+    if (!isGradual(next)) refuseCode(`version ${next.version} has a generator, so propose it anew`);
     saveRecord(state, beginBuilding(state, this.#plan(next), goal));
   }
 
@@ -135,6 +140,10 @@ export class Migrator {
   }
 }
 
+function isGradual({ converters }: Upgrade): boolean {
+  return converters !== undefined;
+}
+
 function canConvert(changes: Changes, { passes, converted }: MigrationRecord): boolean {
   return passes.every(({ collection }) => {
     const change = changes.get(collection);
@@ -150,14 +159,14 @@ function adoptGoal(record: MigrationRecord, goal: Goal): boolean {
   return true;
 }
 
-function isSmall(state: StateView, changes: Changes): boolean {
+function isSmall(state: StateView, changes: Changes, entriesMax: number = SMALL.entries): boolean {
   let [entries, bytes] = [0, 0];
   for (const { prefix } of changes.values()) {
     const readPage = (start: string) => state.range(start, `${prefix}\xff`, PAGE);
     for (let rows = readPage(prefix); rows.length > 0; rows = readPage(`${rows.at(-1)?.key}\0`)) {
       entries += rows.length;
       for (const { value } of rows) bytes += byteLength(value);
-      if (entries > SMALL.entries || bytes > SMALL.bytes) return false;
+      if (entries > entriesMax || bytes > SMALL.bytes) return false;
     }
   }
   return true;

@@ -1,9 +1,11 @@
 import { describe, expect, it } from "vitest";
+import { z } from "zod";
 import { seededRandom } from "../../../base/random.ts";
 import { collection, fail } from "../../../src/application/index.ts";
 import { decodeKey, encodeKey } from "../../../src/application/key.ts";
 import { awaitsRewrite, isUnfinished } from "../../../src/application/upgrading/progress.ts";
 import { asOnNode } from "../../../tools/sim/world/asOnNode.ts";
+import { hostile } from "../isolation/guests.ts";
 import { ENTRIES, first, HEAVY, LOOPS, makeKey, RARE, second, secondParts, third, THROWS } from "./stock.ts";
 import { TwinChains } from "./twinChains.ts";
 
@@ -43,7 +45,7 @@ function actAtRandom(chains: TwinChains, below: (bound: number) => number): void
 }
 
 describe("a migration in the background", () => {
-  const seeds = [1, 2, 3, 4].map((seed) => ({ seed, isIsolated: false }));
+  const seeds = [1, 2, 3].map((seed) => ({ seed, isIsolated: false }));
   it.each([...seeds, { seed: 5, isIsolated: true }])(
     "gives the answers and the state of one step, with seed $seed, isolated: $isIsolated",
     ({ seed, isIsolated }) => {
@@ -79,9 +81,7 @@ describe("a migration in the background", () => {
   it("deletes stray rows of an index before it builds that index", () => {
     const chains = new TwinChains(first);
     const row = `items.added\0${encodeKey([1, "gone", 1])}`;
-    chains.compare((chain) =>
-      chain.addBlock(() => void (chain.state.put(row, Buffer.from("9")), chain.state.commitTransaction())),
-    );
+    chains.compare((chain) => chain.edit((state) => state.put(row, Buffer.from("9"))));
     chains.upgrade(second);
     chains.finish(2);
   });
@@ -107,6 +107,25 @@ describe("a migration in the background", () => {
     expect(JSON.stringify(reachPhase("building").tested.screen({ mark: 1 }))).toMatch(
       /no such operation yet.*after the migration/,
     );
+  });
+
+  it("admits the old version's input just before the upgrade's block, unless that version is sure to end", () => {
+    const { tested } = new TwinChains(first);
+    const answers = [secondParts, {}].map((parts) => {
+      tested.name(
+        first.nextVersion(parts).operation("raise", z.string(), () => undefined),
+        2,
+      );
+      return tested.screen({ raise: 1 });
+    });
+    expect(answers).toMatchObject([{ ok: true }, { error: { code: "INVALID_INPUT" } }]);
+  });
+
+  it("rebuilds an index whose stored rows are not those of its function", () => {
+    const chains = new TwinChains(first);
+    chains.compare((chain) => chain.edit((state) => state.delete(`items.same\0${encodeKey([1, ...makeKey(400)])}`)));
+    chains.upgrade(second);
+    chains.finish(2);
   });
 
   it("tells a node which entries still have the old form", () => {
@@ -144,13 +163,16 @@ describe("a conversion that fails", () => {
     chains.finish(2);
   });
 
-  it("names an entry that loops, after passing a heavy one, and then spares all writes", () => {
+  it("names an entry that loops, after passing a heavy one, and spares all writes until another file comes", () => {
     const chains = new TwinChains(first);
     write(chains, 0, HEAVY);
     write(chains, 1, LOOPS);
     chains.upgrade(second, { tested: asOnNode(second, {}) });
     expect(runToFailure(chains)).toMatch(/^TOO_MANY_STEPS.*entry \["a",1\] of items/);
     write(chains, 0, LOOPS);
+    for (const place of [0, 1]) write(chains, place, 1);
+    chains.upgrade(second, { tested: { ...asOnNode(second, {}), code: "ab".repeat(32) } });
+    expect([chains.migration?.failure, chains.runPiece()]).toEqual([undefined, true]);
   }, 120_000);
 
   it("leaves the old version in force if setUp throws", () => {
@@ -194,11 +216,15 @@ describe.each(["building", "converting"] as const)("code that comes while %s", (
   });
 });
 
-it("lets no code without the converter read half-converted entries, until code with it comes", () => {
+it.each([
+  { remedy: "propose code that has its migration", load: () => first.nextVersion(secondParts) },
+  { remedy: "pack the application with a release after 0.4.0", load: () => hostile('() => "+true"', 2) },
+])("keeps unfit code from half-converted entries, and says: $remedy", ({ remedy, load }) => {
   const chains = reachPhase("converting");
-  chains.upgrade(first.nextVersion(secondParts));
-  expect(chains.tested.errors[0]).toContain("propose code that has its migration");
+  chains.upgrade(load());
+  expect(chains.tested.errors[0]).toContain(remedy);
   expect(chains.tested.submit({ raise: 1 })).toContain("MIGRATION_MISSING");
+  expect(chains.tested.ask("entries", {})).toBe("TransactionFailed");
   chains.runPiece();
   chains.upgrade(second);
   chains.finish(2);

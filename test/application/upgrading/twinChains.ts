@@ -23,6 +23,7 @@ class Chain {
   readonly state = new State({ get: () => undefined, range: () => [] }, -1);
   /** Errors of migrations that the chain has rolled back. */
   readonly errors: string[] = [];
+  readonly #named: Application[] = [];
   #height = 0;
   #application!: Application;
   #sets!: ProducerSets;
@@ -39,8 +40,9 @@ class Chain {
 
   /** Puts code in force from the next block on. Several producers of trusted code run no calls. */
   name(application: Application, version: number, hasCalls = true): void {
+    this.#named.push(application);
     const producers = (hasCalls ? ["one"] : ["one", "two"]).map(hashText);
-    const terms = hasCalls ? { code: application.code ?? hashText(`code ${this.#height}`) } : {};
+    const terms = hasCalls ? { code: application.code ?? hashText(`code ${this.#named.indexOf(application)}`) } : {};
     this.#application = application;
     this.#sets = singleSet(makeConfiguration(producers, { rules, application: version }, undefined, terms));
   }
@@ -74,6 +76,14 @@ class Chain {
     block.finish(hashText(""));
     if (receipt?.ok === false) throw new Error(receipt.error.code);
     return receipt && Buffer.from(receipt.value).toString();
+  }
+
+  edit(write: (state: State) => void): void {
+    this.addBlock(() => {
+      write(this.state);
+      this.state.commitTransaction();
+      return undefined;
+    });
   }
 
   submit(json: unknown): string | undefined {
