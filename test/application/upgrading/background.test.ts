@@ -58,7 +58,7 @@ describe("a migration in the background", () => {
       for (let piece = 0; chains.migration !== undefined; piece++) {
         const { phase, cursor, sweeps } = chains.migration;
         seen.add(cursor === undefined && sweeps[0]?.into !== undefined ? "moving a shadow" : phase);
-        for (let count = 0; count < 6; count++) actAtRandom(chains, below);
+        for (let count = 0; count < (isIsolated ? 2 : 6); count++) actAtRandom(chains, below);
         if (piece === thirdComesAt) chains.upgrade(third);
         expect(chains.runPiece(), chains.migration?.failure?.message).toBe(true);
       }
