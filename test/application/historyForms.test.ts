@@ -162,3 +162,31 @@ describe("A history that was written under version 6 of the rules", () => {
     expect(listMarks(first.nextVersion(), "paid")).toEqual([false, false]);
   });
 });
+
+test("Histories are whole and in the present form from the switch of a background migration on", () => {
+  const before = begin();
+  for (let index = 0; index < 600; index++) before.state.totals.set(`${index}`, index);
+  const next = first
+    .nextVersion({ totals: collection<number>().versioned() }, { totals: toCents, debts: toCents })
+    .query("all", z.any(), (_, { debts, totals }) =>
+      [debts.history("open"), debts.history("paid"), totals.history("98"), totals.history("99")].map((each) => [
+        ...each,
+      ]),
+    )
+    .operation("drop", z.any(), (_, { totals }) => totals.delete("99"));
+  const chain = before.upgrade(next, { finish: false });
+  expect(chain.query.at(["open", 1])).toBe(250);
+  while (chain.query.at(["open", 1]) === 250) expect(chain.runPieces(1)).toBe(true);
+  chain.as().drop({});
+  const atSwitch = chain.query.all({});
+  expect(atSwitch.map((versions) => versions.map(({ value }) => value))).toEqual([
+    [25_000, 25_000],
+    [0, 700],
+    [9_800],
+    [undefined, 9_900],
+  ]);
+  for (let hasMore = true; hasMore;) {
+    hasMore = chain.runPieces(1);
+    expect(chain.query.all({})).toEqual(atSwitch);
+  }
+});

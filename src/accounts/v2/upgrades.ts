@@ -2,8 +2,9 @@
  * The waiting requests in an upgrade. They expire when the new version begins, unless it keeps them. A job then records
  * the ends, and checks the kept requests. An approval that comes before the job makes the same check.
  */
-import { type CallContext, collection, type DefinedApplication } from "../../application/index.ts";
+import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
 import { findOperation } from "../../application/running/operations.ts";
+import { object } from "../v1/shapes.ts";
 import { FORECAST_QUERY, type ForecastPage, type ForecastQuestion } from "./forecast.ts";
 import { findRefusal } from "./guards.ts";
 import { end, isBeforeExpiry, isKept, statusOf } from "./requests.ts";
@@ -50,12 +51,22 @@ export function keepRequests(operations?: readonly string[]): <A>(application: A
 
 /** Has an application, and its later versions, look after the waiting requests in upgrades. */
 export function reviewInUpgrades(application: Defined): Defined {
-  application.upgradeHook = { query: FORECAST_QUERY, forecast: forecastRequests };
+  application.upgradeHook = { query: FORECAST_QUERY, forecast: forecastRequests, onSwitch };
+  application.job("$requests", object({}), {
+    over: (_, state) => (state as State).operationRequests.by("requester"),
+    each: ([[, id], request], state, context) => reviewRequest(id, request as OpenRequest, state as State, context),
+  });
   return application;
 }
 
+/** Starts the job, in place of that of the upgrade before. */
+function onSwitch({ version, previous }: Defined, state: State & { readonly $requests: Job<object, undefined> }): void {
+  state.$requests.cancel(`version ${previous?.version}`);
+  if (state.operationRequests.by("requester").count({ limit: 1 }) > 0) state.$requests.start(`version ${version}`, {});
+}
+
 /** Records the end of a request of an earlier version, or makes it one of the present version. */
-export function reviewRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
+function reviewRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
   if (request.version === context.version) return;
   const status = statusOf(request, state, context);
   if (status !== "waiting") end(id, request, status, state, context);
