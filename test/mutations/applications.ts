@@ -1,4 +1,4 @@
-/** Deliberate faults in what keeps data out of blocks, in empty blocks, and in accounts. */
+/** Deliberate faults in what keeps data out of blocks, in empty blocks, in jobs, and in accounts. */
 import type { MutationSpec } from "./runner.ts";
 
 const SCREENING = ["test/sim/scenarios/screening.test.ts"];
@@ -7,6 +7,54 @@ const ACCOUNTS = ["test/accounts/accounts.test.ts"];
 const IDLE = ["test/sim/scenarios/idleBlocks.test.ts"];
 
 export const APPLICATIONS: readonly MutationSpec[] = [
+  {
+    tag: "jobs",
+    name: "a job visits an entry again that has moved in its index",
+    file: "src/application/jobs/runJob.ts",
+    find: "if (access.get(key) !== undefined) return false;",
+    replace: "",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a job keeps its cursor in an index with another order",
+    file: "src/application/jobs/runJob.ts",
+    find: "record.cursor = undefined;",
+    replace: "void 0;",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a piece that fails is not attempted with one entry",
+    file: "chain/execution/pieceSize.ts",
+    find: "receipt = attemptWith(1);",
+    replace: "void 0;",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a failed run ends a repeating call",
+    file: "chain/execution/calls/callScheduler.ts",
+    find: "this.#add(this.#repetition);",
+    replace: "",
+    tests: ["test/application/jobs/repeating.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a late run shifts the next ones",
+    file: "src/application/running/repeating.ts",
+    find: "findNextTime(plannedAt, context.time",
+    replace: "findNextTime(context.time, context.time",
+    tests: ["test/application/jobs/repeating.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "the notes of a job stay in the state",
+    file: "src/application/jobs/storedJob.ts",
+    find: "record.noted !== undefined",
+    replace: "false",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
   {
     tag: "inputs",
     name: "a strict application takes unknown fields",

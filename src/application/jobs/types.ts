@@ -49,8 +49,8 @@ export interface JobContext<Input, Total> {
 export interface JobDefinition<State, Context, Input, Total, V, K extends Key, Bound> {
   /** Returns a collection, or the result of its `by`. */
   readonly over: (input: Input, state: State) => Entries<V, K, Bound>;
-  /** Default: all entries. */
-  readonly range?: (input: Input) => NoInfer<Range<K, Bound>>;
+  /** Default: all entries. The second type only makes the compiler read a list as a tuple. */
+  readonly range?: (input: Input) => NoInfer<Range<K, Bound>> | Range<readonly [never]>;
   /** First value of the total, which goes from entry to entry. It is JSON, and each piece stores it. */
   readonly total?: Total;
   /** Works on an entry. It returns the new total, or nothing if it has changed the total in place or left it alone. */

@@ -2,6 +2,9 @@
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import { collection, fail } from "../../../src/application/index.ts";
+import { State } from "../../../chain/state/state.ts";
+import { checkWaitingCall, listJobs } from "../../../src/application/jobs/progress.ts";
+import { TestChain } from "../../../tools/sim/testChain.ts";
 import { simulate, testChain } from "../../../tools/sim/testing.ts";
 import { Dice } from "../../../tools/sim/world/dice.ts";
 import { done, type Item, ledger, range, visit } from "./ledger.ts";
@@ -85,6 +88,25 @@ it("A job that is cancelled and started again begins anew, with its new range", 
   expect(add(chain.state.visits.values())).toBe(before + 290);
   expect(chain.state.sums.get("a")).toHaveLength(1);
   expect(chain.as().stop({ job }).result).toBe(false);
+});
+
+it("A node lists a job and checks it against a version, and nothing of it stays in the state", () => {
+  const state = new State({ get: () => undefined, range: () => [] }, 0);
+  const chain = new TestChain(ledger, { state, height: 0, blockTime: 5, transactionBytes: 999, trusted: true }, 5);
+  for (let key = 0; key < 4; key++) chain.state.items.set(key, { rank: key, reads: 900 });
+  for (const id of "ab") chain.as().start({ job: "byRank", id });
+  chain.runPieces(2);
+  expect(listJobs(state, 1)).toEqual([
+    { name: "byRank", id: "a", key: "cairn/job/byRank/a", status: "running", entries: 1, startedAt: 5 },
+  ]);
+  const definition = { total: { sum: 0 }, each: () => undefined };
+  const next = ledger.nextVersion().job("byRank", range, { ...definition, over: (_, { visits }) => visits });
+  const payload = JSON.stringify(chain.scheduled[0]?.operation);
+  expect(checkWaitingCall(next, state, payload, 1)).toBeUndefined();
+  expect(checkWaitingCall(next, state, payload, 2)?.message).toContain("it began with other entries");
+  chain.as().stop({ job: "byRank", id: "b" });
+  chain.runPieces();
+  expect(state.range("\0job/", "\0job0", 9)).toEqual([]);
 });
 
 it("Neither a transaction nor a key from a user reaches the pieces of a job", () => {
