@@ -48,10 +48,11 @@ export function countFailedCalls(state: StateView): number {
   return readCounter(state, COUNT);
 }
 
-/** The newest failed calls, newest first. */
-export function listFailedCalls(state: StateView, limit: number): FailedCall[] {
+/** The newest failed calls, or the newest before a transaction, newest first. */
+export function listFailedCalls(state: StateView, limit: number, before?: Pick<CallRun, "height" | "index">): FailedCall[] {
   if (countFailedCalls(state) === 0) return [];
-  return state.range(CALLS, CALLS_END, limit, true).flatMap(({ value }) => parseFailedCall(value) ?? []);
+  const end = before === undefined ? CALLS_END : CALLS + encodePlace(before);
+  return state.range(CALLS, end, limit, true).flatMap(({ value }) => parseFailedCall(value) ?? []);
 }
 
 export function findFailedCall(state: StateView, key: string): FailedCall | undefined {
@@ -108,7 +109,7 @@ function parseFailedCall(value: Uint8Array | undefined): FailedCall | undefined 
   return hasTexts && [steps, height, index, time].every(Number.isFinite) ? call : undefined;
 }
 
-function encodePlace({ height, index }: CallRun): string {
+function encodePlace({ height, index }: Pick<CallRun, "height" | "index">): string {
   return String(height).padStart(15, "0") + String(index).padStart(5, "0");
 }
 

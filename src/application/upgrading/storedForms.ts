@@ -1,5 +1,6 @@
 /** Questions of readers that show stored bytes without running code, while a migration rewrites the entries. */
-import type { StateView } from "../../../chain/execution/application.ts";
+import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { ConvertingState } from "./converting.ts";
 import { awaitsRewrite, isUnfinished, readMigration } from "./progress.ts";
 
 type Readable = Pick<StateView, "get">;
@@ -8,6 +9,13 @@ type Readable = Pick<StateView, "get">;
 export function hasMixedForms(state: Readable): boolean {
   const migration = readMigration(state);
   return migration?.phase === "converting" && migration.passes.some(isUnfinished);
+}
+
+/** Shows the indexes of the serving version, whose rows may still be in their shadows. Entries stay as they are stored. */
+export function viewIndexes(state: StateView): StateView {
+  const migration = readMigration(state);
+  if (migration?.phase !== "converting") return state;
+  return new ConvertingState(state as StateAccess, { ...migration, passes: [] }, new Map());
 }
 
 /** Makes a function that tells whether the entry under a key of the state still has the earlier version's form. */

@@ -33,11 +33,11 @@ export function describeMigration({ status, isSkipped }: MigrationFacts): Proble
   }
 }
 
-export function describeCallFailure({ operation, height, reason }: CallFailure): Problem {
-  const message = `the scheduled call ${operation} has failed in block ${height}: ${reason}`;
+export function describeCallFailure({ subject, transaction, time, reason }: CallFailure): Problem {
+  const message = `${subject} has failed: ${reason}`;
   const action =
     'Fix the cause, and have the application run it again. See "A call or job has failed" in monitoring.md.';
-  return makeProblem("SCHEDULED_CALL_FAILED", message, action, { operation, height });
+  return makeProblem("SCHEDULED_CALL_FAILED", message, action, { transaction, time });
 }
 
 function makeProblem(code: ProblemCode, message: string, action: string, facts: Problem["facts"]): Problem {
