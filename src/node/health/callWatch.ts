@@ -9,7 +9,7 @@ import { countCalls } from "../../../chain/execution/schedule.ts";
 import { decodeFailure } from "../../../chain/execution/failure.ts";
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
-import { SHARE_RULES } from "../../../chain/versions.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { NodeStatus } from "../../api/node.ts";
 import { JOB_OPERATION, listJobs } from "../../application/jobs/progress.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
@@ -58,7 +58,7 @@ export class CallWatch {
   /** The newest failure of which operators have to know. */
   get failure(): CallFailure | undefined {
     // Earlier rules keep no failures in the state.
-    const newest = this.#ledger.nextVersions.rules >= SHARE_RULES ? this.#readState().newest : this.#newest;
+    const newest = this.#ledger.nextVersions.rules >= PIECE_RULES ? this.#readState().newest : this.#newest;
     return newest && this.#isRecent(newest) ? newest : undefined;
   }
 
