@@ -16,12 +16,11 @@ import {
 import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
 import { decodeKey, encodeKey } from "../../application/key.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
-import type { NodeApi } from "../../node/api.ts";
 import type { HttpContext } from "../context.ts";
 import { httpError, JSON_TYPE } from "../errors.ts";
 import { keyBytes } from "../json/receiptText.ts";
 import { encodedKeyOf } from "../routes/applicationRoutes.ts";
-import { type At, heightOf } from "../routes/stateList.ts";
+import { heightOf, viewState } from "../routes/stateList.ts";
 import { serve } from "../serve.ts";
 import { askVersions, markOldForms } from "./versionForms.ts";
 
@@ -35,7 +34,7 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
   };
 
   serve(app, entryHistoryRoute, async ({ params: { name }, query: { key, at, ...range } }, reply) => {
-    const [state, height] = [viewOf(api, at), heightOf(api, at)];
+    const [state, height] = [viewState(api, at), heightOf(api, at)];
     const versioned = api.describe()?.versioned ?? [];
     const since = versioned.includes(name) ? sinceOf(state, name) : undefined;
     if (since === undefined) {
@@ -64,7 +63,7 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
   });
 
   serve(app, transactionChangesRoute, ({ params: { id }, query: { cursor, limit, at } }, reply) => {
-    const state = viewOf(api, at);
+    const state = viewState(api, at);
     const from = cursor === undefined ? "" : `${toBinaryString(keyBytes(cursor, "base64url", "cursor"))}\0`;
     const rows = (api.describe()?.versioned ?? [])
       .map((collection) => ({ collection, prefix: transactionPrefix(collection, id) }))
@@ -128,14 +127,4 @@ function changeOf(state: StateView, collection: string, versionKey: string): obj
   const before = number > 1 ? versions.get(number - 1).value : undefined;
   const { value: after, applicationVersion } = versions.get(number);
   return { collection, key: decodeKey(key), number, before, after, applicationVersion };
-}
-
-function viewOf(api: NodeApi, at: At): StateView {
-  return {
-    get: (key) => api.read(fromBinaryString(key), at),
-    range: (start, end, limit) =>
-      api
-        .readRange(fromBinaryString(start), end === undefined ? end : fromBinaryString(end), limit, at)
-        .map(({ key, value }) => ({ key: toBinaryString(key), value })),
-  };
 }

@@ -1,14 +1,13 @@
 /** Waiting calls, failed calls and jobs, as `/v1/scheduled` lists them. */
 import { toBinaryString, utf8 } from "../../../base/bytes.ts";
-import { toBase64Url } from "../../../base/base64url.ts";
 import { timeInNonce } from "../../../chain/block/scheduledCall.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { listFailedCalls } from "../../../chain/execution/failedCalls.ts";
 import { callAt, hasPriority } from "../../../chain/execution/schedule.ts";
-import { listJobs } from "../../application/jobs/progress.ts";
+import { isJobName, listJobs } from "../../application/jobs/progress.ts";
 import { showValue } from "../../application/shownJson.ts";
 import { summarizeJob } from "../../node/health/callWatch.ts";
-import { keyBytes } from "./receiptText.ts";
+import { httpError } from "../errors.ts";
 
 export function showWaitingCall(entry: { readonly key: Uint8Array; readonly value: Uint8Array }) {
   const call = callAt(toBinaryString(entry.key), entry.value);
@@ -36,9 +35,12 @@ export function showFailedCalls(state: StateView, limit: number, cursor: string 
 
 /** Throws HttpError for a wrong cursor. */
 export function showJobs(state: StateView, limit: number, cursor: string | undefined) {
-  const after = cursor === undefined ? undefined : toBinaryString(keyBytes(cursor, "base64url", "jobCursor"));
+  const [name, ...id] = cursor?.split("/") ?? [];
+  const after = name === undefined ? undefined : { name, id: id.join("/") };
+  if (after !== undefined && (id.length === 0 || !isJobName(after)))
+    throw httpError("INVALID_REQUEST", "jobCursor: must be the nextJob of an earlier response");
   const jobs = listJobs(state, limit + 1, after);
   const last = jobs.length > limit ? jobs[limit - 1] : undefined;
-  const nextJob = last === undefined ? null : toBase64Url(utf8(`${last.name}/${last.id}`));
+  const nextJob = last === undefined ? null : `${last.name}/${last.id}`;
   return { jobs: jobs.slice(0, limit).map(summarizeJob), nextJob };
 }
