@@ -49,7 +49,11 @@ export function countFailedCalls(state: StateView): number {
 }
 
 /** The newest failed calls, or the newest before a transaction, newest first. */
-export function listFailedCalls(state: StateView, limit: number, before?: Pick<CallRun, "height" | "index">): FailedCall[] {
+export function listFailedCalls(
+  state: StateView,
+  limit: number,
+  before?: Pick<CallRun, "height" | "index">,
+): FailedCall[] {
   if (countFailedCalls(state) === 0) return [];
   const end = before === undefined ? CALLS_END : CALLS + encodePlace(before);
   return state.range(CALLS, end, limit, true).flatMap(({ value }) => parseFailedCall(value) ?? []);

@@ -163,12 +163,20 @@ export const scheduledRoute = route({
   operationId: "scheduledCalls",
   tag: "application",
   summary: "The scheduled calls that wait or have failed, and the unfinished jobs",
-  description: "Deadlines come first, and then the other calls, each by their time. Each of the three lists has its own cursor.",
+  description:
+    "Deadlines come first, and then the other calls, each by their time. Each of the three lists has its own cursor.",
   notForKv: true,
-  query: z.strictObject({ cursor,
- failedCursor: z.string().regex(/^\d{1,15}\.\d{1,5}$/, "must be the nextFailed of an earlier response").optional().meta({ description: "nextFailed of the previous response" }),
- jobCursor: z.string().optional().meta({ description: "nextJob of the previous response" }),
- limit: wholeNumber(1, 100).default(100).meta({ example: "20" }), at }),
+  query: z.strictObject({
+    cursor,
+    failedCursor: z
+      .string()
+      .regex(/^\d{1,15}\.\d{1,5}$/, "must be the nextFailed of an earlier response")
+      .optional()
+      .meta({ description: "nextFailed of the previous response" }),
+    jobCursor: z.string().optional().meta({ description: "nextJob of the previous response" }),
+    limit: wholeNumber(1, 100).default(100).meta({ example: "20" }),
+    at,
+  }),
   answer: scheduledSchema,
   example: {
     calls: [

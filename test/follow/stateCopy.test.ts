@@ -32,7 +32,13 @@ async function copy(height: number | undefined, atLeast: number, answers: readon
     clear: async () => void told.push("clear"),
     put: async ([change]: readonly { put: readonly { key: string }[] }[]) => void told.push(`${change?.put[0]?.key}`),
   };
-  const state = new StateCopy(client as never, tables as never, new AbortController().signal, async () => ({}), () => undefined);
+  const state = new StateCopy(
+    client as never,
+    tables as never,
+    new AbortController().signal,
+    async () => ({}),
+    () => undefined,
+  );
   const reached = await state.begin(atLeast);
   expect(left).toEqual([]);
   return { reached, told, isOpen: state.isOpen };

@@ -79,8 +79,9 @@ export function isJobName({ name, id }: Partial<JobName>): boolean {
 export type ListedJob = JobName & Omit<JobProgress, "input" | "total"> & { readonly key: string };
 
 /** Lists jobs by name and id. Code without this library can write anything under these keys. */
-export function listJobs(state: StateView, limit: number): ListedJob[] {
-  return state.range(RECORDS, `${RECORDS}\xff`, limit).flatMap(({ value }) => {
+export function listJobs(state: StateView, limit: number, after?: JobName): ListedJob[] {
+  const start = after === undefined ? RECORDS : `${recordKey(after)}\0`;
+  return state.range(start, `${RECORDS}\xff`, limit).flatMap(({ value }) => {
     const record = Object(decodeJson(value)) as JobRecord;
     const { name, id, entries, startedAt } = record;
     if (!isJobName(record) || !Number.isSafeInteger(entries) || !Number.isSafeInteger(startedAt)) return [];

@@ -2,7 +2,19 @@
 import type { AnswerAt } from "../../api/paths.ts";
 import { addressOf, requestOf } from "../address.ts";
 import { ask } from "../answers.ts";
-import { bodyOf, type Child, countText, element, jsonLinks, link, row, table, timeText, userText, type View } from "../dom.ts";
+import {
+  bodyOf,
+  type Child,
+  countText,
+  element,
+  jsonLinks,
+  link,
+  row,
+  table,
+  timeText,
+  userText,
+  type View,
+} from "../dom.ts";
 import { operationLines } from "../operations.ts";
 import { paged } from "./controls.ts";
 

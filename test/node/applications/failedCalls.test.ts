@@ -39,14 +39,15 @@ async function start(name: string, rules?: number) {
 
 test.each([6, 7])("Under rules %i, failed calls show in a few log lines, the status and a metric", async (rules) => {
   const { api, lines, submit, findProblem } = await start(`rules${rules}`, rules);
-  await expect(submit.charge(1)).rejects.toThrow();
-  await submit.plan(10);
-  await eventually(() => api.metrics()).toContain("cairn_scheduled_failures_total 10\n");
-  await eventually(() => findProblem()?.message).toMatch(/charge.* NO_FUNDS: account 9 is empty/);
-  await eventually(() => lines.filter((line) => line.includes("scheduled call"))).toEqual([
-    ...[0, 1, 2, 3, 4].map((i) => expect.stringContaining(`account ${i} is empty`)),
-    expect.stringContaining('{"count":5}'),
-  ]);
+  await expect(submit.charge(1)).rejects.toThrow(/schedul/);
+  await submit.plan(40);
+  await eventually(() => api.metrics()).toContain("cairn_scheduled_failures_total 40\n");
+  await eventually(() => findProblem()?.message).toMatch(/charge.* NO_FUNDS: account 39 is empty/);
+  const listCounts = () =>
+    lines.filter((line) => line.includes("scheduled call")).map((line): number => JSON.parse(line)[1].count ?? 1);
+  await eventually(() => listCounts().reduce((sum, count) => sum + count)).toBe(40);
+  expect(listCounts().length).toBeLessThan(40);
+  expect(lines.join()).toContain("account 0 is empty");
   expect(api.notReadyBecause()).toBeUndefined();
 });
 
@@ -86,5 +87,4 @@ test.skipIf(CHROMIUM === undefined)("The explorer lists failures, jobs and waiti
     expect.stringContaining("failed, 1 entry done"),
     expect.stringContaining("key later"),
   ]);
-  await page.screenshot({ path: "/tmp/show_a.png", fullPage: true }); // SHOT
 });

@@ -94,7 +94,7 @@ test("A failed migration names its entry, and is not also reported as a call", a
   await node.migrate(2);
   await eventually(() => findProblem(node)).toMatchObject({
     code: "MIGRATION_FAILED",
-    message: expect.stringMatching(/bills.*2345/),
+    message: expect.stringContaining("entry 2345 of bills"),
     action: expect.stringContaining("Version 1 serves"),
   });
   expect(await node.api.metrics()).not.toContain("SCHEDULED_CALL_FAILED");
