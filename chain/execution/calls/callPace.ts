@@ -7,10 +7,13 @@ import type { Tier } from "./lanes.ts";
 
 export type PacedTier = Exclude<Tier, "priority">;
 
-/** Parts of a node's time that the tiers get while transactions are submitted. */
-const SHARES = { chain: 2 / 5, parties: 1 / 5 } as const;
-/** The parties' share is one of the time that other transactions leave, and they count for at most this part. */
-const LOAD_MAX = 2 / 3;
+/** Part of a node's time that the chain's own calls get while transactions are submitted. A quorum has ordered them. */
+const CHAIN_SHARE = 1 / 3;
+/** The same for the calls of all parties. It falls to half of this as the load grows to `HIGH_LOAD`. */
+const PARTIES_SHARE = 1 / 8;
+const HIGH_LOAD = 1 / 5;
+/** Time over which the load is averaged, ms. It is longer than a turn that a BFT leader can waste. */
+const LOAD_MS = 4_000;
 /** Time whose steps the calls may take at once, ms. */
 const BURST_MS = 1_000;
 /** Most time by which the calls can be ahead of their pace, ms. A faulty leader cannot suspend them for longer. */
@@ -28,11 +31,13 @@ export interface CallPace {
   /** The calls of each tier have used its share up to this time. */
   readonly usedUntil: Readonly<Record<PacedTier, number>>;
   readonly busyUntil: number;
+  /** Part of a node's time that other transactions have recently taken. */
+  readonly load: number;
   /** The last block with such calls: the tier of its first one, and the time at which an ordinary node has executed them. */
   readonly last?: { readonly height: number; readonly tier: PacedTier; readonly doneAt: number } | undefined;
 }
 
-export const IDLE_PACE: CallPace = { usedUntil: { chain: 0, parties: 0 }, busyUntil: 0 };
+export const IDLE_PACE: CallPace = { usedUntil: { chain: 0, parties: 0 }, busyUntil: 0, load: 0 };
 
 export interface BlockWork {
   readonly height: number;
@@ -52,13 +57,15 @@ export function advancePace(before: CallPace, work: BlockWork): CallPace {
   const doneAt = time + Math.max(REST_MIN_MS, Math.ceil((steps.chain + steps.parties) / STEPS_A_MS));
   const last = tier === undefined ? before.last : { height, tier, doneAt };
   const busyUntil = work.hasSubmitted ? time + BUSY_MS : before.busyUntil;
-  if (time >= busyUntil) return { ...before, last };
-  const advance = (each: PacedTier, lostMs: number): number => {
-    const from = Math.max(before.usedUntil[each] + lostMs, time - BURST_MS);
-    return Math.min(from + steps[each] / (SHARES[each] * STEPS_A_MS), time + AHEAD_MAX_MS);
+  const load =
+    before.load * Math.max(0, 1 - (time - work.parentTime) / LOAD_MS) + work.otherSteps / STEPS_A_MS / LOAD_MS;
+  if (time >= busyUntil) return { ...before, load, last };
+  const advance = (each: PacedTier, share: number): number => {
+    const from = Math.max(before.usedUntil[each], time - BURST_MS);
+    return Math.min(from + steps[each] / (share * STEPS_A_MS), time + AHEAD_MAX_MS);
   };
-  const loadMs = Math.min(work.otherSteps / STEPS_A_MS, LOAD_MAX * (time - work.parentTime));
-  return { usedUntil: { chain: advance("chain", 0), parties: advance("parties", loadMs) }, busyUntil, last };
+  const parties = advance("parties", PARTIES_SHARE / (1 + Math.min(1, load / HIGH_LOAD)));
+  return { usedUntil: { chain: advance("chain", CHAIN_SHARE), parties }, busyUntil, load, last };
 }
 
 /** Time from which the next call of a tier may run, ms. */

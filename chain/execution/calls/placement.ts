@@ -3,7 +3,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { scheduledNonce } from "../../block/scheduledCall.ts";
 import type { StateView } from "../application.ts";
-import type { WaitingCall } from "../schedule.ts";
+import { hasPriority, type WaitingCall } from "../schedule.ts";
 import { findCapRecovery, type Moment } from "./lanes.ts";
 import { SCHEDULE_LIMITS } from "./limits.ts";
 import { hasRoom } from "./scheduleRoom.ts";
@@ -32,7 +32,9 @@ export function placeCall(state: StateView, request: CallRequest): Result<Waitin
   if (places === undefined) return err(NO_PLACE);
   if (call.kind === "background") return ok({ ...call, places, booked: 0 });
   const isPaid = findCapRecovery(origin, call.account) <= dueAt;
-  if (isPaid && hasRoom(state, call)) return ok({ ...call, places });
+  // In code that names no kind, calls that never end would otherwise take the room of their party's deadlines for ever.
+  const hasLostPriority = wanted.kind === undefined && parent !== undefined && !hasPriority(parent);
+  if (isPaid && !hasLostPriority && hasRoom(state, call)) return ok({ ...call, places });
   if (wanted.kind === "deadline") return err(isPaid ? PERIOD_IS_FULL : CAP_IS_USED);
   // A call that polls would otherwise keep an idle chain busy. Code that names no kind expects the pause for every call.
   const pauseMs = wanted.kind === undefined || call.key === parent?.key ? SCHEDULE_LIMITS.pauseMs : 0;

@@ -2,11 +2,12 @@
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { Dice } from "../world/dice.ts";
 import { countWork, type Work } from "./application.ts";
+import { CALL_KINDS, type PlannedCall } from "./calls.ts";
 
 /** Name of these runs in `--faults`. */
 export const FLOOD = "flood";
 
-const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned", "proposals"] as const;
+const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned", "proposals", "calls"] as const;
 /**
  * The flooder submits at its own node, forwards other transactions to each producer, lets its followers do that, or names
  * false sources.
@@ -27,6 +28,8 @@ export interface FloodPlan {
   readonly kind: (typeof KINDS)[number];
   /** Cost of one transaction of the flood, unless its kind is cheap to execute. */
   readonly work: Work;
+  /** The calls that it schedules, if that is its kind. */
+  readonly calls: readonly PlannedCall[];
   readonly ways: readonly (typeof WAYS)[number][];
   readonly turns: (typeof TURNS)[number];
   readonly withholdsVotes: boolean;
@@ -38,7 +41,7 @@ const WORKS = [countWork(30), countWork(100), countWork(1_000), { check: CALL_ST
 
 export function drawFlood(seed: number): FloodPlan {
   const dice = Dice.stream(seed, "flood");
-  const kind = dice.pick([...KINDS, "heavy"] as const);
+  const kind = dice.pick([...KINDS, "heavy", "calls"] as const);
   // A node checks the signatures of submissions before its replica gets them.
   const ways = dice.shuffled(WAYS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
   return {
@@ -51,5 +54,20 @@ export function drawFlood(seed: number): FloodPlan {
     turns: dice.pick([...TURNS, "honest", "honest"] as const),
     withholdsVotes: dice.chance(0.3),
     isQuiet: dice.chance(0.25),
+    calls: kind === "calls" ? drawCalls(dice) : [],
   };
+}
+
+/** Draws calls that repeat or multiply for ever. */
+function drawCalls(dice: Dice): PlannedCall[] {
+  const kinds = dice.shuffled(CALL_KINDS).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
+  return kinds.map((kind, index) => {
+    return {
+      key: `flood/${index}`,
+      party: "flooder",
+      kind,
+      steps: dice.pick([1e6, 1e7]),
+      copies: dice.pick([1, 2, 8]),
+    };
+  });
 }
