@@ -3,7 +3,7 @@ import { equalBytes, utf8 } from "../../base/bytes.ts";
 import type { ApplicationRefusal, Scheduler } from "./application.ts";
 import { advancePace, type CallPace, findResumeTime, PACED_BLOCK_STEPS, type PacedTier } from "./calls/callPace.ts";
 import { CallScheduler, NOT_ISOLATED, type SchedulerSetting } from "./calls/callScheduler.ts";
-import { dequeueCall } from "./calls/lanes.ts";
+import { dequeueCall, restLane } from "./calls/lanes.ts";
 import { ENVELOPE_BYTES, findPayloadBytesMax, SCHEDULE_LIMITS } from "./calls/limits.ts";
 import { findDueCalls, type NextCall } from "./calls/nextCalls.ts";
 import { spendRoom } from "./calls/scheduleRoom.ts";
@@ -108,7 +108,7 @@ export class BlockSchedule {
     const { isLate = false, othersWait = false, uncommitted = 0 } = load;
     const { last } = pace;
     // Steps say little about a slow machine. Waiting for the commit does, and leaves the blocks in between to transactions.
-    const isInFlight = last !== undefined && last.height >= height - uncommitted;
+    const isInFlight = last !== undefined && last.height >= height - uncommitted && pace.owedSteps > 0;
     if (isLate || isInFlight || this.#pacedSteps >= PACED_BLOCK_STEPS) return undefined;
     const paceNow = { ...this.findPace(0, othersWait), last };
     const ready = allowed.filter(({ tier }) => findResumeTime(paceNow, tier) <= time);
@@ -148,11 +148,12 @@ export class BlockSchedule {
   }
 
   onCallEnded(call: NextCall, id: string, receipt: Uint8Array, steps: number): void {
-    const { state, height, time, hasShares } = this.#setting;
+    const { state, height, time, hasShares, capWaitsMs } = this.#setting;
     const failure = hasShares ? decodeFailure(receipt) : undefined;
     const failed = failure && this.#scheduler.onCallFailed(call);
     if (failure && failed) recordFailedCall(state, failed, failure, { id, height, index: this.#index, time });
     if (call.tier === "priority") return;
+    restLane(state, call, { height, time, index: this.#index, capWaitsMs }, steps);
     this.#tiers.push(call.tier);
     this.#steps[call.tier] += steps;
   }

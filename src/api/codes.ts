@@ -15,7 +15,7 @@ const TRANSACTION = {
   INVALID_SCHEDULE:
     "An operation has scheduled a call or a job with a wrong key, time, name, input or number of steps, or the chain's rules are too old for it.",
   TOO_MANY_SCHEDULED:
-    "The scheduler has used its share of five seconds or of the calls without priority, or schedules over 1,000 calls at once.",
+    "The scheduler has used its share of the deadlines in five seconds or of the waiting calls, or schedules over 1,000 calls at once.",
   JOB_EXISTS: "A job with this id is running or has failed. Wait for it, retry it or cancel it.",
   JOB_CHANGED:
     "An upgrade has removed an unfinished job, refuses its input, or gives it other entries. Cancel the job, or restore its definition and retry it.",

@@ -33,11 +33,13 @@ export interface CallPace {
   readonly busyUntil: number;
   /** Part of a node's time that other transactions have recently taken. */
   readonly load: number;
+  /** Steps that other transactions have to take before more such calls may be in flight. */
+  readonly owedSteps: number;
   /** The last block with such calls: the tier of its first one, and the time at which an ordinary node has executed them. */
   readonly last?: { readonly height: number; readonly tier: PacedTier; readonly doneAt: number } | undefined;
 }
 
-export const IDLE_PACE: CallPace = { usedUntil: { chain: 0, parties: 0 }, busyUntil: 0, load: 0 };
+export const IDLE_PACE: CallPace = { usedUntil: { chain: 0, parties: 0 }, busyUntil: 0, load: 0, owedSteps: 0 };
 
 export interface BlockWork {
   readonly height: number;
@@ -54,18 +56,20 @@ export interface BlockWork {
 /** The pace after a block. Calls use no share on a chain that nobody else uses. */
 export function advancePace(before: CallPace, work: BlockWork): CallPace {
   const { height, time, steps, tier } = work;
-  const doneAt = time + Math.max(REST_MIN_MS, Math.ceil((steps.chain + steps.parties) / STEPS_A_MS));
+  const pacedSteps = steps.chain + steps.parties;
+  const owedSteps = Math.max(0, (tier === undefined ? before.owedSteps : pacedSteps + 1) - work.otherSteps);
+  const doneAt = time + Math.max(REST_MIN_MS, Math.ceil(pacedSteps / STEPS_A_MS));
   const last = tier === undefined ? before.last : { height, tier, doneAt };
   const busyUntil = work.hasSubmitted ? time + BUSY_MS : before.busyUntil;
   const load =
     before.load * Math.max(0, 1 - (time - work.parentTime) / LOAD_MS) + work.otherSteps / STEPS_A_MS / LOAD_MS;
-  if (time >= busyUntil) return { ...before, load, last };
+  if (time >= busyUntil) return { ...before, load, owedSteps, last };
   const advance = (each: PacedTier, share: number): number => {
     const from = Math.max(before.usedUntil[each], time - BURST_MS);
     return Math.min(from + steps[each] / (share * STEPS_A_MS), time + AHEAD_MAX_MS);
   };
   const parties = advance("parties", PARTIES_SHARE / (1 + Math.min(1, load / HIGH_LOAD)));
-  return { usedUntil: { chain: advance("chain", CHAIN_SHARE), parties }, busyUntil, load, last };
+  return { usedUntil: { chain: advance("chain", CHAIN_SHARE), parties }, busyUntil, load, owedSteps, last };
 }
 
 /** Time from which the next call of a tier may run, ms. */

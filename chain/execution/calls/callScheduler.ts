@@ -142,7 +142,8 @@ export class CallScheduler {
   #cancel(key: string): boolean {
     const { state, charge, hasShares } = this.#setting;
     charge(OPERATIONS, key.length);
-    if (!isKey(key)) return false;
+    // The key of a failed repetition can be longer than those that `schedule` takes.
+    if (!(hasShares ? key.isWellFormed() : isKey(key))) return false;
     if (hasShares) dismissFailedCall(state, key);
     const call = callWithKey(state, key);
     if (call === undefined) return false;
@@ -158,7 +159,8 @@ export class CallScheduler {
     const { transactionCalls } = SCHEDULE_LIMITS;
     // One call too many exceeds the budget, which fails the transaction.
     charge(this.#ordinal === transactionCalls ? Number.POSITIVE_INFINITY : OPERATIONS, key.length);
-    const failed = hasShares && isKey(key) && !callWithKey(state, key) ? dismissFailedCall(state, key) : undefined;
+    const failed =
+      hasShares && key.isWellFormed() && !callWithKey(state, key) ? dismissFailedCall(state, key) : undefined;
     if (failed === undefined) return false;
     const { payload, steps, party, places, plannedAt, hasRepeated } = failed;
     charge(0, payload.length);

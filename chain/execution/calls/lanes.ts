@@ -5,6 +5,7 @@
  *     PREFIX l LANE NONCE          a call of the lane
  *     PREFIX t TIER NONCE LANE     the lane's next turn, whose nonce says when it begins
  *     PREFIX u LANE                that turn, and the steps that it has used
+ *     PREFIX z LANE                the time until which it rests after an overlong call
  */
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import { scheduledNonce, timeInNonce } from "../../block/scheduledCall.ts";
@@ -12,7 +13,7 @@ import { NONCE_BYTES } from "../../constants.ts";
 import type { StateAccess, StateView } from "../application.ts";
 import { addCall, CHAIN_PARTY, queueOf, readCall, removeCall, SCHEDULE_PREFIX, type WaitingCall } from "../schedule.ts";
 import { SCHEDULE_LIMITS } from "./limits.ts";
-import { encodeText, findFirstSuffix, parseRecord, writeRecord } from "./records.ts";
+import { encodeText, findFirstSuffix, parseRecord, readCounter, writeRecord } from "./records.ts";
 
 /** Calls run with priority, on the share of the chain itself, or on that of the parties. */
 export const TIERS = ["priority", "chain", "parties"] as const;
@@ -52,6 +53,18 @@ export function dequeueCall(state: StateAccess, call: WaitingCall, moment: Momen
   updateTurn(state, lane, moment, steps);
 }
 
+/**
+ * Lets a party's lane rest after a call that took far more steps than it named, as one heavy entry of a job can. The units are
+ * large, so that code which stands in for the named code rarely counts another number of them.
+ */
+export function restLane(state: StateAccess, call: WaitingCall, moment: Moment, steps: number): void {
+  const units = Math.floor(steps / SCHEDULE_LIMITS.blockSteps);
+  if (units === 0 || call.kind !== "background" || call.party === CHAIN_PARTY) return;
+  const lane = nameLane(call);
+  writeRecord(state, `${SCHEDULE_PREFIX}z${lane}`, moment.time + units * SCHEDULE_LIMITS.restMs);
+  updateTurn(state, lane, moment, 0);
+}
+
 /** The earliest turn of a tier, with the first call of its lane. */
 export function findFirstTurn(state: StateView, tier: Tier): { start: string; call: WaitingCall } | undefined {
   const turn = findFirstSuffix(state, `${SCHEDULE_PREFIX}t${tier}`);
@@ -81,7 +94,9 @@ function updateTurn(state: StateAccess, lane: string, moment: Moment, steps: num
   const locate = ({ tier, start }: Turn): string => `${SCHEDULE_PREFIX}t${tier}${start}${lane}`;
   const before = (parseRecord(state.get(key)) ?? undefined) as Turn | undefined;
   const first = findFirstCall(state, lane);
-  const turn = first && chooseTurn(first, before && { ...before, steps: before.steps + steps }, moment);
+  const restsUntil = readCounter(state, `${SCHEDULE_PREFIX}z${lane}`);
+  if (restsUntil > 0 && restsUntil <= moment.time) state.delete(`${SCHEDULE_PREFIX}z${lane}`);
+  const turn = first && chooseTurn(first, before && { ...before, steps: before.steps + steps }, moment, restsUntil);
   if (JSON.stringify(turn) === JSON.stringify(before)) return;
   if (before !== undefined) state.delete(locate(before));
   if (turn === undefined) return state.delete(key);
@@ -89,14 +104,14 @@ function updateTurn(state: StateAccess, lane: string, moment: Moment, steps: num
   writeRecord(state, key, turn);
 }
 
-function chooseTurn(first: WaitingCall, current: Turn | undefined, moment: Moment): Turn {
+function chooseTurn(first: WaitingCall, current: Turn | undefined, moment: Moment, restsUntil: number): Turn {
   const tier = first.party === CHAIN_PARTY ? "chain" : "parties";
   const queueAt = (time: number): Turn => {
     return { tier, start: toBinaryString(scheduledNonce(time, { ...moment, ordinal: 0 })), steps: 0 };
   };
   const dueAt = timeInNonce(first.nonce);
-  const recovery = findCapRecovery(moment, first.account);
-  if (recovery > dueAt) return queueAt(recovery);
+  const heldUntil = Math.max(restsUntil, findCapRecovery(moment, first.account));
+  if (heldUntil > Math.max(dueAt, moment.time)) return queueAt(heldUntil);
   const isDue = dueAt <= moment.time;
   const start = toBinaryString(first.nonce);
   // A call that fell due behind a backlog has lost its priority, or those of many periods would claim it together.

@@ -10,10 +10,11 @@ import {
 import type { Dice } from "../world/dice.ts";
 import { createWorkApplication, RECEIPT } from "./application.ts";
 
-/** A call takes all the steps that it names. */
 export interface PlannedCall extends CallTerms {
   readonly key: string;
   readonly steps: number;
+  /** Steps that it takes, if they are not those that it names. */
+  readonly takes?: number;
   readonly afterMs?: number;
   /** Copies of itself that it schedules. The first has its key. */
   readonly copies?: number;
@@ -47,6 +48,7 @@ export function drawOrder(dice: Dice, member: number): CallOrder {
     steps: 100_000,
     afterMs: dice.pick([0, 300, 2_000]),
     fails: dice.chance(0.3),
+    ...(dice.chance(0.1) && { kind: "flexible", repeats: true, copies: 1, afterMs: 2_000 }),
   });
   return { schedule: Array.from({ length: 3 }, drawCall), cancel: drawKey(), retry: drawKey() };
 }
@@ -72,10 +74,10 @@ export function createCallApplication(): Application {
       const { scheduler, time, transactionId } = context;
       const given = JSON.parse(fromUtf8(payload) ?? "") as CallOrder | PlannedCall;
       if ("key" in given) {
-        steps += given.steps;
-        if (given.fails === true) throw new TransactionFailed("FAILED", "the payload says so");
+        steps += given.takes ?? given.steps;
         for (let copy = 0; copy < (given.copies ?? 0); copy++)
           schedulePlanned(scheduler, time, { ...given, key: copy === 0 ? given.key : `${transactionId?.()}/${copy}` });
+        if (given.fails === true) throw new TransactionFailed("FAILED", "the payload says so");
         return RECEIPT;
       }
       for (const call of given.schedule ?? []) schedulePlanned(scheduler, time, call);

@@ -68,6 +68,8 @@ function drawCalls(dice: Dice): PlannedCall[] {
       kind,
       steps: dice.pick([1e6, 1e7]),
       copies: dice.pick([1, 2, 8]),
+      // One entry of a job may take the steps of a transaction.
+      ...(kind === "background" && dice.chance(0.3) && { takes: CALL_STEPS_MAX }),
     };
   });
 }

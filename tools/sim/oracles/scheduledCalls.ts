@@ -36,6 +36,8 @@ interface Call {
   /** The earliest and the latest time for which the chain may have scheduled it. */
   readonly at: number;
   readonly latestAt: number;
+  /** The time that the application has named. */
+  readonly plannedAt: number;
   /** The end of its nonce, hex. */
   readonly origin: string;
 }
@@ -111,7 +113,7 @@ export class ScheduleOracle {
       const actions = this.#actions.get(toHex(transactionIds.subarray(32 * index, 32 * index + 32))) ?? [];
       const caller = { height, index, time, author: decoded.value.author, party: call?.party };
       if (!isFailure(elementAt(receipts, index))) this.#apply(actions, caller);
-      else if (call !== undefined && this.#hasKinds) this.#failed.set(call.key, call);
+      else if (call !== undefined && this.#hasKinds) this.#onFailed(call, actions, caller);
       this.#mayForgetFailures ||= this.#failed.size > FAILURES_KEPT;
     }
     this.#actions.clear();
@@ -139,11 +141,22 @@ export class ScheduleOracle {
     if (call?.payload !== payload || at < call.at || at > Math.min(time, call.latestAt))
       this.#fail("a scheduled call runs once, and not before its time", payload);
     this.#remove(call.key);
-    if (call.kind === undefined || this.#hadCaps) return call;
+    // Only a flexible call remembers a time that had already passed.
+    const taken = call.kind === "flexible" ? call : { ...call, plannedAt: at };
+    if (call.kind === undefined || this.#hadCaps) return taken;
     const lane = `${call.kind} ${call.party}`;
     if (nonce < (this.#lastNonces.get(lane) ?? "")) this.#fail("a party's calls of one kind run in order", payload);
     this.#lastNonces.set(lane, nonce);
-    return call;
+    return taken;
+  }
+
+  /** The successor of a repeating call outlasts its failure, which is then kept under another key. */
+  #onFailed(call: Call, [first]: readonly Action[], caller: Caller): void {
+    const repeats =
+      first?.does === "schedule" && first.repeats === true && first.kind === "flexible" && first.key === call.key;
+    if (repeats) this.#apply([first], caller);
+    const key = repeats ? `${call.key}@${call.plannedAt}` : call.key;
+    if (!this.#byKey.has(key)) this.#failed.set(key, { ...call, key });
   }
 
   #apply(actions: readonly Action[], caller: Caller): void {
@@ -167,7 +180,12 @@ export class ScheduleOracle {
   #findWanted(action: Action, { party, author }: Caller): Omit<Call, "latestAt" | "origin"> | undefined {
     if (action.does === "schedule") {
       const kind = (this.#hasKinds ? action.kind : undefined) ?? (party === undefined ? "deadline" : undefined);
-      return { ...action, kind, party: party ?? action.party ?? author ?? "" };
+      return {
+        ...action,
+        kind,
+        plannedAt: Math.max(0, Math.ceil(action.at)),
+        party: party ?? action.party ?? author ?? "",
+      };
     }
     if (action.does === "cancel") return undefined;
     const failed = this.#failed.get(action.key) ?? this.#fail("only a failed call runs again", action.key);

@@ -15,7 +15,7 @@ const MEASURED_MS = 4_000;
  * @param slowness factor by which the nodes are slower than the steps say
  */
 function measure(engine, jobs: string[], { underWay = 1, steps = 3_000_000, slowness = 1 } = {}) {
-  const plan = (key: string) => ({ key, kind: "background", steps, copies: 1 }) as const;
+  const plan = (key: string) => ({ key, kind: "background", steps: 10_000_000, takes: steps, copies: 1 }) as const;
   const application = () => ({
     ...createCallApplication(),
     prepare(_state, _version, _rules, { scheduler, time }) {
