@@ -51,3 +51,34 @@ function measure(engine, jobs: string[], { underWay = 1, steps = 3_000_000, slow
     aheadMs: blocks.at(-1).header.time - node.timeMs,
   };
 }
+
+describe.each(["raft", "bft"])("%s", (engine) => {
+  it("A client keeps two thirds of its rate beside a member's heaviest calls, which go on", () => {
+    const [alone, beside] = [[], ["member"]].map((jobs) => measure(engine, jobs, { steps: 10_000_000 }));
+    expect(beside.writes).toBeGreaterThan((2 / 3) * alone.writes);
+    expect(beside.member).toBeGreaterThan(0.05);
+  });
+
+  it("A job runs at full speed on an idle chain, where the leader executes before the others", () => {
+    expect(measure(engine, ["member"], { underWay: 0 }).member).toBeGreaterThan(0.4);
+  });
+});
+
+it.each([1, 12])("A migration gets a large share beside a job and %i transactions under way", (underWay) => {
+  const { migration, member, longestMs } = measure("bft", ["migration", "member"], { underWay });
+  expect(migration).toBeGreaterThan(0.2);
+  expect(member).toBeGreaterThan(0.05);
+  expect(longestMs).toBeLessThan(1_000);
+});
+
+it("Writes go on beside a migration on nodes that are five times slower than the steps say", () => {
+  const { writes, longestMs } = measure("bft", ["migration"], { underWay: 4, slowness: 5 });
+  expect(writes).toBeGreaterThan(12);
+  expect(longestMs).toBeLessThan(2_000);
+});
+
+it("A light job that never ends makes at most fifty blocks a second, none ahead of the clock", () => {
+  const { blocks, aheadMs } = measure("raft", ["member"], { underWay: 0, steps: 1_000 });
+  expect(blocks).toBeLessThanOrEqual(MEASURED_MS / 20 + 1);
+  expect(aheadMs).toBeLessThanOrEqual(0);
+});

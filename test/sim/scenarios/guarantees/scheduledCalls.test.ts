@@ -92,8 +92,8 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
     const cluster = Cluster.open(4, { engine, tested });
     commit(cluster, 0, { set: { id: "s", at: 0, call: "split" } });
     // A block has room for 32 of them.
-    cluster.advance(200);
-    expect(waitingCalls(stateOf(cluster, 0), 1_000).length).toBeGreaterThan(100);
+    cluster.advance(100);
+    expect(waitingCalls(stateOf(cluster, 0), 1_000).length).toBeGreaterThan(64);
     commit(cluster, 1, { set: { id: "a", at: 0 } });
     commit(cluster, 1, { look: { id: "a" } });
     expect(viewOf(cluster, 1).looked.get("a")).toBe(true);
