@@ -19,6 +19,8 @@ const TRANSACTION = {
   JOB_EXISTS: "A job with this id is running or has failed. Wait for it, retry it or cancel it.",
   JOB_CHANGED:
     "An upgrade has removed an unfinished job, refuses its input, or gives it other entries. Cancel the job, or restore its definition and retry it.",
+  MIGRATION_MISSING:
+    "The code in force cannot go on with an unfinished migration. Propose a newly packed file that has this migration.",
   NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",
   NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
   OLD_FORM: "`asOf` cannot convert a value of an earlier version. Give `nextVersion` the option `history`.",

@@ -103,7 +103,8 @@ class ConvertedEntries implements StateAccess {
   range(...bounds: Bounds): Rows {
     const change = this.#change;
     const rows = this.#state.range(...bounds);
-    const [first, last] = [rows[0]?.key, rows.at(-1)?.key].sort();
+    const [, , , reverse] = bounds;
+    const [first, last] = [rows.at(reverse ? -1 : 0)?.key, rows.at(reverse ? 0 : -1)?.key];
     if (first === undefined) return rows;
     const marks = readMoved(this.#state, change.prefix, this.#marks, first, `${last}\0`, rows.length);
     const marked = new Set(marks.map(({ key }) => key));

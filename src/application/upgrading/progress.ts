@@ -62,7 +62,7 @@ export interface MigrationRecord {
 }
 
 export interface MigrationProgress extends Readonly<MigrationRecord> {
-  /** Those of the present pass; undefined after the last one. */
+  /** The collection and the cursor of the present pass; undefined after the last one. */
   readonly collection: string | undefined;
   readonly cursor: string | undefined;
   /** Why the migration stands still. The message names the collection and the key. */

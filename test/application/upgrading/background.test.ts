@@ -144,6 +144,8 @@ describe("a conversion that fails", () => {
     { place: 900, repair: first.nextVersion() },
   ])("names entry $place, lets the old version serve, and is repaired by other code", ({ place, repair }) => {
     const chains = reachPhase("building");
+    // The last pass is under way, so it comes only to entry 400.
+    chains.runUntil(() => chains.migration?.passes.at(-1)?.cursor !== "");
     write(chains, place, THROWS);
     const failure = runToFailure(chains);
     expect(failure).toContain("NEGATIVE: an amount is below zero");
