@@ -114,7 +114,10 @@ export function hostOf(
         if (hasPieces && first === "scheduler") return String(reach.scheduler !== undefined);
         if (hasPieces && first === "call") return JSON.stringify(reach.runningCall ?? null);
         if (hasPieces && first === "admit") return String(need("piece", name).admit(countSteps?.()));
-        if (hasPieces && first === "label") return void need("piece", name).label(second);
+        if (hasPieces && first === "label") {
+          need("piece", name).label(second);
+          return undefined;
+        }
         return producersText(need("producers", name));
       case "propose":
         charge(PROPOSAL_STEPS);
