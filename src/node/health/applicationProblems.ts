@@ -9,7 +9,7 @@ export function describeMigration({ status, isSkipped }: MigrationFacts): Proble
   const { version, serving, phase, entries, collection, failure } = status;
   const facts = { version, phase, entries };
   const subject = `the migration to version ${version} of the application`;
-  const done = `${entries.toLocaleString("en-US")} entries are done${collection === undefined ? "" : `, it is in ${collection}`}`;
+  const done = `${entries.toLocaleString("en-US")} entries are done${collection === undefined ? "" : `, at present in ${collection}`}`;
   switch (phase) {
     case "blocking": {
       const message = `writes wait for ${subject}: ${entries === 0 ? "another producer executes it" : done}`;

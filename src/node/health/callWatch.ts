@@ -118,7 +118,7 @@ function* findFailures({ block, execution }: BlockNode): Generator<CallFailure> 
 }
 
 function nameCall(payload: Uint8Array): string {
-  const [[operation = "", input] = []] = Object.entries(Object(showValue(payload)) as Record<string, unknown>);
+  const [operation, input] = Object.entries(Object(showValue(payload)) as Record<string, unknown>)[0] ?? [""];
   if (operation === MIGRATION_CALL.name) return "the migration";
   const { name, id } = Object(input) as Record<string, unknown>;
   const isJob = operation === JOB_OPERATION && typeof name === "string";
