@@ -172,8 +172,11 @@ export const scheduledRoute = route({
       .string()
       .regex(/^\d{1,15}\.\d{1,5}$/, "must be the nextFailed of an earlier response")
       .optional()
-      .meta({ description: "nextFailed of the previous response" }),
-    jobCursor: z.string().optional().meta({ description: "nextJob of the previous response" }),
+      .meta({ description: "nextFailed of the previous response", example: "120.3" }),
+    jobCursor: z
+      .string()
+      .optional()
+      .meta({ description: "nextJob of the previous response", example: "netting/2026-01" }),
     limit: wholeNumber(1, 100).default(100).meta({ example: "20" }),
     at,
   }),

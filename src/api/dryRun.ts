@@ -24,7 +24,13 @@ const dryRunSchema = z.object({
   result: z.unknown().optional(),
   error: z.object({ code: z.string(), message: z.string(), applicationCode: z.string().optional() }).optional(),
   events: z.array(z.looseObject({})),
-  changes: z.array(entryChange).describe("in the order of collections and keys"),
+  changes: z
+    .array(
+      entryChange.extend({
+        oldForm: z.literal(true).optional().describe("before has the form of the previous version"),
+      }),
+    )
+    .describe("in the order of collections and keys"),
   scheduled: z
     .array(z.object({ key: z.string(), at: time, operation: z.unknown() }))
     .describe("the calls that it would schedule"),

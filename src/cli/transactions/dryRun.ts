@@ -38,11 +38,12 @@ function linesOf(answer: DryRun): string[] {
   return [
     ...(waits ?? [success]),
     ...answer.events.map((event) => `emits ${stringify(event)}`),
-    ...answer.changes.map(({ collection, key, before, after }) => {
+    ...answer.changes.map(({ collection, key, before, after, oldForm }) => {
       const entry = `${collection} ${stringify(key)}`;
       if (before === undefined) return `adds ${entry}: ${stringify(after)}`;
-      if (after === undefined) return `deletes ${entry}: ${stringify(before)}`;
-      return `changes ${entry}: ${stringify(before)} -> ${stringify(after)}`;
+      const stored = stringify(before) + (oldForm ? " (in the previous version's form)" : "");
+      if (after === undefined) return `deletes ${entry}: ${stored}`;
+      return `changes ${entry}: ${stored} -> ${stringify(after)}`;
     }),
     ...answer.scheduled.map(({ at, operation }) => `schedules ${stringify(operation)} for ${timeText(at)}`),
     ...end,

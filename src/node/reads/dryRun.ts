@@ -31,6 +31,7 @@ import { withApplicationCode } from "../../application/failureCode.ts";
 import { historyName } from "../../application/history/versions.ts";
 import { decodeJson, type DoneReceipt } from "../../application/json.ts";
 import { decodeKey } from "../../application/key.ts";
+import { makeOldFormTest } from "../../application/upgrading/storedForms.ts";
 import { countedSteps } from "../../application/trusted/steps.ts";
 import { tooLargeText } from "../../application/tooLarge.ts";
 import { boundedForQuery, QueryTooLarge } from "./queryState.ts";
@@ -196,15 +197,18 @@ function changesOf(
 ): DryRun["changes"] {
   const histories = new Set(described?.versioned?.map(historyName));
   const collections = new Set(described?.collections).difference(histories);
+  const hasOldForm = makeOldFormTest(state);
   return [...written.keys()].sort().flatMap((place) => {
     const collection = place.slice(0, place.indexOf("\0"));
     if (!collections.has(collection)) return [];
     const [before, after] = [state.get(place), written.get(place) ?? undefined];
-    if (before === after || (before && after && equalBytes(before, after))) return [];
+    const oldForm = before !== undefined && hasOldForm(place);
+    if (before === after || (before && after && !oldForm && equalBytes(before, after))) return [];
     return {
       collection,
       key: decodeKey(place.slice(collection.length + 1)),
       ...(before && { before: decodeJson(before) }),
+      ...(oldForm && { oldForm }),
       ...(after && { after: decodeJson(after) }),
     };
   });

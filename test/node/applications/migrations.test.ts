@@ -5,6 +5,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { LightClient } from "../../../src/client/light/index.ts";
 import { follow } from "../../../src/follow/follow.ts";
 import { openSqlite } from "../../../src/follow/sqlite.ts";
+import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 import { BILLS, euros, startPausedMigration } from "./pausedMigration.ts";
@@ -14,6 +15,17 @@ const root = scratchDirectory();
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 60_000 });
 const get = async ({ url }: SoleNode, path: string) => JSON.parse(await (await fetch(url + path)).text());
 const findProblem = ({ api }: SoleNode) => api.status().problems?.find(({ code }) => code.startsWith("MIGRAT"));
+
+async function checkExplorer({ url }: SoleNode): Promise<void> {
+  const browser = await openBrowser();
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  await page.goto(`${url}/#/collections/bills?reverse=true`);
+  await page.getByText("Save as CSV").click();
+  await eventually(() => page.locator("#shown").innerText()).toMatch(
+    /2,?999.*previous version.*3,?000.*nothing was saved: a migration/s,
+  );
+}
 
 test("A generator shows while writes wait for it, and its exception afterwards", async () => {
   let isHeld = true;
@@ -76,6 +88,9 @@ test("Readers go by the version that serves, and take no old form for the new on
   expect([await read(`key=${BILLS}`), await read("reverse=true")]).toEqual([old, old]);
   expect(await read("index=large&reverse=true")).toEqual({ ...old, indexed: true });
   expect(await read("index=amount&reverse=true")).toEqual({ ...old, indexed: 100 * BILLS });
+  const { changes } = await node.client.for("bills").dryRun({ settle: BILLS });
+  expect(changes).toMatchObject([{ before: old.value, oldForm: true }]);
+  if (CHROMIUM !== undefined) await checkExplorer(node);
   const light = await LightClient.open(node.genesis, [node.url]);
   expect((await light.entry("bills", 1)).value).toEqual({ amount: 100 });
   await expect(light.entry("bills", BILLS)).rejects.toThrow("a migration has yet to rewrite");
