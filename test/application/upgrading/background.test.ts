@@ -54,15 +54,15 @@ describe("a migration in the background", () => {
       const chains = new TwinChains(first);
       const seen = new Set<string>();
       chains.upgrade(second, isIsolated ? { tested: asOnNode(second, {}) } : {});
-      const thirdComesAt = isIsolated ? Infinity : below(24);
-      for (let piece = 0; chains.migration !== undefined; piece++) {
+      let piecesBeforeThird = isIsolated ? Infinity : below(16);
+      while (chains.migration !== undefined) {
         const { phase, cursor, sweeps } = chains.migration;
         seen.add(cursor === undefined && sweeps[0]?.into !== undefined ? "moving a shadow" : phase);
         for (let count = 0; count < (isIsolated ? 2 : 6); count++) actAtRandom(chains, below);
-        if (piece === thirdComesAt) chains.upgrade(third);
+        if (piecesBeforeThird-- === 0) chains.upgrade(third);
         expect(chains.runPiece(), chains.migration?.failure?.message).toBe(true);
       }
-      chains.finish(isIsolated ? 2 : 3);
+      chains.finish(piecesBeforeThird < 0 ? 3 : 2);
       expect([...seen].sort()).toEqual(["building", "converting", "moving a shadow"]);
     },
     120_000,
