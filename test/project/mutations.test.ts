@@ -117,6 +117,7 @@ const TAGS = [
   "time",
   "fairness",
   "inputs",
+  "migrations",
   "accounts",
   "sandbox",
   "health",
