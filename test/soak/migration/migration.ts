@@ -2,6 +2,7 @@
  * Four producers upgrade the registry under load, to another form of its certificates and a new index. Meanwhile a producer is
  * killed, a backup is restored, and a node joins by a snapshot. A fault is noted, and the soak goes on.
  */
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { nodePorts } from "../../../src/directory/network.ts";
@@ -21,6 +22,7 @@ const COMMAND_TIMEOUT_MS = 7_200_000;
 const CATCH_UP_TIMEOUT_MS = 900_000;
 /** A new node has to execute so many blocks of the producers. Each of them names the hash of the state. */
 const FOLLOWED_BLOCKS = 20;
+const KILL_AFTER_MS = 3_000;
 const PACKED = "registry-2.cairn";
 const SWITCHED = ["converting", "after"];
 
@@ -48,6 +50,8 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
     return { figures, faults };
   } finally {
     await new NetworkProcesses(operator.nodes).endAll("SIGKILL");
+    for (const { node } of operator.nodes.filter(({ pid }) => pid !== undefined))
+      cpSync(`${node.dir}.log`, join(kept, "logs", `${node.name}.log`));
   }
 }
 
@@ -68,6 +72,8 @@ async function measureUpgrade(operator: Operator, issuers: Issuers, options: Soa
   };
   const disturbBuilding = async (): Promise<void> => {
     await timeline.awaitPhase("building", ...SWITCHED);
+    // Otherwise nobody could tell whether the kill or the new code has caused a wait.
+    await sleep(KILL_AFTER_MS);
     await attempt("kill and restart", () => operator.killProducer());
     await attempt("backup and restore", () => operator.restoreBackup());
   };

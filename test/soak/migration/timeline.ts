@@ -1,7 +1,7 @@
 /** Watches the producers during an upgrade, and sums up waits and memory by phase. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeProcess } from "../../../tools/network/processes.ts";
-import { residentMegabytesOf } from "../../../tools/network/usage.ts";
+import { processorSecondsOf, residentMegabytesOf } from "../../../tools/network/usage.ts";
 import type { SoakReport } from "../underLoad.ts";
 import type { Write } from "./issuers.ts";
 
@@ -16,6 +16,8 @@ const STUCK_MS = 300_000;
 interface Phase {
   readonly name: string;
   readonly beganAt: number;
+  /** CPU time that the first producer has used before. */
+  readonly usedSeconds: number;
   /** The most that each producer has held. */
   megabytes: number[];
 }
@@ -66,11 +68,12 @@ export class Timeline {
     this.#endedAt = performance.now();
     await this.#watching;
     const figures = { "all phases": this.#describeWrites(this.#writes) };
-    for (const [index, { name, beganAt, megabytes }] of this.#phases.entries()) {
+    for (const [index, { name, beganAt, usedSeconds, megabytes }] of this.#phases.entries()) {
       const endedAt = this.#phases[index + 1]?.beganAt ?? this.#endedAt;
       const writes = this.#writes.filter((each) => each.beganAt >= beganAt && each.beganAt < endedAt);
+      const cpu = formatSeconds(1_000 * ((this.#phases[index + 1]?.usedSeconds ?? this.#measureCpu()) - usedSeconds));
       figures[`${index + 1}. ${name}`] =
-        `${formatSeconds(endedAt - beganAt)}; ${this.#describeWrites(writes)}; at most MB ${megabytes.join(" ")}`;
+        `${formatSeconds(endedAt - beganAt)}, CPU of node0 ${cpu}; ${this.#describeWrites(writes)}; at most MB ${megabytes.join(" ")}`;
     }
     return { figures, faults: [...this.#findFaults()] };
   }
@@ -87,8 +90,12 @@ export class Timeline {
   }
 
   #enter(name: string): void {
-    this.#phases.push({ name, beganAt: performance.now(), megabytes: this.#measureMemory() });
+    this.#phases.push({ name, beganAt: performance.now(), usedSeconds: this.#measureCpu(), megabytes: this.#measureMemory() });
     this.print("the phase begins");
+  }
+
+  #measureCpu(): number {
+    return processorSecondsOf(this.#nodes[0].pid);
   }
 
   #measureMemory(): number[] {
@@ -103,7 +110,8 @@ export class Timeline {
       phase.megabytes = megabytes.map((each, index) => Math.max(each, phase.megabytes[index]));
       if (performance.now() < printed.at + PRINT_EVERY_MS) continue;
       const writes = this.#describeWrites(this.#writes.slice(printed.writes));
-      this.print([this.#progress.text, writes, `MB ${megabytes.join(" ")}`].filter(Boolean).join("; "));
+      const cpu = `CPU of node0 ${formatSeconds(1_000 * this.#measureCpu())}`;
+      this.print([this.#progress.text, writes, cpu, `MB ${megabytes.join(" ")}`].filter(Boolean).join("; "));
       printed = { at: performance.now(), writes: this.#writes.length };
     }
   }
