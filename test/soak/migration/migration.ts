@@ -22,6 +22,8 @@ const COMMAND_TIMEOUT_MS = 7_200_000;
 const CATCH_UP_TIMEOUT_MS = 900_000;
 /** A new node has to execute so many blocks of the producers. Each of them names the hash of the state. */
 const FOLLOWED_BLOCKS = 20;
+/** A node sizes its caches by its memory. On a large machine they would hold the whole state, and hide any other growth. */
+const AS_IF_4_GIB = "--import=data:text/javascript,process.constrainedMemory=()=>2**32";
 const KILL_AFTER_MS = 3_000;
 const PACKED = "registry-2.cairn";
 const SWITCHED = ["converting", "after"];
@@ -33,6 +35,8 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
   note(`  copying the chain to ${dir}, and starting it`);
   const consortium = copyChain(kept, dir);
   const operator = new Operator(consortium, options.port);
+  const { NODE_OPTIONS = "" } = process.env;
+  process.env.NODE_OPTIONS = `${NODE_OPTIONS} ${AS_IF_4_GIB}`;
   try {
     await Promise.all([operator.pack(), consortium.startAll()]);
     const issuers = new Issuers(consortium);
@@ -49,6 +53,7 @@ export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport
     faults.push(...checkFinalState(consortium.nodes[0].node.dir, entries, issuers.writes));
     return { figures, faults };
   } finally {
+    process.env.NODE_OPTIONS = NODE_OPTIONS;
     await new NetworkProcesses(operator.nodes).endAll("SIGKILL");
     for (const { node } of operator.nodes.filter(({ pid }) => pid !== undefined))
       cpSync(`${node.dir}.log`, join(kept, "logs", `${node.name}.log`));

@@ -90,7 +90,12 @@ export class Timeline {
   }
 
   #enter(name: string): void {
-    this.#phases.push({ name, beganAt: performance.now(), usedSeconds: this.#measureCpu(), megabytes: this.#measureMemory() });
+    this.#phases.push({
+      name,
+      beganAt: performance.now(),
+      usedSeconds: this.#measureCpu(),
+      megabytes: this.#measureMemory(),
+    });
     this.print("the phase begins");
   }
 
