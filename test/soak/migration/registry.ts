@@ -6,15 +6,17 @@ import { application, collection } from "../../../src/application/index.ts";
 import { loadPacked } from "../../../src/application/loading/loadApplication.ts";
 import { readPacked } from "../../../src/application/loading/packedFile.ts";
 import { orThrow } from "../../../src/cli/error.ts";
-import { firstStateBeside } from "../../../src/directory/firstStateFile.ts";
-import type { NetworkNode } from "../../../src/directory/network.ts";
+import { installedCodeOf } from "../../../src/directory/findApplication.ts";
+import { FIRST_STATE_FILE, firstStateBeside } from "../../../src/directory/firstStateFile.ts";
+import { toGenesis } from "../../../src/directory/genesisFile.ts";
+import { fillFirstState } from "../../../src/node/disk/firstState.ts";
 import { FoundingState } from "../../../src/snapshot/foundingState.ts";
 import { MODES } from "../../../src/system/ownership.ts";
 import { PACKAGE, writeProject } from "../../../tools/bench/project.ts";
 import { keepChain } from "../../../tools/bench/years/keptChains.ts";
 import { Consortium } from "../../../tools/consortium/consortium.ts";
-import { NodeProcess } from "../../../tools/network/processes.ts";
-import { scratchDirectory } from "../../fixtures/resources.ts";
+import { ChainFiller } from "../../../tools/network/chainFiller.ts";
+import { openDirectory } from "../../../tools/network/offlineChain.ts";
 import type { SoakOptions } from "../underLoad.ts";
 
 export const PRODUCERS = 4;
@@ -48,19 +50,24 @@ export function provideRegistry(options: Pick<SoakOptions, "dir" | "entries" | "
       onFounded: (genesisFile, packedFile) => addCertificates(genesisFile, packedFile, options),
     });
     options.note("  making state.db");
-    await makeStateDatabase(nodes[0].node);
+    await makeDatabases(nodes.map(({ node }) => node.dir));
     return nodes.map(({ node }) => node);
   });
 }
 
-/** A first start reads the whole state to build its tree. A copy of the node does that, so that the chain stays unused. */
-async function makeStateDatabase(node: NetworkNode): Promise<void> {
-  const dir = join(scratchDirectory(), "node");
-  cpSync(node.dir, dir, { recursive: true });
-  const copy = new NodeProcess({ ...node, dir });
-  await copy.start();
-  await copy.end("SIGTERM");
-  cpSync(join(dir, "state.db"), join(node.dir, "state.db"));
+/** Makes state.db and an empty block. Without a block, every node would read the whole state at its start, to build the tree. */
+async function makeDatabases(dirs: readonly string[]): Promise<void> {
+  const directories = dirs.map(openDirectory);
+  const [{ dir, genesis }] = directories;
+  const code = installedCodeOf(genesis.application.name, undefined, dir).application;
+  await fillFirstState(dir, toGenesis(genesis), code, join(dir, FIRST_STATE_FILE));
+  const keys = directories.map(({ key }) => key);
+  const filler = await ChainFiller.open({ dir, genesis, application: code, keys, view: 1 });
+  try {
+    await filler.finish([filler.make(0)], true);
+  } finally {
+    await filler.close();
+  }
 }
 
 /** Writes a project with version 2 into an empty directory. @returns its module */
