@@ -90,7 +90,9 @@ export class Flooder {
     this.counts.offered += length;
     return Array.from({ length }, (_, index) => {
       const lifeMs = kind === "expiring" ? this.#dice.pick([0, 50, 300]) : undefined;
-      const bytes = workload.sign(this.#node, this.#payload, this.#dice.integer(...AUTHORS), lifeMs);
+      // A call with the same key would replace the one that waits.
+      const payload = kind === "calls" ? this.#makePayload() : this.#payload;
+      const bytes = workload.sign(this.#node, payload, this.#dice.integer(...AUTHORS), lifeMs);
       // The oracles do not learn of a transaction with a false signature, so no block may have it.
       if (kind === "badlySigned" && index === length - 1) return bytes.fill(0, -8);
       oracles.transactions.submitted(toHex(transactionId(bytes)));
@@ -113,7 +115,7 @@ export class Flooder {
       case "badlySigned":
         return encodeWork(countWork(1));
       case "calls":
-        return encodeOrder({ schedule: this.#plan.calls });
+        return encodeOrder({ schedule: this.#plan.calls.map((call) => ({ ...call, key: `${call.key}/${this.counts.offered}` })) });
       case "proposals":
         return this.#makeProposal();
     }
