@@ -6,9 +6,11 @@
  * named code. Steps end only the pieces of heavy entries, and only at a power of two, so that a few more rarely matter.
  */
 import type { PieceControl } from "./application.ts";
+import { SCHEDULE_LIMITS } from "./calls/limits.ts";
 import type { BudgetedState } from "./executionBudget.ts";
 import { appendToFailure, isFailure } from "./failure.ts";
 import { CALL_STEPS_MAX } from "./isolation.ts";
+import { CHAIN_PARTY, type WaitingCall } from "./schedule.ts";
 
 /** Use after which a piece takes no further entry. Results depend on these values. */
 const PIECE = { operations: 800, bytes: 256 * 1024, steps: 4_000_000 } as const;
@@ -36,15 +38,16 @@ export class PieceSize implements PieceControl {
   }
 
   /**
-   * Attempts the call at most three times: at full size, with about half the entries, and with one. A single entry has the
-   * steps of a transaction, since a transaction has written it.
+   * Attempts the call at most three times: at full size, with about half the entries, and with one. In a migration, a single
+   * entry has the steps of a transaction, since a transaction has written it.
    * @param attempt executes the call, and undoes its changes if it fails
    * @returns the last receipt
    */
-  run(steps: number, attempt: (stepsMax: number) => Uint8Array): Uint8Array {
+  run({ steps, party }: WaitingCall, attempt: (stepsMax: number) => Uint8Array): Uint8Array {
+    const entrySteps = party === CHAIN_PARTY ? CALL_STEPS_MAX : SCHEDULE_LIMITS.entrySteps;
     const attemptWith = (entriesMax: number): Uint8Array => {
       [this.#entries, this.#entriesMax, this.#label] = [0, entriesMax, undefined];
-      return attempt(entriesMax === 1 ? CALL_STEPS_MAX : steps);
+      return attempt(entriesMax === 1 ? entrySteps : steps);
     };
     let receipt = attemptWith(Number.POSITIVE_INFINITY);
     if (isFailure(receipt) && this.#entries > 2) receipt = attemptWith(2 ** (31 - Math.clz32(this.#entries - 1)));

@@ -15,6 +15,8 @@ export const SCHEDULE_LIMITS = {
   steps: 1_000_000,
   stepsMin: 100_000,
   stepsMax: 10_000_000,
+  /** Steps of a single entry of a party's job. With many more, its block would outlast the turns of honest BFT leaders. */
+  entrySteps: 25_000_000,
   /** Steps with priority that can be due in one period: those of deadlines, and those of flexible calls. */
   deadlineSteps: 100_000_000,
   flexibleSteps: 20_000_000,

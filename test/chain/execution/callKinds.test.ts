@@ -18,16 +18,16 @@ const MIDNIGHT = Math.ceil(START_TIME / DAY_MS + 1) * DAY_MS;
 const sets = singleSet(testGenesis().configuration);
 
 /** @param onCall does the work of a call, and can return its steps */
-function openChain(onCall: (key: string, scheduler: Scheduler) => unknown = () => 0, prepare?) {
+function openChain(onCall: (key: string, scheduler: Scheduler, context) => unknown = () => 0, prepare?) {
   const { setting } = makeSetting(testGenesis());
   const { state } = setting;
   const ran: string[] = [];
   let [height, time, steps] = [0, START_TIME, 0];
   let submitted;
-  const execute = (payload, _, { scheduler, isScheduled }) => {
+  const execute = (payload, _, { scheduler, isScheduled, ...context }) => {
     if (!isScheduled) return utf8(JSON.stringify(submitted(scheduler) ?? null));
     ran.push(JSON.parse(fromUtf8(payload)).key);
-    steps += Number(onCall(ran.at(-1), scheduler)) || 0;
+    steps += Number(onCall(ran.at(-1), scheduler, context)) || 0;
     return utf8("done");
   };
   const application = { ...setting.application, execute, prepare, usedSteps: () => steps, standsForIsolated: true };
@@ -199,6 +199,17 @@ it("A party's jobs rest after a piece with the steps of a whole transaction, als
   chain.addAll(["a1", "b"], "background");
   chain.run();
   expect([chain.ran, nextCallTime(chain.state)]).toEqual([["a0", "b"], MIDNIGHT + 20_000]);
+});
+
+it("A single entry of a party's job has fewer steps than one of a migration", () => {
+  const granted = {};
+  const chain = openChain(
+    (key, _, { piece, stepsMax }) => ((granted[key] = stepsMax), piece.admit(), jam()),
+    (...given) => void add(given[3].scheduler, "migration", "background"),
+  );
+  chain.addAll(["job"], "background");
+  chain.run(MIDNIGHT);
+  expect(granted).toEqual({ migration: 100_000_000, job: 25_000_000 });
 });
 
 it("Calls of rules 6 keep their priority under rules 7, and those without it still run", () => {

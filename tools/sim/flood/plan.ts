@@ -1,4 +1,5 @@
 /** Draws what the members do in a run with a flood. */
+import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { Dice } from "../world/dice.ts";
 import { countWork, type Work } from "./application.ts";
@@ -68,8 +69,9 @@ function drawCalls(dice: Dice): PlannedCall[] {
       kind,
       steps: dice.pick([1e6, 1e7]),
       copies: dice.pick([1, 2, 8]),
-      // One entry of a job may take the steps of a transaction.
-      ...(kind === "background" && dice.chance(0.3) && { takes: CALL_STEPS_MAX }),
+      // A piece of a job can take three attempts.
+      ...(kind === "background" &&
+        dice.chance(0.3) && { takes: 2 * SCHEDULE_LIMITS.stepsMax + SCHEDULE_LIMITS.entrySteps }),
     };
   });
 }
