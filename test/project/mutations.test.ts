@@ -117,6 +117,8 @@ const TAGS = [
   "time",
   "fairness",
   "inputs",
+  "history",
+  "jobs",
   "migrations",
   "accounts",
   "sandbox",
