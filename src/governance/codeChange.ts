@@ -21,7 +21,7 @@ export type CodeChange = {
   readonly [Kind in NameKind]?: {
     readonly added: readonly string[];
     readonly removed: readonly string[];
-    /** Those whose input has another schema, if there are any. */
+    /** Names whose input has another schema, if there are any. */
     readonly changed?: readonly string[];
   };
 };

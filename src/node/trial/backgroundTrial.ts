@@ -17,7 +17,7 @@ import { saveRecord } from "../../application/upgrading/walks.ts";
 import type { StateCopy, Survey } from "./stateCopy.ts";
 import type { TrialChain } from "./trialChain.ts";
 
-/** Time, and memory for writes. */
+/** Processor time, and memory for writes. */
 interface Budget {
   readonly ms: number;
   readonly bytes: number;
@@ -25,7 +25,9 @@ interface Budget {
 
 /** The passes of a building phase share this budget. */
 const BUDGET: Budget = { ms: 3_000, bytes: 24 * 2 ** 20 };
-/** Parts of it for the other walks. They find few faults, and run mainly to be timed. */
+/** Factor by which a busy machine may stretch that time. */
+const BUSY_TIMES = 2;
+/** Parts of the budget for the other walks. They find few faults, and run mainly to be timed. */
 const SHARES = { building: 1, converting: 0.3, sweep: 0.05 } as const;
 /** Memory that a written key takes besides its bytes. */
 const KEY_BYTES = 200;
@@ -44,6 +46,7 @@ interface Walk {
   readonly phase: MigrationProgress["phase"];
   rows: number;
   ms: number;
+  elapsedMs: number;
   bytes: number;
   approaches: number;
   isSampled: boolean;
@@ -101,9 +104,10 @@ export class BackgroundRun {
     // A piece may do a small collection in passing.
     for (const pass of before.passes.filter(isUnfinished)) this.#findWalk(before, pass);
     const walk = this.#findWalk(before);
-    const began = performance.now();
+    const [began, usedMs] = [performance.now(), readThreadMs()];
     const written = this.#chain.runCall();
-    walk.ms += performance.now() - began;
+    walk.ms += readThreadMs() - usedMs;
+    walk.elapsedMs += performance.now() - began;
     for (const [key, value] of written) walk.bytes += KEY_BYTES + key.length + (value?.length ?? 0);
     const after = readMigration(this.#copy.state);
     if (after === undefined) return;
@@ -116,7 +120,8 @@ export class BackgroundRun {
   }
 
   #skipAhead(record: MigrationProgress, walk: Walk): void {
-    const used = Math.max(walk.ms / walk.budget.ms, walk.bytes / walk.budget.bytes);
+    const ms = Math.max(walk.ms, walk.elapsedMs / BUSY_TIMES);
+    const used = Math.max(ms / walk.budget.ms, walk.bytes / walk.budget.bytes);
     const [pass, sweep] = [record.passes.find(isUnfinished), record.sweeps[0]];
     if (pass !== undefined) {
       const cursor = this.#chooseCursor(pass, walk.survey, 2 * used - 1);
@@ -160,6 +165,7 @@ export class BackgroundRun {
       phase,
       rows: 0,
       ms: 0,
+      elapsedMs: 0,
       bytes: 0,
       approaches: 0,
       isSampled: pass !== undefined && this.#thinned.has(pass.collection),
@@ -167,6 +173,12 @@ export class BackgroundRun {
     this.#walks.set(name, walk);
     return walk;
   }
+}
+
+/** Reads the processor time of this thread. Early releases of Node.js 22 lack it, and get the elapsed time. */
+function readThreadMs(): number {
+  const usage = (process as { threadCpuUsage?: () => NodeJS.CpuUsage }).threadCpuUsage?.();
+  return usage === undefined ? performance.now() : (usage.user + usage.system) / 1_000;
 }
 
 function nameWalk({ version, phase, passes, sweeps }: MigrationProgress, pass = passes.find(isUnfinished)): string {

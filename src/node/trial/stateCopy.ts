@@ -44,7 +44,7 @@ export class StateCopy {
     this.state = new State({ get, range }, height);
   }
 
-  /** Of the keys with a prefix, only those that the trial has written remain. */
+  /** Hides the keys with a prefix, except those that the trial has written. */
   hideStored(prefix: string): void {
     this.#hidden.push(prefix);
   }
