@@ -32,7 +32,7 @@ export const SCHEDULE_LIMITS = {
   blockCalls: 32,
   blockSteps: BLOCK_STEPS_MAX / 2,
   /** Time for which a lane rests for each `blockSteps` that one of its calls has taken, ms. */
-  restMs: 5_000,
+  restMs: 10_000,
 } as const;
 
 /** More than a call takes in a block besides its payload, bytes. */

@@ -23,7 +23,7 @@ function openChain(onCall: (key: string, scheduler: Scheduler, context) => unkno
   const { state } = setting;
   const ran: string[] = [];
   let [height, time, steps] = [0, START_TIME, 0];
-  let submitted;
+  let submitted, pace;
   const execute = (payload, _, { scheduler, isScheduled, ...context }) => {
     if (!isScheduled) return utf8(JSON.stringify(submitted(scheduler) ?? null));
     ran.push(JSON.parse(fromUtf8(payload)).key);
@@ -37,16 +37,17 @@ function openChain(onCall: (key: string, scheduler: Scheduler, context) => unkno
     const versions = { rules: chain.rules, application: 1 };
     const block = new BlockExecution(
       { ...setting, application, limits, versions, isTrial: true },
-      { ...place, sets, setsBefore: sets },
+      { ...place, pace, sets, setsBefore: sets },
     );
     const result = fill(block);
-    block.finish("0".repeat(64));
+    ({ pace } = block.finish("0".repeat(64)));
     return result;
   }
   const chain = {
     rules: 7,
     state,
     ran,
+    makeBlock,
     /** @returns the result of `use`, or why the block refuses the transaction */
     submit: (use: (scheduler: Scheduler) => unknown, at = 0) =>
       makeBlock(at, (block) => {
@@ -198,7 +199,7 @@ it("A party's jobs rest after a piece with the steps of a whole transaction, als
   chain.run(MIDNIGHT);
   chain.addAll(["a1", "b"], "background");
   chain.run();
-  expect([chain.ran, nextCallTime(chain.state)]).toEqual([["a0", "b"], MIDNIGHT + 20_000]);
+  expect([chain.ran, nextCallTime(chain.state)]).toEqual([["a0", "b"], MIDNIGHT + 40_000]);
 });
 
 it("A single entry of a party's job has fewer steps than one of a migration", () => {
@@ -210,6 +211,16 @@ it("A single entry of a party's job has fewer steps than one of a migration", ()
   chain.addAll(["job"], "background");
   chain.run(MIDNIGHT);
   expect(granted).toEqual({ migration: 100_000_000, job: 25_000_000 });
+});
+
+it.each([
+  [0, true],
+  [1, false],
+])("Whether a leader runs the next piece while %i blocks with pieces are uncommitted: %s", (uncommitted, runs) => {
+  const chain = openChain();
+  chain.addAll(["a", "b"], "background");
+  chain.run(MIDNIGHT, 1);
+  expect(chain.makeBlock(MIDNIGHT + 1_000, (block) => block.nextCall({ uncommitted }) !== undefined)).toBe(runs);
 });
 
 it("Calls of rules 6 keep their priority under rules 7, and those without it still run", () => {

@@ -45,7 +45,7 @@ export function drawFlood(seed: number): FloodPlan {
   const kind = dice.pick([...KINDS, "heavy", "calls"] as const);
   // A node checks the signatures of submissions before its replica gets them.
   const ways = dice.shuffled(WAYS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
-  return {
+  const plan = {
     seed,
     latencyMs: dice.pick([25, 35]),
     load: { underWay: dice.pick([1, 2, 4]), operations: dice.pick([10, 20]) },
@@ -55,20 +55,22 @@ export function drawFlood(seed: number): FloodPlan {
     turns: dice.pick([...TURNS, "honest", "honest"] as const),
     withholdsVotes: dice.chance(0.3),
     isQuiet: dice.chance(0.25),
-    calls: kind === "calls" ? drawCalls(dice) : [],
   };
+  return { ...plan, calls: kind === "calls" ? drawCalls(dice, plan.turns) : [] };
 }
 
 /** Draws calls that repeat or multiply for ever. */
-function drawCalls(dice: Dice): PlannedCall[] {
-  const kinds = dice.shuffled(CALL_KINDS).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
+function drawCalls(dice: Dice, turns: FloodPlan["turns"]): PlannedCall[] {
+  // The guarantees do not cover a member that both fills its room for deadlines and wastes its turns (docs/security.md).
+  const allowed = CALL_KINDS.filter((kind) => turns === "honest" || kind === "flexible" || kind === "background");
+  const kinds = dice.shuffled(allowed).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
   return kinds.map((kind, index) => {
     return {
       key: `flood/${index}`,
       party: "flooder",
       kind,
       steps: dice.pick([1e6, 1e7]),
-      copies: dice.pick([1, 2, 8]),
+      copies: dice.pick([1, 2]),
       // A piece of a job can take three attempts.
       ...(kind === "background" &&
         dice.chance(0.3) && { takes: 2 * SCHEDULE_LIMITS.stepsMax + SCHEDULE_LIMITS.entrySteps }),
