@@ -47,7 +47,7 @@ const FLOOD_MS = 30_000;
 /** A removal needs two commits in a row, after the proposal has reached the producer that submits it. */
 const REMOVAL_MS = 3 * INCLUSION_MS;
 /** A call without priority waits for the turns of the flooder's two lanes, and for an honest leader. */
-const CALL_DELAY_MS = 2 * INCLUSION_MS;
+const CALL_DELAY_MS = 3 * INCLUSION_MS;
 
 /** Runs a flood. The result follows from its plan alone. */
 export function runFlood(plan: FloodPlan, print?: (line: string) => void): FloodResult {
