@@ -13,10 +13,11 @@ const programmer = new Programmer(terminal);
 const agreements = new Guide("agreements", programmer)
   .learn("REQUEST", /: request ([0-9a-f]{64})/)
   .learn("ID", /^([0-9a-f]{64}) +irreversible/m);
+const deadlines = new Guide("deadlines", programmer);
 const PAGES = [
   ["purchases.ts", new Guide("accounts", programmer), "Write the application", "Try it"],
-  ["auctions.ts", new Guide("deadlines", programmer), "Schedule a call", "Try the auction"],
-  ["club.ts", new Guide("deadlines", programmer), "Run a job", "Try the club"],
+  ["auctions.ts", deadlines, "Schedule a call", "Try the auction"],
+  ["club.ts", deadlines, "Run a job", "Try the club"],
   ["orders.ts", agreements, "Write the application", "Try it"],
 ] as const;
 
