@@ -43,6 +43,8 @@ function beginMigration(engine: EngineName) {
   const cluster = Cluster.open(4, { engine, followers: 1, changes: "proposed", costs: true, tested });
   const findLedger = (index: number) => cluster.node(index).replica.ledger;
   cluster.simulation.proposeVersions(0, { application: 2 });
+  cluster.until("a node migrates", () => findLedger(0).isMigratingEarly, 2_000);
+  expect(findLedger(0).awaitsMigration).toBe(true);
   cluster.advance(2_000);
   const isUpgraded = (index: number): boolean => findLedger(index).versionsAt("irreversible").application === 2;
   const awaitEnd = (): number =>
