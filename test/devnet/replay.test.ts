@@ -29,7 +29,7 @@ async function replay(blocks: readonly Block[] | undefined, { afterMs = HOUR_MS,
   const seen: number[] = [];
   const code = application("runs", { runs: collection<number>() })
     .operation("begin", z.object({}), (_, __, { schedule, time }) => {
-      for (let call = 0; call < calls; call++) schedule(`run/${call}`, time + afterMs, "run", {});
+      for (let call = 0; call < calls; call++) schedule(`run/${call}`, time + afterMs, "run", {}, { deadline: true });
     })
     .operation("run", z.object({}), onlyScheduled, (_, { runs }, { schedule, time }) => {
       runs.set("all", (runs.get("all") ?? 0) + 1);
