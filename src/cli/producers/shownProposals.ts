@@ -124,11 +124,10 @@ function codeChangeText(change: CodeChange): string {
     : "only the chain's state";
   const kind = change.isolated ? `is isolated: it reaches ${reach}` : `is ${TRUSTED}`;
   const lines = NAME_KINDS.flatMap((name): [string, string][] => {
-    const { added = [], removed = [], changed = [] } = change[name] ?? {};
+    const { added = [], removed = [] } = change[name] ?? {};
     return [
       [`new ${name}`, added.join(", ")],
       [`removed ${name}`, removed.join(", ")],
-      [`${name} with another input`, changed.join(", ")],
     ];
   }).filter(([, names]) => names !== "");
   const otherwise =

@@ -11,7 +11,6 @@ interface Change {
   readonly key: unknown;
   readonly before?: unknown;
   readonly after?: unknown;
-  readonly oldForm?: true | undefined;
 }
 
 export function changeTable(changes: readonly Change[]): HTMLTableElement {
@@ -21,9 +20,8 @@ export function changeTable(changes: readonly Change[]): HTMLTableElement {
   return made;
 }
 
-function changeRow({ collection, key, before, after, oldForm }: Change): HTMLElement {
+function changeRow({ collection, key, before, after }: Change): HTMLElement {
   const entry = element("div", "", element("span", "faint", `${collection} `), entryLink(collection, key));
-  if (oldForm) entry.append(element("div", "warn", "The value before has the previous version's form."));
   return row(entry, differenceOf(before, after));
 }
 

@@ -45,7 +45,6 @@ function make() {
     }),
     health: () => health,
     usage: () => STATUS.usage,
-    calls: () => ({ total: 0 }),
     certificateValidTo: () => undefined,
     awaitingProposals: () => 0,
     evidence: () => [],
