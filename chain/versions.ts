@@ -53,6 +53,12 @@ export const CAP_RULES = 7;
 /** First rules by which BFT producers take a vote in place of an announcement, and leave long pauses out of a turn. */
 export const QUIET_RULES = 7;
 
+/** First rules by which an operation reads the history of an entry in the form of its own version. */
+export const FORM_RULES = 7;
+
+/** First version with kinds of calls, failed calls in the state, and work in pieces. */
+export const PIECE_RULES = 7;
+
 /** Greatest version that producers can decide on. It prevents a jump to a version that no program will ever have. */
 export const VERSION_MAX = 1_000_000;
 

@@ -36,6 +36,8 @@ export interface KeptPreparation {
 /** Keeps the last such work. Shorter work is not worth it. */
 export class Preparations {
   #kept: KeptPreparation | undefined;
+  /** How far the newest work has come, and what it threw. Only the node's status reads this. */
+  progress: { readonly version: number; yields: number; error?: unknown } | undefined;
 
   /** Gives the work to a block, which keeps it again when it is interrupted or done. */
   take(key: string): KeptPreparation | undefined {

@@ -8,7 +8,19 @@ tests:
       - { series: 'cairn_consensus_height{instance="a"}', values: "7x20" }
       - { series: 'cairn_mempool_size{instance="b"}', values: "5x20" }
       - { series: 'cairn_consensus_height{instance="b"}', values: "7+1x20" }
+      - { series: 'cairn_mempool_size{instance="c"}', values: "5x20" }
+      - { series: 'cairn_consensus_height{instance="c"}', values: "7x20" }
+      - { series: 'cairn_problem{instance="c",code="MIGRATION_STOPS_WRITES",severity="warning"}', values: "1x20" }
+      - { series: 'cairn_problem{instance="a",code="SCHEDULED_CALL_FAILED",severity="warning"}', values: "1x20" }
+      - { series: 'cairn_problem{instance="b",code="SCHEDULED_CALL_FAILED",severity="warning"}', values: "1x20" }
     alert_rule_test:
+      - eval_time: 1m
+        alertname: CairnScheduledCallFailed
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: A scheduled call or a job of the application has failed
+              action: cairn status names it. See "A call or job has failed" in monitoring.md.
       - eval_time: 5m
         alertname: CairnStandsStill
         exp_alerts:

@@ -11,7 +11,7 @@ groups:
           action: Start it again. The chain goes on while enough producers are up.
 
       - alert: CairnStandsStill
-        expr: cairn_mempool_size > 0 and changes(cairn_consensus_height[2m]) == 0
+        expr: cairn_mempool_size > 0 and changes(cairn_consensus_height[2m]) == 0 unless on (job, instance) cairn_problem{code="MIGRATION_STOPS_WRITES"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -142,6 +142,28 @@ groups:
         annotations:
           summary: "More is submitted to {{ $labels.job }} than the chain can take"
           action: cairn status names the heaviest members, authors and operations.
+
+      - alert: CairnMigrationStopsWrites
+        expr: max by (job) (cairn_problem{code="MIGRATION_STOPS_WRITES"}) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Writes have waited for a migration for 15 minutes"
+          action: cairn status shows its progress. Restart no node.
+
+      - alert: CairnMigrationFailed
+        expr: max by (job) (cairn_problem{code="MIGRATION_FAILED"}) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The migration to a new version of the application has failed"
+          action: cairn status says why. Propose corrected code.
+
+      - alert: CairnScheduledCallFailed
+        expr: max by (job) (cairn_problem{code="SCHEDULED_CALL_FAILED"}) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "A scheduled call or a job of the application has failed"
+          action: cairn status names it. See "A call or job has failed" in monitoring.md.
 
       - alert: CairnHistoryGap
         expr: cairn_problem{code="HISTORY_GAP"} == 1

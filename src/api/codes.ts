@@ -13,11 +13,17 @@ const TRANSACTION = {
   NOT_AN_OPERATION: "The payload is not a transaction of this application.",
   INVALID_INPUT: "The input does not match the operation's schema in the version that executes it.",
   INVALID_SCHEDULE:
-    "An operation has scheduled a call with a wrong key, time, name, input or number of steps, or the chain's rules are before version 6.",
+    "An operation has scheduled a call or a job with a wrong key, time, name, input or number of steps, or the chain's rules are too old for it.",
   TOO_MANY_SCHEDULED:
-    "The scheduler has used its share of five seconds or of the calls without priority, or schedules over 1,000 calls at once.",
+    "The scheduler has used its share of the deadlines in five seconds or of the waiting calls, or schedules over 1,000 calls at once.",
+  JOB_EXISTS: "A job with this id is running or has failed. Wait for it, retry it or cancel it.",
+  JOB_CHANGED:
+    "An upgrade has removed an unfinished job, refuses its input, or gives it other entries. Cancel the job, or restore its definition and retry it.",
+  MIGRATION_MISSING:
+    "The code in force cannot go on with an unfinished migration. Propose a newly packed file that has this migration.",
   NOT_ISOLATED: "With several producers, trusted code can neither schedule nor run a call. Pack it as isolated code.",
   NOT_SCHEDULED: "The operation runs only as a scheduled call. Submit the operation that schedules it.",
+  OLD_FORM: "`asOf` cannot convert a value of an earlier version. Give `nextVersion` the option `history`.",
   NOT_SIGNED: "The operation needs an author, and the transaction is not signed.",
   INVALID_KEY: "The application has used an invalid key for a collection.",
   NOT_JSON: "A result or an event has a value that JSON cannot represent.",
@@ -72,6 +78,7 @@ const SEALS = {
 
 const STALLED = "[What to do](../guides/monitoring.md#the-chain-is-stalled).";
 const BEHIND = "[What to do](../guides/monitoring.md#a-node-is-behind).";
+const MIGRATION = "[What to do](../guides/monitoring.md#a-migration-runs-or-has-failed).";
 const DISK = "[What to do](../guides/monitoring.md#the-disk-is-full-or-slow).";
 const REPLACE = "[Replace it](../guides/producers.md#replace-a-failed-producer).";
 const PORTS = "See [access control](../security.md#access-control).";
@@ -93,6 +100,7 @@ export const PROBLEMS = {
   NO_LEADER: critical("Enough producers are reachable, but none leads."),
   UNDECIDED: critical("Transactions have waited for 10 s, although enough producers vote."),
   NO_PEERS: critical(`No peer is connected. ${BEHIND}`),
+  MIGRATION_STOPS_WRITES: warning(`A migration runs in one step, and writes wait for it. ${MIGRATION}`),
   LINK_REFUSED: warning("A link that the node wants is refused."),
   SEARCHING: warning("No peer has reported its chain yet."),
   STALLED: warning("The node is behind, and its sync has [stalled](#stalls)."),
@@ -122,6 +130,11 @@ export const PROBLEMS = {
   DISK_SLOW: warning(`A write has taken 0.1 s or more. ${DISK}`),
   SATURATED: warning(
     "More is submitted than the chain can take. [What to do](../guides/monitoring.md#the-chain-is-busy).",
+  ),
+  MIGRATING: notice(`A migration runs in the background. ${MIGRATION}`),
+  MIGRATION_FAILED: warning(`The newest migration has thrown. ${MIGRATION}`),
+  SCHEDULED_CALL_FAILED: warning(
+    "A scheduled call or a job has failed in the last 24 hours. [What to do](../guides/monitoring.md#a-call-or-job-has-failed).",
   ),
   HISTORY_GAP: warning(
     "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",

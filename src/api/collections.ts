@@ -3,7 +3,7 @@ import { z } from "zod";
 import { KV_LIMIT } from "../directory/limits.ts";
 import { producersWith, PROVEN_PAGE, provenWith } from "./proofs.ts";
 import { route } from "./route.ts";
-import { addedLater, type AnswerOf, at, cursor, flag, height, time, wholeNumber, withProof } from "./schemas.ts";
+import { addedLater, type AnswerOf, at, cursor, flag, height, job, time, wholeNumber, withProof } from "./schemas.ts";
 
 export type CollectionAnswer = AnswerOf<typeof collectionSchema>;
 export type ChangesAnswer = AnswerOf<typeof changesSchema>;
@@ -45,6 +45,10 @@ const collectionSchema = z.object({
       key: z.unknown().describe("a string, a number, a boolean or an array"),
       value: z.unknown(),
       indexed: z.unknown().optional().describe("with index: the value of the entry in that index"),
+      oldForm: z
+        .literal(true)
+        .optional()
+        .describe("the value has the form of the application's previous version: a migration has yet to rewrite it"),
     }),
   ),
   height: height.describe("height of the state that was read"),
@@ -132,6 +136,24 @@ const scheduledSchema = z.object({
   ),
   height: height.describe("height of the state that was read"),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
+  failed: addedLater(
+    z
+      .array(
+        z.object({
+          key: z.string().describe("the name by which the application retries or dismisses the call"),
+          operation: z.unknown(),
+          code: z.string(),
+          message: z.string(),
+          transaction: z.string().describe("id of the transaction in which it failed"),
+          time,
+          scheduler: z.string(),
+        }),
+      )
+      .describe("the failed calls that the state keeps from rules 7 on, the newest first"),
+  ),
+  nextFailed: addedLater(z.string().nullable().describe("failedCursor of the next request; null at the end")),
+  jobs: addedLater(z.array(job).describe("the unfinished jobs; a failed one also has a failed call")),
+  nextJob: addedLater(z.string().nullable().describe("jobCursor of the next request; null at the end")),
 });
 
 export const scheduledRoute = route({
@@ -140,10 +162,24 @@ export const scheduledRoute = route({
   right: "read",
   operationId: "scheduledCalls",
   tag: "application",
-  summary: "The scheduled calls that wait for their time",
-  description: "Calls with priority come first, and then the others. Within each kind, the earliest comes first.",
+  summary: "The scheduled calls that wait or have failed, and the unfinished jobs",
+  description:
+    "Deadlines come first, and then the other calls, each by their time. Each of the three lists has its own cursor.",
   notForKv: true,
-  query: z.strictObject({ cursor, limit: wholeNumber(1, 100).default(100).meta({ example: "20" }), at }),
+  query: z.strictObject({
+    cursor,
+    failedCursor: z
+      .string()
+      .regex(/^\d{1,15}\.\d{1,5}$/, "must be the nextFailed of an earlier response")
+      .optional()
+      .meta({ description: "nextFailed of the previous response", example: "120.3" }),
+    jobCursor: z
+      .string()
+      .optional()
+      .meta({ description: "nextJob of the previous response", example: "netting/2026-01" }),
+    limit: wholeNumber(1, 100).default(100).meta({ example: "20" }),
+    at,
+  }),
   answer: scheduledSchema,
   example: {
     calls: [
@@ -158,6 +194,10 @@ export const scheduledRoute = route({
     ],
     height: 2,
     next: null,
+    failed: [],
+    nextFailed: null,
+    jobs: [{ name: "netting", id: "2026-01", status: "running", entries: 4_200, startedAt: 1_767_225_600_000 }],
+    nextJob: null,
   },
 });
 
@@ -210,5 +250,5 @@ export const changesRoute = route({
   }),
   answer: changesSchema,
   example: { entries: [{ collection: "tickets", key: "a", value: { title: "It leaks" } }], height: 2, next: null },
-  errors: ["NO_COLLECTIONS", "OTHER_CHAIN", "CHANGES_GONE"],
+  errors: ["NO_COLLECTIONS", "OTHER_CHAIN", "CHANGES_GONE", "CONVERTING"],
 });

@@ -1,8 +1,21 @@
 /** The route that runs a transaction without submitting it. */
 import { z } from "zod";
+import { TIME_MAX_MS } from "../../chain/constants.ts";
 import { QUERY_BODY_BYTES } from "../directory/limits.ts";
 import { route } from "./route.ts";
-import { type AnswerOf, at, count, entryChange, height, hex, KEY, linearizable, time } from "./schemas.ts";
+import {
+  type AnswerOf,
+  at,
+  count,
+  entryChange,
+  flag,
+  height,
+  hex,
+  KEY,
+  linearizable,
+  time,
+  timeParameter,
+} from "./schemas.ts";
 
 export type DryRunAnswer = AnswerOf<typeof dryRunSchema>;
 
@@ -11,12 +24,18 @@ const dryRunSchema = z.object({
   result: z.unknown().optional(),
   error: z.object({ code: z.string(), message: z.string(), applicationCode: z.string().optional() }).optional(),
   events: z.array(z.looseObject({})),
-  changes: z.array(entryChange).describe("in the order of collections and keys"),
+  changes: z
+    .array(
+      entryChange.extend({
+        oldForm: z.literal(true).optional().describe("before has the form of the previous version"),
+      }),
+    )
+    .describe("in the order of collections and keys"),
   scheduled: z
     .array(z.object({ key: z.string(), at: time, operation: z.unknown() }))
     .describe("the calls that it would schedule"),
   steps: count.nullable().describe("null: the transaction was refused, or nothing counts the steps of this code"),
-  warning: z.string().optional().describe("names fields that the application does not have"),
+  warning: z.string().optional().describe("names unknown fields, or says that a call needs more steps"),
   height: height.describe("height of the state that was read"),
 });
 
@@ -35,6 +54,13 @@ export const dryRunRoute = route({
     author: hex
       .optional()
       .meta({ description: "public key that would sign it (default: the author in the body, or none)", example: KEY }),
+    scheduled: flag
+      .default(false)
+      .meta({ description: "run it as a scheduled call, for which no author counts", example: "false" }),
+    time: timeParameter
+      .refine((ms) => ms > 0 && ms <= TIME_MAX_MS, "must be in the years 1970 to 9999")
+      .optional()
+      .meta({ description: "time of its block: ms, or ISO 8601 (default: now)", example: "2040-01-31T18:00:00Z" }),
     at,
     linearizable,
   }),

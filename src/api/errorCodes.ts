@@ -518,6 +518,11 @@ export const ERRORS = {
     meaning: "The node has not reached the height that the read needs.",
     message: "this node has not reached the height that the read needs; try again, or ask another node",
   },
+  CONVERTING: {
+    status: 503,
+    meaning: "A migration is rewriting what the request reads.",
+    message: "a migration is rewriting the stored entries; try again when cairn status shows that it has ended",
+  },
   NOT_READY: {
     status: 503,
     meaning: "The node is starting, or its readiness check fails.",

@@ -147,7 +147,8 @@ export const submitBatchRoute = route({
   description:
     "As JSON lines, each line is a body of /v1/transactions. As bytes, each encoded transaction is " +
     "prefixed with its length as a varint. A transaction that fails gets the same error as a single " +
-    "submission, in its line of the response.",
+    "submission, in its line of the response. A line with migrating: true has no outcome yet because a " +
+    "migration stops all writes.",
   query: submitQuery,
   bodyBytes: BATCH_BODY_BYTES,
   checksContentType: true,

@@ -5,6 +5,8 @@ import { route } from "./route.ts";
 import { addedLater, type AnswerOf, count, height, hex, wholeNumber } from "./schemas.ts";
 
 export type UpgradeTrial = AnswerOf<typeof trialSchema>;
+export type BackgroundTrial = AnswerOf<typeof backgroundSchema>;
+export type CheckedCalls = AnswerOf<typeof checkedCallsSchema>;
 
 const codeHash = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits");
 
@@ -39,6 +41,31 @@ export const codeRoute = route({
   errors: ["NO_CODE"],
 });
 
+const counted = z.boolean().describe("false: there are more than the trial could count in its time");
+
+const backgroundSchema = z.object({
+  switchMs: count.describe("estimated time for which the old version still serves, on an idle chain"),
+  totalMs: count.describe("estimated time of the whole migration, on an idle chain"),
+  counted,
+  collections: z
+    .array(z.object({ name: z.string(), entries: count, tried: count }))
+    .describe("a large collection is tried by samples"),
+});
+
+const checkedCallsSchema = z.object({
+  count,
+  checked: count,
+  refused: count.describe("checked calls whose operation or job the code lacks, or whose input it does not take"),
+  examples: z.array(z.object({ key: z.string(), message: z.string() })),
+});
+
+const requestsSchema = z.object({
+  ending: z.record(z.string(), count),
+  outlasting: z.record(z.string(), count),
+  partiesChecked: z.boolean().describe("false: an outlasting request still ends if it gets other parties"),
+  counted,
+});
+
 const trialSchema = z.object({
   application: count.describe("the version that was tried"),
   works: z.boolean(),
@@ -50,7 +77,13 @@ const trialSchema = z.object({
   collections: z
     .array(z.object({ name: z.string(), added: count, changed: count, deleted: count }))
     .optional()
-    .describe("entries that the migration would add, change and delete; collections that stay are left out"),
+    .describe("entries that the upgrade's block would add, change and delete; collections that stay are left out"),
+  stopMs: count.optional().describe("estimated time for which all writes stop"),
+  background: backgroundSchema.optional().describe("present if the migration goes on after the upgrade's block"),
+  stalls: z.boolean().optional().describe("true: it fails in the background, and would wait for corrected code"),
+  waitingCalls: checkedCallsSchema.optional().describe("scheduled calls, repeating calls and running jobs"),
+  failedCalls: checkedCallsSchema.optional().describe("calls and jobs that have failed, and could be retried"),
+  requests: requestsSchema.optional().describe("numbers of the waiting requests of accounts, by operation"),
 });
 
 export const tryUpgradeRoute = route({
@@ -71,6 +104,9 @@ export const tryUpgradeRoute = route({
       description: "hash of an isolated or installed file; by default the code in force",
       example: EXAMPLE_HASH,
     }),
+    rules: wholeNumber(1, VERSION_MAX)
+      .optional()
+      .meta({ description: "version of the rules, if the proposal brings a newer one", example: "7" }),
     only: z.enum(["rules"]).optional().meta({
       description: "rules: tries the code in force under the newest rules, without a migration",
       example: "rules",

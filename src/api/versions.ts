@@ -2,7 +2,20 @@
 import { z } from "zod";
 import { KV_LIMIT } from "../directory/limits.ts";
 import { route } from "./route.ts";
-import { type AnswerOf, at, count, cursor, entryChange, height, hex, ID, KEY, time, wholeNumber } from "./schemas.ts";
+import {
+  type AnswerOf,
+  at,
+  count,
+  cursor,
+  entryChange,
+  height,
+  hex,
+  ID,
+  KEY,
+  time,
+  timeParameter,
+  wholeNumber,
+} from "./schemas.ts";
 
 export type EntryHistoryAnswer = AnswerOf<typeof entryHistorySchema>;
 export type TransactionChangesAnswer = AnswerOf<typeof transactionChangesSchema>;
@@ -19,8 +32,14 @@ const versionSchema = z.object({
   author: z.string().optional().describe("the public key that the operation saw as its author"),
   authorName: z.string().optional(),
   applicationVersion: count.optional().describe("version of the application that wrote it; absent for version 1"),
-  value: z.unknown().optional(),
+  value: z.unknown().optional().describe("as it is stored, in the form of applicationVersion"),
   deleted: z.literal(true).optional(),
+  converted: z
+    .object({ applicationVersion: count, value: z.unknown() })
+    .optional()
+    .describe("the value in the present form, if that differs, and the last version that has converted it"),
+  unconverted: z.string().optional().describe("why the value cannot be given in the present form"),
+  pending: z.literal(true).optional().describe("a migration has yet to store this version, so it has no proof yet"),
 });
 
 const entryHistorySchema = z.object({
@@ -51,13 +70,7 @@ export const entryHistoryRoute = route({
     key: z.string().meta({ description: 'JSON of the key, such as "a" or ["ann",2]', example: '"a"' }),
     before: anyNumber.optional().meta({ description: "only versions with lower numbers", example: "3" }),
     height: anyNumber.optional().meta({ description: "only versions up to this block", example: "2" }),
-    time: z
-      .string()
-      .pipe(
-        z.union([anyNumber, z.iso.datetime({ offset: true }).transform(Date.parse)], {
-          error: "must be milliseconds since the epoch, or such as 2026-03-17T12:00:00Z",
-        }),
-      )
+    time: timeParameter
       .optional()
       .meta({ description: "only versions up to this time: ms, or ISO 8601", example: "2026-03-17T12:00:00Z" }),
     limit,
@@ -72,11 +85,16 @@ export const entryHistoryRoute = route({
     next: null,
     height: 2,
   },
-  errors: ["NO_HISTORY", "BEFORE_HISTORY", "BEHIND"],
+  errors: ["NO_HISTORY", "BEFORE_HISTORY", "BEHIND", "BUSY"],
 });
 
 const transactionChangesSchema = z.object({
-  changes: z.array(entryChange.extend({ number: count.describe("of the version that the transaction has left") })),
+  changes: z.array(
+    entryChange.extend({
+      number: count.describe("of the version that the transaction has left"),
+      applicationVersion: versionSchema.shape.applicationVersion,
+    }),
+  ),
   next: z.string().nullable().describe("cursor of the next request; null at the end"),
   height: height.describe("height of the state that was read"),
 });

@@ -5,7 +5,7 @@ import type { StateOf, ViewOf } from "./parts.ts";
 /** Information about the block and the author that an operation gets besides its input and the state. */
 export interface OperationContext extends Omit<
   ExecutionContext,
-  "author" | "version" | "rules" | "scheduler" | "stepsMax" | "transactionId"
+  "author" | "version" | "rules" | "scheduler" | "runningCall" | "piece" | "stepsMax" | "transactionId"
 > {
   /** Public key that signed the transaction, hex. Reading it fails an unsigned transaction. */
   readonly author: string;
@@ -13,20 +13,23 @@ export interface OperationContext extends Omit<
   /** Whether the chain runs this transaction because an operation has scheduled it. It is not signed then. */
   readonly isScheduled: boolean;
   /**
-   * Has the chain run an operation once, in the first block at or after a time, before the submitted transactions of that block.
-   * @param key names the call, such as `close/${id}`. It replaces a waiting call with the same key
+   * Has the chain run an operation at a time, or later if too many calls are due.
+   * @param key names the call, such as `close/${id}`. It replaces a waiting or failed call with the same key
    * @param at milliseconds since the epoch. A time that has passed means the next block
-   * @param options `steps` is the most that the call may take, a million by default. It takes as much of the room of its period
+   * @param options `steps` is the most that the call may take, a million by default. A `deadline` runs before every
+   *   transaction of that time or later, or else `schedule` fails with `TOO_MANY_SCHEDULED`
    */
   readonly schedule: (
     key: string,
     at: number,
     name: string,
     input: unknown,
-    options?: { readonly steps?: number },
+    options?: { readonly steps?: number; readonly deadline?: boolean },
   ) => void;
-  /** Cancels the scheduled call with this key. @returns whether one was waiting */
+  /** Cancels the waiting or failed call with this key. @returns whether one was waiting */
   readonly cancel: (key: string) => boolean;
+  /** Has the failed call with this key run again, in a later block. @returns whether there was one */
+  readonly retry: (key: string) => boolean;
 }
 
 /** The whole context of an operation. */

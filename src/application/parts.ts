@@ -2,6 +2,7 @@
 import type { Collection, CollectionView, Entries } from "./collection.ts";
 import type { History } from "./history/versions.ts";
 import { type Indexed, type Kept, NOTHING_KEPT } from "./indexes.ts";
+import type { Job, JobPart, JobView } from "./jobs/types.ts";
 import type { Key } from "./key.ts";
 import { type InputOf, jsonSchemaOf, type Schema } from "./schema.ts";
 
@@ -130,17 +131,19 @@ export type OnlyJson<P> = {
     : unknown;
 };
 
-export type Parts = Readonly<Record<string, { readonly kind: "collection" | "event" }>>;
+export type Parts = Readonly<Record<string, { readonly kind: "collection" | "event" | "job" }>>;
 
 type HistoryOf<Part, V, K extends Key> = Part extends { readonly isVersioned: true } ? History<V, K> : unknown;
 
-/** The state in an operation: collections by name, and a function for each event. */
+/** The state in an operation: collections and jobs by name, and a function for each event. */
 export type StateOf<P> = {
   readonly [N in keyof P]: P[N] extends CollectionPart<infer V, infer K, infer I>
     ? Collection<V, K, I> & HistoryOf<P[N], V, K>
     : P[N] extends EventPart<infer T>
       ? (data: T) => void
-      : never;
+      : P[N] extends JobPart<infer Input, infer Total>
+        ? Job<Input, Total>
+        : never;
 };
 
 /** The state in a query: collections by name, without methods that write. */
@@ -148,6 +151,13 @@ export type ViewOf<P> = {
   readonly [
     N in keyof P as P[N] extends CollectionPart<infer _V, infer _K, infer _I> ? N : never
   ]: P[N] extends CollectionPart<infer V, infer K, infer I> ? CollectionView<V, K, I> & HistoryOf<P[N], V, K> : never;
+};
+
+/** The jobs that a query finds beside the collections. */
+export type JobViews<P> = {
+  readonly [N in keyof P as P[N] extends { readonly kind: "job" } ? N : never]: P[N] extends JobPart<infer I, infer T>
+    ? JobView<I, T>
+    : never;
 };
 
 /** `A` with the members of `B`, which replace those of the same name. */
@@ -170,9 +180,13 @@ type Migrating<Old, New> =
       : Collection<V, K>
     : never;
 
+/** A function for each of some collections, which converts a value to the form of the next version. */
+export type ValueConverters<Old, New> = Exclude<Migration<Old, New>, (state: never) => unknown>;
+
 /**
  * Converts the state for a new version. It is a function for the values of each collection that changes, or a generator
- * for the whole state. The node does other work at each `yield`, so yield after each entry.
+ * for the whole state. The functions run in the background, and must depend only on their arguments. A generator stops all
+ * writes. The node does other work at each `yield`, so yield after each entry.
  */
 export type Migration<Old, New> =
   | {

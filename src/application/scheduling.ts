@@ -1,32 +1,70 @@
 /** Checks a call when an operation schedules it, so that a mistake fails that transaction, and not the call much later. */
-import { type CallTerms, type ExecutionContext, TransactionFailed } from "../../chain/execution/application.ts";
+import { toBinaryString, utf8 } from "../../base/bytes.ts";
+import { type ExecutionContext, TransactionFailed } from "../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../chain/versions.ts";
 import { findNonJson } from "./json.ts";
 import { type Schema, validate } from "./schema.ts";
 
-interface Call extends CallTerms {
+/** The `source` of the guard `repeating`. */
+export const REPEATING = "cairn/repeating";
+/** The key of a failed run also has its time. */
+const REPEATING_KEY_BYTES = 240;
+
+interface Call {
   readonly key: string;
   readonly at: number;
   readonly name: string;
   readonly input: unknown;
+  readonly steps: number | undefined;
+  readonly deadline: boolean | undefined;
+  readonly party: string | undefined;
 }
 
-/** @param schema that of the operation; undefined if the application has none of this name */
-export function scheduleCall({ scheduler }: ExecutionContext, schema: Schema | undefined, call: Call): void {
-  const { key, at, name, input, steps, party } = call;
+interface CalledOperation {
+  readonly schema: Schema;
+  readonly guard?: { readonly source?: string } | undefined;
+}
+
+/** @param operation undefined if the application has none of this name */
+export function scheduleCall(context: ExecutionContext, operation: CalledOperation | undefined, call: Call): void {
+  const { scheduler, rules } = context;
+  const { key, at, name, input, steps, deadline, party } = call;
   if (scheduler === undefined)
     refuse("scheduled calls need version 6 of the rules; cairn producers propose --upgrade brings it");
   if (typeof key !== "string" || !key.isWellFormed() || !Number.isFinite(at))
     refuse("schedule takes a key as text, and then a time in milliseconds");
+  if (!isOwnKey(context, key)) refuse("a scheduled call: keys that begin with cairn/ are reserved; choose another");
   if (steps !== undefined && !Number.isFinite(steps)) refuse("a scheduled call: its steps must be a number");
-  if (schema === undefined) refuse(`a scheduled call: there is no operation ${name}`);
+  if (operation === undefined) refuse(`a scheduled call: there is no operation ${name}`);
+  if (operation.guard?.source === REPEATING) requireRepeatable(call, rules);
+  const payload = `{"${name}":${stringifyInput(name, operation.schema, input)}}`;
+  const kind = rules < PIECE_RULES ? undefined : deadline ? "deadline" : "flexible";
+  const refusal = scheduler.schedule(key, at, payload, { steps, party, kind });
+  if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
+}
+
+/** Whether an application may use a key. The others are those of jobs and migrations. */
+export function isOwnKey({ rules }: ExecutionContext, key: unknown): boolean {
+  return typeof key === "string" && (rules < PIECE_RULES || !key.startsWith("cairn/"));
+}
+
+/** Checks the input of a call or a job. @returns its JSON */
+export function stringifyInput(name: string, schema: Schema, input: unknown): string {
   const lost = findNonJson({ [name]: input });
   if (lost !== undefined) refuse(`a scheduled call: the input of ${lost.slice(1)}`);
   const json = JSON.stringify(input) as string | undefined;
   // The message gives no reason: another release of the schema library may word it differently.
   if (json === undefined || "problem" in validate(schema, JSON.parse(json)))
     refuse(`a scheduled call: its input is not what ${name} takes`);
-  const refusal = scheduler.schedule(key, at, `{"${name}":${json}}`, { steps, party });
-  if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
+  return json;
+}
+
+function requireRepeatable({ key, deadline }: Call, rules: number): void {
+  if (rules < PIECE_RULES)
+    refuse("repeating calls need version 7 of the rules; cairn producers propose --upgrade brings it");
+  if (deadline) refuse("a repeating call cannot be a deadline; let each run schedule one");
+  if (toBinaryString(utf8(key)).length > REPEATING_KEY_BYTES)
+    refuse(`a repeating call: its key may have at most ${REPEATING_KEY_BYTES} bytes`);
 }
 
 function refuse(message: string): never {

@@ -132,3 +132,6 @@ export function withSettingFlags(command: Command) {
 }
 
 export type SettingOptions = Readonly<ReturnType<ReturnType<typeof withSettingFlags>["opts"]>>;
+
+/** Default of `--timeout` for a transaction. A migration that stops all writes prolongs it. */
+export const SUBMIT_TIMEOUT = "30s";

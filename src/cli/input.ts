@@ -1,6 +1,6 @@
 /** Parsers for a command's input: numbers, durations, ids, files, standard input. */
 import { parseDuration, type Unit, UNIT_MS } from "../system/duration.ts";
-import { asHex } from "../system/shownText.ts";
+import { asHex, timeText } from "../system/shownText.ts";
 import { whyNotRead } from "../system/systemError.ts";
 import { CliError, EXIT } from "./error.ts";
 // oxlint-disable-next-line no-restricted-imports -- A transaction may be binary, and callers pass text to `decodeText`.
@@ -26,6 +26,24 @@ export function durationMs(flag: string, text: string, { bare, minMs = 0, maxMs 
   if (ms >= minMs && ms <= (maxMs ?? ms)) return ms;
   const bounds = maxMs === undefined ? "" : `, from ${withUnit(minMs)} to ${withUnit(maxMs)}`;
   throw new CliError(EXIT.usage, `${flag} ${text}: must be a duration such as 500ms, 30s, 5m, 12h or 7d${bounds}`);
+}
+
+const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d|:\d\d\.\d{3})?(?:Z|[+-]\d\d:\d\d))?$/;
+/** A clock that is set to this time can still run for a long while before it reaches the last time of a block. */
+const TIME_LIMIT_MS = Date.UTC(9000, 0);
+
+/**
+ * Reads a day in UTC, or a time with its zone. Throws CliError 2.
+ * @param now if given, a duration after this time is accepted, too
+ */
+export function parseTime(flag: string, text: string, now?: number): number {
+  const [, day] = ISO_TIME.exec(text) ?? [];
+  // Date.parse takes 30 February for a day in March.
+  const isDay = day !== undefined && timeText(Date.parse(day)).startsWith(day);
+  const time = isDay ? Date.parse(text) : (now ?? Number.NaN) + parseDuration(text);
+  if (time < TIME_LIMIT_MS) return time;
+  const forms = `${now === undefined ? "" : "30d, "}2040-01-31 or 2040-01-31T18:00:00Z`;
+  throw new CliError(EXIT.usage, `${flag} ${text}: must be a time before the year 9000, such as ${forms}`);
 }
 
 /** Writes a duration in the largest unit that gives a whole number. */

@@ -10,6 +10,7 @@ import { HEAP_FLAGS } from "../system/processLimits.ts";
 import { messageOf, whyNotWritten } from "../system/systemError.ts";
 
 const LOG_TAIL_LINES = 5;
+const STOP_MS = 5_000;
 
 /** Arguments for `process.execPath` that run this program with `args`. */
 export function cairnArguments(args: readonly string[]): string[] {
@@ -102,6 +103,14 @@ export class NodeProcess {
     // On Windows every signal kills. A node also stops cleanly when its channel closes.
     if (process.platform !== "win32" || signal === "SIGKILL") this.#child.kill(signal);
     else if (this.#child.connected) this.#child.disconnect();
+  }
+
+  /** Ends the node. One that handles no signal, as at a breakpoint, is killed. */
+  async stop(): Promise<void> {
+    this.signal("SIGTERM");
+    const timer = setTimeout(() => this.signal("SIGKILL"), STOP_MS);
+    await this.exited;
+    clearTimeout(timer);
   }
 
   /** The last lines of the node's log. */

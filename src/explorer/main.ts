@@ -9,6 +9,7 @@ import { learnOfAccounts } from "./application/authors.ts";
 import { collectionsView } from "./application/collections.ts";
 import { entryView } from "./application/entry.ts";
 import { runView } from "./application/run.ts";
+import { scheduledView } from "./application/scheduled.ts";
 import { blockView } from "./block.ts";
 import { element, rememberGenesis, rememberNames, pageElement, type View, visible } from "./dom.ts";
 import { forksView } from "./forks.ts";
@@ -39,6 +40,7 @@ const VIEWS: Readonly<Record<string, (address: Address) => Promise<View>>> = {
   entry: ({ target, query }) => entryView(target, query),
   account: ({ target }) => accountsView(target),
   requests: requestsView,
+  scheduled: scheduledView,
   run: ({ query }) => runView(query),
   transactions: ({ query }) => transactionsView(query),
   producers: producersView,
@@ -69,6 +71,7 @@ async function askStatus(): Promise<void> {
   pageElement("name").textContent = visible(status.name);
   pageElement("chain").textContent = status.chainId;
   pageElement("chain").title = `chain id ${status.chainId}`;
+  pageElement("scheduled").hidden &&= status.scheduled === undefined;
   showStatus(status, producers, peers);
   if (status.chainId !== genesisChainId) await readGenesis();
   genesisChainId = status.chainId;

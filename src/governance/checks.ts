@@ -53,7 +53,7 @@ export async function* concernsOf(
   { client, status, now }: Asked,
   options: CheckOptions,
 ): AsyncGenerator<Concern> {
-  const { node, consensus, head } = status;
+  const { node, consensus, head, migration } = status;
   const clients = options.nodes.map((each) => each.client);
   const engine = engineOf(proposal);
   const { rules = 1 } = now.versions ?? {};
@@ -64,6 +64,9 @@ export async function* concernsOf(
   const lacking = lackingVersions(proposal, [node, ...peers.peers]);
   if (lacking.length > 0) yield { code: "VERSIONS_LACKING", lacking };
   yield* codeConcerns(proposal, options.signers, { client, engine: engine ?? consensus.engine, now });
+  const bringsCode = (proposal.code ?? proposal.applicationVersion) !== undefined;
+  if (bringsCode && migration !== undefined && migration.version !== now.skippedVersion)
+    yield { code: "MIGRATION_UNFINISHED", migration };
   yield* trialConcerns(proposal, options.triers);
 
   const statuses = await answersOf(clients, (each, limit) => each.status(limit));

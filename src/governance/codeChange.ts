@@ -1,4 +1,5 @@
-/** The operations, queries and collections that proposed code adds and removes. */
+/** The operations, queries and collections that proposed code adds, removes and changes. */
+import { isDeepStrictEqual } from "node:util";
 import type { ApplicationDescription } from "../../chain/execution/application.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { loadPacked } from "../application/loading/loadApplication.ts";
@@ -17,7 +18,12 @@ export type CodeChange = {
   /** Isolated code may replace the producers without their approval. */
   readonly changesProducers?: true | undefined;
 } & {
-  readonly [Kind in NameKind]?: { readonly added: readonly string[]; readonly removed: readonly string[] };
+  readonly [Kind in NameKind]?: {
+    readonly added: readonly string[];
+    readonly removed: readonly string[];
+    /** Names whose input has another schema, if there are any. */
+    readonly changed?: readonly string[];
+  };
 };
 
 /**
@@ -38,7 +44,13 @@ export function codeChangeOf(dir: string, proposed: Packed, difference: Producer
   if (isolated || inForce !== version) requireFilled(before, described(inForce) ?? after, inForce);
   const changes = NAME_KINDS.map((kind) => {
     const [old, next] = [namesIn(before, kind), namesIn(after, kind)];
-    return [kind, { added: [...next.difference(old)], removed: [...old.difference(next)] }] as const;
+    const changed = [...old.intersection(next)].filter(
+      (name) => kind !== "collections" && !isDeepStrictEqual(before[kind][name], after[kind][name]),
+    );
+    return [
+      kind,
+      { added: [...next.difference(old)], removed: [...old.difference(next)], ...(changed.length > 0 && { changed }) },
+    ] as const;
   });
   return { isolated, changesProducers, ...Object.fromEntries(changes) };
 }

@@ -2,8 +2,10 @@
 import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
-import type { UpgradeTrial } from "../api/upgrade.ts";
-import type { Peers } from "../client/answers.ts";
+import type { CheckedCalls, UpgradeTrial } from "../api/upgrade.ts";
+import type { NodeStatus, Peers } from "../client/answers.ts";
+
+export type Migration = NonNullable<NodeStatus["migration"]>;
 
 export type Concern =
   | { readonly code: "ENGINE_NEEDS_RULES"; readonly rules: number }
@@ -19,9 +21,12 @@ export type Concern =
   | { readonly code: "CODE_NOT_INSTALLED"; readonly producers: readonly ProducerEntry[] }
   /** Even after the missing approvals, fewer producers than a quorum have the code. */
   | { readonly code: "CODE_LACKS_QUORUM"; readonly needed: number; readonly have: number }
+  | { readonly code: "MIGRATION_UNFINISHED"; readonly migration: Migration }
   | { readonly code: "NOT_TRIED"; readonly node: string; readonly why: string }
   | { readonly code: "TRIAL_FAILED"; readonly trials: readonly Tried[] }
   | { readonly code: "MIGRATION_BLOCKS"; readonly node: string; readonly stepMs: number }
+  | { readonly code: "CALLS_REFUSED"; readonly calls: CheckedCalls; readonly trials: readonly Tried[] }
+  | { readonly code: "RETRIES_REFUSED"; readonly calls: CheckedCalls }
   | { readonly code: "TRIED"; readonly trials: readonly Tried[] }
   | { readonly code: "NO_QUORUM"; readonly faults: readonly string[] }
   | { readonly code: "PRODUCERS_ABSENT"; readonly faults: readonly string[] }
@@ -46,9 +51,12 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   CODE_NOT_AT_NODE: "fatal",
   CODE_NOT_INSTALLED: "notice",
   CODE_LACKS_QUORUM: "notice",
+  MIGRATION_UNFINISHED: "notice",
   NOT_TRIED: "notice",
   TRIAL_FAILED: "unsafe",
   MIGRATION_BLOCKS: "notice",
+  CALLS_REFUSED: "unsafe",
+  RETRIES_REFUSED: "notice",
   TRIED: "notice",
   NO_QUORUM: "unsafe",
   PRODUCERS_ABSENT: "unsafe",

@@ -45,7 +45,7 @@ export async function dependentsOf(
   const [followers, proposals, requests] = await Promise.all([
     losingFollowers(proposal, difference, { client, dir }),
     client && orUnknown(otherProposals(proposal, client)),
-    // Accounts of all versions end a request when the application gets its next version.
+    // A request ends with the next version of the application, unless that keeps it. Only the trial knows which.
     difference.application === undefined ? { list: [], isAll: true } : client && orUnknown(pendingRequests(client)),
   ]);
   const incomplete = [

@@ -1,6 +1,6 @@
 /** Trials of a new version of the application, at the nodes of the producers who approve it. */
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
-import { SANDBOX_RULES } from "../../chain/versions.ts";
+import { PIECE_RULES, SANDBOX_RULES } from "../../chain/versions.ts";
 import type { Sent } from "../api/route.ts";
 import { tryUpgradeRoute } from "../api/upgrade.ts";
 import { call } from "../client/call.ts";
@@ -27,8 +27,11 @@ export async function* trialConcerns(
   nodes: readonly NamedClient[],
 ): AsyncGenerator<Concern> {
   let trials: readonly Tried[] = [];
-  if (code !== undefined) trials = await tryAtEach(nodes, { code });
-  else if (applicationVersion !== undefined) trials = await tryAtEach(nodes, { application: applicationVersion });
+  // Nodes with earlier rules do not know this parameter.
+  const rules = rulesVersion >= PIECE_RULES && { rules: rulesVersion };
+  if (code !== undefined) trials = await tryAtEach(nodes, { code, ...rules });
+  else if (applicationVersion !== undefined)
+    trials = await tryAtEach(nodes, { application: applicationVersion, ...rules });
   else if (rulesVersion >= SANDBOX_RULES)
     trials = (await tryAtEach(nodes, { only: "rules" })).filter(({ trial }) => trial?.unfit);
   for (const { node, untried } of trials) if (untried !== undefined) yield { code: "NOT_TRIED", node, why: untried };
@@ -37,6 +40,11 @@ export async function* trialConcerns(
     const stepMs = trial?.longestStepMs ?? 0;
     if (stepMs > STEP_MS) yield { code: "MIGRATION_BLOCKS", node, stepMs };
   }
+  const [waiting, failed] = (["waitingCalls", "failedCalls"] as const).map((kind) =>
+    trials.map(({ trial }) => trial?.[kind]).find((calls) => calls !== undefined && calls.refused > 0),
+  );
+  if (failed !== undefined) yield { code: "RETRIES_REFUSED", calls: failed };
+  if (waiting !== undefined) yield { code: "CALLS_REFUSED", calls: waiting, trials };
   if (trials.length > 0) yield { code: "TRIED", trials };
 }
 

@@ -42,7 +42,7 @@ export class UpgradeTrials {
 
   /** Undefined: another version is being tried. Never rejects. Two calls for the same version share a trial. */
   run(task: UpgradeTask): Promise<UpgradeReport> | undefined {
-    const application = `${task.tried.application} ${task.packed}`;
+    const application = `${task.tried.application} ${task.tried.rules} ${task.packed}`;
     if (this.#running === undefined) {
       // The node needs about twice the memory of the trial for the same migration, because it also writes the changes.
       const growthMb = Math.floor(this.#roomBytes() / 2 / MB);

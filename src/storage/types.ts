@@ -149,4 +149,6 @@ export interface ChangesPage {
   readonly changes: ArrayBuffer;
   /** Undefined when the reader has the whole state of the block. */
   readonly next: ChangesPlace | undefined;
+  /** True if a migration is rewriting the entries. The page is then empty, and the reader has to wait. */
+  readonly isWithheld?: true;
 }

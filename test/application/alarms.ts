@@ -18,6 +18,7 @@ export const alarms = application("alarms", {
       at: z.number(),
       call: z.string().default("ring"),
       fails: z.boolean().default(false),
+      deadline: z.boolean().default(true),
       steps: z.number().optional(),
     }),
     (input, _, { schedule }) => {
@@ -26,7 +27,7 @@ export const alarms = application("alarms", {
         input.at,
         input.call,
         { id: input.id },
-        input.steps === undefined ? {} : { steps: input.steps },
+        { deadline: input.deadline, ...(input.steps !== undefined && { steps: input.steps }) },
       );
       if (input.fails) fail("UNDONE", "it fails after scheduling");
     },

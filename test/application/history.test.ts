@@ -139,7 +139,7 @@ test("An upgrade begins the history of a collection, and records what it convert
   const migrated = { height: next.height, time: chain.time, applicationVersion: 2 };
   expect(next.query.history(["a"])).toEqual([
     { number: 2, ...migrated, value: 10 },
-    expect.objectContaining({ value: 1 }),
+    expect.objectContaining({ value: 10, original: { applicationVersion: 1, value: 1 } }),
   ]);
   expect(next.query.history(["first"])).toHaveLength(1);
   expect(next.query.was({ time: chain.time })).toEqual([2, [{ number: 1, ...migrated, value: 2 }]]);

@@ -1,7 +1,7 @@
 /** Scheduled calls as the author of an application meets them, in `testChain`. test/e2e/applications/deadlines.test.ts has isolated code. */
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { SCHEDULE_LIMITS } from "../../chain/execution/blockSchedule.ts";
+import { SCHEDULE_LIMITS } from "../../chain/execution/calls/limits.ts";
 import { accounts, allow } from "../../src/accounts/v2/index.ts";
 import { application } from "../../src/application/index.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
@@ -53,11 +53,13 @@ describe("trusted code", () => {
     expect(chain.state.rung.has("a")).toBe(false);
   });
 
-  it("A call that schedules itself at once runs eight times quickly, and then once a second", () => {
+  it("A call that schedules itself at once runs quickly while its period has room, and then once a second", () => {
     const { chain, ann } = open();
     ann.set({ id: "a", at: 0, call: "repeat" });
     chain.time += 2_500;
-    expect(chain.state.rung.get("a")?.map((time) => time - T)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 1_008, 2_008]);
+    expect(chain.state.rung.get("a")?.map((time) => time - T)).toEqual([
+      1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 1_011, 2_011,
+    ]);
   });
 
   it("Nobody can submit an operation that is only for the schedule", () => {
@@ -100,6 +102,14 @@ describe("the room of five seconds", () => {
     expect([9_000, 10_000].map((ms) => fill(chain, "a", T + ms))).toEqual([0, 50]);
   });
 
+  it("Calls that are no deadlines need no room, and run in order", () => {
+    const chain = open();
+    const ids = Array.from({ length: 120 }, (_, index) => `${index}`);
+    for (const id of ids) chain.as("ann").set({ id, at: T + 5_000, deadline: false });
+    chain.time += 6_000;
+    expect(chain.ran.map(({ key }) => key)).toEqual(ids);
+  });
+
   it("Two authors who fill their shares leave room for the heaviest call of a third", () => {
     const chain = open();
     for (const author of "ab") fill(chain, author, T + 5_000);
@@ -123,11 +133,11 @@ describe("the room of five seconds", () => {
 
   it("A call whose successor finds no room succeeds, and the successor has no priority", () => {
     const chain = open();
-    for (const id of "wxyz") chain.as("ann").set({ id, at: T + 1, steps: 10_000_000 });
+    chain.as("ann").set({ id: "z", at: T + 2_000, steps: 10_000_000, deadline: false });
     chain.as("ann").set({ id: "a", at: T + 1, call: "repeat", steps: 10_000_000 });
     chain.time += 1;
     expect(chain.ran.at(-1)).toMatchObject({ key: "a", ok: true });
-    expect(chain.scheduled).toMatchObject([{ key: "a", at: T + 1_001 }]);
+    expect(chain.scheduled).toMatchObject([{ key: "a", at: T + 1_001 }, { key: "z" }]);
   });
 
   it("All accounts of an organisation have one share", () => {
@@ -138,7 +148,7 @@ describe("the room of five seconds", () => {
     const members = application("members", {})
       .use(accounts())
       .operation("set", z.object({ id: z.string() }), allow(), (input, _, { schedule }) =>
-        schedule(input.id, T + 1, "set", input, { steps: 10_000_000 }),
+        schedule(input.id, T + 1, "set", input, { steps: 10_000_000, deadline: true }),
       );
     const organisations = { north: founding("ann", "bob"), south: founding("sam", "sue") };
     const chain = testChain(members, { time: T, initialState: { organisations } });
@@ -158,7 +168,7 @@ it("A waiting call runs by the version in force, and fails if that version does 
 });
 
 it("A guard may still add fields that have the names of the context's newer members", () => {
-  const added = { schedule: 1, cancel: 2, isScheduled: 3 };
+  const added = { schedule: 1, cancel: 2, isScheduled: 3, retry: 4 };
   const guard = {
     run: (_call: unknown, _state: unknown, _context: unknown, next: (fields: {}) => unknown) => next(added),
   };

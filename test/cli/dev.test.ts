@@ -1,11 +1,14 @@
 /** `cairn dev` leaves others' data alone. `test/installed/changingProject.ts` tests its normal work. */
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
 import { devCommand } from "../../src/cli/run/dev.ts";
 import { makeNetwork, readPlan } from "../../src/cli/setup/init.ts";
+import { parseTime } from "../../src/cli/input.ts";
+import { isDevChain } from "../../src/node/devClock.ts";
+import { openDirectory } from "../../tools/network/offlineChain.ts";
 import { acquireLock } from "../../src/storage/lock.ts";
-import { replayChain } from "../../tools/network/replayChain.ts";
+import { replayChain, undoKilledReplay } from "../../tools/network/replayChain.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
@@ -48,4 +51,32 @@ it("cairn dev does not touch a node of a chain with several producers", async ()
   const { status, err } = await answerOf(["dev", "--replay", "--dir", dir], root);
   expect([status, err]).toEqual([2, expect.stringContaining("choose another --dir")]);
   expect(readdirSync(dir, { recursive: true })).toEqual(before);
+});
+
+it("A chain comes back after a replay was killed between its two renames", async () => {
+  const node = join(makeChain("killed"), "node0");
+  renameSync(node, `${node}.cairn-old`);
+  mkdirSync(`${node}.cairn-new`);
+  undoKilledReplay(node);
+  await replayChain(node);
+  expect(readdirSync(dirname(node))).toEqual(["node0"]);
+});
+
+it("Only a chain that cairn dev has made can have a clock that moves", () => {
+  const { genesis } = openDirectory(join(makeChain("clock"), "node0"));
+  const { producers } = genesis;
+  const edits = [
+    {},
+    { name: "bank" },
+    { producers: [...producers, ...producers] },
+    { terms: { code: "ab".repeat(32) } },
+  ];
+  expect(edits.map((edit) => isDevChain({ ...genesis, ...edit }))).toEqual([true, false, false, false]);
+});
+
+it("cairn clock takes a duration, a day or a time with its zone, and nothing else", () => {
+  const read = (text: string) => parseTime("clock", text, 5);
+  expect(["2s", "1970-01-02", "1970-01-01T02:00+01:00"].map(read)).toEqual([2_005, 86_400_000, 3_600_000]);
+  for (const text of ["30", "-1d", "2040-02-30", "2040-13-01", "2040-01-31T18:00", "9999999d", "tomorrow"])
+    expect(() => read(text)).toThrow("must be a time");
 });

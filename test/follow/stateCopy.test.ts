@@ -32,7 +32,13 @@ async function copy(height: number | undefined, atLeast: number, answers: readon
     clear: async () => void told.push("clear"),
     put: async ([change]: readonly { put: readonly { key: string }[] }[]) => void told.push(`${change?.put[0]?.key}`),
   };
-  const state = new StateCopy(client as never, tables as never, new AbortController().signal, {}, () => undefined);
+  const state = new StateCopy(
+    client as never,
+    tables as never,
+    new AbortController().signal,
+    async () => ({}),
+    () => undefined,
+  );
   const reached = await state.begin(atLeast);
   expect(left).toEqual([]);
   return { reached, told, isOpen: state.isOpen };
@@ -109,4 +115,17 @@ test.each([
   { collection: "items", key: "\ud83d" },
 ])("An answer with an entry that no collection has is refused: %j", async (entry) => {
   await expect(copy(undefined, 5, [["", { ...page(5), entries: [entry] }]])).rejects.toThrow("no changes");
+});
+
+test("A collection that an upgrade adds gets the names of its key", async () => {
+  let collection = "items";
+  const names: unknown[] = [];
+  const client = { get: async () => ({ ...page(1), entries: [{ collection, key: "a", value: 1 }] }) };
+  const tables = { height: 0, begin: () => undefined, put: ([{ keyNames }]) => names.push(keyNames) };
+  const askKeyNames = async () => ({ [collection]: [`id of ${collection}`] });
+  const state = new StateCopy(client as never, tables as never, new AbortController().signal, askKeyNames, () => 0);
+  await state.begin(1);
+  collection = "orders";
+  await state.begin(1);
+  expect(names).toEqual([["id of items"], ["id of orders"]]);
 });

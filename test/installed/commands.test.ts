@@ -175,6 +175,7 @@ test("Every command runs", limit, async () => {
   expect(await cairn("console list.ts")).toContain("It leaks");
   // Node.js before 22.18 removes no types by itself.
   expect(await shell.run("NODE_OPTIONS=--no-experimental-strip-types cairn console list.ts")).toContain("It leaks");
+  await cairn("clock 1d");
   await dev.stop();
 
   await cairn("bench --help");

@@ -1,6 +1,6 @@
 /** The types that the package infers for an application. The type checker of an installed project evaluates this file. */
 export const INFERRED_TYPES = `
-import { application, collection, event, type Version } from "cairn-ledger/application";
+import { application, collection, event, repeating, type Version } from "cairn-ledger/application";
 import { CairnClient } from "cairn-ledger/client";
 import { testChain } from "cairn-ledger/testing";
 import { z } from "zod";
@@ -32,6 +32,30 @@ const assets = application("assets", { assets: collection<number>().versioned() 
   .query("history", z.string(), (key, { assets }) => [...assets.history(key)]);
 const versions = testChain(assets).query.history("a");
 true satisfies Equal<typeof versions, Version<number>[]>;
+
+const weighing = shop
+  .job("weigh", z.object({ least: z.number() }), {
+    over: (_, { parcels }) => parcels.by("weight"),
+    range: ({ least }) => ({ from: [least] }),
+    total: 0,
+    each: ([key, { weight }], _, { total }) => {
+      true satisfies Equal<typeof key, readonly [number, number]>;
+      return total + weight;
+    },
+  })
+  .job("clear", z.null(), { over: (_, { parcels }) => parcels, each: ([key], { parcels }) => parcels.delete(key) })
+  .operation("daily", z.number(), repeating((after, ms) => after + ms), (least, { weigh }, { scheduledFor }) => {
+    weigh.start(scheduledFor.toFixed(), { least });
+    // @ts-expect-error: the input is that of the job
+    weigh.start("a", {});
+  })
+  .query("weight", z.string(), (id, { weigh }) => weigh.get(id)?.total);
+const weight = testChain(weighing).query.weight("a");
+true satisfies Equal<typeof weight, number | undefined>;
+// @ts-expect-error: a total of another type needs migrate
+weighing.nextVersion().job("weigh", z.null(), { over: (_, { parcels }) => parcels, total: "", each: () => "a" });
+// @ts-expect-error: each returns the total
+shop.job("weigh", z.null(), { over: (_, { parcels }) => parcels, total: 0, each: () => "a" });
 
 const app = new CairnClient("http://127.0.0.1").for<typeof shop>("shop");
 for await (const paid of app.events({ name: "paid", where: { to: "a" } })) {

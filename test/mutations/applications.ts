@@ -1,4 +1,4 @@
-/** Deliberate faults in what keeps data out of blocks, in empty blocks, and in accounts. */
+/** Deliberate faults in what keeps data out of blocks, in empty blocks, in jobs, and in accounts. */
 import type { MutationSpec } from "./runner.ts";
 
 const SCREENING = ["test/sim/scenarios/screening.test.ts"];
@@ -7,6 +7,54 @@ const ACCOUNTS = ["test/accounts/accounts.test.ts"];
 const IDLE = ["test/sim/scenarios/idleBlocks.test.ts"];
 
 export const APPLICATIONS: readonly MutationSpec[] = [
+  {
+    tag: "jobs",
+    name: "a job visits an entry again that has moved in its index",
+    file: "src/application/jobs/runJob.ts",
+    find: "if (access.get(key) !== undefined) return false;",
+    replace: "",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a job keeps its cursor in an index with another order",
+    file: "src/application/jobs/runJob.ts",
+    find: "record.cursor = undefined;",
+    replace: "void 0;",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a piece that fails is not attempted with one entry",
+    file: "chain/execution/pieceSize.ts",
+    find: "receipt = attemptWith(1);",
+    replace: "void 0;",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a failed run ends a repeating call",
+    file: "chain/execution/calls/callScheduler.ts",
+    find: "this.#add(this.#repetition);",
+    replace: "",
+    tests: ["test/application/jobs/repeating.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a late run shifts the next ones",
+    file: "src/application/running/repeating.ts",
+    find: "findNextTime(plannedAt, context.time",
+    replace: "findNextTime(context.time, context.time",
+    tests: ["test/application/jobs/repeating.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "the notes of a job stay in the state",
+    file: "src/application/jobs/storedJob.ts",
+    find: "record.noted !== undefined",
+    replace: "false",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
   {
     tag: "inputs",
     name: "a strict application takes unknown fields",
@@ -38,6 +86,54 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     find: " || this.#lacksIdleBlock;",
     replace: ";",
     tests: IDLE,
+  },
+  {
+    tag: "history",
+    name: "a value passes the converter of its own version",
+    file: "src/application/history/forms.ts",
+    find: "version <= applicationVersion",
+    replace: "version < applicationVersion",
+    tests: ["test/application/historyForms.test.ts"],
+  },
+  {
+    tag: "history",
+    name: "old blocks read converted values",
+    file: "src/application/history/versionedCollection.ts",
+    find: "rules >= FORM_RULES",
+    replace: "rules >= FORM_RULES - 1",
+    tests: ["test/application/historyForms.test.ts"],
+  },
+  {
+    tag: "history",
+    name: "a generator that writes counts as harmless",
+    file: "src/application/history/versionedCollection.ts",
+    find: " || this.#isWritten",
+    replace: "",
+    tests: ["test/application/historyForms.test.ts"],
+  },
+  {
+    tag: "history",
+    name: "a write loses the pending version of a migration",
+    file: "src/application/history/versionedCollection.ts",
+    find: "before && state.get(",
+    replace: "before && !state.get(",
+    tests: ["test/application/historyForms.test.ts"],
+  },
+  {
+    tag: "accounts",
+    name: "an upgrade revives requests that the one before has ended",
+    file: "src/accounts/v2/requests.ts",
+    find: "version = kept.from;",
+    replace: "version = 0;",
+    tests: ["test/accounts/v2/upgrades.test.ts"],
+  },
+  {
+    tag: "accounts",
+    name: "a kept request is approved before its check",
+    file: "src/accounts/v2/guards.ts",
+    find: "request.version < version &&",
+    replace: "request.version > version &&",
+    tests: ["test/accounts/v2/upgrades.test.ts"],
   },
   {
     tag: "accounts",
@@ -75,7 +171,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "accounts",
     name: "a vote outlives a change of the organisations",
     file: "src/accounts/v2/requests.ts",
-    find: "isBeforeExpiry(request, change) || ",
+    find: "isBeforeExpiry(request, change, state) || ",
     replace: "",
     tests: MODEL,
   },

@@ -360,7 +360,7 @@ export const GUARANTEES: readonly MutationSpec[] = [
     tag: "B13",
     name: "a grown timeout lets older blocks pass",
     file: "consensus/bft/pacemaker.ts",
-    find: "return Math.max(this.#patience.ms, this.#learned.ms) + this.#disksMs;",
+    find: "return Math.max(this.#patience.ms, this.#learned.ms) + this.#disksMs + this.#migrationMs;",
     replace: "return this.#timeoutMs;",
     tests: ["test/sim/scenarios/guarantees/time.test.ts"],
   },

@@ -35,7 +35,7 @@ export const ISOLATION: readonly MutationSpec[] = [
     tag: "isolation",
     name: "isolated code stores any key",
     file: `${FOLDER}/border.ts`,
-    find: "put(storedKeyFrom(first)",
+    find: "put(storedKeyFrom(first, hasPieces)",
     replace: "put(keyFrom(first)",
     tests: BORDER,
   },

@@ -15,6 +15,7 @@ import { SYNC } from "./sync.ts";
 import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
 import { HISTORY } from "./history/backfill.ts";
+import { MIGRATIONS } from "./history/migrations.ts";
 import { BACKUPS } from "./backup.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
@@ -44,6 +45,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TIME,
   ...TRANSACTIONS,
   ...APPLICATIONS,
+  ...MIGRATIONS,
   ...ISOLATION,
   ...LIGHT_CLIENT,
   ...STATE_TREE,

@@ -39,7 +39,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "packed applications": ["cli/code/packedOutput"],
   "proposal files": ["governance/proposalFile"],
   "audit records": ["audit/auditLog"],
-  "a development chain": ["../tools/network/replayChain"],
+  "a development chain": ["../tools/network/replayChain", "node/devClock"],
   "development logs": ["devnet/nodeProcess"],
   "simulator output": [],
 };

@@ -58,6 +58,11 @@ const SOAKS = {
     defaults: {},
     run: async (options) => (await import("./upgradeConsortium.ts")).upgradeConsortium(options),
   },
+  migration: {
+    about: "upgrades a large registry under load, during a kill, a restore of a backup and a join by a snapshot",
+    defaults: { entries: 100_000, transactions: 20, seconds: 10, dir: "" },
+    run: async (options) => (await import("./migration/migration.ts")).migrateUnderLoad(options),
+  },
   "grow-shrink": {
     about: "adds, replaces and removes producers, and restarts them",
     defaults: { engine: "raft", producers: 7, times: 1 },
@@ -162,6 +167,7 @@ const NOTHING: Omit<SoakOptions, "port"> = {
   seed: 1,
   blocks: 0,
   transactions: 0,
+  entries: 0,
   dir: "",
   note: () => undefined,
 };
@@ -188,13 +194,14 @@ async function main(): Promise<number> {
     .option("--producers <n>", "number of producers (grow-shrink: the most at a time)", count)
     .option("--followers <n>", "number of followers", count)
     .option("--times <n>", "how often something goes wrong (prune: how often all kept blocks are replaced)", count)
-    .option("--seconds <n>", "how long something goes wrong", count)
+    .option("--seconds <n>", "how long something goes wrong (migration: the load before and after it)", count)
     .option("--seed <n>", "seed of the delays before kills", count)
     .option("--blocks <n>", "length of the chain at the beginning", count)
-    .option("--transactions <n>", "number of transactions (client: in flight at a time)", count)
+    .option("--transactions <n>", "number of transactions (client: in flight at a time; migration: a second)", count)
+    .option("--entries <n>", "number of certificates at the beginning", integer(1, 100_000_000))
     .option(
       "--dir <dir>",
-      "a stopped node, which is only read, in place of a new chain (kill-history: a cache of chains)",
+      "a stopped node, which is only read, in place of a new chain (kill-history, migration: a cache of chains)",
     )
     .option("--names", "prints the names of all soaks")
     .option("--port <n>", "first of the ports that the nodes listen on (default: free ones)", integer(1_024, 60_000))

@@ -27,6 +27,8 @@ export interface SoakOptions {
   /** Length of the chain that is there at the beginning. */
   readonly blocks: number;
   readonly transactions: number;
+  /** Size of the collection that is migrated. */
+  readonly entries: number;
   /** Directory of a stopped node, whose chain is used in place of a new one. */
   readonly dir: string;
   /** The first of the ports that the nodes listen on. */

@@ -27,6 +27,8 @@ export interface ConsortiumOptions {
   readonly isTrusted?: boolean;
   /** Time of the genesis, ms since the epoch. Default: the present. */
   readonly time?: number;
+  /** Is called before the members join, so it may change the genesis. */
+  readonly onFounded?: (genesisFile: string, packedFile: string) => void;
   /** Further flags of `cairn member`, by the index of the node. */
   readonly memberFlags?: (index: number) => readonly string[];
 }
@@ -54,6 +56,7 @@ export class Consortium extends NetworkProcesses {
     await run(dir, "pack", writeProject(dir, source, checkout), "--out", PACKED, ...(isTrusted ? ["--trusted"] : []));
     await run(dir, "found", ...files.slice(0, producers), "--name", "consortium", "--application", PACKED);
     if (options.time !== undefined) backdateGenesis(join(dir, "genesis.json"), options.time);
+    options.onFounded?.(join(dir, "genesis.json"), join(dir, PACKED));
     const consent = ["genesis.json", "--yes", ...(isTrusted ? ["--application", PACKED] : [])];
     await Promise.all(
       nodes.map((node) => run(dir, "join", node.dir, ...consent, ...(node.role === "follower" ? ["--follower"] : []))),

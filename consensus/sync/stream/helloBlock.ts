@@ -290,6 +290,7 @@ export class Connection {
     if (this.#mine === undefined) return;
     if (!this.#chain.extends(this.#mine.head)) this.#sendHello();
     else if (this.#phase === "initLow") this.#leaveLow();
+    else if (this.#isHeadAwaited) this.#sendHello();
     this.push();
   }
 

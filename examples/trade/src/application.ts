@@ -70,7 +70,7 @@ export default application("trade", parts)
     ({ buyer, price, paySeconds, ...deal }, state, { caller, time, schedule }) => {
       requireSealed(price, { by: caller.organisation, about: about(deal), to: [buyer, BANK] });
       state.lots.set(deal.lot, { ...freeLot(state, deal), deal: { kind: "sale", buyer, price } });
-      schedule(about(deal), time + paySeconds * 1000, "close", deal);
+      schedule(about(deal), time + paySeconds * 1000, "close", deal, { deadline: true });
     },
   )
   // The buyer pays through the bank, outside the chain, and the price stays sealed.
@@ -104,7 +104,7 @@ export default application("trade", parts)
     ({ deposit, bidSeconds, revealSeconds, ...deal }, state, { time, schedule }) => {
       const bidsUntil = time + bidSeconds * 1000;
       state.lots.set(deal.lot, { ...freeLot(state, deal), deal: { kind: "auction", deposit, bidsUntil, best: null } });
-      schedule(about(deal), bidsUntil + revealSeconds * 1000, "close", deal);
+      schedule(about(deal), bidsUntil + revealSeconds * 1000, "close", deal, { deadline: true });
     },
   )
   .operation("bid", ofDeal.extend({ amount: sealedCents }), allow("trader"), (input, state, { caller, time }) => {

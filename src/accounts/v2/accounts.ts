@@ -46,6 +46,7 @@ import {
   type State,
   type View,
 } from "./state.ts";
+import { reviewInUpgrades } from "./upgrades.ts";
 
 export interface AccountsOptions<Role extends string> {
   /** Roles besides `admin`. */
@@ -174,12 +175,12 @@ export function accounts<const Role extends string = never>(
   };
 
   const extend = (application: DefinedApplication<{}, {}, {}>): unknown =>
-    application
+    reviewInUpgrades(application)
       .parts(PARTS)
       .failures(...FAILURES)
       .setUp((state, initialState) => {
         requireNoEarlierGuards(application.guardedBy(VERSION_1));
-        // The moment is the very beginning of this version, so the requests of earlier versions have expired before it.
+        // The moment is the very beginning of this version, so the requests that it does not keep have expired before it.
         for (const each of options.removedOrganisations ?? [])
           if (state.organisations.has(each)) removeOrganisation(state, each, { time: 0, version: application.version });
         setUp(state, options.organisations ?? foundersIn(initialState), adminApprovals);

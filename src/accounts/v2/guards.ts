@@ -10,6 +10,9 @@ import {
   sha256,
   type ViewOf,
 } from "../../application/index.ts";
+import { findOperation, type Operation } from "../../application/running/operations.ts";
+import { validate } from "../../application/schema.ts";
+import { dropUnknownFields } from "../../application/unknownFields.ts";
 import type { RoleOf } from "../v1/guards.ts";
 import { accountOf, callerOf, nextChangeNumber, signerOf } from "./members.ts";
 import {
@@ -61,7 +64,7 @@ export type Approval = {
 export interface Voided {
   readonly status: "void";
   readonly request: string;
-  /** `PARTIES_CHANGED`, or the code with which the policy has failed. */
+  /** `PARTIES_CHANGED`, `INVALID_INPUT` if a new version refuses the input, or the code with which the policy has failed. */
   readonly reason: string;
 }
 
@@ -198,6 +201,10 @@ interface Rule<Input> {
   readonly demand: (input: Input, state: View, requester: Caller) => Demand;
 }
 
+interface Ruled<Input> {
+  readonly rule: Rule<Input>;
+}
+
 interface Numbered {
   readonly id: string;
   readonly request: OpenRequest;
@@ -215,8 +222,9 @@ class Approving implements Numbered {
   }
 }
 
-export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Approved, Approval> {
+export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Approved, Approval> & Ruled<Input> {
   return {
+    rule,
     admit: (_, state, { author }) => requireRole(signerOf(state, author), rule.roles),
     run(call, state, context, next): Approval | Voided {
       const approving = call.note instanceof Approving ? call.note : undefined;
@@ -271,6 +279,33 @@ function changeOfTerms<Input>(
     if (name !== "TypeError") throw error;
   }
   return "PARTIES_CHANGED";
+}
+
+/**
+ * Finds the code with which a new version refuses a request that its upgrade has kept; undefined if it accepts it.
+ * @param operation the request's operation in that version
+ */
+export function findRefusal(
+  id: string,
+  request: OpenRequest,
+  operation: Operation | undefined,
+  state: View,
+  checksParties = true,
+): string | undefined {
+  const rule = (operation?.guard as Partial<Ruled<unknown>> | undefined)?.rule;
+  if (operation === undefined || rule === undefined) return "PARTIES_CHANGED";
+  const sent = state.requestInputs.get(id)?.input;
+  try {
+    const read = validate(operation.schema, sent);
+    // The parties have consented to every field, so the operation must still see each.
+    if ("problem" in read || dropUnknownFields(operation.schema, sent, read.value).length > 0) return "INVALID_INPUT";
+    if (!checksParties) return undefined;
+    return changeOfTerms(request, rule, read.value, callerOf(request.approvals[0] as Signer), state);
+  } catch (error) {
+    // One input on which the new code throws must not stop the job for all others.
+    if ((Object(error) as Error).name === "StateReadError") throw error;
+    return "INVALID_INPUT";
+  }
 }
 
 function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state: State, context: CallContext): void {
@@ -340,18 +375,30 @@ export function approve(
   const approvals = approvalsOf(request, parties, state);
   if (!isWanted(signer, parties, approvals))
     refuse("ALREADY_APPROVED", `${signer.name} or its party has approved already; the request waits for others`);
-  const approving = new Approving(id, { ...request, approvals: [...approvals, signer] });
+  const { version } = context;
+  const reason =
+    request.version < version && findRefusal(id, request, findOperation(context, request.operation), state);
+  if (reason) return endAsVoid({ status: "void", request: id, reason }, request, state, context);
+  const approving = new Approving(id, { ...request, version, approvals: [...approvals, signer] });
   const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
   // New code of the same version may have another guard. The operation has then run for the approver, so this must fail.
   if (!approving.isReceived)
     refuse("PARTIES_CHANGED", `${request.operation} takes no approvals in the present code; decline the request`);
-  if (result.status !== "void") return result;
+  return result.status === "void" ? endAsVoid(result, request, state, context) : result;
+}
+
+function endAsVoid(
+  result: Voided,
+  request: OpenRequest,
+  state: State,
+  context: CallContext & { readonly isAlone: boolean },
+): Voided {
   // The other operations of the transaction, such as a payment, would go on as if the approved one had run.
   if (!context.isAlone)
     refuse(
       "PARTIES_CHANGED",
       "the policy names other parties at present; the request waits until approve, sent alone, ends it",
     );
-  end(id, request, "void", state, context);
+  end(result.request, request, "void", state, context);
   return result;
 }

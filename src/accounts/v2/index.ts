@@ -3,7 +3,7 @@
  * docs/guides/accounts.md is the guide.
  *
  * This code executes the blocks of users' chains. So its receipts, its state and the number of its reads and writes never
- * change. Other behaviour needs a new version.
+ * change. Other behaviour needs an option, new rules of the chain, or a new version.
  */
 export type { RoleOf } from "../v1/guards.ts";
 export {
@@ -28,3 +28,4 @@ export type { PendingPage, RequestView, WaitingRequest } from "./requests.ts";
 export { disclosed, requireSealed, type SealedTerms } from "./sealed.ts";
 export { type Disclosure, isSealed, type Sealed } from "./sealedFormat.ts";
 export type { Account, AccountFailure, AccountParts, Caller, Organisation } from "./state.ts";
+export { keepRequests } from "./upgrades.ts";

@@ -12,6 +12,7 @@ import {
   type Caller,
   type EndedRequest,
   type Ending,
+  type KeptRequests,
   type Moment,
   type NamedParty,
   type OpenRequest,
@@ -52,14 +53,25 @@ export interface WaitingRequest extends Pick<
 export type RequestView =
   WaitingRequest | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number });
 
-/** Whether a moment is before the expiry of a request, and before the next version of the application. */
-function isBeforeExpiry({ expiresAt, version }: OpenRequest, moment: Moment | undefined): boolean {
-  return moment !== undefined && moment.time < expiresAt && moment.version <= version;
+/** Whether a moment is before the expiry of a request, and before the first upgrade that has not kept it. */
+export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined, state: View): boolean {
+  if (moment === undefined || moment.time >= request.expiresAt) return false;
+  for (let { version } = moment; version > request.version;) {
+    const kept = state.keptRequests?.get(version);
+    if (!isKept(request, kept)) return false;
+    version = kept.from;
+  }
+  return true;
+}
+
+export function isKept({ operation }: OpenRequest, kept: KeptRequests | undefined): kept is KeptRequests {
+  return kept?.from !== undefined && kept.operations?.includes(operation) !== false;
 }
 
 /** The parties without the organisations that have declined, or that were removed before the request expired. */
 export function partiesLeft(request: OpenRequest, state: View): NamedParty[] {
-  const isRemoved = (name: string) => !state.organisations.has(name) && isBeforeExpiry(request, removalOf(state, name));
+  const isRemoved = (name: string) =>
+    !state.organisations.has(name) && isBeforeExpiry(request, removalOf(state, name), state);
   const declines = Map.groupBy(request.declines, ({ organisation }) => organisation);
   return request.parties.map((party) => ({
     ...party,
@@ -77,8 +89,8 @@ export function canComplete(request: OpenRequest, state: View): boolean {
 
 export function statusOf(request: OpenRequest, state: View, now: Moment): "waiting" | "expired" | "void" {
   const change = request.untilChange === undefined ? undefined : state.organisationChanges.get(request.untilChange);
-  if (isBeforeExpiry(request, change) || !canComplete(request, state)) return "void";
-  return isBeforeExpiry(request, now) ? "waiting" : "expired";
+  if (isBeforeExpiry(request, change, state) || !canComplete(request, state)) return "void";
+  return isBeforeExpiry(request, now, state) ? "waiting" : "expired";
 }
 
 /** The request with this id. Fails unless it waits. */

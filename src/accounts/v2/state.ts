@@ -2,6 +2,7 @@
 import {
   collection,
   type CollectionPart,
+  type CollectionView,
   event,
   type EventPart,
   fail,
@@ -106,7 +107,7 @@ interface Requested {
 /** A request whose end is not recorded. It may have expired or become void since, which `statusOf` tells. */
 export interface OpenRequest extends Requested, Terms {
   readonly status: "waiting";
-  /** Version of the application. In another version the operation may mean something else. */
+  /** The last version of the application that has accepted it. In another one the operation may mean something else. */
   readonly version: number;
   readonly expiresAt: number;
   /** The requester is the first. */
@@ -127,6 +128,14 @@ export interface EndedRequest extends Requested {
   readonly status: Ending;
   /** Height of the block that has recorded the end. */
   readonly endHeight: number;
+}
+
+/** The requests that the upgrade to a version has kept. */
+export interface KeptRequests {
+  /** The version before. */
+  readonly from: number;
+  /** Absent for all operations. */
+  readonly operations?: readonly string[];
 }
 
 export type AccountParts<Role extends string = string> = Pick<
@@ -233,4 +242,7 @@ export const PARTS: AccountParts = {
 };
 
 export type State = StateOf<AccountParts>;
-export type View = ViewOf<AccountParts>;
+export type View = ViewOf<AccountParts> & {
+  /** Only an application that uses `keepRequests` has this collection. */
+  readonly keptRequests?: CollectionView<KeptRequests, number>;
+};

@@ -7,10 +7,13 @@ interface Host {
   readonly put: (key: string, value: string) => void;
   readonly delete: (key: string) => void;
   readonly range: (asked: string) => string;
-  readonly fact: (name: "height" | "time" | "now" | "producers" | "transaction") => string;
+  readonly fact: (
+    name: "height" | "time" | "now" | "producers" | "transaction" | "scheduler" | "call" | "admit" | "label",
+    text?: string,
+  ) => string;
   readonly propose: (keys: string) => string;
   readonly hash: (data: string, salt: string) => string;
-  /** @param call JSON of `at` and the terms, a line break and the payload; empty to cancel @returns JSON of the scheduler's answer */
+  /** @param call JSON of `at` and the terms, a line break and the payload; or `retry`; or empty, to cancel */
   readonly schedule: (key: string, call: string) => string;
   readonly log: (text: string) => void;
   readonly refuse: (what: "Date.now()" | "Math.random()") => never;

@@ -1,6 +1,14 @@
 /** Answers the calls of a node with an application. `../isolation/isolatedApplication.ts` is the other side. */
 import { err, type Result } from "../../../base/result.ts";
-import type { ExecutionContext, QueryContext, Scheduler, StateAccess } from "../../../chain/execution/application.ts";
+import type {
+  ExecutionContext,
+  MigrationPlace,
+  PieceControl,
+  QueryContext,
+  Scheduler,
+  StateAccess,
+} from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../define.ts";
 import { PLAIN_SUCCESS } from "../json.ts";
 import type { Zod } from "./compiledSchemas.ts";
@@ -33,7 +41,18 @@ const scheduler: Scheduler = {
   schedule: (key, at, payload, terms) =>
     (parse(host.schedule(key, `${stringify({ at, ...terms })}\n${payload}`)) as never) ?? undefined,
   cancel: (key) => key.isWellFormed() && host.schedule(key, "") === "true",
+  retry: (key) => key.isWellFormed() && (parse(host.schedule(key, "retry")) as never),
 };
+
+const piece: PieceControl = {
+  admit: () => host.fact("admit") === "true",
+  label: (text) => void host.fact("label", text.toWellFormed()),
+};
+
+function locateMigration([, rules, height, time, code]: Facts): MigrationPlace {
+  const runsCalls = (rules ?? 0) >= PIECE_RULES && host.fact("scheduler") === "true";
+  return { height, time, code, ...(runsCalls && { scheduler }) } as never;
+}
 
 class BlockContext implements ExecutionContext {
   version = 0;
@@ -62,6 +81,14 @@ class BlockContext implements ExecutionContext {
 
   get scheduler(): Scheduler {
     return scheduler;
+  }
+
+  get runningCall(): ExecutionContext["runningCall"] {
+    return (parse(host.fact("call")) as never) ?? undefined;
+  }
+
+  get piece(): PieceControl {
+    return piece;
   }
 
   get producers(): ExecutionContext["producers"] {
@@ -112,7 +139,7 @@ function callsOf(
   return {
     outline: () => {
       const { name, version } = application;
-      return stringify({ name, version, screens: screen !== undefined });
+      return stringify({ name, version, screens: screen !== undefined, migratesInBackground: true });
     },
     warmUp: () => {
       const { operations, queries } = application.schemas;
@@ -125,9 +152,9 @@ function callsOf(
       application.initialize((parse(input) as { initialState: unknown }).initialState, state, version);
       return "";
     },
-    migrate: (_, [version, rules, height, time]) =>
+    migrate: (_, facts) =>
       String(
-        (migration ??= application.prepare(state, version, rules, { height, time } as never))?.next().done !== false,
+        (migration ??= application.prepare(state, facts[0], facts[1], locateMigration(facts)))?.next().done !== false,
       ),
     check: (input, facts) => stringifyResult(application.check(asBytes(input), state, facts[0])),
     screen: (input, facts) => stringifyResult(screen?.(asBytes(input), state, block.fill(facts))),

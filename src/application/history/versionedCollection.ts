@@ -1,10 +1,14 @@
 /** A collection that keeps the versions of its entries. */
-import { fromUtf8 } from "../../../base/bytes.ts";
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { type StateAccess, type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
+import { FORM_RULES, RULES_VERSION } from "../../../chain/versions.ts";
 import { StoredCollection } from "../collection.ts";
 import type { Kept } from "../indexes.ts";
 import { encodeKey, type Key, KEY_MAX_BYTES } from "../key.ts";
+import { type Conversion, convertVersion, type FormChange, sparedKey } from "./forms.ts";
+import { deferralKey, findPendingVersion, recordPendingVersion } from "./pendingVersions.ts";
 import type { Recorder } from "./recorder.ts";
+import { applyConversion, describeOldForm } from "./typedVersion.ts";
 import {
   type History,
   type HistoryPrefixes,
@@ -19,35 +23,99 @@ import {
 const PAGE = 16;
 /** Length of an encoded number, which follows the entry's key in the key of a version. */
 const NUMBER_BYTES = 9;
+/** Characters after which a page of versions for the node ends. */
+const PAGE_CHARACTERS = 65_536;
+
+/** Name of the query by which a node reads {@link VersionedCollection.readPage}. */
+export const HISTORY_QUERY = "cairn.history";
+
+export interface VersionPage {
+  readonly versions: readonly (Version & Conversion & { readonly pending?: true })[];
+  readonly count: number;
+}
 
 export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K> implements History<V, K> {
   readonly #name: string;
   readonly #prefixes: HistoryPrefixes;
   readonly #recorder: Recorder | undefined;
+  readonly #changes: readonly FormChange[] | undefined;
+  readonly #deferralKey: string;
+  #isWritten = false;
 
-  /** @param recorder undefined: writes leave no versions */
-  constructor(name: string, state: StateView & Partial<StateAccess>, kept?: Kept, rules?: number, recorder?: Recorder) {
+  /**
+   * @param recorder undefined: writes leave no versions
+   * @param changes undefined in the first version of an application
+   */
+  constructor(
+    name: string,
+    state: StateView & Partial<StateAccess>,
+    kept?: Kept,
+    rules = RULES_VERSION,
+    recorder?: Recorder,
+    changes?: readonly FormChange[],
+  ) {
     super(name, state, kept, rules);
     this.#name = name;
     this.#prefixes = historyPrefixes(name);
     this.#recorder = recorder;
+    this.#changes = rules >= FORM_RULES ? changes : undefined;
+    this.#deferralKey = deferralKey(name);
   }
 
   history(key: K, range: VersionRange = {}): IterableIterator<Version<V>> {
-    return new Versions<V>(this.store.state, this.#name, encodeKey(key)).newestFirst(range);
+    const versions = this.#openVersions(encodeKey(key));
+    const stored = versions.newestFirst(range);
+    return (this.#changes?.length ? this.#convertEach(versions, stored) : stored) as IterableIterator<Version<V>>;
+  }
+
+  *#convertEach(versions: Versions, stored: Iterable<Version>): IterableIterator<Version> {
+    for (const each of stored) yield applyConversion(each, this.#convert(versions, each));
+  }
+
+  #convert(versions: Versions, stored: Version): Conversion {
+    return convertVersion(this.store.state, versions, stored, this.#changes ?? []);
+  }
+
+  #openVersions(key: string): Versions {
+    const { state } = this.store;
+    const pending = this.#changes && findPendingVersion(state, this.#name, key, () => state.get(this.begin + key));
+    return new Versions(state, this.#name, key, pending);
+  }
+
+  /** Reads versions as they are stored, each with its conversion. */
+  readPage(key: K, range: VersionRange): VersionPage {
+    const versions = this.#openVersions(encodeKey(key));
+    const storedCount = new Versions(this.store.state, this.#name, versions.key).count();
+    const page: VersionPage["versions"][number][] = [];
+    let characters = 0;
+    for (const each of versions.newestFirst(range)) {
+      page.push({ ...each, ...this.#convert(versions, each), ...(each.number > storedCount && { pending: true }) });
+      if ((characters += JSON.stringify(page.at(-1)).length) >= PAGE_CHARACTERS) break;
+    }
+    return { versions: page, count: versions.count() };
   }
 
   asOf(key: K, moment: Moment): V | undefined {
     const [version] = this.history(key, { ...moment, limit: 1 });
+    if (version?.unconverted) throw new TransactionFailed("OLD_FORM", describeOldForm(this.#name, version));
     return version?.value;
   }
 
   protected override write(key: string, value: Uint8Array | undefined): void {
     const state = this.store.state as StateAccess;
-    if (textOf(state.get(this.begin + key)) === textOf(value)) return;
+    const before = state.get(this.begin + key);
+    this.#isWritten = true;
+    if (textOf(before) === textOf(value)) return;
+    if (this.#changes && before && state.get(this.#deferralKey)) recordPendingVersion(state, this.#name, key, before);
     // An operation may catch an error of the key or of an index. The entry and its history then still agree.
-    super.write(withRoom(key), value);
+    super.write(requireRoomForVersions(key), value);
     this.#recorder?.record(state, this.#prefixes, key, value);
+  }
+
+  /** Notes after a generator that the form is the same, if there are entries and the generator has written none. */
+  noteIfSpared(version: number): void {
+    if (this.#changes?.at(-1)?.version !== version || this.#isWritten || this.count({ limit: 1 }) === 0) return;
+    (this.store.state as StateAccess).put(sparedKey(this.#name, version), utf8("true"));
   }
 
   /** Gives each stored entry its first version, in steps. */
@@ -57,7 +125,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     let start = this.begin;
     for (let rows = state.range(start, end, PAGE); rows.length > 0; rows = state.range(start, end, PAGE)) {
       for (const { key, value } of rows)
-        this.#recorder?.record(state, this.#prefixes, withRoom(key.slice(this.begin.length)), value);
+        this.#recorder?.record(state, this.#prefixes, requireRoomForVersions(key.slice(this.begin.length)), value);
       start = `${rows.at(-1)?.key}\0`;
       yield;
     }
@@ -65,7 +133,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
 }
 
 /** Fails the transaction if the keys of an entry's versions would be too long. */
-function withRoom(key: string): string {
+export function requireRoomForVersions(key: string): string {
   const most = KEY_MAX_BYTES - NUMBER_BYTES;
   if (key.length > most) throw new TransactionFailed("INVALID_KEY", `a key of ${key.length} bytes, at most ${most}`);
   return key;

@@ -6,6 +6,8 @@
  *     assets_history#\0 KEY                         number of the entry's versions
  *     assets_history.transaction\0 ID KEY NUMBER    an index of the versions by their transactions
  *     assets_history#since\0                        the block from which on the history is complete
+ *     assets_history#deferred\0                     the upgrade whose versions are still being written
+ *     assets_history#spared\0 VERSION               the generator of this version has left the collection alone
  *
  * Versions are read one by one, never as a range: keys that are lists may begin with other keys.
  */
@@ -29,9 +31,13 @@ export interface Version<V = unknown> {
   readonly author?: string;
   /** Version of the application whose form the value has; absent for version 1. */
   readonly applicationVersion?: number;
-  /** Absent if the entry was deleted. */
+  /** The value in the present form. Absent if the entry was deleted, or if the version is `unconverted`. */
   readonly value?: V;
   readonly deleted?: true;
+  /** The value as it is stored, and the version of the application that wrote it. Absent if that equals `value`. */
+  readonly original?: { readonly applicationVersion: number; readonly value: unknown };
+  /** The reason why the original cannot be converted to the present form. */
+  readonly unconverted?: string;
 }
 
 /** The end of a block, or a time in ms since the epoch. */
@@ -51,7 +57,7 @@ export interface VersionRange {
 export interface History<V, K extends Key> {
   /** Versions of an entry, the newest first. */
   history(key: K, range?: VersionRange): IterableIterator<Version<V>>;
-  /** The value that an entry had; undefined if there was none. */
+  /** The value that an entry had, in the present form; undefined if there was none. Fails with OLD_FORM if it is `unconverted`. */
   asOf(key: K, moment: Moment): V | undefined;
 }
 
@@ -96,32 +102,38 @@ export function sinceOf(state: StateView, collection: string): Since | undefined
 /** The stored versions of one entry. */
 export class Versions<V = unknown> {
   readonly #state: StateView;
-  readonly #collection: string;
+  readonly collection: string;
   readonly #prefixes: HistoryPrefixes;
-  readonly #key: string;
+  readonly key: string;
+  readonly #pending: Version<V> | undefined;
 
-  /** @param key the encoded key of the entry */
-  constructor(state: StateView, collection: string, key: string) {
+  /**
+   * @param key the encoded key of the entry
+   * @param pending a version that follows the stored ones
+   */
+  constructor(state: StateView, collection: string, key: string, pending?: Version<V>) {
+    this.#pending = pending;
     this.#state = state;
-    this.#collection = collection;
+    this.collection = collection;
     this.#prefixes = historyPrefixes(collection);
-    this.#key = key;
+    this.key = key;
   }
 
   get countKey(): string {
-    return this.#prefixes.counts + this.#key;
+    return this.#prefixes.counts + this.key;
   }
 
   keyOf(number: number): string {
-    return this.#prefixes.versions + this.#key + encodeKey(number);
+    return this.#prefixes.versions + this.key + encodeKey(number);
   }
 
   count(): number {
-    return numberAt(this.#state, this.countKey);
+    return this.#pending?.number ?? numberAt(this.#state, this.countKey);
   }
 
   /** @param number from 1 to {@link count} */
   get(number: number): Version<V> {
+    if (number === this.#pending?.number) return this.#pending;
     const stored = this.#state.get(this.keyOf(number)) as Uint8Array;
     return { number, ...(JSON.parse(fromUtf8(stored) as string) as Omit<Version<V>, "number">) };
   }
@@ -134,16 +146,21 @@ export class Versions<V = unknown> {
     for (let number = first; number > Math.max(0, first - limit); number--) yield this.get(number);
   }
 
-  /** A binary search: neither heights nor times decrease from one version to the next. */
+  /** Neither heights nor times decrease from one version to the next. */
   #lastUpTo(last: number, height: number, time: number): number {
     if (typeof height !== "number" || typeof time !== "number" || Number.isNaN(height) || Number.isNaN(time))
       throw new TypeError("a height is a number, and a time is a number of milliseconds");
     const isLater = (place: Since): boolean => place.height > height || (place.time ?? -Infinity) > time;
-    const since = sinceOf(this.#state, this.#collection);
+    const since = sinceOf(this.#state, this.collection);
     if (since === undefined || (since.time !== undefined && isLater(since))) {
       const begins = since === undefined ? "the next version of the application" : `block ${since.height}`;
-      throw new TransactionFailed("BEFORE_HISTORY", `the history of ${this.#collection} begins with ${begins}`);
+      throw new TransactionFailed("BEFORE_HISTORY", `the history of ${this.collection} begins with ${begins}`);
     }
+    return this.findLast(last, isLater);
+  }
+
+  /** Finds the number of the last version up to `last` that is not later, by a binary search; 0 if there is none. */
+  findLast(last: number, isLater: (version: Version<V>) => boolean): number {
     let [low, high] = [0, last];
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);

@@ -9,11 +9,13 @@ import type {
   CallTerms,
   ExecutionContext,
   QueryContext,
+  Scheduler,
   StateAccess,
   StateView,
 } from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
 import { printable } from "../../system/shownText.ts";
-import { VERSION_KEY, written } from "../indexes.ts";
+import { VALUE_MAX_BYTES, VERSION_KEY, written } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
 import { isEncodedKey } from "../key.ts";
 import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
@@ -29,7 +31,6 @@ const PROPOSAL_STEPS = 100_000;
 /** Steps for scheduling or cancelling a call, which reads and writes several entries. */
 const SCHEDULE_STEPS = 20_000;
 const KEY_MAX_BYTES = 4_096;
-const VALUE_MAX_BYTES = 1024 * 1024;
 /** Most bytes that a migration writes. They stay in memory until its block is irreversible. */
 const WRITTEN_MAX_BYTES = 512 * 1024 * 1024;
 /** Memory of an entry besides its key and value. */
@@ -39,6 +40,9 @@ const KEY_START = /^[A-Za-z]\w{0,63}([.#]\w{0,64})?\0/;
 /** Keys of ASCII texts and of numbers that are not negative. They are valid without being decoded. */
 // oxlint-disable-next-line no-control-regex -- keys are binary strings
 const USUAL_KEY = /^[A-Za-z]\w{0,63}(?:[.#]\w{0,64})?\0(?:\x02[\x01-\x7f]*\0|\x21[\x80-\xfe][\0-\xff]{7})+$/;
+/** The keys under which the library keeps the progress of jobs and migrations. */
+// oxlint-disable-next-line no-control-regex -- keys are binary strings
+const PROGRESS_KEY = /^\0(?:job\/|migration)/;
 /** Short whole numbers and `true`, which indexes and counts consist of. They are JSON without being parsed. */
 const USUAL_VALUE = /^(?:true|0|[1-9]\d{0,20})$/;
 /** Most lines that one call of an application prints, and their length. More is dropped. */
@@ -53,6 +57,10 @@ export interface Reach {
   readonly proposeProducers?: ExecutionContext["proposeProducers"] | undefined;
   readonly scheduler?: ExecutionContext["scheduler"];
   readonly transactionId?: ExecutionContext["transactionId"];
+  readonly runningCall?: ExecutionContext["runningCall"];
+  readonly piece?: ExecutionContext["piece"];
+  /** Version of the rules, in a transaction or a migration. */
+  readonly rules?: number;
   readonly query?: QueryContext;
 }
 
@@ -70,7 +78,13 @@ export function jsonFrom(text: string): unknown {
 }
 
 /** @param charge takes steps for work of the host @param print takes the lines of `console` */
-export function hostOf(reach: Reach, charge: (steps: number) => void, print?: (line: string) => void): Host {
+export function hostOf(
+  reach: Reach,
+  charge: (steps: number) => void,
+  print?: (line: string) => void,
+  countSteps?: () => number,
+): Host {
+  const hasPieces = (reach.rules ?? 0) >= PIECE_RULES;
   let [lines, bytes] = [0, 0];
   const writes = (length: number): void => {
     if ((bytes += ENTRY_BYTES + length) > WRITTEN_MAX_BYTES) throw tooMuchMemory(WRITTEN_MAX_BYTES, "are written");
@@ -86,32 +100,31 @@ export function hostOf(reach: Reach, charge: (steps: number) => void, print?: (l
         return need("read", name).get(keyFrom(first));
       case "put":
         writes(first.length + second.length);
-        need("write", name).put(storedKeyFrom(first), valueFrom(second));
+        need("write", name).put(storedKeyFrom(first, hasPieces), valueFrom(second));
         return undefined;
       case "delete":
         writes(first.length);
-        need("write", name).delete(storedKeyFrom(first));
+        need("write", name).delete(storedKeyFrom(first, hasPieces));
         return undefined;
       case "range":
         return range(need("read", name), jsonFrom(first), charge);
       case "fact":
         if (first === "height" || first === "time" || first === "now") return String(need("query", name)[first]);
         if (first === "transaction") return need("transactionId", name)();
+        if (hasPieces && first === "scheduler") return String(reach.scheduler !== undefined);
+        if (hasPieces && first === "call") return JSON.stringify(reach.runningCall ?? null);
+        if (hasPieces && first === "admit") return String(need("piece", name).admit(countSteps?.()));
+        if (hasPieces && first === "label") {
+          need("piece", name).label(second);
+          return undefined;
+        }
         return producersText(need("producers", name));
       case "propose":
         charge(PROPOSAL_STEPS);
         return JSON.stringify(need("proposeProducers", name)(keysFrom(jsonFrom(first))));
-      case "schedule": {
+      case "schedule":
         charge(SCHEDULE_STEPS + first.length + second.length);
-        const scheduler = need("scheduler", name);
-        if (second === "") return String(scheduler.cancel(first));
-        const end = second.indexOf("\n");
-        const { at, steps, party } = Object(jsonFrom(second.slice(0, end))) as Readonly<Record<string, unknown>>;
-        if (typeof at !== "number" || typeof (steps ?? 0) !== "number" || typeof (party ?? "") !== "string")
-          throw engineFault("a call has a time, and may have a number of steps and the name of a party");
-        const terms = { steps: steps ?? undefined, party: party ?? undefined } as CallTerms;
-        return JSON.stringify(scheduler.schedule(first, at, second.slice(end + 1), terms) ?? null);
-      }
+        return schedule(need("scheduler", name), first, second, hasPieces);
       case "hash":
         charge(HASH_STEPS + first.length + second.length);
         return hash(first, second);
@@ -123,6 +136,19 @@ export function hostOf(reach: Reach, charge: (steps: number) => void, print?: (l
         throw notDeterministic(first === "Date.now()" ? first : "Math.random()");
     }
   };
+}
+
+/** @param call JSON of the time and the terms, a line break and the payload; or `retry`; or empty, to cancel */
+function schedule(scheduler: Scheduler, key: string, call: string, hasPieces: boolean): string {
+  if (call === "") return String(scheduler.cancel(key));
+  if (hasPieces && call === "retry") return JSON.stringify(scheduler.retry(key));
+  const end = call.indexOf("\n");
+  const { at, steps, party, kind, repeats } = Object(jsonFrom(call.slice(0, end))) as Readonly<Record<string, unknown>>;
+  if (typeof at !== "number" || typeof (steps ?? 0) !== "number" || typeof (party ?? "") !== "string")
+    throw engineFault("a call has a time, and may have a number of steps and the name of a party");
+  // The scheduler checks the kind.
+  const terms = { steps: steps ?? undefined, party: party ?? undefined, kind, repeats } as CallTerms;
+  return JSON.stringify(scheduler.schedule(key, at, call.slice(end + 1), terms) ?? null);
 }
 
 function bytesFrom(text: string): string {
@@ -137,9 +163,10 @@ function keyFrom(value: unknown): string {
 }
 
 /** Only keys that a collection can have are stored, because routes, clients and tools decode them. */
-function storedKeyFrom(value: string): string {
+function storedKeyFrom(value: string, hasPieces: boolean): string {
   if (value.length <= KEY_MAX_BYTES && USUAL_KEY.test(value)) return value;
   const key = keyFrom(value);
+  if (hasPieces && PROGRESS_KEY.test(key)) return key;
   const [start, ofIndex] = KEY_START.exec(key) ?? [];
   const rest = key.slice(start?.length);
   const isValid = start === undefined ? key === VERSION_KEY : rest === "" ? ofIndex !== undefined : isEncodedKey(rest);

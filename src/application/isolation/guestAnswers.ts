@@ -23,7 +23,12 @@ const schemas = z.record(name, z.looseObject({})).refine((all) => Object.keys(al
 
 const ANSWERS = {
   error: z.object({ name: text, message: text, stack: text, code: text.optional() }),
-  outline: z.object({ name: text, version: z.int(), screens: z.boolean() }),
+  outline: z.object({
+    name: text,
+    version: z.int(),
+    screens: z.boolean(),
+    migratesInBackground: z.boolean().optional(),
+  }),
   checked: z.union([z.object({ ok: z.literal(true), value: text.optional() }), refusal]),
   trimmed: z.object({ payload: z.string(), warning: text }).nullable(),
   answered: z.union([z.object({ ok: z.literal(true), value: z.unknown().optional() }), refusal]),

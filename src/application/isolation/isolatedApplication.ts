@@ -15,6 +15,7 @@ import { NodeFault } from "../../../chain/nodeFault.ts";
 import { written } from "../indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../json.ts";
 import { findLoss } from "../parseJson.ts";
+import { guardEarlierFile } from "../upgrading/earlierFiles.ts";
 import { hostOf, type Reach } from "./border.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { modulesOf } from "./guestModules.ts";
@@ -176,7 +177,7 @@ class Isolated implements Isolate {
     const outline = readAnswer("outline", this.#call("outline", "", [], {}));
     if (outline.name !== name || outline.version !== version)
       throw engineFault(`it has another name or version than its first line, which says ${version} of ${name}`);
-    return {
+    const application: Application & { readonly [ISOLATE]: Isolate } = {
       name,
       version,
       code,
@@ -187,7 +188,14 @@ class Isolated implements Isolate {
         this.#call("initialize", input, [inForce], { read: state, write: state }, LOAD_STEPS_MAX);
       },
       prepare: (state, inForce, rules, place) =>
-        this.#prepare(state, [inForce, rules, ...(place ? [place.height, place.time] : [])]),
+        this.#prepare(
+          state,
+          [inForce, rules, ...(place ? [place.height, place.time] : []), ...(place?.code ? [place.code] : [])],
+          {
+            rules,
+            scheduler: place?.scheduler,
+          },
+        ),
       check: (payload, read, inForce) => this.#check("check", payload, [inForce], read),
       ...(outline.screens && {
         screen: (payload, read, { version: inForce, height, time, author, stepsMax }) =>
@@ -207,6 +215,7 @@ class Isolated implements Isolate {
       describe: (inForce = version) => this.#describe(inForce),
       watch: (watcher) => (this.#watcher = watcher),
     };
+    return outline.migratesInBackground ? application : guardEarlierFile(application);
   }
 
   #call(kind: string, input: string, facts: readonly unknown[], reach: Reach, steps = CALL_STEPS_MAX): string {
@@ -227,7 +236,12 @@ class Isolated implements Isolate {
   }
 
   #hostOf(machine: Machine, reach: Reach): Host {
-    return hostOf(reach, (steps) => machine.charge(steps), this.#options.print);
+    return hostOf(
+      reach,
+      (steps) => machine.charge(steps),
+      this.#options.print,
+      () => machine.stepsSoFar,
+    );
   }
 
   #callIn(machine: Machine, texts: Parameters<Machine["call"]>[0], host: Host, steps: number): string {
@@ -261,6 +275,9 @@ class Isolated implements Isolate {
         proposeProducers,
         scheduler,
         transactionId,
+        rules,
+        runningCall: context.runningCall,
+        piece: context.piece,
       };
       const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach, context.stepsMax);
       requireReceipt(receipt);
@@ -295,10 +312,10 @@ class Isolated implements Isolate {
   }
 
   /** A migration keeps its variables from one step to the next, and queries come in between. So it has a machine of its own. */
-  #prepare(state: StateAccess, facts: readonly unknown[]): Iterator<unknown> | undefined {
+  #prepare(state: StateAccess, facts: readonly unknown[], reach: Reach): Iterator<unknown> | undefined {
     if (facts[0] === 1) return undefined;
     const machine = machineOf(this.#isolated).copy();
-    const host = this.#hostOf(machine, { read: state, write: state });
+    const host = this.#hostOf(machine, { ...reach, read: state, write: state });
     const texts = ["migrate", "", JSON.stringify(facts)] as const;
     let steps = 0;
     return {

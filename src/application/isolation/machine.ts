@@ -295,6 +295,11 @@ export class Machine {
     this.#engine.steps.value = this.#stepsMax;
   }
 
+  /** Steps that the running call has taken. */
+  get stepsSoFar(): number {
+    return this.#stepsMax - this.#engine.steps.value;
+  }
+
   /** Takes steps for work of the host. */
   charge(steps: number): void {
     if (steps === 0 || !this.#room.countsSteps) return;

@@ -4,7 +4,13 @@
  */
 import inspector from "node:inspector";
 import { fromUtf8 } from "../../../base/bytes.ts";
-import type { Application, ExecutionContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
+import type {
+  Application,
+  ExecutionContext,
+  Scheduler,
+  StateAccess,
+  StateView,
+} from "../../../chain/execution/application.ts";
 import { ISOLATE } from "../isolation/isolatedApplication.ts";
 import { STOP_CODES, Stopped } from "../isolation/stops.ts";
 import { Tape } from "./tape.ts";
@@ -42,6 +48,19 @@ function wasStopped(outcome: Outcome<unknown>): boolean {
   return STOP_CODES.some((code) => code === error?.code);
 }
 
+/** Asks the chain in the first run, and gives the recorded answer in the second. */
+type Once = Tape["record"];
+
+function tapeScheduler(real: Scheduler | undefined, once: Once): Scheduler | undefined {
+  return (
+    real && {
+      schedule: (...call) => once([{ call }], () => real.schedule(...call)),
+      cancel: (key) => once([{ key }], () => real.cancel(key)),
+      retry: (key) => once([{ retry: key }], () => real.retry(key)),
+    }
+  );
+}
+
 class Pair {
   readonly #isolated: Application;
   readonly #trusted: Application;
@@ -73,16 +92,16 @@ class Pair {
           )),
       execute: (payload, state, context) =>
         this.#both(state, (each, taped, tape) => {
-          const once = <T>(question: readonly unknown[], ask: () => T): T =>
-            each === isolated ? tape.record(question, ask) : tape.replay(question);
+          const once: Once = each === isolated ? tape.record.bind(tape) : tape.replay.bind(tape);
           const proposeProducers: ExecutionContext["proposeProducers"] = (keys) =>
             once([keys], () => context.proposeProducers(keys));
-          const real = context.scheduler;
-          const scheduler: ExecutionContext["scheduler"] = real && {
-            schedule: (...call) => once([{ call }], () => real.schedule(...call)),
-            cancel: (key) => once([{ key }], () => real.cancel(key)),
+          const scheduler = tapeScheduler(context.scheduler, once);
+          const real = context.piece;
+          const piece: ExecutionContext["piece"] = real && {
+            admit: (steps) => once([{ admit: true }], () => real.admit(steps)),
+            label: (label) => once([{ label }], () => real.label(label)),
           };
-          return each.execute(payload, taped, { ...context, proposeProducers, scheduler });
+          return each.execute(payload, taped, { ...context, proposeProducers, scheduler, piece });
         }),
       ask: (name, input, state, context) =>
         this.#both(state, (each, taped) => (each.ask as NonNullable<Application["ask"]>)(name, input, taped, context)),
@@ -98,11 +117,16 @@ class Pair {
     );
   }
 
-  #prepare(...[state, ...facts]: Parameters<NonNullable<Application["prepare"]>>): Iterator<unknown> | undefined {
+  #prepare(
+    ...[state, version, rules, place]: Parameters<NonNullable<Application["prepare"]>>
+  ): Iterator<unknown> | undefined {
     const tape = new Tape();
-    const first = this.#isolated.prepare?.(tape.recording(state), ...facts);
+    const locate = (once: Once) => place && { ...place, scheduler: tapeScheduler(place.scheduler, once) };
+    const first = this.#isolated.prepare?.(tape.recording(state), version, rules, locate(tape.record.bind(tape)));
     let second: Iterator<unknown> | undefined;
-    const inNode = () => (second ??= this.#trusted.prepare?.(tape.replaying, ...facts))?.next().done !== false;
+    const inNode = () =>
+      (second ??= this.#trusted.prepare?.(tape.replaying, version, rules, locate(tape.replay.bind(tape))))?.next()
+        .done !== false;
     return (
       first && {
         next: () => ({ done: this.#compared(tape, () => first.next().done === true, inNode), value: undefined }),

@@ -1,9 +1,10 @@
 /** Runs an operation with its schema, its guard and its context. */
 import { type ExecutionContext, type ScreenContext, TransactionFailed } from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { AdmissionContext, CallContext, Guard, Principal } from "../guard.ts";
 import type { Recorder } from "../history/recorder.ts";
 import type { Parts } from "../parts.ts";
-import { scheduleCall } from "../scheduling.ts";
+import { isOwnKey, scheduleCall } from "../scheduling.ts";
 import { isPromise, type Schema, validate } from "../schema.ts";
 
 export interface Operation {
@@ -20,6 +21,8 @@ export interface Scope {
   readonly recorder: Recorder;
   readonly state: unknown;
   readonly context: ExecutionContext;
+  /** The principal of the operation that is running. */
+  principal: Principal | undefined;
 }
 
 /** The facts that an operation passes on to one that it runs by `context.call`. */
@@ -48,6 +51,7 @@ export function prepareCall(
   let unused: KnownContext | undefined = new KnownContext(scope, outer);
   const next = (added?: object, principal = outer): unknown => {
     scope.recorder.runs(name, principal?.author);
+    scope.principal = principal;
     // A guard may run the operation several times.
     const context = unused ?? new KnownContext(scope, outer);
     unused = undefined;
@@ -73,9 +77,24 @@ export function prepareCall(
     call.input = input;
     call.sent = sent;
     scope.recorder.runs(name, outer?.author);
+    scope.principal = outer;
     const result = guard.run(call, scope.state as never, guardContext as CallContext, next);
     return result && isPromise(result) ? refuseLate(name) : result;
   };
+}
+
+/** Makes the context of a scheduled call that is no operation. */
+export function makeContext(scope: Scope): CallContext {
+  return new KnownContext(scope, undefined);
+}
+
+export function findExecution(context: CallContext): ExecutionContext {
+  return findScope(context as KnownContext).context;
+}
+
+/** Returns the result of an author's function, unless it is a promise. */
+export function requireDone<T>(name: string, result: T): T {
+  return result && isPromise(result) ? refuseLate(name) : result;
 }
 
 function refuseInput(scope: Scope, name: string): never {
@@ -112,13 +131,19 @@ export class KnownAuthor implements AdmissionContext {
 /** Operations get their contexts, so a context has no method that changes its principal. */
 let setPrincipal: (context: KnownContext, principal: Principal | undefined) => void;
 
+/** Finds an operation of the version that runs with this context. */
+export let findOperation: (context: CallContext, name: string) => Operation | undefined;
+let findScope: (context: KnownContext) => Scope;
+
 /** This class does not extend {@link KnownAuthor}, because a second constructor would double its steps. */
 class KnownContext implements CallContext {
   readonly #scope: Scope;
   #principal: Principal | undefined;
   #call: CallContext["call"] | undefined;
   static {
+    findOperation = (context, name) => (context as KnownContext).#scope.operations.get(name);
     setPrincipal = (context, principal) => void (context.#principal = principal);
+    findScope = (context) => context.#scope;
   }
   constructor(scope: Scope, principal: Principal | undefined) {
     this.#scope = scope;
@@ -135,25 +160,34 @@ class KnownContext implements CallContext {
   }
   get schedule(): CallContext["schedule"] {
     const party = this.#principal?.party;
-    return (key, at, name, input, { steps } = {}) =>
-      scheduleCall(this.#scope.context, this.#scope.operations.get(name)?.schema, {
+    return (key, at, name, input, { steps, deadline } = {}) =>
+      scheduleCall(this.#scope.context, this.#scope.operations.get(name), {
         key,
         at,
         name,
         input,
         steps,
+        deadline,
         party,
       });
   }
   get cancel(): CallContext["cancel"] {
-    return (key) => typeof key === "string" && this.#scope.context.scheduler?.cancel(key) === true;
+    const { context } = this.#scope;
+    return (key) => isOwnKey(context, key) && context.scheduler?.cancel(key) === true;
   }
-  // Guards that were written before version 6 of the rules may add fields of these names.
+  get retry(): CallContext["retry"] {
+    const { context } = this.#scope;
+    return (key) => context.rules >= PIECE_RULES && isOwnKey(context, key) && context.scheduler?.retry(key) === true;
+  }
+  // Guards that were written for earlier releases may add fields of these names.
   set isScheduled(value) {
     addField(this, "isScheduled", value);
   }
   set schedule(value) {
     addField(this, "schedule", value);
+  }
+  set retry(value) {
+    addField(this, "retry", value);
   }
   set cancel(value) {
     addField(this, "cancel", value);
@@ -166,9 +200,13 @@ class KnownContext implements CallContext {
   }
   get call(): CallContext["call"] {
     return (this.#call ??= (name, value, note) =>
-      this.#scope.recorder.nested(() =>
-        prepareCall(this.#scope, name, false, { note, principal: this.#principal })(value),
-      ));
+      this.#scope.recorder.nested(() => {
+        try {
+          return prepareCall(this.#scope, name, false, { note, principal: this.#principal })(value);
+        } finally {
+          this.#scope.principal = this.#principal;
+        }
+      }));
   }
   get version(): number {
     return this.#scope.context.version;

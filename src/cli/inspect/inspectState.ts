@@ -6,6 +6,7 @@ import { toBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { elementAt } from "../../../chain/block/byteList.ts";
 import { authorNameKey, nameIn } from "../../application/authorNames.ts";
+import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
 import type { Key } from "../../application/key.ts";
 import { jsonFormOf } from "../../application/loading/applicationByName.ts";
 import { parseJson } from "../../application/parseJson.ts";
@@ -98,12 +99,14 @@ async function entryHistory(source: Source, entry: Entry, range: Range, flags: R
   const answer = { collection, key, changes, complete: !more && !missing, more, ...(missing && { missing }), searched };
   // Any transaction of an uncommitted block may change the entry.
   return showCovered(source, {}, flags, answer, () => {
-    const rows = changes.map(({ height, id, time, transaction, authorName, value }) => [
+    const noteVersion = (version: number | undefined): string =>
+      version === changes[0]?.applicationVersion ? "" : ` (written by version ${version ?? 1})`;
+    const rows = changes.map(({ height, id, time, transaction, authorName, value, applicationVersion }) => [
       String(height),
       id === undefined ? (height === 0 ? "genesis" : "migration") : shortId(id),
       timeText(time),
       authorName === undefined ? shortId(authorOf(transaction) ?? "-") : printable(authorName),
-      value === undefined ? "deleted" : printable(JSON.stringify(value)),
+      value === undefined ? "deleted" : printable(JSON.stringify(value)) + noteVersion(applicationVersion),
     ]);
     return rows.length === 0 ? "none found" : table(["HEIGHT", "TRANSACTION", "TIME", "AUTHOR", "NEW VALUE"], rows);
   });
@@ -181,12 +184,14 @@ function changeJson({ block, index, value, read }: EntryChange, application: str
   const by: Partial<Exclude<typeof made, false>> = made || {};
   const author = authorOf(by.transaction);
   const authorName = author === undefined ? undefined : nameIn(read(authorNameKey(author)));
+  const applicationVersion = numberAt({ get: read, range: () => [] }, VERSION_KEY);
   return {
     height,
     time,
     blockId: block.id,
     ...by,
     ...(authorName !== undefined && { authorName }),
+    ...(applicationVersion > 1 && { applicationVersion }),
     deleted: value === undefined,
     value: value && showValue(value),
   };

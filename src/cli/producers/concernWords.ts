@@ -1,10 +1,10 @@
 /** The words in which commands tell the concerns of a proposal. */
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { ENGINE_RULES, ISOLATION_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
-import type { Concern, Tried } from "../../governance/concern.ts";
+import type { Concern } from "../../governance/concern.ts";
 import { factsOf, toleranceText } from "../../governance/engine.ts";
 import { nameOrKey, printable, shortId } from "../../system/shownText.ts";
-import { table } from "../terminal.ts";
+import { describeRefused, describeTrials } from "./trialWords.ts";
 
 export interface ConcernWords {
   /** The error if the concern forbids the proposal. */
@@ -84,6 +84,12 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
       return warning(
         `the chain would stop until they do: ${concern.needed} producers must have the code, and ${concern.have} have it`,
       );
+    case "MIGRATION_UNFINISHED": {
+      const { version, serving, phase } = concern.migration;
+      const state = phase === "failed" ? "has failed" : "is not finished";
+      const effect = serving < version ? "begins again" : "goes on";
+      return warning(`the migration to version ${version} ${state}; it ${effect} with the proposed code`);
+    }
     case "NOT_TRIED":
       return warning(`${concern.node} has not tried ${triedText(proposal)}: ${concern.why}`);
     case "TRIAL_FAILED": {
@@ -93,16 +99,25 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
       );
       const harm = trials.some(({ trial }) => trial?.unfit)
         ? `Its transactions may fail from version ${SANDBOX_RULES} of the rules on`
-        : "The chain would skip this version permanently";
+        : trials.some(({ trial }) => trial?.stalls)
+          ? "The migration would wait for corrected code"
+          : "The chain would skip this version permanently";
       return { ...unsafe(faults, `${harm}. Fix it first,`), refusedJson: { status: "trial failed", trials } };
     }
     case "MIGRATION_BLOCKS": {
       const why = `the migration runs for ${concern.stepMs} ms without a yield, and blocks its node meanwhile`;
       return warning(`${concern.node}: ${why}; this can cause an election`);
     }
+    case "CALLS_REFUSED": {
+      const fault = describeRefused(triedText(proposal), "waiting", concern.calls);
+      const remedy = "Let the code accept their inputs, for instance by defaults for new fields,";
+      return { ...unsafe([fault], remedy), refusedJson: { status: "trial failed", trials: concern.trials } };
+    }
+    case "RETRIES_REFUSED":
+      return warning(describeRefused(triedText(proposal), "failed", concern.calls));
     case "TRIED": {
-      const rows = concern.trials.flatMap(rowsOf);
-      return rows.length === 0 ? {} : { report: `${triedText(proposal)} would change\n${table(HEAD, rows)}\n` };
+      const lines = describeTrials(triedText(proposal), concern.trials);
+      return lines.length === 0 ? {} : { report: `${lines.join("\n")}\n` };
     }
     case "NO_QUORUM": {
       const faults = concern.faults.map((fault) => `no quorum would be left: ${fault}`);
@@ -166,17 +181,4 @@ function warning(text: string): ConcernWords {
 function triedText({ applicationVersion, code }: Subject): string {
   if (applicationVersion !== undefined) return `version ${applicationVersion} of the application`;
   return code === undefined ? "the application" : "the proposed code";
-}
-
-const HEAD = ["COLLECTION", "ADDED", "CHANGED", "DELETED", "TRIED BY", "BLOCK", "TIME"];
-
-function rowsOf({ node, trial }: Tried): string[][] {
-  const { collections = [], height = 0, durationMs = 0 } = trial ?? {};
-  return collections.map(({ name, ...counts }) => [
-    name,
-    ...[counts.added, counts.changed, counts.deleted].map(String),
-    node,
-    String(height),
-    `${(durationMs / 1000).toFixed(1)} s`,
-  ]);
 }

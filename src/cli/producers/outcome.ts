@@ -10,10 +10,11 @@ import type { Producers } from "../../client/answers.ts";
 import { type CairnClient, ClientError, type Outcome, type PreparedTransaction } from "../../client/index.ts";
 import type { Signer } from "../../directory/signing/signer.ts";
 import type { Asked } from "../../governance/checks.ts";
+import type { Migration } from "../../governance/concern.ts";
 import { skippedText } from "../../governance/draft.ts";
 import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
 import { proposalsAt, submittedByNodes } from "../../governance/published.ts";
-import { shortId } from "../../system/shownText.ts";
+import { printable, shortId } from "../../system/shownText.ts";
 import { newSigner } from "../../client/submit/signer.ts";
 import { answerOf, cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
@@ -92,7 +93,7 @@ function unlessAway(error: unknown): undefined {
 
 /** @param transaction that the chain has accepted; a node that began with a snapshot does not know it */
 async function awaitEffect(
-  { asked: { client, now }, proposal, told, json }: Approved,
+  { asked: { client, now, status: before }, proposal, told, json }: Approved,
   { id, height }: { readonly id?: string; readonly height?: number },
 ): Promise<ExitStatus> {
   const { producers, applicationVersion = 0 } = proposal;
@@ -115,7 +116,8 @@ async function awaitEffect(
   const isActive = ({ config, activeFrom }: Producers): boolean =>
     height === undefined ? config !== proposal.base : activeFrom > height;
   // Whether a migration throws is known with the first block of the new set.
-  const below = applicationVersion > 0 ? 0 : 1;
+  const migrates = applicationVersion > 0 || (proposal.code !== undefined && before.migration !== undefined);
+  const below = migrates ? 0 : 1;
   const activeFrom = await explaining(client, awaitActive(client, isActive, below, difference.leaves));
   if (activeFrom === "removed") {
     const text = "the change is in force: this node is removed, and the other nodes have disconnected it";
@@ -125,25 +127,46 @@ async function awaitEffect(
   const { skippedVersion = 0 } = applicationVersion > 0 ? await answerOf(client.producers()) : {};
   const isSkipped = skippedVersion >= applicationVersion && applicationVersion > 0;
   const skipped = isSkipped ? { skippedVersion } : {};
-  if (json) printJson({ status, id, height, activeFrom, producers, ...skipped, ...told });
-  else if (activeFrom !== undefined) for (const line of effectLines(difference, activeFrom, isSkipped)) print(line);
+  const { migration } = migrates && !isSkipped ? await answerOf(client.status()) : {};
+  if (json) printJson({ status, id, height, activeFrom, producers, ...skipped, migration, ...told });
+  else if (activeFrom !== undefined)
+    for (const line of effectLines(difference, activeFrom, isSkipped, migration)) print(line);
   else printError(colour("yellow", "cairn: the change is not in force yet; see cairn producers"));
   if (isSkipped)
     throw new CliError(EXIT.no, `the chain skips ${skippedText(skippedVersion)}; the log of each node says where`);
+  if (migration?.phase === "failed")
+    throw new CliError(
+      EXIT.no,
+      `the migration has failed: ${printable(migration.failure ?? "")}\nPropose corrected code`,
+    );
   return activeFrom === undefined ? EXIT.no : EXIT.ok;
 }
 
 /** Says what holds from a block on. @param isSkipped whether the chain skips the new version of the application */
-function effectLines(difference: ProducerDifference, from: number, isSkipped: boolean): string[] {
+function effectLines(
+  difference: ProducerDifference,
+  from: number,
+  isSkipped: boolean,
+  migration?: Migration,
+): string[] {
   const { joins, leaves, newKeys, reordered, engine, rules, application, code } = difference;
   const { edited, governanceKeys, limits, caps, barred, unbarred } = difference;
   const hasNewTerms = edited.length > 0 || (governanceKeys ?? limits ?? caps ?? barred ?? unbarred) !== undefined;
   const isNewSet = joins.length + leaves.length + newKeys.length > 0 || (reordered ?? engine) !== undefined;
+  const wanted = application?.to ?? migration?.version ?? 0;
+  const serving = migration?.serving ?? wanted;
   return [
     isNewSet && `new set active from block ${from}${engine ? `, under ${engine.to}` : ""}`,
     rules && `version ${rules.to} of the rules is in force from block ${from}`,
-    application && !isSkipped && `version ${application.to} of the application is in force from block ${from}`,
+    application &&
+      !isSkipped &&
+      serving === wanted &&
+      `version ${application.to} of the application is in force from block ${from}`,
     code && `the application's code is ${code.to} from block ${from}`,
+    serving < wanted && `version ${serving} of the application serves until version ${wanted} is built`,
+    migration &&
+      migration.phase !== "failed" &&
+      "the migration runs in the background; cairn status shows its progress",
     difference.private && `the chain is ${difference.private.to ? "private" : "open"} from block ${from}`,
     hasNewTerms && `the new terms are in force from block ${from}`,
   ].filter((line) => typeof line === "string");
@@ -196,7 +219,8 @@ function isAway(error: unknown): boolean {
 
 /**
  * Waits for the first block of the new set. A quorum of the new set is there once the block below it, which ends the change,
- * is irreversible. While no node answers, the time stands still. Undefined: it took too long.
+ * is irreversible. While no node answers, or a migration advances, the time stands still.
+ * Undefined: it took too long.
  * @param below 1: that block is enough; 0: the first block of the new set must be irreversible, too
  * @param leaving producers that the change removes. A private chain may cut them off before they hear of its end
  */
@@ -207,13 +231,16 @@ async function awaitActive(
   leaving: ProducerDifference["leaves"],
 ): Promise<number | "removed" | undefined> {
   let until = Date.now() + ACTIVE_WITHIN_MS;
+  let migrated = 0;
   for (let awaySince: number | undefined; Date.now() < until; await sleep(ASK_EVERY_MS)) {
     try {
       const now = await client.producers({ timeoutMs: ANSWER_MS });
       const { activeFrom } = now;
       if (awaySince !== undefined) until = Date.now() + ACTIVE_WITHIN_MS;
       awaySince = undefined;
-      const { irreversible, node, problems = [] } = await client.status({ timeoutMs: ANSWER_MS });
+      const { irreversible, node, problems = [], migration } = await client.status({ timeoutMs: ANSWER_MS });
+      if (migration?.phase === "blocking" && migration.entries !== migrated)
+        [migrated, until] = [migration.entries, Date.now() + ACTIVE_WITHIN_MS];
       if (isActive(now) && irreversible.height >= activeFrom - below) return activeFrom;
       // Nodes refuse a producer only when the end of the change is irreversible.
       const isRefused = problems.some(({ code, facts }) => code === "LOCKED_OUT" && facts["reason"] === "notAdmitted");

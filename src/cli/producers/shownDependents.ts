@@ -6,6 +6,7 @@ import { shortId } from "../../system/shownText.ts";
 import { type AskFlags, showBeforeAsking } from "../confirm.ts";
 import { indented } from "./shownProposals.ts";
 
+const REQUESTS_SHOWN = 20;
 const SUBJECTS = { followers: "followers", proposals: "open proposals", requests: "approval requests" } as const;
 
 /** @returns the same as a field of the printed JSON; none if the difference is unknown */
@@ -18,13 +19,17 @@ export async function showDependents(
   if (difference === undefined) return {};
   const dependents = await dependentsOf(proposal, difference, sources);
   const { followers, proposals, requests, incomplete } = dependents;
+  const more = requests.length - REQUESTS_SHOWN;
   const lines = [
     ...followers.map((each) => ["loses access", followerText(each)] as const),
     ...proposals.map(({ id, summary }) => ["becomes void", `proposal ${shortId(id)}: ${summary}`] as const),
-    ...requests.map(
-      ({ id, operation, requester }) =>
-        ["becomes void", `approval request ${shortId(id)}: ${operation}, by ${requester}`] as const,
-    ),
+    ...requests
+      .slice(0, REQUESTS_SHOWN)
+      .map(
+        ({ id, operation, requester }) =>
+          ["may end", `approval request ${shortId(id)}: ${operation}, by ${requester}`] as const,
+      ),
+    ...(more > 0 ? [["may end", `approval requests that are not listed: ${more}`] as const] : []),
     ...incomplete.map((each) => ["unknown", `further ${SUBJECTS[each]} may end, too`] as const),
   ];
   const remedy = followers.some(({ producer }) => producer !== undefined)

@@ -124,10 +124,11 @@ function codeChangeText(change: CodeChange): string {
     : "only the chain's state";
   const kind = change.isolated ? `is isolated: it reaches ${reach}` : `is ${TRUSTED}`;
   const lines = NAME_KINDS.flatMap((name): [string, string][] => {
-    const { added = [], removed = [] } = change[name] ?? {};
+    const { added = [], removed = [], changed = [] } = change[name] ?? {};
     return [
       [`new ${name}`, added.join(", ")],
       [`removed ${name}`, removed.join(", ")],
+      [`${name} with another input`, changed.join(", ")],
     ];
   }).filter(([, names]) => names !== "");
   const otherwise =

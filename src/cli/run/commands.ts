@@ -1,4 +1,4 @@
-/** Declares the commands that run nodes: `dev`, `devnet` and `start`. */
+/** Declares the commands that run nodes: `dev` with its `clock`, `devnet` and `start`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import { APPLICATION, BASE_PORT, engineOption, examples, type Runs, withSettingFlags } from "../flags.ts";
 
@@ -15,6 +15,14 @@ export function addCommands(program: Command, runs: Runs): void {
     .addOption(new Option("--replay").hideHelp())
     .addHelpText(...examples("cairn dev --application ./src/application.ts", "cairn dev --run vite"))
     .action(runs(() => import("./dev.ts"), "devCommand"));
+  program
+    .command("clock")
+    .description("show the clock of cairn dev, or move it forward and run the scheduled calls that fall due")
+    .argument("[time]", "a duration such as 30d, a day in UTC, or a time such as 2040-01-31T18:00:00Z")
+    .option("--dir <dir>", "directory of cairn dev", ".cairn")
+    .option("--json", "print JSON")
+    .addHelpText(...examples("cairn clock 30d", "cairn clock 2040-01-31"))
+    .action(runs(() => import("./clock.ts"), "clockCommand"));
   program
     .command("devnet")
     .description("run a cluster on this machine, one process per node; Ctrl-C stops it, the same command resumes it")
@@ -36,6 +44,7 @@ export function addCommands(program: Command, runs: Runs): void {
     )
     .argument("<dir>", "a node's directory")
     .addOption(new Option("--with-parent", "stop when the parent process exits").hideHelp())
+    .addOption(new Option("--dev-clock", "for cairn dev: let cairn clock move the clock").hideHelp())
     .addOption(
       new Option("--engine-results", "for cairn dev: give source files the results of isolated code").hideHelp(),
     )

@@ -23,7 +23,8 @@ import { NODE_FILES } from "../../directory/directory.ts";
 import { writeSourceKind } from "../../directory/findApplication.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { DEFAULT_BASE_PORT } from "../../directory/network.ts";
-import { printable, withoutCiphertext } from "../../system/shownText.ts";
+import { DEV_CHAIN_NAME, readClockFile } from "../../node/devClock.ts";
+import { printable, timeText, withoutCiphertext } from "../../system/shownText.ts";
 import { listenToSignals } from "../../system/signals.ts";
 import { messageOf } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
@@ -78,16 +79,21 @@ export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
     void ending.promise.then(() => (isEnding = true));
     while (!isEnding) {
       const next = Promise.race([ending.promise, changes.next()]);
-      const prepared = await prepare(flags, changes, stopNode);
-      if (prepared !== undefined)
-        running = await startNode(dir, flags, prepared, changes, (url) => companion.start(url));
-      else if (running !== undefined) printError("cairn: the node keeps running the code from before this change");
+      // The application may never return, so nothing is awaited beyond the next change or the end.
+      const outdated = new AbortController();
+      void next.then(() => outdated.abort());
+      const { signal } = outdated;
+      const prepared = await prepare(flags, changes, stopNode, signal);
+      if (prepared !== undefined && !signal.aborted)
+        running = await startNode(dir, flags, { ...prepared, next }, changes, (url) => companion.start(url));
+      else if (running !== undefined && !signal.aborted)
+        printError("cairn: the node keeps running the code from before this change");
       const how = running && (await Promise.race([next.then(() => undefined), running.ended]));
       if (how !== undefined) {
         printError(how);
         await stopNode();
       }
-      if (running === undefined && !isEnding) {
+      if (running === undefined && !signal.aborted) {
         printError("cairn: waiting until you change a file of the application, or package.json");
         await next;
       }
@@ -110,6 +116,8 @@ function refuseSharedChain(dir: string): void {
   throw new CliError(EXIT.usage, `${why}; choose another --dir, or run this node with cairn start`);
 }
 
+const loadReplay = () => import("../../../tools/network/replayChain.ts");
+
 const LOADED = "loaded";
 
 /** The message from the process that makes the chain to the one that runs the node. */
@@ -127,6 +135,7 @@ async function prepareHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
     // Reading the application loads it, so faulty code leaves the node running.
     void chosenApplication(flags.application)?.application;
     await nodeStopped();
+    (await loadReplay()).undoKilledReplay(dir);
     if (existsSync(dir)) {
       writeSourceKind(dir, kind);
       isEmpty = (await replayHere(dir, flags)) === 0;
@@ -149,7 +158,7 @@ async function makeNode(flags: DevFlags): Promise<void> {
   if (application?.packed !== undefined)
     throw new CliError(EXIT.usage, "cairn dev runs source files; run a packed application with cairn devnet");
   const basePort = flags.basePort ?? String(DEFAULT_BASE_PORT);
-  const plan = readPlan({ engine: "raft", producers: "1", followers: "0", basePort }, "dev");
+  const plan = readPlan({ engine: "raft", producers: "1", followers: "0", basePort }, DEV_CHAIN_NAME);
   const free = await freeBasePort(1, plan.basePort, flags.basePort !== undefined);
   makeNetwork(flags.dir, {
     ...plan,
@@ -161,11 +170,12 @@ async function makeNode(flags: DevFlags): Promise<void> {
 
 /** @returns the number of transactions */
 async function replayHere(dir: string, flags: DevFlags): Promise<number> {
-  const { replayChain } = await import("../../../tools/network/replayChain.ts");
-  const { transactions, failed, versions } = await replayChain(dir).catch((error: unknown) => {
-    throw new CliError(EXIT.no, `the chain is unchanged: ${messageOf(error)}`);
+  const { replayChain } = await loadReplay();
+  const { submitted, calls, versions } = await replayChain(dir).catch((error: unknown) => {
+    throw new CliError(EXIT.no, `the chain is unchanged: ${messageOf(error)}; undo the change, or delete ${flags.dir}`);
   });
-  print(`replayed ${transactions} transactions, ${failed} of them failed`);
+  print(`replayed ${submitted.count} transactions, ${submitted.failed} of them failed`);
+  if (calls.count > 0) print(`ran ${calls.count} scheduled calls, ${calls.failed} of them failed`);
   const [inForce, newest] = versions;
   if (inForce < newest) {
     print(`version ${inForce} is in force; without ${flags.dir} the chain begins with version ${newest}`);
@@ -177,7 +187,7 @@ async function replayHere(dir: string, flags: DevFlags): Promise<number> {
     print(
       `it keeps the application and the initialState with which it began; to use the new ones, delete ${flags.dir}`,
     );
-  return transactions;
+  return submitted.count;
 }
 
 interface Running {
@@ -190,7 +200,7 @@ interface Running {
 async function startNode(
   dir: string,
   flags: DevFlags,
-  prepared: Prepared,
+  { isEmpty, next }: Prepared & { readonly next: Promise<unknown> },
   changes: Changes,
   onReady: (url: string) => void,
 ): Promise<Running | undefined> {
@@ -199,24 +209,27 @@ async function startNode(
     env: environmentForPages(),
     onLine: (line) => print(printable(line)),
     nodeFlags: debuggerFlags(flags),
-    flags: flags.trusted === true ? [] : ["--engine-results"],
+    flags: ["--dev-clock", ...(flags.trusted === true ? [] : ["--engine-results"])],
   });
-  if (!(await child.serving)) {
-    printError(child.logTail());
+  const serves = await Promise.race([child.serving, next]);
+  if (serves !== true) {
+    if (serves === false) printError(child.logTail());
+    await child.stop();
     return undefined;
   }
   const stop = new AbortController();
   const url = child.url as string;
+  const { aheadMs = 0 } = readClockFile(dir) ?? {};
+  if (aheadMs > 0) print(`the clock shows ${timeText(Date.now() + aheadMs)}`);
   printReady(url);
   onReady(url);
   void printActivity(url, child.logFile, stop.signal);
-  if (prepared.isEmpty) runSeed(url, flags, changes, stop.signal);
+  if (isEmpty) runSeed(url, flags, changes, stop.signal);
   return {
     ended: child.exited.then((how) => `${child.logTail()}\ncairn: the node has ended: ${how}`),
     stop: async () => {
       stop.abort();
-      child.signal("SIGTERM");
-      await child.exited;
+      await child.stop();
     },
   };
 }
@@ -226,6 +239,7 @@ async function prepare(
   { application, dir, basePort, trusted }: DevFlags,
   changes: Changes,
   stopNode: () => Promise<void>,
+  signal: AbortSignal,
 ): Promise<Prepared | undefined> {
   const given = Object.entries({ application, dir, "base-port": basePort });
   const flags = given.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]));
@@ -237,6 +251,7 @@ async function prepare(
       stdio: ["inherit", "inherit", "inherit", "ipc"],
     },
   );
+  signal.addEventListener("abort", () => child.kill("SIGKILL"));
   let prepared: Prepared | undefined;
   child.on("message", (message) => {
     if (message === LOADED) return void stopNode().then(() => child.send("stopped", () => undefined));
@@ -257,7 +272,11 @@ function runSeed(url: string, { dir }: DevFlags, changes: Changes, signal: Abort
   const { seed, folder } = readProject() ?? {};
   if (seed === undefined || folder === undefined) return;
   const file = relative("", resolve(folder, seed));
-  const child = spawn(process.execPath, cairnArguments(["console", file, "--url", url]), { stdio: "inherit", signal });
+  const child = spawn(process.execPath, cairnArguments(["console", file, "--url", url]), {
+    stdio: "inherit",
+    signal,
+    killSignal: "SIGKILL",
+  });
   child.on("error", () => undefined); // it is stopped with the node
   child.on("exit", (status) => {
     if (status === 0) return;

@@ -1,6 +1,6 @@
 /** Declares the commands that write and read data: `tx`, `call`, `query`, `console`, `kv` and `follow`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { ALIAS, CHANGES_FILE, examples, forNode, KEY, type Runs, SIGNER } from "../flags.ts";
+import { ALIAS, CHANGES_FILE, examples, forNode, KEY, type Runs, SIGNER, SUBMIT_TIMEOUT } from "../flags.ts";
 
 export function addCommands(program: Command, runs: Runs): void {
   addTransactions(program, runs);
@@ -22,7 +22,11 @@ function submitting(command: Command) {
   const wait = new Option("--wait <for>", "the status to wait for").choices(["accepted", "included", "irreversible"]);
   return forNode(command)
     .addOption(wait.default("irreversible"))
-    .option("--timeout <duration>", "maximum time to wait for a transaction; a bare number is milliseconds", "30s")
+    .option(
+      "--timeout <duration>",
+      "maximum time to wait for a transaction; a bare number is milliseconds",
+      SUBMIT_TIMEOUT,
+    )
     .option("--key <file>", `sign with this key: ${KEY} (default: CAIRN_KEY)`)
     .option("--signer <command>", SIGNER);
 }
@@ -76,10 +80,13 @@ function addTransactions(program: Command, runs: Runs): void {
     .argument("<operation>", "name of the operation")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
     .option("--dry-run", "show what it would do, and submit nothing; --key may be a public key")
+    .option("--scheduled", "with --dry-run: run it as a scheduled call")
+    .option("--time <time>", "with --dry-run: the time that it sees, such as 2040-01-31T18:00:00Z")
     .addHelpText(
       ...examples(
         `cairn call open '{"id": "a", "title": "It leaks"}' --key me.key`,
         `cairn call close '{"id": "a"}' --key me.key --dry-run`,
+        `cairn call remind '{"id": "a"}' --dry-run --scheduled --time 2040-01-31`,
       ),
     )
     .action(runs(() => import("./kv.ts"), "callCommand"));

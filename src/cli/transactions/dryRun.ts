@@ -3,14 +3,23 @@ import type { DryRun } from "../../client/index.ts";
 import { oneLine, timeText } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
+import { parseTime } from "../input.ts";
 import { authorOfFlags, forPeople, type SignerFlags } from "../setup/keyNames.ts";
 import { printResult } from "../terminal.ts";
 
-export async function dryRunCommand(operation: object, flags: ClientFlags & SignerFlags): Promise<ExitStatus> {
-  const author = authorOfFlags(flags, process.env["CAIRN_KEY"]);
+export interface DryRunFlags extends ClientFlags, SignerFlags {
+  readonly dryRun?: boolean;
+  readonly scheduled?: boolean;
+  readonly time?: string;
+}
+
+export async function dryRunCommand(operation: object, flags: DryRunFlags): Promise<ExitStatus> {
+  const { scheduled } = flags;
+  const time = flags.time === undefined ? undefined : parseTime("--time", flags.time);
+  const author = scheduled ? undefined : authorOfFlags(flags, process.env["CAIRN_KEY"]);
   const client = clientOf(flags);
   const { application } = await answerOf(client.genesis());
-  const answer = await answerOf(client.for(application.name).dryRun(operation, { author }));
+  const answer = await answerOf(client.for(application.name).dryRun(operation, { author, scheduled, time }));
   printResult(flags, answer, (each) => forPeople(linesOf(each).map(oneLine).join("\n")));
   return answer.ok ? EXIT.ok : EXIT.no;
 }
@@ -29,11 +38,12 @@ function linesOf(answer: DryRun): string[] {
   return [
     ...(waits ?? [success]),
     ...answer.events.map((event) => `emits ${stringify(event)}`),
-    ...answer.changes.map(({ collection, key, before, after }) => {
+    ...answer.changes.map(({ collection, key, before, after, oldForm }) => {
       const entry = `${collection} ${stringify(key)}`;
       if (before === undefined) return `adds ${entry}: ${stringify(after)}`;
-      if (after === undefined) return `deletes ${entry}: ${stringify(before)}`;
-      return `changes ${entry}: ${stringify(before)} -> ${stringify(after)}`;
+      const stored = stringify(before) + (oldForm ? " (in the previous version's form)" : "");
+      if (after === undefined) return `deletes ${entry}: ${stored}`;
+      return `changes ${entry}: ${stored} -> ${stringify(after)}`;
     }),
     ...answer.scheduled.map(({ at, operation }) => `schedules ${stringify(operation)} for ${timeText(at)}`),
     ...end,

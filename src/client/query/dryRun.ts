@@ -15,6 +15,8 @@ export function askDryRun(operations: unknown, options: DryRunOptions & Begun, c
     return { kind: "value", value: { ...body, ...waitingIn(body) } as never };
   };
   const signed = author === undefined ? "" : `&author=${encodeURIComponent(author)}`;
-  const path = `/v1/dry-run?at=${at}${linearizable ? "&linearizable=true" : ""}${signed}`;
+  const scheduled = options.scheduled === true ? "&scheduled=true" : "";
+  const time = options.time === undefined ? "" : `&time=${Number(options.time)}`;
+  const path = `/v1/dry-run?at=${at}${linearizable ? "&linearizable=true" : ""}${signed}${scheduled}${time}`;
   return read(path, { current: true, ...options, method: "POST", body: JSON.stringify(operations) }, caller, take);
 }

@@ -1,4 +1,7 @@
 /** The history of an entry in a collection that is `versioned()`. */
+import type { Conversion } from "../../application/history/forms.ts";
+import { applyConversion } from "../../application/history/typedVersion.ts";
+import type { Version } from "../../application/history/versions.ts";
 import type { Key } from "../../application/key.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import { type Begun, read, type ReadResult } from "../request/reads.ts";
@@ -16,7 +19,12 @@ export function askHistory(
   const take = (body: unknown): ReadResult<EntryHistory> => {
     if (!isObject(body) || !Array.isArray(body["versions"]) || !isHeight(body["height"])) return { kind: "invalid" };
     if (body["height"] < minHeight) return { kind: "behind", height: body["height"], minHeight };
-    return { kind: "value", value: body as never };
+    if (!body["versions"].every(isObject)) return { kind: "invalid" };
+    const versions = (body["versions"] as unknown as (Version & Conversion)[]).map((each) => {
+      const { converted: _, ...stored } = each;
+      return applyConversion(stored, each);
+    });
+    return { kind: "value", value: { ...body, versions } as never };
   };
   const query = Object.entries({ key: JSON.stringify(key), before, height, time, limit, at })
     .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))

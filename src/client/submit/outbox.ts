@@ -11,6 +11,8 @@ import { giveUp, type Item, type Settled, Submission } from "./submission.ts";
 import { batchBytes, EXPIRES_IN_MS, giveBackUnsent, takeUnsent, withId } from "./transactions.ts";
 
 export const SUBMIT_TIMEOUT_MS = 60_000;
+/** Most time that a migration adds to the default limit, ms. A node could claim one for ever. */
+const MIGRATION_MAX_MS = 600_000;
 /** Age up to which a refused, unsigned transaction is sent again as it is, ms. An older one gets a new expiry. */
 const RESENT_MS = EXPIRES_IN_MS / 3;
 /** Age up to which the default expiry from the time of the call is kept, which saves a second encoding, ms. */
@@ -21,7 +23,7 @@ export interface SubmitOptions {
   readonly wait?: WaitFor;
   /**
    * Time limit for a certain outcome, ms from the call. Default: 60,000, without the time that the transaction waits in the
-   * client while others get their outcomes.
+   * client while others get their outcomes, and without up to 10 minutes in which a migration stops all writes.
    */
   readonly timeoutMs?: number;
   /**
@@ -64,6 +66,8 @@ export class Outbox {
   #count = 0;
   /** Time at which a transaction last got a certain outcome, ms since the epoch. */
   #progressAt = 0;
+  /** Time at which a node last said that a migration stops all writes, ms since the epoch. */
+  #migratingAt = 0;
 
   constructor(caller: Caller, identity: IdentityReader) {
     this.#caller = caller;
@@ -129,7 +133,9 @@ export class Outbox {
 
   #findDeadline({ options, calledAt }: Call): number {
     if (options.timeoutMs !== undefined) return calledAt + options.timeoutMs;
-    return Math.max(calledAt, this.#progressAt) + (options.defaultTimeoutMs ?? SUBMIT_TIMEOUT_MS);
+    const begunAt = Math.max(calledAt, this.#progressAt);
+    const resumedAt = Math.min(this.#migratingAt, begunAt + MIGRATION_MAX_MS);
+    return Math.max(begunAt, resumedAt) + (options.defaultTimeoutMs ?? SUBMIT_TIMEOUT_MS);
   }
 
   #endIfOver(entry: Entry, now: number): boolean {
@@ -169,6 +175,10 @@ export class Outbox {
       onSettled: (entry) => this.#onSettled(entry, sentAt),
       onFull: (entry, retryAt) => this.#window.putBack(entry, retryAt),
       renew: (entry) => this.#renew(entry),
+      onMigrating: () => {
+        this.#migratingAt = this.#caller.platform.now();
+        return this.#findDeadline(call);
+      },
     }).run(entries);
   }
 
@@ -226,7 +236,10 @@ function readResult({ settled, warning }: Item): Settled {
   return (warning === undefined ? settled : { ...settled, warning }) as Settled;
 }
 
-function requireOutcome(settled: Settled, { timeoutMs = SUBMIT_TIMEOUT_MS, signal }: SubmitOptions): Outcome {
+function requireOutcome(
+  settled: Settled,
+  { defaultTimeoutMs = SUBMIT_TIMEOUT_MS, timeoutMs = defaultTimeoutMs, signal }: CallOptions,
+): Outcome {
   const { id } = settled;
   switch (settled.status) {
     case "refused": {

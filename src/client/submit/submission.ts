@@ -35,8 +35,8 @@ const NEVER_VALID = new Set(["TRANSACTION_UNDECODABLE", "KV_UNDECODABLE", "KV_IN
 
 interface SubmitTarget {
   readonly wait: WaitFor;
-  /** Milliseconds since the epoch. */
-  readonly deadline: number;
+  /** Milliseconds since the epoch. A migration may move it. */
+  deadline: number;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -75,7 +75,7 @@ export interface Item {
   transaction: PreparedTransaction;
   /** The submission that has it at present. One that has gone back to the host may soon belong to another. */
   owner: object | undefined;
-  /** True if it may get a new expiry because a clock was wrong. That happens once at most. */
+  /** True if it may get a new expiry after a wrong clock or a migration. That happens once at most. */
   mayRenew: boolean;
   /** True if it was submitted before this call, or may have been. */
   wasKnown: boolean;
@@ -90,15 +90,19 @@ export interface Item {
   lastFailure: { readonly message: string; readonly systemCode?: string | undefined } | undefined;
   settled: Settled | undefined;
   warning?: string;
+  /** True once a node has said that a migration holds it up. */
+  metMigration?: true;
 }
 
-/** The three ways in which a transaction leaves its submission. */
+/** The three ways in which a transaction leaves its submission, and the one in which it gets more time. */
 interface SubmissionHost<T> {
   onSettled(item: T): void;
   /** No node has taken it, and the last one had no room. `retryAt` is in ms since the epoch. */
   onFull(item: T, retryAt: number): void;
   /** No block can have it, and its expiry was wrong. @returns false if it gets no other expiry, and stays */
   renew(item: T): boolean;
+  /** A migration stops all writes. @returns the new deadline */
+  onMigrating(): number;
 }
 
 /** Settles a transaction whose call has ended without an outcome. */
@@ -111,7 +115,8 @@ export function giveUp(item: Item, isAborted: boolean): void {
     return;
   }
   const why = item.refusal === undefined ? failure : `${item.refusal.message} (${item.refusal.code})`;
-  const message = item.isPending ? "still pending: a node has it and waits for a block" : why;
+  const awaited = item.metMigration ? "the end of a migration" : "a block";
+  const message = item.isPending ? `still pending: a node has it and waits for ${awaited}` : why;
   item.settled = { status: "unknown", id, pending: item.isPending, message };
 }
 
@@ -135,12 +140,12 @@ export class Submission<T extends Item> {
 
   /** Never rejects. */
   async run(items: readonly T[]): Promise<void> {
-    const { deadline, signal } = this.#target;
     const { nodes, platform } = this.#caller;
     for (const item of items) item.owner = this;
     let avoid: NodeEntry | undefined;
     let attemptsWithoutOutcome = 0;
     for (let open = items; open.length > 0; open = this.#reportSettled(open)) {
+      const { deadline, signal } = this.#target;
       if (attemptsWithoutOutcome > 0) {
         const pauseMs = Math.max(backoffMs(attemptsWithoutOutcome - 1, platform), this.#retryAt - platform.now());
         await platform.sleep(Math.max(0, Math.min(pauseMs, deadline - platform.now())), signal);
@@ -265,6 +270,10 @@ export class Submission<T extends Item> {
     item.isPending = reply.kind === "accepted" || reply.kind === "pending" || reply.kind === "placed";
     item.refusal = undefined;
     if (reply.warning !== undefined) item.warning = reply.warning;
+    if (reply.isMigrating === true) {
+      item.metMigration = true;
+      this.#target.deadline = this.#host.onMigrating();
+    }
     switch (reply.kind) {
       case "accepted":
       case "pending":
@@ -338,13 +347,13 @@ export class Submission<T extends Item> {
   #expired(item: T): void {
     const { refusal, transaction } = item;
     const hadTime = transaction.expiresAt > this.#begunAt + this.#caller.aheadMs;
-    if (!hadTime && this.#renew(item)) return;
+    if ((!hadTime || item.metMigration) && this.#renew(item)) return;
     const why = refusal === undefined ? {} : { refusal: this.#withClocks(refusal) };
     item.settled = { status: "expired", id: transaction.id, ...why };
   }
 
   /**
-   * Encodes a transaction again, with an expiry by the nodes' clocks, because this machine's clock was wrong. No node
+   * Encodes a transaction again, with an expiry by the nodes' clocks, after a wrong clock or a migration. No node
    * has the old one, or can ever include it.
    * @returns false if the submitter chose the expiry
    */

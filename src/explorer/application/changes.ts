@@ -11,6 +11,7 @@ interface Change {
   readonly key: unknown;
   readonly before?: unknown;
   readonly after?: unknown;
+  readonly oldForm?: true | undefined;
 }
 
 export function changeTable(changes: readonly Change[]): HTMLTableElement {
@@ -20,8 +21,9 @@ export function changeTable(changes: readonly Change[]): HTMLTableElement {
   return made;
 }
 
-function changeRow({ collection, key, before, after }: Change): HTMLElement {
+function changeRow({ collection, key, before, after, oldForm }: Change): HTMLElement {
   const entry = element("div", "", element("span", "faint", `${collection} `), entryLink(collection, key));
+  if (oldForm) entry.append(element("div", "warn", "The value before has the previous version's form."));
   return row(entry, differenceOf(before, after));
 }
 

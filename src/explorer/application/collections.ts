@@ -19,7 +19,7 @@ import { stateProof } from "../stateProof.ts";
 import { verifyEntries } from "../verify.ts";
 import { type Column, columnsOf, csvOf, type Entry } from "./columns.ts";
 import { formTo, labelled, orError, paged, select, tabs } from "./controls.ts";
-import { askCollections } from "./state.ts";
+import { askCollections, makeOldFormNotice } from "./state.ts";
 import { entryAddress, keyParts, shortValue } from "./values.ts";
 
 /** The part of a collection that the address names. */
@@ -29,6 +29,7 @@ type Query = QueryAt<`/v1/collections/${string}`>;
 /** Most entries of a CSV file, which the browser builds in memory, and the entries of one request. */
 const CSV_MAX = 100_000;
 const PAGE_MAX = 1_000;
+const MIXED_FORMS = "a migration is changing the form of the entries: try again when the overview shows none";
 
 export async function collectionsView(name: string, { index, is, prefix, reverse }: Selection): Promise<View> {
   const { application, shown: all, keyNames = {}, indexes = {} } = await askCollections();
@@ -99,7 +100,11 @@ async function entries(collection: Collection, selection: Selection): Promise<HT
     const page = await ask(requestOf(path, { ...query, cursor: next }));
     shown.push(...page.entries);
     next = page.next ?? undefined;
-    frame.replaceChildren(tableOf(collection, selection, shown));
+    const [old, current] = [shown.filter(({ oldForm }) => oldForm), shown.filter(({ oldForm }) => !oldForm)];
+    frame.replaceChildren(
+      ...(current.length > 0 || old.length === 0 ? [tableOf(collection, selection, current)] : []),
+      ...(old.length > 0 ? [makeOldFormNotice(), tableOf(collection, selection, old)] : []),
+    );
     const count = countText(shown.length, "entry", "entries");
     return {
       note: `${next === undefined ? "" : "the first "}${count}, at block ${page.height}`,
@@ -167,6 +172,7 @@ function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${stri
   told.setAttribute("role", "status");
   const save = async (): Promise<string> => {
     const [all, heights] = [[] as Entry[], [] as number[]];
+    const version = await askServingVersion();
     for (let cursor: string | null = ""; cursor !== null;) {
       if (all.length >= CSV_MAX)
         throw new Error(
@@ -174,11 +180,13 @@ function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${stri
         );
       const request: typeof path = requestOf(path, { ...query, cursor, limit: PAGE_MAX });
       const page = await ask(request);
+      if (page.entries.some(({ oldForm }) => oldForm)) throw new Error(MIXED_FORMS);
       all.push(...page.entries);
       heights.push(page.height);
       cursor = page.next;
       told.textContent = `reading: ${countText(all.length, "entry", "entries")}`;
     }
+    if (version !== (await askServingVersion())) throw new Error(MIXED_FORMS);
     saveText(`${name}.csv`, csvOf(all, keyNames), "text/csv");
     const [first, last] = [heights[0], heights.at(-1)];
     const when = first === last ? `at block ${first}` : `read while the chain went from block ${first} to ${last}`;
@@ -192,6 +200,11 @@ function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${stri
       .finally(() => (button.disabled = false));
   });
   return [button, told];
+}
+
+async function askServingVersion(): Promise<number | undefined> {
+  const { versions } = await ask("/v1/producers");
+  return (await ask("/v1/status")).migration?.serving ?? versions?.application;
 }
 
 /** Lists the operations that this node has executed. */

@@ -5,6 +5,7 @@ import { fieldOf, keyParts } from "./values.ts";
 export interface Entry {
   readonly key: unknown;
   readonly value: unknown;
+  readonly oldForm?: true | undefined;
 }
 
 export interface Column {

@@ -21,7 +21,7 @@ import { stateProof } from "../stateProof.ts";
 import { verifyEntry } from "../verify.ts";
 import { accountLink, authorLink } from "./authors.ts";
 import { formTo, labelled, orError, paged } from "./controls.ts";
-import { askCollections, askValue, entryRequest } from "./state.ts";
+import { askCollections, entryRequest, makeOldFormNotice } from "./state.ts";
 import { differenceOf, entryAddress, fullValue, keyParts, keyText } from "./values.ts";
 
 type Version = EntryHistoryAnswer["versions"][number];
@@ -82,7 +82,8 @@ function isSame(one: unknown, other: unknown): boolean {
 }
 
 async function presentFields(collection: string, key: unknown): Promise<HTMLElement[]> {
-  const value = await askValue(collection, key);
+  const { value, oldForm } = (await ask(entryRequest(collection, key))).entries[0] ?? {};
+  if (oldForm) return [makeOldFormNotice(), element("div", "record", fullValue(value))];
   const what = value === undefined ? "that there is no such entry" : "that the entry has these fields";
   return [
     element("div", "record", value === undefined ? "There is no such entry." : fullValue(value)),
@@ -97,7 +98,7 @@ async function pastFields(collection: string, key: unknown, { time, version }: M
   const notice = (...told: readonly Child[]) =>
     element("p", "past", ...when, ...told, " ", link(entryAddress(collection, key), "Show the present entry"));
   if (found === undefined) return [notice("the entry did not exist yet.")];
-  const { number, authorName: _, ...stored } = found;
+  const { number, authorName: _, converted, unconverted: __, pending, ...stored } = found;
   const isShown = (proven: unknown): boolean =>
     Object.entries(stored).every(([name, value]) => isSame(Object(proven)[name], value));
   const written = found.time === undefined ? "" : `, written ${timeText(found.time)}`;
@@ -106,10 +107,21 @@ async function pastFields(collection: string, key: unknown, { time, version }: M
       `${time === undefined ? "This is" : "the entry had"} version ${number}${written} in `,
       ...causeOf(found),
       ".",
+      ...noteOldForm(found),
     ),
     element("div", "record", found.deleted ? "The entry was deleted." : fullValue(found.value)),
-    proofOf(historyName(collection), [...keyParts(key), number], isShown, `that version ${number} is as shown`),
+    pending
+      ? element("p", "faint", "This version has a proof once the migration has reached the entry.")
+      : proofOf(historyName(collection), [...keyParts(key), number], isShown, `that version ${number} is as shown`),
+    ...(converted
+      ? [element("h3", "", "In the present form"), element("div", "record", fullValue(converted.value))]
+      : []),
   ];
+}
+
+function noteOldForm({ converted, unconverted, applicationVersion = 1 }: Version): HTMLElement[] {
+  if ((converted ?? unconverted) === undefined) return [];
+  return [element("span", "faint", ` (in the form of version ${applicationVersion} of the application)`)];
 }
 
 function timeForm(collection: string, key: unknown, { time = "" }: Moment): HTMLElement {
@@ -158,7 +170,7 @@ async function history(collection: string, key: unknown): Promise<HTMLElement[]>
           " ",
           element("span", "faint", time === undefined ? "" : timeText(time)),
         ),
-        element("div", "", ...causeOf(version)),
+        element("div", "", ...causeOf(version), ...noteOldForm(version)),
         differenceOf((page.versions[at + 1] ?? earlier[0])?.value, value),
       );
     });

@@ -2,6 +2,7 @@
 import { historyName } from "../../application/history/versions.ts";
 import { requestOf } from "../address.ts";
 import { ask } from "../answers.ts";
+import { element } from "../dom.ts";
 
 /** The collections. `shown` lacks those that hold the history of another. */
 export async function askCollections() {
@@ -12,6 +13,11 @@ export async function askCollections() {
 
 export function entryRequest(collection: string, key: unknown, proof?: "true") {
   return requestOf(`/v1/collections/${encodeURIComponent(collection)}`, { key: JSON.stringify(key), proof });
+}
+
+export function makeOldFormNotice(): HTMLElement {
+  const text = "The following has the form of the application's previous version: a migration has yet to rewrite it.";
+  return element("p", "past", text, " Operations and queries already see the new form.");
 }
 
 /** The value of an entry; undefined if there is none. */

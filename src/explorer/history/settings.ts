@@ -5,16 +5,18 @@ import { CLAUSE, clausesIn, governanceKeyOf, subjectsOf } from "../../../chain/p
 import type { Status } from "../answers.ts";
 import { blockLink, type Child, definitionList, element, nameText } from "../dom.ts";
 
-export function settingsList(set: Producers, { node, consensus }: Status): HTMLElement {
+export function settingsList(set: Producers, { node, consensus, migration }: Status): HTMLElement {
   const { producers, versions, engine = consensus.engine, terms, approval, activeFrom, change, waiting } = set;
   const of = `of ${producers.length} producers`;
   const facts: (readonly [string, Child])[] = [];
   if (versions !== undefined) {
     const newest = node.understands?.rules ?? versions.rules;
     const more = newest > versions.rules ? ` (this node supports up to version ${newest})` : "";
+    const { serving = versions.application } = migration ?? {};
+    const meanwhile = serving === versions.application ? "" : `; version ${serving} serves until it is migrated`;
     facts.push(
       ["rules", element("span", "", `version ${versions.rules}`, element("span", "faint", more))],
-      ["application", `version ${versions.application}`],
+      ["application", `version ${versions.application}${meanwhile}`],
     );
   }
   const { quorum } = consensus;

@@ -5,16 +5,24 @@ import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
 import { entryHistoryRoute, transactionChangesRoute } from "../../api/versions.ts";
 import { authorNameKey, nameIn } from "../../application/authorNames.ts";
-import { sinceOf, transactionPrefix, type Version, Versions } from "../../application/history/versions.ts";
+import { deferralKey } from "../../application/history/pendingVersions.ts";
+import {
+  sinceOf,
+  transactionPrefix,
+  type Version,
+  type VersionRange,
+  Versions,
+} from "../../application/history/versions.ts";
+import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
 import { decodeKey, encodeKey } from "../../application/key.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
-import type { NodeApi } from "../../node/api.ts";
 import type { HttpContext } from "../context.ts";
 import { httpError, JSON_TYPE } from "../errors.ts";
 import { keyBytes } from "../json/receiptText.ts";
 import { encodedKeyOf } from "../routes/applicationRoutes.ts";
-import { type At, heightOf } from "../routes/stateList.ts";
+import { heightOf, viewState } from "../routes/stateList.ts";
 import { serve } from "../serve.ts";
+import { askVersions, markOldForms } from "./versionForms.ts";
 
 export function addVersionRoutes(app: FastifyInstance, context: HttpContext): void {
   const { api } = context;
@@ -25,8 +33,8 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
     return reply.type(JSON_TYPE).send(text);
   };
 
-  serve(app, entryHistoryRoute, ({ params: { name }, query: { key, at, ...range } }, reply) => {
-    const [state, height] = [viewOf(api, at), heightOf(api, at)];
+  serve(app, entryHistoryRoute, async ({ params: { name }, query: { key, at, ...range } }, reply) => {
+    const [state, height] = [viewState(api, at), heightOf(api, at)];
     const versioned = api.describe()?.versioned ?? [];
     const since = versioned.includes(name) ? sinceOf(state, name) : undefined;
     if (since === undefined) {
@@ -37,17 +45,25 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
     if ((range.height ?? 0) > newest)
       throw httpError("BEHIND", `height: this node has the state up to block ${newest}`);
     const versions = new Versions(state, name, encodedKeyOf(key));
-    try {
-      const page = pageOf(versions.newestFirst(range), range.limit, (version) => named(version, state));
-      const next = page.last !== undefined && page.last.number > 1 ? page.last.number : null;
-      return send(reply, "versions", page, { count: versions.count(), next, ...(since.time && { since }), height });
-    } catch (error) {
-      throw error instanceof TransactionFailed ? httpError("BEFORE_HISTORY", error.message) : error;
+    const present = numberAt(state, VERSION_KEY);
+    const stored = readStored(versions, range);
+    let found = { versions: stored, count: versions.count(), height };
+    if (state.get(deferralKey(name)) || stored.some(({ applicationVersion = 1 }) => applicationVersion < present)) {
+      const marked = { ...found, versions: markOldForms(stored, versions, present) };
+      found = (await askVersions(context, reply, versions, { ...range, at })) ?? marked;
     }
+    const page = pageOf(found.versions, range.limit, (version) => named(version, state));
+    const next = page.last !== undefined && page.last.number > 1 ? page.last.number : null;
+    return send(reply, "versions", page, {
+      count: found.count,
+      next,
+      ...(since.time && { since }),
+      height: found.height,
+    });
   });
 
   serve(app, transactionChangesRoute, ({ params: { id }, query: { cursor, limit, at } }, reply) => {
-    const state = viewOf(api, at);
+    const state = viewState(api, at);
     const from = cursor === undefined ? "" : `${toBinaryString(keyBytes(cursor, "base64url", "cursor"))}\0`;
     const rows = (api.describe()?.versioned ?? [])
       .map((collection) => ({ collection, prefix: transactionPrefix(collection, id) }))
@@ -62,6 +78,20 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
     const rest = { next: next === undefined ? null : toBase64Url(fromBinaryString(next)), height: heightOf(api, at) };
     return send(reply, "changes", page, rest);
   });
+}
+
+function readStored(versions: Versions, range: VersionRange): readonly Version[] {
+  const stored: Version[] = [];
+  let length = 0;
+  try {
+    for (const each of versions.newestFirst(range)) {
+      stored.push(each);
+      if ((length += JSON.stringify(each).length) >= LIST_BYTES) break;
+    }
+  } catch (error) {
+    throw error instanceof TransactionFailed ? httpError("BEFORE_HISTORY", error.message) : error;
+  }
+  return stored;
 }
 
 interface Page<T> {
@@ -95,15 +125,6 @@ function changeOf(state: StateView, collection: string, versionKey: string): obj
   const key = versionKey.slice(0, -encodeKey(number).length);
   const versions = new Versions(state, collection, key);
   const before = number > 1 ? versions.get(number - 1).value : undefined;
-  return { collection, key: decodeKey(key), number, before, after: versions.get(number).value };
-}
-
-function viewOf(api: NodeApi, at: At): StateView {
-  return {
-    get: (key) => api.read(fromBinaryString(key), at),
-    range: (start, end, limit) =>
-      api
-        .readRange(fromBinaryString(start), end === undefined ? end : fromBinaryString(end), limit, at)
-        .map(({ key, value }) => ({ key: toBinaryString(key), value })),
-  };
+  const { value: after, applicationVersion } = versions.get(number);
+  return { collection, key: decodeKey(key), number, before, after, applicationVersion };
 }

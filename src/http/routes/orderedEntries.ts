@@ -7,10 +7,12 @@ import { collectionPrefix } from "../../application/collection.ts";
 import { indexPrefix } from "../../application/indexes.ts";
 import { decodeKey, encodeParts, isEncodedKey, type Key, startOfText } from "../../application/key.ts";
 import { parseJson } from "../../application/parseJson.ts";
+import { makeOldFormTest, viewIndexes } from "../../application/upgrading/storedForms.ts";
 import { KV_PAGE, LIST_BYTES } from "../../directory/limits.ts";
 import type { NodeApi } from "../../node/api.ts";
 import { httpError } from "../errors.ts";
 import { keyBytes } from "../json/receiptText.ts";
+import { viewState } from "./stateList.ts";
 
 type Query = Received<typeof collectionRoute, "query">;
 
@@ -19,11 +21,12 @@ export interface ListedEntry {
   readonly value: Uint8Array;
   /** The value of the entry in the index. */
   readonly indexed?: Key;
+  readonly oldForm: boolean;
 }
 
 /** Names of the indexes of a collection. */
-export function indexesOf(api: NodeApi, collection: string): string[] {
-  const names = (api.describe()?.indexes ?? []).filter((name) => name.startsWith(`${collection}.`));
+export function indexesOf(api: NodeApi, collection: string, at?: Query["at"]): string[] {
+  const names = (api.describe(at)?.indexes ?? []).filter((name) => name.startsWith(`${collection}.`));
   return names.map((name) => name.slice(collection.length + 1)).filter((name) => /^\w+$/.test(name));
 }
 
@@ -36,27 +39,32 @@ export function orderedEntries(
   const { index, reverse, limit, at } = query;
   if (query.proof || query.key !== undefined)
     throw httpError("INVALID_REQUEST", "index, value and reverse cannot be used with key or proof");
-  const known = indexesOf(api, collection);
+  const known = indexesOf(api, collection, at);
   if (index !== undefined && !known.includes(index))
     throw httpError("INVALID_REQUEST", `index: ${collection} has no such index, it has ${known.join(", ") || "none"}`);
   const begin = index === undefined ? collectionPrefix(collection) : indexPrefix(collection, index);
+  const state = viewIndexes(viewState(api, at));
+  const hasOldForm = makeOldFormTest(state);
   const entryOf = (row: string, stored: Uint8Array): ListedEntry | undefined => {
-    if (index === undefined) return { key: decodeKey(row), value: stored };
+    if (index === undefined) return { key: decodeKey(row), value: stored, oldForm: hasOldForm(begin + row) };
     const length = Number(fromUtf8(stored));
     const [indexed, key] = [row.slice(0, length), row.slice(length)];
-    const value = api.read(fromBinaryString(collectionPrefix(collection) + key), at);
+    const place = collectionPrefix(collection) + key;
+    const value = state.get(place);
     // Isolated code writes the rows of its indexes itself, and may write anything.
-    return value && isEncodedKey(indexed) ? { key: decodeKey(key), value, indexed: decodeKey(indexed) } : undefined;
+    return value && isEncodedKey(indexed)
+      ? { key: decodeKey(key), value, indexed: decodeKey(indexed), oldForm: hasOldForm(place) }
+      : undefined;
   };
   let [start, end] = rangeOf(begin, query);
   const entries: ListedEntry[] = [];
   let [rows, bytes, last] = [0, 0, ""];
   while (start < end) {
     const asked = Math.min(KV_PAGE, limit + 1 - rows);
-    const page = api.readRange(fromBinaryString(start), fromBinaryString(end), asked, at, reverse);
+    const page = state.range(start, end, asked, reverse);
     for (const { key, value } of page) {
       if (rows++ === limit || bytes >= LIST_BYTES) return { entries, bytes, next: toBase64Url(fromBinaryString(last)) };
-      last = toBinaryString(key);
+      last = key;
       const entry = entryOf(last.slice(begin.length), value);
       if (entry !== undefined) entries.push(entry);
       bytes += key.length + (entry?.value.length ?? 0);

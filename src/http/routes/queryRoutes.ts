@@ -68,9 +68,10 @@ export function addQueryRoutes(app: FastifyInstance, context: HttpContext): void
   const nonces = new Nonces(api.json);
   serve(app, dryRunRoute, async (request, reply) => {
     const { payload, author: signer } = transactionIn(takeBody(request), context, nonces);
-    const { author = signer, at, linearizable } = request.query;
+    const { author = signer, scheduled: isScheduled, time, at, linearizable } = request.query;
     if (linearizable) await needLinearizable(api, at);
-    const call = { payload, author, transactionBytes: context.transactionBytes };
+    const { transactionBytes } = context;
+    const call = { payload, author: isScheduled ? undefined : author, isScheduled, time, transactionBytes };
     const { json, height } = await working(reply.raw, runCall(context, reply, call, at));
     if (!json.ok) throw new HttpError({ statusCode: 400, ...json.error });
     const text = `${json.value?.slice(0, -1)},"height":${height}}`;
@@ -130,7 +131,7 @@ async function runBatch(
 }
 
 /** Runs a call in line if it is short, and else in a thread. Its state is pinned only when its turn has come. */
-async function runCall(
+export async function runCall(
   context: HttpContext,
   reply: FastifyReply,
   call: ReaderCall,

@@ -2,6 +2,7 @@
 import { equalBytes } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { NONCE_BYTES, SIGNATURE_BYTES } from "../../../chain/constants.ts";
+import { scheduledNonce } from "../../../chain/block/scheduledCall.ts";
 import { encodeTransaction, transactionId } from "../../../chain/block/transaction.ts";
 import type {
   Application,
@@ -9,6 +10,9 @@ import type {
   ApplicationRefusal,
   StateView,
 } from "../../../chain/execution/application.ts";
+import { FIRST_CREDIT } from "../../../chain/execution/calls/creditPlacement.ts";
+import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
+import type { NextCall } from "../../../chain/execution/calls/nextCalls.ts";
 import { applicationUnder } from "../../../chain/execution/code.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import {
@@ -18,6 +22,7 @@ import {
   readTransaction,
 } from "../../../chain/execution/execution.ts";
 import { decodeFailure } from "../../../chain/execution/failure.ts";
+import { hasSchedule } from "../../../chain/execution/schedule.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { versionsInForce } from "../../../chain/producers/producerChange.ts";
 import { State } from "../../../chain/state/state.ts";
@@ -26,9 +31,12 @@ import { withApplicationCode } from "../../application/failureCode.ts";
 import { historyName } from "../../application/history/versions.ts";
 import { decodeJson, type DoneReceipt } from "../../application/json.ts";
 import { decodeKey } from "../../application/key.ts";
+import { makeOldFormTest } from "../../application/upgrading/storedForms.ts";
 import { countedSteps } from "../../application/trusted/steps.ts";
 import { tooLargeText } from "../../application/tooLarge.ts";
 import { boundedForQuery, QueryTooLarge } from "./queryState.ts";
+
+const NEEDS_STEPS = `a call of more than ${SCHEDULE_LIMITS.steps} steps fails unless it is scheduled with the option steps`;
 
 export interface DryRunSetting extends Pick<
   ExecutionSetting,
@@ -43,6 +51,10 @@ export interface DryRunRequest {
   readonly payload: Uint8Array;
   /** Public key that would sign the transaction; undefined: nobody. */
   readonly author: string | undefined;
+  /** Whether the chain runs it as a scheduled call. */
+  readonly isScheduled?: boolean | undefined;
+  /** Time of its block, ms since the epoch. Default: the present. */
+  readonly time?: number | undefined;
   /** Size of the largest transaction that the node takes. */
   readonly transactionBytes: number;
 }
@@ -55,7 +67,8 @@ export function dryRun(setting: DryRunSetting, request: DryRunRequest): Result<D
   if (!application.ok) return err({ code: "QUERY_FAILED", message: application.error });
   const state = boundedForQuery(setting.state);
   try {
-    const outcome = run({ ...setting, application: application.value }, state, request);
+    const next = { ...setting.next, time: request.time ?? setting.next.time };
+    const outcome = run({ ...setting, next, application: application.value }, state, request);
     // The application may have caught the error of a read. Every later read throws it again.
     state.get("");
     return ok(outcome);
@@ -66,7 +79,8 @@ export function dryRun(setting: DryRunSetting, request: DryRunRequest): Result<D
   }
 }
 
-function run(setting: DryRunSetting, bounded: StateView, { payload, author, transactionBytes }: DryRunRequest): DryRun {
+function run(setting: DryRunSetting, bounded: StateView, request: DryRunRequest): DryRun {
+  const { payload, author, transactionBytes, isScheduled = false } = request;
   const { application, next, applicationHeight = 0 } = setting;
   const state = new State(bounded, next.height - 1);
   const scheduled = new Map<string, DryRun["scheduled"][number]>();
@@ -89,18 +103,28 @@ function run(setting: DryRunSetting, bounded: StateView, { payload, author, tran
     return failed({ code: "TRANSACTION_TOO_LARGE", message });
   }
   const { application: version, rules } = versionsInForce(next.sets, setting.versions, state);
-  const transaction = readTransaction(bytes, block.limits, rules);
+  const limits = isScheduled ? { ...block.limits, signaturesRequired: false } : block.limits;
+  const transaction = readTransaction(bytes, limits, rules);
   if (!transaction.ok) return failed({ code: transaction.error.code, message: transaction.error.detail });
 
+  const call = isScheduled ? makeCall(payload, next) : undefined;
+  if (call !== undefined && !hasSchedule(application, rules))
+    return failed({ code: "INVALID_SCHEDULE", message: "this chain has no scheduled calls" });
+  if (call?.payload.startsWith("{") === false)
+    return failed({ code: "INVALID_SCHEDULE", message: "a scheduled call is one operation, not a list" });
+
   const facts = { author, height: applicationHeight + next.height, time: next.time, version, rules };
-  const checked = application.screen?.(payload, state, facts) ?? application.check(payload, state, version, rules);
+  const screened = isScheduled ? undefined : application.screen?.(payload, state, facts);
+  const checked = screened ?? application.check(payload, state, version, rules);
   if (!checked.ok) return failed(checked.error);
-  const warning = checked.value === undefined ? {} : { warning: checked.value };
 
   const stepsSoFar = application.usedSteps ?? countedSteps;
   const stepsBefore = stepsSoFar();
-  const receipt = block.attempt(transaction.value, transactionId(bytes));
+  const receipt = block.attempt(transaction.value, transactionId(bytes), call);
   const steps = Math.ceil(stepsSoFar() - stepsBefore) || null;
+  const needsSteps = isScheduled && application.usedSteps !== undefined && (steps ?? 0) > SCHEDULE_LIMITS.steps;
+  const warnings = [checked.value ?? [], needsSteps ? NEEDS_STEPS : []].flat();
+  const warning = warnings.length === 0 ? {} : { warning: warnings.join("; ") };
   const failure = decodeFailure(receipt);
   if (failure !== undefined) {
     // A receipt has only the name of such an error, because its words may differ among nodes.
@@ -117,6 +141,22 @@ function run(setting: DryRunSetting, bounded: StateView, { payload, author, tran
   return { ok: true, ...(result !== undefined && { result }), events, changes, scheduled: calls, steps, ...warning };
 }
 
+/** Makes a call that is due, and has the most steps that a call can name. */
+function makeCall(payload: Uint8Array, { height, time }: DryRunSetting["next"]): NextCall {
+  return {
+    key: "dry-run",
+    payload: Buffer.from(payload).toString(),
+    nonce: scheduledNonce(time, { height, index: 0, ordinal: 0 }),
+    kind: "flexible",
+    tier: "priority",
+    readyAt: time,
+    credit: FIRST_CREDIT,
+    steps: SCHEDULE_LIMITS.stepsMax,
+    booked: 0,
+    party: "",
+  };
+}
+
 function failed(error: ApplicationRefusal): DryRun {
   return { ok: false, error: withApplicationCode(error), events: [], changes: [], scheduled: [], steps: null };
 }
@@ -128,6 +168,7 @@ function noting(application: Application, scheduled: Map<string, unknown>): Appl
     application.execute(payload, state, {
       ...context,
       scheduler: scheduler && {
+        ...scheduler,
         schedule: (key, at, call, terms) => {
           const refusal = scheduler.schedule(key, at, call, terms);
           const due = Math.max(Math.ceil(at), context.time + 1);
@@ -156,15 +197,18 @@ function changesOf(
 ): DryRun["changes"] {
   const histories = new Set(described?.versioned?.map(historyName));
   const collections = new Set(described?.collections).difference(histories);
+  const hasOldForm = makeOldFormTest(state);
   return [...written.keys()].sort().flatMap((place) => {
     const collection = place.slice(0, place.indexOf("\0"));
     if (!collections.has(collection)) return [];
     const [before, after] = [state.get(place), written.get(place) ?? undefined];
-    if (before === after || (before && after && equalBytes(before, after))) return [];
+    const oldForm = before !== undefined && hasOldForm(place);
+    if (before === after || (before && after && !oldForm && equalBytes(before, after))) return [];
     return {
       collection,
       key: decodeKey(place.slice(collection.length + 1)),
       ...(before && { before: decodeJson(before) }),
+      ...(oldForm && { oldForm }),
       ...(after && { after: decodeJson(after) }),
     };
   });

@@ -8,15 +8,17 @@ import { BATCH_STEPS_MAX } from "../../../consensus/replica/requests/workload.ts
  */
 export function trimmer(
   application: Application,
-  version: () => number,
+  findVersion: () => number | undefined,
 ): (payload: Uint8Array) => TrimmedPayload | undefined {
   let end: number | undefined;
   return (payload) => {
+    const version = findVersion();
+    if (version === undefined) return undefined;
     const steps = application.usedSteps?.();
     if (steps !== undefined && end === undefined) {
       end = steps + BATCH_STEPS_MAX;
       setImmediate(() => (end = undefined));
     }
-    return steps !== undefined && steps >= (end ?? 0) ? undefined : application.trim?.(payload, version());
+    return steps !== undefined && steps >= (end ?? 0) ? undefined : application.trim?.(payload, version);
   };
 }

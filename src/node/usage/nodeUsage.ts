@@ -9,6 +9,8 @@ import type { Replica } from "../../../consensus/replica/replica.ts";
 import type { Usage } from "../../api/node.ts";
 import { authorNameKey, nameIn } from "../../application/authorNames.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
+import { JOB_OPERATION } from "../../application/jobs/progress.ts";
+import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
 import type { Clock } from "../../system/clock.ts";
 import type { OperationStatistics } from "../health/operationStatistics.ts";
 import type { NodeProducers } from "../nodeProducers.ts";
@@ -20,6 +22,8 @@ import { listHeaviest, USAGE_WINDOW_MS, UsageWindow } from "./usageWindow.ts";
 const HEAVIEST_SHOWN = 5;
 /** The name for payloads that are no operation of the application, such as changes of the producers. */
 const OTHER = "(other)";
+/** The library's operations for the pieces of jobs and migrations. */
+const PIECES: readonly string[] = [JOB_OPERATION, MIGRATION_CALL.name];
 
 interface UsageHost {
   readonly clock: Pick<Clock, "now">;
@@ -129,7 +133,7 @@ export class NodeUsage {
     if (listed === undefined || listed.length === 0) return [OTHER];
     return listed.map((operation) => {
       const [name = OTHER] = Object.keys(Object(operation) as object);
-      return this.#isKv || operations.has(name) ? name : OTHER;
+      return this.#isKv || operations.has(name) || PIECES.includes(name) ? name : OTHER;
     });
   }
 }

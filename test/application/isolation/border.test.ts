@@ -166,6 +166,18 @@ it("A range whose values exceed the engine's memory fails the call, and not the 
   expect(evaluating.check(reading, large, 1)).toMatchObject({ error: { code: "TOO_MUCH_MEMORY" } });
 });
 
+it("Code under rules 6 can neither write the progress of a job nor retry a call", () => {
+  const scheduler = { schedule: () => undefined, cancel: () => false, retry: () => true };
+  const [old, present] = [6, 7].map((rules) => hostOf({ write: newState(), scheduler, rules }, () => undefined));
+  for (const call of [
+    ["put", "\0job/r", "1"],
+    ["schedule", "a", "retry"],
+  ] as const) {
+    expect(() => old?.(call[0], call[1], call[2])).toThrow(expect.objectContaining({ code: "ENGINE_FAULT" }));
+    expect(() => present?.(call[0], call[1], call[2])).not.toThrow();
+  }
+});
+
 it("The border stores exactly the keys that can be decoded, and the values that are finite JSON", () => {
   const host = hostOf({ write: newState() }, () => undefined);
   const succeeds = (run: () => unknown): boolean => {

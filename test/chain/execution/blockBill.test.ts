@@ -5,7 +5,7 @@ import { BILL_VOUCHERS_MAX, NO_VOUCHER, readBill } from "../../../chain/block/bi
 import { transactionId } from "../../../chain/block/transaction.ts";
 import { countFee } from "../../../chain/execution/cost.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
-import { nextCallTime } from "../../../chain/execution/schedule.ts";
+import { nextCallTime } from "../../../chain/execution/calls/nextCalls.ts";
 import { decodeCap } from "../../../chain/producers/caps.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { judgeProposal } from "../../../chain/producers/producerChange.ts";
@@ -110,6 +110,22 @@ it("A call that repeats itself is charged to its member, and slows down to the c
   expect(time - START_TIME).toBeLessThan(45 * 10_000);
 });
 
+it.each(["flexible", "background"])("A backlog of %s calls runs no faster than its member's cap", (kind) => {
+  let runs = 0;
+  const execute = (_payload, _state, { scheduler, isScheduled }) => {
+    if (isScheduled) runs++;
+    else for (let key = 0; key < 60; key++) scheduler.schedule(`${key}`, 0, "{}", { kind });
+    return utf8("done");
+  };
+  const { makeBlock, state } = openChain("10000,", { execute });
+  let { time } = makeBlock(FREE, [CAPPED]).header;
+  while (nextCallTime(state) < Infinity)
+    ({ time } = makeBlock(FREE, [], { afterMs: Math.max(1, nextCallTime(state) - time) }).header);
+  expect(runs).toBe(60);
+  // The cap pays for one call in 10 s, and the calls of one block can overdraw it.
+  expect(time - START_TIME).toBeGreaterThan((60 - 33) * 10_000);
+});
+
 it("A changed cap begins unused, and one that a proposal leaves alone keeps its use", () => {
   const { makeBlock } = openChain("1000,");
   const codes = [undefined, "1000,", "999,"].flatMap((newCap) => makeBlock(FREE, [CAPPED], { newCap }).codes);
@@ -124,7 +140,6 @@ it("A call repeats itself once a day under a cap of zero, and goes on when that 
     ({ time } = makeBlock(FREE, [], { afterMs: nextCallTime(state) - time, newCap }).header);
     return nextCallTime(state) - time;
   };
-  for (let calls = 0; calls < 8; calls++) findPauseMs("10000000,");
   expect(["0,", "0,", "10000000,"].map(findPauseMs)).toEqual([DAY_MS, DAY_MS, 1_000]);
 });
 

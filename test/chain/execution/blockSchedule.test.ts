@@ -4,13 +4,13 @@ import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { scheduledNonce } from "../../../chain/block/scheduledCall.ts";
 import { transactionId } from "../../../chain/block/transaction.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { SCHEDULE_LIMITS } from "../../../chain/execution/blockSchedule.ts";
+import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import { agreesOnCalls } from "../../../chain/execution/code.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
 import { decodeFailure } from "../../../chain/execution/failure.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { addCall, SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
-import { spendRoom, takeRoom, WAITING_WITHOUT_PRIORITY } from "../../../chain/execution/scheduleRoom.ts";
+import { spendRoom, takeRoom } from "../../../chain/execution/calls/scheduleRoom.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import type { ChainLimits } from "../../../chain/genesis.ts";
 import { singleSet } from "../../../chain/producers/producerSets.ts";
@@ -44,7 +44,7 @@ function open({ credits = [], steps = 1, payload = "{}", limits = {}, applicatio
     const nonce = scheduledNonce(START_TIME, { height: 1, index: 0, ordinal });
     addCall(state, { key: `${ordinal}`, payload, credit, nonce, steps, booked: steps, party: "" });
   }
-  if (isFull) state.put(`${SCHEDULE_PREFIX}w`, utf8(`${WAITING_WITHOUT_PRIORITY}`));
+  if (isFull) state.put(`${SCHEDULE_PREFIX}w`, utf8(`${SCHEDULE_LIMITS.creditlessCalls}`));
   state.commitTransaction();
   state.endBlock();
   const plain = { ...setting.application, execute: () => utf8("done"), ...given };
@@ -117,18 +117,21 @@ it("A call that lowered limits no longer admit runs without its payload", () => 
   expect(submit()).toBe("whole");
 });
 
-it.each([1, 0])("A call with credit %i schedules its successor without any room, and no further call", (credit) => {
-  const codes: unknown[] = [];
-  const execute: Application["execute"] = (_payload, _state, { scheduler }) => {
-    codes.push(...["next", "more"].map((key) => scheduler?.schedule(key, START_TIME + 60_000, "{}")?.code));
-    return utf8("done");
-  };
-  const { runCalls, placesTaken } = open({ credits: [credit], isFull: true, application: { execute } });
-  runCalls();
-  // The successor takes no place from other parties, and the call without priority has freed its own.
-  expect(placesTaken()).toBe(WAITING_WITHOUT_PRIORITY - 1 + credit);
-  expect(codes).toEqual([undefined, "TOO_MANY_SCHEDULED"]);
-});
+it.each([1, 0])(
+  "Under rules 6, a call with credit %i schedules its successor without any room, and no further call",
+  (credit) => {
+    const codes: unknown[] = [];
+    const execute: Application["execute"] = (_payload, _state, { scheduler }) => {
+      codes.push(...["next", "more"].map((key) => scheduler?.schedule(key, START_TIME + 60_000, "{}")?.code));
+      return utf8("done");
+    };
+    const { runCalls, placesTaken } = open({ credits: [credit], isFull: true, rules: 6, application: { execute } });
+    runCalls();
+    // The successor takes no place from other parties, and the call without priority has freed its own.
+    expect(placesTaken()).toBe(SCHEDULE_LIMITS.creditlessCalls - 1 + credit);
+    expect(codes).toEqual([undefined, "TOO_MANY_SCHEDULED"]);
+  },
+);
 
 it.each([
   ["large limits", {}, 50],

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import { codeOfApplications } from "../../../src/application/packing/sourceFiles.ts";
 import { loadApplication } from "../../../src/application/loading/loadApplication.ts";
-import { parseGenesisText } from "../../../src/directory/genesisFile.ts";
+import { parseGenesisText, toGenesis } from "../../../src/directory/genesisFile.ts";
 import { UpgradeTrials } from "../../../src/node/upgradeTrials.ts";
 import { CAIRN, NetworkProcesses, poll } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -146,6 +146,8 @@ describe("a migration that throws", () => {
       module,
       code: codeOfApplications(),
       height: 1,
+      time: Date.now(),
+      configuration: toGenesis(genesis.value).configuration,
       decided: versions,
       tried: { ...versions, application: 4 },
     });

@@ -96,15 +96,15 @@ test.each([
     expect(versions).toMatchObject([
       { transaction: last.id, author: me, operation: "give", applicationVersion: 2, value: { owner: "bob" } },
       { applicationVersion: 2, value: { owner: me, isInsured: true } },
-      { transaction: first.id, value: { owner: me } },
+      { transaction: first.id, value: { owner: me, isInsured: true }, original: { value: { owner: me } } },
     ]);
     expect(migration?.time).toBe(
       (nodes[0].api.block(String((migration?.height ?? 0) - 1))?.block.header.time ?? 0) + 1,
     );
-    expect(await app.asOf("assets", "lamp", { time: (migration?.time ?? 0) - 1 })).toEqual({ owner: me });
+    expect(await app.asOf("assets", "lamp", { time: (migration?.time ?? 0) - 1 })).toEqual(migration?.value);
     expect(await cairn(`query ownerAt {"id":"lamp","time":${migration?.time}} --url ${nodes[0].url}`)).toContain(me);
     expect(await nodes[0].client.get(`/v1/transactions/${last.id}/changes`)).toMatchObject({
-      changes: [{ key: "lamp", before: migration?.value, after: { owner: "bob" } }],
+      changes: [{ key: "lamp", before: migration?.value, after: { owner: "bob" }, applicationVersion: 2 }],
     });
 
     const genesis = `${net}/node0/genesis.json`;
@@ -122,6 +122,8 @@ test.each([
     expect(sql.prepare("SELECT id, number, author FROM assets_history ORDER BY number DESC").all()).toEqual(
       versions.map(({ number, author = null }) => ({ id: "lamp", number, author })),
     );
+    const writers = sql.prepare("SELECT coalesce(applicationVersion, 1) FROM assets_history ORDER BY number");
+    expect(writers.pluck().all()).toEqual([1, 2, 2]);
     sql.close();
 
     await vi.waitUntil(() => nodes[1].api.status().irreversible.height >= (versions[0]?.height ?? 0), 60_000);
@@ -150,9 +152,11 @@ test.each([
     // Heights count on from the earlier chain, so they still order the versions of both.
     for (const moment of [{ height }, { time }])
       expect(await next.asOf("assets", "lamp", moment)).toEqual(versions[0]?.value);
-    expect(await next.asOf("assets", "lamp", { height: versions[2]?.height ?? 0 })).toEqual({ owner: me });
+    expect(await next.asOf("assets", "lamp", { height: versions[2]?.height ?? 0 })).toEqual(migration?.value);
     expect(await provenVersions(`${net}/next`, recovered.url)).toMatchObject(
-      versions.toReversed().map(({ number, value }) => ({ key: ["lamp", number], value: { value } })),
+      versions
+        .toReversed()
+        .map(({ number, value, original }) => ({ key: ["lamp", number], value: { value: original?.value ?? value } })),
     );
   },
   300_000,

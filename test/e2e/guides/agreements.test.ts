@@ -13,21 +13,23 @@ const programmer = new Programmer(terminal);
 const agreements = new Guide("agreements", programmer)
   .learn("REQUEST", /: request ([0-9a-f]{64})/)
   .learn("ID", /^([0-9a-f]{64}) +irreversible/m);
+const deadlines = new Guide("deadlines", programmer);
 const PAGES = [
-  ["purchases.ts", new Guide("accounts", programmer)],
-  ["auctions.ts", new Guide("deadlines", programmer)],
-  ["orders.ts", agreements],
+  ["purchases.ts", new Guide("accounts", programmer), "Write the application", "Try it"],
+  ["auctions.ts", deadlines, "Schedule a call", "Try the auction"],
+  ["club.ts", deadlines, "Run a job", "Try the club"],
+  ["orders.ts", agreements, "Write the application", "Try it"],
 ] as const;
 
 programmer.write("package.json", '{"type":"module"}');
-for (const [file, guide] of PAGES) {
-  programmer.write(file, guide.text("Write the application", "ts"));
-  programmer.write(`try-${file}`, guide.text("Try it", "ts"));
+for (const [file, guide, written, tried] of PAGES) {
+  programmer.write(file, guide.text(written, "ts"));
+  programmer.write(`try-${file}`, guide.text(tried, "ts"));
 }
 
-test.each(PAGES)("The program that tries %s prints exactly what its page shows", async (file, guide) => {
+test.each(PAGES)("The program that tries %s prints exactly what its page shows", async (file, guide, _, tried) => {
   // The numbers matter here, and a warning would say that the results in the engine differ.
-  expect(`$ node try-${file}\n${await guide.follow("Try it")}`).toBe(guide.text("Try it", "console"));
+  expect(`$ node try-${file}\n${await guide.follow(tried)}`).toBe(guide.text(tried, "console"));
 });
 
 test("An offer lapses after a day, and a bad offer is refused when it is made", async () => {

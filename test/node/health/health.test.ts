@@ -328,3 +328,23 @@ test("A leader that is silent or cannot be reached is not named", () => {
   expect(look({ replica: led([silent(B), active(C)]) }).leader).toBeUndefined();
   expect(look({ replica: led([active(B), active(C)]), reached: new Set([C]) }).leader).toBeUndefined();
 });
+
+describe("A migration in one step", () => {
+  const status = { version: 2, serving: 1, phase: "blocking", entries: 0 } as const;
+  const waiting = { quietMs: 60_000, uncommittedMs: 60_000, migration: { status } };
+
+  test.each([A, undefined])("explains why nothing is committed, with the leader %s", (leader) => {
+    const replica = replicaOf({ engine: { leader }, mempool: { count: 1, bytes: 1 } });
+    const { codes, summary, notReadyBecause } = look({ ...waiting, replica });
+    expect([codes, summary.state, notReadyBecause]).toEqual([["MIGRATION_STOPS_WRITES"], "attention", undefined]);
+  });
+
+  test("does not hide a lost quorum", () => {
+    expect(look({ ...waiting, reached: new Set() }).summary.code).toBe("QUORUM_UNREACHABLE");
+  });
+
+  test("is reported to others only by the nodes that execute it", () => {
+    expect(look(waiting).own).toEqual([]);
+    expect(look({ migration: { status, runsHere: true } }).own).toEqual(["MIGRATION_STOPS_WRITES"]);
+  });
+});

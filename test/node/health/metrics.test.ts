@@ -45,6 +45,7 @@ function make() {
     }),
     health: () => health,
     usage: () => STATUS.usage,
+    calls: () => ({ total: 0 }),
     certificateValidTo: () => undefined,
     awaitingProposals: () => 0,
     evidence: () => [],

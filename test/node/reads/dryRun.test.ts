@@ -4,7 +4,7 @@ import type { Application, StateAccess } from "../../../chain/execution/applicat
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { singleSet } from "../../../chain/producers/producerSets.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
-import { application, collection, fail } from "../../../src/application/index.ts";
+import { application, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
 import { isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
 import { step } from "../../../src/application/trusted/steps.ts";
@@ -14,6 +14,7 @@ import { dryRun } from "../../../src/node/reads/dryRun.ts";
 import { newState, packSource, sourceOfBodies } from "../../application/isolation/guests.ts";
 
 const AUTHOR = "ab".repeat(32);
+const SCHEDULED = { author: undefined, isScheduled: true };
 const TRUSTED = application("odd", { rows: collection<number>().index("size", (size) => size) })
   .operation("move", z.object({ to: z.string() }), ({ to }, { rows }, context) => {
     rows.set(to, rows.get("a") ?? fail("EMPTY", "there is nothing"));
@@ -24,6 +25,10 @@ const TRUSTED = application("odd", { rows: collection<number>().index("size", (s
     context.cancel("dropped");
     for (let count = 0; count < 3; count++) step();
     return [context.author, context.height, context.time, [...rows.keys()]];
+  })
+  .operation("close", z.object({}), onlyScheduled, (_, __, { time, schedule }) => {
+    schedule("again", time + 60_000, "close", {});
+    return time;
   })
   .operation("break", z.object({}), (_, { rows }) => (rows.set("x", 1), JSON.parse("{")));
 
@@ -74,6 +79,24 @@ describe("A dry run", () => {
     const limits = { ...DEFAULT_LIMITS, signaturesRequired: true };
     const ran = run(TRUSTED, { break: {} }, stateWith([]), { author: undefined }, limits);
     expect(ran).toMatchObject({ error: { code: "AUTHOR_MISSING" } });
+  });
+
+  test("of a scheduled call passes its guard without a signature, at the given time", () => {
+    const limits = { ...DEFAULT_LIMITS, signaturesRequired: true };
+    const call = (json: unknown) => run(TRUSTED, json, stateWith([]), { ...SCHEDULED, time: 70_000 }, limits);
+    expect(run(TRUSTED, { close: {} }, stateWith([]))).toMatchObject({ ok: false });
+    expect(call({ close: {} })).toMatchObject({ ok: true, result: 70_000, scheduled: [{ key: "again", at: 130_000 }] });
+    expect(call({ move: { to: "b" } })).toMatchObject({ error: { applicationCode: "EMPTY" } });
+    expect(call([{ close: {} }, { close: {} }])).toMatchObject({ error: { code: "INVALID_SCHEDULE" } });
+  });
+
+  test("of a scheduled call warns beyond the default steps, and fails beyond the most", async () => {
+    const bodies = [10, 150_000, 1_500_000].map((turns) => `for (let i = 0; i < ${turns}; i++);`);
+    const isolated = isolatedApplication(await packSource(sourceOfBodies(bodies)));
+    const [light, heavy, tooHeavy] = [0, 1, 2].map((body) => run(isolated, { run: body }, stateWith([]), SCHEDULED));
+    expect(light).not.toHaveProperty("warning");
+    expect(heavy).toMatchObject({ ok: true, warning: expect.stringContaining("the option steps") });
+    expect(tooHeavy).toMatchObject({ error: { message: expect.stringContaining("TOO_MANY_STEPS") } });
   });
 
   test("of isolated code ends at the limits of a query, also if the code catches the error", async () => {

@@ -62,8 +62,9 @@ it.each<[EngineName, number, number, number]>([
   },
 );
 
-it("Transactions with little work share one block", () => {
-  const cluster = Cluster.open(4, { engine: "bft", heavy: () => 100 });
+it.each([0, 15])("Transactions with little work share one block, with a pause of %i ms for the leader", (pauseMs) => {
+  let executions = 0;
+  const cluster = Cluster.open(4, { engine: "bft", heavy: () => 100 + (++executions === 5 ? 1_000 * pauseMs : 0) });
   const { leader } = cluster;
   const height = cluster.height(leader);
   cluster.commit(leader, 120);

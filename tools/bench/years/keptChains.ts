@@ -14,19 +14,25 @@ const PRODUCERS = 4;
 const PROGRESS_BLOCKS = 10_000;
 
 /** Generates a chain unless the folder has it. @returns its directory */
-export async function provideChain(
+export function provideChain(
   folder: string,
   age: Age,
   founder: { readonly checkout: string; readonly basePort: number },
 ): Promise<string> {
   const dir = join(folder, `${age.blocks}-blocks-${age.entries}-entries`);
+  return keepChain(dir, () =>
+    foundAged({ ...founder, dir, producers: PRODUCERS, followers: 1 }, age, (height) => {
+      if (height % PROGRESS_BLOCKS === 0) process.stderr.write(`${dir} has ${height} blocks\n`);
+    }),
+  );
+}
+
+/** Lets `found` put four producers into a directory, unless an earlier run has done so. @returns the directory */
+export async function keepChain(dir: string, found: () => Promise<readonly NetworkNode[]>): Promise<string> {
   if (existsSync(join(dir, NODES_FILE))) return dir;
   rmSync(dir, { recursive: true, force: true });
   mkdirSync(dir, { recursive: true });
-  const nodes = await foundAged({ ...founder, dir, producers: PRODUCERS, followers: 1 }, age, (height) => {
-    if (height % PROGRESS_BLOCKS === 0) process.stderr.write(`${dir} has ${height} blocks\n`);
-  });
-  writeFileSync(join(dir, NODES_FILE), JSON.stringify(nodes));
+  writeFileSync(join(dir, NODES_FILE), JSON.stringify(await found()));
   return dir;
 }
 

@@ -2,19 +2,25 @@
  * A run in which one member of four floods a private chain under BFT, with default settings and a timely network. The other
  * three must keep their shares, and be able to remove it.
  */
+import type { Block } from "../../../chain/block/block.ts";
+import { timeInNonce } from "../../../chain/block/scheduledCall.ts";
 import { HARD_LIMITS } from "../../../chain/constants.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
+import { callWithKey } from "../../../chain/execution/schedule.ts";
 import { INCLUSION_MS } from "../../../consensus/bft/guarantees.ts";
 import { TIMELY } from "../attack/attack.ts";
 import { assertLinksKept } from "../oracles/guarantees/damage.ts";
 import { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
 import { assertRate } from "../oracles/guarantees/throughput.ts";
+import { executedState } from "../oracles/state.ts";
 import { NO_WORKLOAD } from "../profile.ts";
 import { runToResult, type SimulationResult } from "../run.ts";
 import { type Coroutine, Simulation } from "../simulation.ts";
 import { RuleBroken } from "../violation.ts";
-import { createWorkApplication } from "./application.ts";
+import { Dice } from "../world/dice.ts";
+import { createCallApplication, listKeys } from "./calls.ts";
 import { Flooder } from "./flooder.ts";
-import { beginLoad, publishRemoval } from "./members.ts";
+import { beginCalls, beginLoad, publishRemoval } from "./members.ts";
 import { FLOOD, type FloodPlan } from "./plan.ts";
 
 /** The measurements of a run, as far as it has come. */
@@ -25,6 +31,8 @@ interface Figures {
   /** Longest time until one of them was irreversible, ms. */
   longestMs?: number;
   removalMs?: number;
+  /** Longest time for which one of their calls was overdue, ms. */
+  callDelayMs?: number;
 }
 
 export interface FloodResult extends SimulationResult {
@@ -38,6 +46,8 @@ const CALM_MS = 4_500;
 const FLOOD_MS = 30_000;
 /** A removal needs two commits in a row, after the proposal has reached the producer that submits it. */
 const REMOVAL_MS = 3 * INCLUSION_MS;
+/** A call without priority waits for the turns of the flooder's two lanes, and for an honest leader. */
+const CALL_DELAY_MS = 3 * INCLUSION_MS;
 
 /** Runs a flood. The result follows from its plan alone. */
 export function runFlood(plan: FloodPlan, print?: (line: string) => void): FloodResult {
@@ -53,10 +63,11 @@ export function runFlood(plan: FloodPlan, print?: (line: string) => void): Flood
     changes: "proposed",
     faults: { ...TIMELY, name: FLOOD, latency },
     workload: NO_WORKLOAD,
-    application: createWorkApplication,
+    application: createCallApplication,
     limits: HARD_LIMITS,
     ...(print && { print }),
   });
+  simulation.oracles.transactions.allowsCalls = plan.kind === "calls";
   const inclusion = new InclusionOracle(() => simulation.nowMs);
   const figures: Figures = {};
   const result = runToResult(simulation, () => simulation.run(runPhases(simulation, plan, inclusion, figures)));
@@ -90,6 +101,8 @@ function* runPhases(
     },
   });
   for (const node of honest) beginLoad(simulation, node, plan, inclusion);
+  if (plan.kind === "calls")
+    for (const node of honest) beginCalls(simulation, node, Dice.stream(plan.seed, `calls ${node.index}`));
   figures.calmRate = yield* measureRate(CALM_MS);
 
   simulation.note(`node ${flooding.index} floods: ${JSON.stringify(plan)}`);
@@ -103,4 +116,22 @@ function* runPhases(
   const isRemoved = (): boolean =>
     honest.every(({ replica }) => !replica.ledger.irreversible.setsAfter.members.includes(flooding.key));
   figures.removalMs = yield* simulation.awaiting("the others remove a member that floods", isRemoved, REMOVAL_MS);
+  if (plan.kind !== "calls") return;
+  figures.callDelayMs = replayCalls(simulation, indices);
+  if (figures.callDelayMs > CALL_DELAY_MS)
+    throw new RuleBroken("liveness", "a backlog holds up no other party's calls", `${figures.callDelayMs} ms`, indices);
+}
+
+/** Executes the chain again under the oracle of calls. @returns the longest delay of an honest member's call, ms */
+function replayCalls(simulation: Simulation, honest: readonly number[]): number {
+  const keys = honest.flatMap(listKeys);
+  let longestMs = 0;
+  const invariant = (state: StateView, { header }: Block): void => {
+    for (const { nonce } of keys.flatMap((key) => callWithKey(state, key) ?? []))
+      longestMs = Math.max(longestMs, header.time - timeInNonce(nonce));
+  };
+  const { height } = simulation.node(honest[0] as number).replica.ledger.irreversible;
+  const blocks = simulation.oracles.committedBlocks(height);
+  executedState({ application: createCallApplication, invariant }, simulation.genesis, blocks);
+  return longestMs;
 }

@@ -14,6 +14,7 @@ import type { Simulation } from "../simulation.ts";
 import { Dice } from "../world/dice.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { countWork, encodeWork } from "./application.ts";
+import { encodeOrder } from "./calls.ts";
 import { draftRemoval } from "./members.ts";
 import type { FloodPlan } from "./plan.ts";
 import { wasteTurns } from "./turns.ts";
@@ -22,7 +23,7 @@ import { wasteTurns } from "./turns.ts";
 const BATCH_MS = 250;
 const LARGE_BYTES = 200_000;
 /** Transactions in a batch, for the kinds whose cost is not in their steps. */
-const BATCH_COUNTS: Partial<Record<FloodPlan["kind"], number>> = { large: 1, badlySigned: 50, proposals: 4 };
+const BATCH_COUNTS: Partial<Record<FloodPlan["kind"], number>> = { large: 1, badlySigned: 50, proposals: 4, calls: 1 };
 /** The flooder signs as any author in this range. */
 const AUTHORS = [100, 120] as const;
 
@@ -89,7 +90,9 @@ export class Flooder {
     this.counts.offered += length;
     return Array.from({ length }, (_, index) => {
       const lifeMs = kind === "expiring" ? this.#dice.pick([0, 50, 300]) : undefined;
-      const bytes = workload.sign(this.#node, this.#payload, this.#dice.integer(...AUTHORS), lifeMs);
+      // A call with the same key would replace the one that waits.
+      const payload = kind === "calls" ? this.#makePayload() : this.#payload;
+      const bytes = workload.sign(this.#node, payload, this.#dice.integer(...AUTHORS), lifeMs);
       // The oracles do not learn of a transaction with a false signature, so no block may have it.
       if (kind === "badlySigned" && index === length - 1) return bytes.fill(0, -8);
       oracles.transactions.submitted(toHex(transactionId(bytes)));
@@ -111,6 +114,8 @@ export class Flooder {
         return encodeWork({ ...countWork(1), bytes: LARGE_BYTES });
       case "badlySigned":
         return encodeWork(countWork(1));
+      case "calls":
+        return encodeOrder({ schedule: this.#plan.calls.map((call) => ({ ...call, key: `${call.key}/${this.counts.offered}` })) });
       case "proposals":
         return this.#makeProposal();
     }

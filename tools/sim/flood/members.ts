@@ -7,8 +7,10 @@ import { bearsApprovals } from "../../../chain/producers/transactionClaims.ts";
 import { opened, withApprovals } from "../../../consensus/replica/gossip/signedProposal.ts";
 import type { InclusionOracle } from "../oracles/guarantees/inclusion.ts";
 import type { Simulation } from "../simulation.ts";
+import type { Dice } from "../world/dice.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { countWork, encodeWork } from "./application.ts";
+import { drawOrder, encodeOrder } from "./calls.ts";
 import type { FloodPlan } from "./plan.ts";
 
 const PROPOSAL_LIFE_MS = 3_600_000;
@@ -31,6 +33,16 @@ export function beginLoad(
     if (due.push(bytes) === 1) queue.schedule(queue.now, () => workload.submit(node, due.splice(0)), node);
   };
   for (let i = 0; i < underWay; i++) write();
+}
+
+/** Schedules, cancels and retries calls at a member's node now and then, for the rest of the run. */
+export function beginCalls(simulation: Simulation, node: SimulatedNode, dice: Dice): void {
+  const { queue, workload } = simulation;
+  const order = (): void => {
+    workload.submit(node, [workload.sign(node, encodeOrder(drawOrder(dice, node.index)), node.index)]);
+    beginCalls(simulation, node, dice);
+  };
+  queue.schedule(queue.now + 1_000 * dice.below(QUIET_MS), order, node);
 }
 
 export function draftRemoval({ genesis: { configuration } }: Simulation, removed: SimulatedNode): ProducerProposal {

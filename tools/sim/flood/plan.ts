@@ -1,12 +1,14 @@
 /** Draws what the members do in a run with a flood. */
+import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { Dice } from "../world/dice.ts";
 import { countWork, type Work } from "./application.ts";
+import { CALL_KINDS, type PlannedCall } from "./calls.ts";
 
 /** Name of these runs in `--faults`. */
 export const FLOOD = "flood";
 
-const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned", "proposals"] as const;
+const KINDS = ["heavy", "large", "failing", "refused", "expiring", "badlySigned", "proposals", "calls"] as const;
 /**
  * The flooder submits at its own node, forwards other transactions to each producer, lets its followers do that, or names
  * false sources.
@@ -27,6 +29,8 @@ export interface FloodPlan {
   readonly kind: (typeof KINDS)[number];
   /** Cost of one transaction of the flood, unless its kind is cheap to execute. */
   readonly work: Work;
+  /** The calls that it schedules, if that is its kind. */
+  readonly calls: readonly PlannedCall[];
   readonly ways: readonly (typeof WAYS)[number][];
   readonly turns: (typeof TURNS)[number];
   readonly withholdsVotes: boolean;
@@ -38,10 +42,10 @@ const WORKS = [countWork(30), countWork(100), countWork(1_000), { check: CALL_ST
 
 export function drawFlood(seed: number): FloodPlan {
   const dice = Dice.stream(seed, "flood");
-  const kind = dice.pick([...KINDS, "heavy"] as const);
+  const kind = dice.pick([...KINDS, "heavy", "calls"] as const);
   // A node checks the signatures of submissions before its replica gets them.
   const ways = dice.shuffled(WAYS.filter((way) => way !== "submitted" || kind !== "badlySigned"));
-  return {
+  const plan = {
     seed,
     latencyMs: dice.pick([25, 35]),
     load: { underWay: dice.pick([1, 2, 4]), operations: dice.pick([10, 20]) },
@@ -52,4 +56,24 @@ export function drawFlood(seed: number): FloodPlan {
     withholdsVotes: dice.chance(0.3),
     isQuiet: dice.chance(0.25),
   };
+  return { ...plan, calls: kind === "calls" ? drawCalls(dice, plan.turns) : [] };
+}
+
+/** Draws calls that repeat or multiply for ever. */
+function drawCalls(dice: Dice, turns: FloodPlan["turns"]): PlannedCall[] {
+  // The guarantees do not cover a member that both fills its room for deadlines and wastes its turns (docs/security.md).
+  const allowed = CALL_KINDS.filter((kind) => turns === "honest" || kind === "flexible" || kind === "background");
+  const kinds = dice.shuffled(allowed).slice(0, dice.pick([1, 2, CALL_KINDS.length]));
+  return kinds.map((kind, index) => {
+    return {
+      key: `flood/${index}`,
+      party: "flooder",
+      kind,
+      steps: dice.pick([1e6, 1e7]),
+      copies: dice.pick([1, 2]),
+      // A piece of a job can take three attempts.
+      ...(kind === "background" &&
+        dice.chance(0.3) && { takes: 2 * SCHEDULE_LIMITS.stepsMax + SCHEDULE_LIMITS.entrySteps }),
+    };
+  });
 }

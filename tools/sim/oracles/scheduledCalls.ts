@@ -1,73 +1,234 @@
 /**
- * The oracle of scheduled calls [Q2] [Q3]. A model of the schedule watches what the application schedules, without any code of
- * the chain's own schedule. Each call runs once and not early, and no block leaves out a due call of a submitted transaction.
+ * The oracle of scheduled calls [Q2] [Q3] [Q7] [Q8]. A model watches what the application schedules, without any code of the
+ * chain's own schedule. Each call runs once, not early, and in its party's order. Deadlines come first, and no call is lost.
  */
-import { fromUtf8 } from "../../../base/bytes.ts";
+import { fromUtf8, toHex } from "../../../base/bytes.ts";
 import type { Block } from "../../../chain/block/block.ts";
-import type { Application, ExecutionContext, Scheduler } from "../../../chain/execution/application.ts";
+import { type ByteList, elementAt } from "../../../chain/block/byteList.ts";
+import { scheduledTimeOf } from "../../../chain/block/scheduledCall.ts";
+import { decodeTransaction, type Transaction } from "../../../chain/block/transaction.ts";
+import type { Application, CallTerms, Scheduler, StateView } from "../../../chain/execution/application.ts";
+import { listFailedCalls } from "../../../chain/execution/failedCalls.ts";
+import { isFailure } from "../../../chain/execution/failure.ts";
+import { CHAIN_PARTY, waitingCalls } from "../../../chain/execution/schedule.ts";
+import { findCaps } from "../../../chain/producers/caps.ts";
+import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
+import { SHARE_RULES } from "../../../chain/versions.ts";
 import { RuleBroken } from "../violation.ts";
 
+/** A call of a call can be put off until this time after its block, ms. */
+const PAUSE_MS = 1_000;
+/** Number of failed calls up to which the chain forgets none. */
+const FAILURES_KEPT = 10_000;
+const MIGRATION_INDEX = 0xffff;
+
+/** A use of the scheduler that the chain has accepted. */
+type Action =
+  | ({ readonly does: "schedule"; readonly key: string; readonly at: number; readonly payload: string } & CallTerms)
+  | { readonly does: "cancel" | "retry"; readonly key: string };
+
 interface Call {
-  readonly at: number;
+  readonly key: string;
   readonly payload: string;
-  /** Whether a submitted transaction has scheduled it. Only then the model knows its time and its priority. */
-  readonly isFirst: boolean;
+  readonly party: string;
+  /** Undefined if the model cannot know whether it has priority. */
+  readonly kind: CallTerms["kind"];
+  /** The earliest and the latest time for which the chain may have scheduled it. */
+  readonly at: number;
+  readonly latestAt: number;
+  /** The time that the application has named. */
+  readonly plannedAt: number;
+  /** The end of its nonce, hex. */
+  readonly origin: string;
+}
+
+/** The transaction or migration that uses the scheduler. */
+interface Caller {
+  readonly height: number;
+  readonly index: number;
+  readonly time: number;
+  readonly author?: string | undefined;
+  /** The party of all its calls, unless it was submitted. */
+  readonly party: string | undefined;
 }
 
 export class ScheduleOracle {
-  #waiting = new Map<string, Call>();
-  /** A broken rule waits for the end of the block, because the chain takes an exception for a failed transaction. */
-  #broken: readonly [rule: string, detail: string] | undefined;
+  readonly #byKey = new Map<string, Call>();
+  readonly #byOrigin = new Map<string, Call>();
+  readonly #deadlines = new Set<Call>();
+  readonly #failed = new Map<string, Call>();
+  /** The nonce of the last call of each party and kind. */
+  readonly #lastNonces = new Map<string, string>();
+  /** The actions of the open block, by transaction id. Only the last execution of a transaction counts. */
+  readonly #actions = new Map<string, Action[]>();
+  #migration: { readonly time: number; readonly actions: Action[] } | undefined;
+  #height = 0;
+  #hasKinds = false;
+  /** Calls that different caps pay for have no order, and the model does not know who pays. */
+  #hadCaps = false;
+  #mayForgetFailures = false;
 
   watching(application: Application): Application {
+    const prepare: Application["prepare"] = (state, version, rules, place) => {
+      if (place?.scheduler === undefined) return application.prepare?.(state, version, rules, place);
+      this.#migration = { time: place.time ?? 0, actions: [] };
+      const scheduler = watchScheduler(place.scheduler, this.#migration.actions);
+      return application.prepare?.(state, version, rules, { ...place, scheduler });
+    };
     return {
       ...application,
+      ...(application.prepare && { prepare }),
       execute: (payload, state, context) => {
-        this.#begins(fromUtf8(payload) ?? "", context);
-        const changes = new Map<string, Call | undefined>();
-        const scheduler = context.scheduler && noting(context, context.scheduler, changes);
-        const receipt = application.execute(payload, state, { ...context, scheduler });
-        for (const [key, call] of changes) {
-          this.#waiting.delete(key);
-          if (call !== undefined) this.#waiting.set(key, call);
-        }
-        return receipt;
+        const actions: Action[] = [];
+        this.#actions.set(context.transactionId?.() ?? "", actions);
+        const scheduler = context.scheduler && watchScheduler(context.scheduler, actions);
+        return application.execute(payload, state, { ...context, scheduler });
       },
     };
   }
 
-  /** @param mustBeEmpty whether the block is a carrier [E1] */
-  blockEnded({ header, transactions }: Block, mustBeEmpty: boolean): void {
-    if (transactions.count === 0 && !mustBeEmpty) this.#requireNoneDue(header.time);
-    if (this.#broken === undefined) return;
-    throw new RuleBroken("application", this.#broken[0], `block ${header.height}: ${this.#broken[1]}`, []);
+  onMigrationUndone(): void {
+    this.#migration = undefined;
   }
 
-  #begins(payload: string, { isScheduled, time }: ExecutionContext): void {
-    if (isScheduled !== true) return this.#requireNoneDue(time);
-    const due = [...this.#waiting].filter(([, call]) => call.payload === payload && call.at <= time);
-    const [key] = due.sort(([, a], [, b]) => Number(b.isFirst) - Number(a.isFirst) || a.at - b.at)[0] ?? [];
-    if (key === undefined) this.#broken ??= ["a scheduled call runs once, and not before its time", payload];
-    else this.#waiting.delete(key);
+  onBlock(
+    { header, transactions, transactionIds }: Block,
+    receipts: ByteList,
+    sets: ProducerSets,
+    rules: number,
+  ): void {
+    const { height, time } = header;
+    this.#height = height;
+    this.#hasKinds = rules >= SHARE_RULES;
+    this.#hadCaps ||= findCaps(sets).size > 0;
+    if (this.#migration !== undefined)
+      this.#apply(this.#migration.actions, { ...this.#migration, height, index: MIGRATION_INDEX, party: CHAIN_PARTY });
+    // A carrier must be empty [E1].
+    if (transactions.count === 0 && sets.successor === undefined) this.#assertNoDeadlineDue(time);
+    for (let index = 0; index < transactions.count; index++) {
+      const decoded = decodeTransaction(elementAt(transactions, index));
+      if (!decoded.ok) continue;
+      const call = this.#take(decoded.value, time);
+      if (call === undefined || call.kind === "background") this.#assertNoDeadlineDue(time);
+      const actions = this.#actions.get(toHex(transactionIds.subarray(32 * index, 32 * index + 32))) ?? [];
+      const caller = { height, index, time, author: decoded.value.author, party: call?.party };
+      if (!isFailure(elementAt(receipts, index))) this.#apply(actions, caller);
+      else if (call !== undefined && this.#hasKinds) this.#onFailed(call, actions, caller);
+      this.#mayForgetFailures ||= this.#failed.size > FAILURES_KEPT;
+    }
+    this.#actions.clear();
+    this.#migration = undefined;
   }
 
-  #requireNoneDue(time: number): void {
-    const due = [...this.#waiting.values()].find(({ at, isFirst }) => isFirst && at <= time);
-    if (due !== undefined) this.#broken ??= ["a call that is due comes first", `${due.payload} of ${due.at}`];
+  /** Compares the waiting and the failed calls of the state with those of the model. */
+  assertKept(state: StateView): void {
+    const compare = (rule: string, model: ReadonlyMap<string, Call>, kept: readonly { key: string }[]): void => {
+      const keys = new Set(kept.map(({ key }) => key));
+      const odd = [...keys, ...model.keys()].find((key) => keys.has(key) !== model.has(key));
+      if (odd !== undefined) this.#fail(rule, odd);
+    };
+    compare("a call waits until it runs or is cancelled", this.#byKey, waitingCalls(state, Infinity));
+    if (!this.#mayForgetFailures)
+      compare("a failed call stays until its key is used", this.#failed, listFailedCalls(state, Infinity));
+  }
+
+  /** Removes the call that a transaction is; undefined if it was submitted. */
+  #take(transaction: Transaction, time: number): Call | undefined {
+    const at = scheduledTimeOf(transaction);
+    if (at === undefined) return undefined;
+    const [nonce, payload = ""] = [toHex(transaction.nonce), fromUtf8(transaction.payload)];
+    const call = this.#byOrigin.get(nonce.slice(12));
+    if (call?.payload !== payload || at < call.at || at > Math.min(time, call.latestAt))
+      this.#fail("a scheduled call runs once, and not before its time", payload);
+    this.#remove(call.key);
+    // Only a flexible call remembers a time that had already passed.
+    const taken = call.kind === "flexible" ? call : { ...call, plannedAt: at };
+    if (call.kind === undefined || this.#hadCaps) return taken;
+    const lane = `${call.kind} ${call.party}`;
+    if (nonce < (this.#lastNonces.get(lane) ?? "")) this.#fail("a party's calls of one kind run in order", payload);
+    this.#lastNonces.set(lane, nonce);
+    return taken;
+  }
+
+  /** The successor of a repeating call outlasts its failure, which is then kept under another key. */
+  #onFailed(call: Call, [first]: readonly Action[], caller: Caller): void {
+    const repeats =
+      first?.does === "schedule" && first.repeats === true && first.kind === "flexible" && first.key === call.key;
+    if (repeats) this.#apply([first], caller);
+    const key = repeats ? `${call.key}@${call.plannedAt}` : call.key;
+    if (!this.#byKey.has(key)) this.#failed.set(key, { ...call, key });
+  }
+
+  #apply(actions: readonly Action[], caller: Caller): void {
+    const { height, index, time } = caller;
+    let ordinal = 0;
+    for (const action of actions) {
+      const wanted = this.#findWanted(action, caller);
+      this.#remove(action.key);
+      this.#failed.delete(action.key);
+      if (wanted === undefined) continue;
+      const at = Math.max(Math.ceil(wanted.at), time + 1);
+      const latestAt = caller.party === undefined || wanted.kind === "deadline" ? at : Math.max(at, time + PAUSE_MS);
+      const call = { ...wanted, at, latestAt, origin: padHex(height, 6) + padHex(index, 2) + padHex(ordinal++, 2) };
+      this.#byKey.set(call.key, call);
+      this.#byOrigin.set(call.origin, call);
+      if (call.kind === "deadline") this.#deadlines.add(call);
+    }
+  }
+
+  /** The call that an action adds. */
+  #findWanted(action: Action, { party, author }: Caller): Omit<Call, "latestAt" | "origin"> | undefined {
+    if (action.does === "schedule") {
+      const kind = (this.#hasKinds ? action.kind : undefined) ?? (party === undefined ? "deadline" : undefined);
+      return {
+        ...action,
+        kind,
+        plannedAt: Math.max(0, Math.ceil(action.at)),
+        party: party ?? action.party ?? author ?? "",
+      };
+    }
+    if (action.does === "cancel") return undefined;
+    const failed = this.#failed.get(action.key) ?? this.#fail("only a failed call runs again", action.key);
+    return { ...failed, at: 0, kind: failed.kind === "background" ? "background" : "flexible" };
+  }
+
+  #remove(key: string): void {
+    const call = this.#byKey.get(key);
+    if (call === undefined) return;
+    this.#byKey.delete(key);
+    this.#byOrigin.delete(call.origin);
+    this.#deadlines.delete(call);
+  }
+
+  #assertNoDeadlineDue(time: number): void {
+    for (const { at, payload } of this.#deadlines)
+      if (at <= time) this.#fail("a deadline that is due comes first", `${payload} of ${at}`);
+  }
+
+  #fail(rule: string, detail: string): never {
+    throw new RuleBroken("application", rule, `block ${this.#height}: ${detail}`, []);
   }
 }
 
-function noting(context: ExecutionContext, real: Scheduler, changes: Map<string, Call | undefined>): Scheduler {
+function padHex(value: number, bytes: number): string {
+  return value.toString(16).padStart(2 * bytes, "0");
+}
+
+function watchScheduler(real: Scheduler, actions: Action[]): Scheduler {
   return {
     schedule: (key, at, payload, terms) => {
       const refusal = real.schedule(key, at, payload, terms);
-      const call = { at: Math.max(at, context.time + 1), payload, isFirst: context.isScheduled !== true };
-      if (refusal === undefined) changes.set(key, call);
+      if (refusal === undefined) actions.push({ ...terms, does: "schedule", key, at, payload });
       return refusal;
     },
     cancel: (key) => {
-      changes.set(key, undefined);
+      actions.push({ does: "cancel", key });
       return real.cancel(key);
+    },
+    retry: (key) => {
+      const hadFailed = real.retry(key);
+      if (hadFailed) actions.push({ does: "retry", key });
+      return hadFailed;
     },
   };
 }

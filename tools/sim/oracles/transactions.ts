@@ -17,6 +17,8 @@ export class TransactionOracle {
   readonly #dead = new Map<string, { readonly node: number; readonly status: string }>();
   #acknowledged = 0;
   #calls = 0;
+  /** Whether the application schedules calls, although the run has no tested one. */
+  allowsCalls = false;
 
   get acknowledged(): number {
     return this.#acknowledged;

@@ -100,11 +100,11 @@ describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (
   });
 });
 
-it("BFT goes on after blocks have reached only one producer for so long that every leader has stopped", () => {
-  const cluster = Cluster.open(4, { engine: "bft", settings: HASTY });
-  for (const index of cluster.others(0)) cluster.simulation.network.clog(index);
+it.each([2, 3])("%i BFT producers go on after blocks were held up until every leader had stopped", (producers) => {
+  const cluster = Cluster.open(producers, { engine: "bft", settings: HASTY });
+  for (const index of cluster.up) cluster.simulation.network.clog(index);
   for (const index of cluster.up) cluster.write(index, "meanwhile");
-  cluster.until("80 views pass", () => cluster.status(0).engine.view >= 80, LONG_MS);
+  cluster.until("45 views pass", () => cluster.status(0).engine.view >= 45, LONG_MS);
   cluster.heal();
   expectToGoOn(cluster, "bft");
 });

@@ -7,7 +7,6 @@ import { decodeTransaction, encodeTransaction } from "../../../../chain/block/tr
 import type { Application } from "../../../../chain/execution/application.ts";
 import {
   addCall,
-  PERIOD_SECONDS,
   SCHEDULE_PREFIX,
   transactionOf,
   type WaitingCall,
@@ -21,7 +20,6 @@ import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
 import { simulate } from "../../../../tools/sim/testing.ts";
 import type { TestedApplication } from "../../../../tools/sim/world/application.ts";
 import { alarms } from "../../../application/alarms.ts";
-import { metered } from "../../../fixtures/toyApplication.ts";
 import { START_TIME_MS } from "../../../../tools/sim/world/clocks.ts";
 import { withFaultyLeader } from "./faultyLeader.ts";
 
@@ -92,14 +90,10 @@ describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
 
   it("Calls that multiply for ever keep out neither transactions nor other calls", () => {
     const cluster = Cluster.open(4, { engine, tested });
-    // Unsigned transactions are one party, so the other call needs the room of the next period.
-    cluster.advance(START_TIME_MS + 1_000 * (PERIOD_SECONDS - 2) - timeOf(cluster, 0));
     commit(cluster, 0, { set: { id: "s", at: 0, call: "split" } });
-    cluster.advance(3_000);
-    // A block has room for 32 of them, so hundreds are due at once.
-    expect(waitingCalls(stateOf(cluster, 0), 1_000).length).toBeGreaterThan(200);
-    const { nextCallTime } = cluster.node(0).replica.ledger;
-    cluster.advance(Math.max(0, nextCallTime - timeOf(cluster, 0)));
+    // A block has room for 32 of them.
+    cluster.advance(100);
+    expect(waitingCalls(stateOf(cluster, 0), 1_000).length).toBeGreaterThan(64);
     commit(cluster, 1, { set: { id: "a", at: 0 } });
     commit(cluster, 1, { look: { id: "a" } });
     expect(viewOf(cluster, 1).looked.get("a")).toBe(true);
@@ -126,42 +120,6 @@ it("All due calls run before a waiting transaction, even if they need several bl
   });
   expect(blocks.length).toBeGreaterThan(5);
   assertStates(cluster.simulation);
-});
-
-describe.each(["raft", "bft"] as const)("a backlog of the heaviest calls without priority under %s", (engine) => {
-  function open(calls: number) {
-    const application = (): Application => ({
-      ...metered(asIsolated, (payload) => (fromUtf8(payload)?.includes("ring") ? 10_000_000 : 50_000)),
-      initialize(_, state) {
-        for (let ordinal = 0; ordinal < calls; ordinal++) {
-          const nonce = scheduledNonce(START_TIME_MS + 2_000, { height: 0, index: 0, ordinal });
-          const payload = `{"ring":{"id":"${ordinal}"}}`;
-          addCall(state, { key: `${ordinal}`, payload, credit: 0, nonce, steps: 10_000_000, booked: 0, party: "" });
-        }
-      },
-    });
-    const cluster = Cluster.open(4, { engine, costs: true, tested: { ...tested, application } });
-    cluster.advance(START_TIME_MS + 2_000 - timeOf(cluster, 0));
-    return { cluster, countRun: () => [...viewOf(cluster, 0).rung.keys()].length };
-  }
-
-  it("A member keeps more than half of its rate, and the calls go on", () => {
-    const [alone, beside] = [0, 50].map((calls) => {
-      const { cluster, countRun } = open(calls);
-      let writes = 0;
-      for (const end = timeOf(cluster, 0) + 6_000; timeOf(cluster, 0) < end; writes++)
-        commit(cluster, 1, { count: { n: 1 } });
-      return { writes, calls: countRun() };
-    });
-    expect(beside.writes).toBeGreaterThan(alone.writes / 2);
-    expect(beside.calls).toBeGreaterThanOrEqual(4);
-  });
-
-  it("The calls run at full speed while nobody submits anything", () => {
-    const { cluster, countRun } = open(10);
-    cluster.advance(6_000);
-    expect(countRun()).toBe(10);
-  });
 });
 
 it("Calls that were booked under rules 6 run after the upgrade, and free the room that they have taken", () => {
@@ -247,7 +205,11 @@ it.each(["raft", "bft"] as const)("simulate runs scheduled calls among the fault
     next: (random, _authors, _state, time) => {
       const id = random.text(1);
       const call = random.pick(["ring", "ring", "jam", "repeat"]);
-      return random.pick([{ set: { id, at: time + random.below(300), call } }, { unset: { id } }, { look: { id } }]);
+      return random.pick([
+        { set: { id, at: time + random.below(300), call, deadline: random.below(2) === 0 } },
+        { unset: { id } },
+        { look: { id } },
+      ]);
     },
   });
   expect(report.scheduled).toBeGreaterThan(10);

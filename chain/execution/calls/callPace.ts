@@ -1,0 +1,78 @@
+/**
+ * The pace at which a leader runs calls without priority [Q3]. Each node derives it from the blocks that it has executed, so it
+ * outlasts a change of the leader. No block's validity depends on it.
+ */
+import { STEPS_A_MS } from "../isolation.ts";
+import type { Tier } from "./lanes.ts";
+
+export type PacedTier = Exclude<Tier, "priority">;
+
+/** Part of a node's time that the chain's own calls get while transactions are submitted. A quorum has ordered them. */
+const CHAIN_SHARE = 1 / 3;
+/** The same for the calls of all parties. It falls to half of this as the load grows to `HIGH_LOAD`. */
+const PARTIES_SHARE = 1 / 8;
+const HIGH_LOAD = 1 / 5;
+/** Time over which the load is averaged, ms. It is longer than a turn that a BFT leader can waste. */
+const LOAD_MS = 4_000;
+/** Time whose steps the calls may take at once, ms. */
+const BURST_MS = 1_000;
+/** Most time by which the calls can be ahead of their pace, ms. A faulty leader cannot suspend them for longer. */
+const AHEAD_MAX_MS = 4_000;
+/** Time after a submitted transaction in which its submitter's next one is expected, ms. */
+const BUSY_MS = 1_000;
+/** Least time between two blocks with such calls, ms. Light calls that never end would otherwise fill the disks with blocks. */
+const REST_MIN_MS = 20;
+
+/** Steps of such calls after which a leader begins no other in the block, so that no transaction waits long behind them. */
+export const PACED_BLOCK_STEPS = 50 * STEPS_A_MS;
+
+/** All times are those of the chain, ms. */
+export interface CallPace {
+  /** The calls of each tier have used its share up to this time. */
+  readonly usedUntil: Readonly<Record<PacedTier, number>>;
+  readonly busyUntil: number;
+  /** Part of a node's time that other transactions have recently taken. */
+  readonly load: number;
+  /** Steps that other transactions have to take before more such calls may be in flight. */
+  readonly owedSteps: number;
+  /** The last block with such calls: the tier of its first one, and the time at which an ordinary node has executed them. */
+  readonly last?: { readonly height: number; readonly tier: PacedTier; readonly doneAt: number } | undefined;
+}
+
+export const IDLE_PACE: CallPace = { usedUntil: { chain: 0, parties: 0 }, busyUntil: 0, load: 0, owedSteps: 0 };
+
+export interface BlockWork {
+  readonly height: number;
+  readonly time: number;
+  readonly parentTime: number;
+  readonly steps: Readonly<Record<PacedTier, number>>;
+  /** Steps of submitted transactions, and of calls with priority. */
+  readonly otherSteps: number;
+  /** Tier of the first call without priority, if there is one. */
+  readonly tier: PacedTier | undefined;
+  readonly hasSubmitted: boolean;
+}
+
+/** The pace after a block. Calls use no share on a chain that nobody else uses. */
+export function advancePace(before: CallPace, work: BlockWork): CallPace {
+  const { height, time, steps, tier } = work;
+  const pacedSteps = steps.chain + steps.parties;
+  const owedSteps = Math.max(0, (tier === undefined ? before.owedSteps : pacedSteps + 1) - work.otherSteps);
+  const doneAt = time + Math.max(REST_MIN_MS, Math.ceil(pacedSteps / STEPS_A_MS));
+  const last = tier === undefined ? before.last : { height, tier, doneAt };
+  const busyUntil = work.hasSubmitted ? time + BUSY_MS : before.busyUntil;
+  const load =
+    before.load * Math.max(0, 1 - (time - work.parentTime) / LOAD_MS) + work.otherSteps / STEPS_A_MS / LOAD_MS;
+  if (time >= busyUntil) return { ...before, load, owedSteps, last };
+  const advance = (each: PacedTier, share: number): number => {
+    const from = Math.max(before.usedUntil[each], time - BURST_MS);
+    return Math.min(from + steps[each] / (share * STEPS_A_MS), time + AHEAD_MAX_MS);
+  };
+  const parties = advance("parties", PARTIES_SHARE / (1 + Math.min(1, load / HIGH_LOAD)));
+  return { usedUntil: { chain: advance("chain", CHAIN_SHARE), parties }, busyUntil, load, owedSteps, last };
+}
+
+/** Time from which the next call of a tier may run, ms. */
+export function findResumeTime({ usedUntil, busyUntil, last }: CallPace, tier: Tier): number {
+  return tier === "priority" ? 0 : Math.max(last?.doneAt ?? 0, Math.ceil(Math.min(usedUntil[tier], busyUntil)));
+}

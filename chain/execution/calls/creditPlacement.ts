@@ -1,0 +1,31 @@
+/** The priority, time and room that a new call gets under rules 6. The results of old blocks depend on all of it. */
+import { err, ok, type Result } from "../../../base/result.ts";
+import { scheduledNonce } from "../../block/scheduledCall.ts";
+import type { StateView } from "../application.ts";
+import type { WaitingCall } from "../schedule.ts";
+import { SCHEDULE_LIMITS } from "./limits.ts";
+import type { CallRequest } from "./placement.ts";
+import { hasRoom } from "./scheduleRoom.ts";
+
+/** Credit of a call that a submitted transaction schedules. With its descendants, at most 128 calls have priority. */
+export const FIRST_CREDIT = 8;
+
+const SECOND_IS_FULL = "the scheduler has used its share of that second; choose another second, or fewer steps";
+const QUEUE_IS_FULL = "the scheduler has used its share of the calls without priority";
+
+/** @returns the call as it waits, or why there is no room for it */
+export function placeByCredit(
+  state: StateView,
+  { call, at, origin, parent }: CallRequest,
+): Result<WaitingCall, string> {
+  const place = (credit: number): WaitingCall => {
+    const dueAt = Math.max(Math.ceil(at), origin.time + (credit === 0 ? SCHEDULE_LIMITS.pauseMs : 1));
+    return { ...call, kind: undefined, credit, nonce: scheduledNonce(dueAt, origin) };
+  };
+  const credit = parent === undefined ? FIRST_CREDIT : (parent.credit ?? 0) - origin.ordinal - 1;
+  if (credit > 0 && hasRoom(state, place(credit))) return ok(place(credit));
+  if (parent === undefined) return err(SECOND_IS_FULL);
+  if (hasRoom(state, place(0))) return ok(place(0));
+  // The first call of a call only succeeds it, and needs no room.
+  return origin.ordinal === 0 ? ok({ ...place(0), booked: 0 }) : err(QUEUE_IS_FULL);
+}

@@ -1,0 +1,122 @@
+/**
+ * The order of flexible and background calls [Q7]. A *lane* has the calls of one party, kind and cap, which run strictly by their
+ * nonces. Lanes take turns (weighted round robin), so that one party's backlog does not hold up the calls of another.
+ *
+ *     PREFIX l LANE NONCE          a call of the lane
+ *     PREFIX t TIER NONCE LANE     the lane's next turn, whose nonce says when it begins
+ *     PREFIX u LANE                that turn, and the steps that it has used
+ *     PREFIX z LANE                the time until which it rests after an overlong call
+ */
+import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
+import { scheduledNonce, timeInNonce } from "../../block/scheduledCall.ts";
+import { NONCE_BYTES } from "../../constants.ts";
+import type { StateAccess, StateView } from "../application.ts";
+import { addCall, CHAIN_PARTY, queueOf, readCall, removeCall, SCHEDULE_PREFIX, type WaitingCall } from "../schedule.ts";
+import { SCHEDULE_LIMITS } from "./limits.ts";
+import { encodeText, findFirstSuffix, parseRecord, readCounter, writeRecord } from "./records.ts";
+
+/** Calls run with priority, on the share of the chain itself, or on that of the parties. */
+export const TIERS = ["priority", "chain", "parties"] as const;
+export type Tier = (typeof TIERS)[number];
+
+/** The transaction that changes a lane. */
+export interface Moment {
+  readonly time: number;
+  readonly height: number;
+  readonly index: number;
+  /** Time for which the account of each cap was exhausted when the block began, ms. */
+  readonly capWaitsMs?: ReadonlyMap<number, number> | undefined;
+}
+
+interface Turn {
+  readonly tier: Tier;
+  /** A nonce, as a binary string. */
+  readonly start: string;
+  /** Calls count with the steps that they name, because code that stands in for the named code takes others. */
+  readonly steps: number;
+}
+
+export function enqueueCall(state: StateAccess, call: WaitingCall, moment: Moment): void {
+  addCall(state, call);
+  if (queueOf(call) !== 2) return;
+  const lane = nameLane(call);
+  writeRecord(state, `${SCHEDULE_PREFIX}l${lane}${toBinaryString(call.nonce)}`, 0);
+  updateTurn(state, lane, moment, 0);
+}
+
+/** @param steps those that the call takes from its lane's turn; 0 if it does not run */
+export function dequeueCall(state: StateAccess, call: WaitingCall, moment: Moment, steps = 0): void {
+  removeCall(state, call);
+  if (queueOf(call) !== 2) return;
+  const lane = nameLane(call);
+  state.delete(`${SCHEDULE_PREFIX}l${lane}${toBinaryString(call.nonce)}`);
+  updateTurn(state, lane, moment, steps);
+}
+
+/**
+ * Lets a party's lane rest after a call that took far more steps than it named, as one heavy entry of a job can. The units are
+ * large, so that code which stands in for the named code rarely counts another number of them.
+ */
+export function restLane(state: StateAccess, call: WaitingCall, moment: Moment, steps: number): void {
+  const units = Math.floor(steps / SCHEDULE_LIMITS.blockSteps);
+  if (units === 0 || call.kind !== "background" || call.party === CHAIN_PARTY) return;
+  const lane = nameLane(call);
+  writeRecord(state, `${SCHEDULE_PREFIX}z${lane}`, moment.time + units * SCHEDULE_LIMITS.restMs);
+  updateTurn(state, lane, moment, 0);
+}
+
+/** The earliest turn of a tier, with the first call of its lane. */
+export function findFirstTurn(state: StateView, tier: Tier): { start: string; call: WaitingCall } | undefined {
+  const turn = findFirstSuffix(state, `${SCHEDULE_PREFIX}t${tier}`);
+  if (turn === undefined) return undefined;
+  const call = findFirstCall(state, turn.slice(NONCE_BYTES));
+  return call && { start: turn.slice(0, NONCE_BYTES), call };
+}
+
+/** Time before which the cap of an account pays for no call, ms; 0 if it has room [M3]. */
+export function findCapRecovery({ time, capWaitsMs }: Moment, account: number | undefined): number {
+  const waitMs = account === undefined ? 0 : (capWaitsMs?.get(account) ?? 0);
+  // In the pause the member can submit a transaction, such as one that cancels its calls.
+  return waitMs === 0 ? 0 : time + Math.min(waitMs + SCHEDULE_LIMITS.pauseMs, SCHEDULE_LIMITS.capPauseMaxMs);
+}
+
+function nameLane({ party, kind, account }: WaitingCall): string {
+  return encodeText(JSON.stringify([party, kind, account]));
+}
+
+function findFirstCall(state: StateView, lane: string): WaitingCall | undefined {
+  const nonce = findFirstSuffix(state, `${SCHEDULE_PREFIX}l${lane}`);
+  return nonce === undefined ? undefined : readCall(state, `2${nonce}`);
+}
+
+function updateTurn(state: StateAccess, lane: string, moment: Moment, steps: number): void {
+  const key = `${SCHEDULE_PREFIX}u${lane}`;
+  const locate = ({ tier, start }: Turn): string => `${SCHEDULE_PREFIX}t${tier}${start}${lane}`;
+  const before = (parseRecord(state.get(key)) ?? undefined) as Turn | undefined;
+  const first = findFirstCall(state, lane);
+  const restsUntil = readCounter(state, `${SCHEDULE_PREFIX}z${lane}`);
+  if (restsUntil > 0 && restsUntil <= moment.time) state.delete(`${SCHEDULE_PREFIX}z${lane}`);
+  const turn = first && chooseTurn(first, before && { ...before, steps: before.steps + steps }, moment, restsUntil);
+  if (JSON.stringify(turn) === JSON.stringify(before)) return;
+  if (before !== undefined) state.delete(locate(before));
+  if (turn === undefined) return state.delete(key);
+  writeRecord(state, locate(turn), 0);
+  writeRecord(state, key, turn);
+}
+
+function chooseTurn(first: WaitingCall, current: Turn | undefined, moment: Moment, restsUntil: number): Turn {
+  const tier = first.party === CHAIN_PARTY ? "chain" : "parties";
+  const queueAt = (time: number): Turn => {
+    return { tier, start: toBinaryString(scheduledNonce(time, { ...moment, ordinal: 0 })), steps: 0 };
+  };
+  const dueAt = timeInNonce(first.nonce);
+  const heldUntil = Math.max(restsUntil, findCapRecovery(moment, first.account));
+  if (heldUntil > Math.max(dueAt, moment.time)) return queueAt(heldUntil);
+  const isDue = dueAt <= moment.time;
+  const start = toBinaryString(first.nonce);
+  // A call that fell due behind a backlog has lost its priority, or those of many periods would claim it together.
+  if (first.booked > 0 && (!isDue || current?.tier === "priority")) return { tier: "priority", start, steps: 0 };
+  if (!isDue) return { tier, start, steps: 0 };
+  const hasBegun = current?.tier === tier && timeInNonce(fromBinaryString(current.start)) <= moment.time;
+  return hasBegun && current.steps + first.steps <= SCHEDULE_LIMITS.stepsMax ? current : queueAt(moment.time);
+}

@@ -1,0 +1,43 @@
+/** The limits of scheduled calls. Results depend on all of these values. */
+import type { ChainLimits } from "../../genesis.ts";
+import { BLOCK_STEPS_MAX } from "../isolation.ts";
+
+export const SCHEDULE_LIMITS = {
+  keyBytes: 256,
+  payloadBytes: 16 * 1024,
+  /** Calls that one transaction may schedule. */
+  transactionCalls: 1_000,
+  /** Least time after which a call repeats itself without priority, ms. */
+  pauseMs: 1_000,
+  /** Most time for which a cap holds a call back, ms. A call that waited for ever would stay lost when the cap is raised. */
+  capPauseMaxMs: 86_400_000,
+  /** Steps that a call may take: unless it names them, at least, and at most. Two parties always leave room for the most. */
+  steps: 1_000_000,
+  stepsMin: 100_000,
+  stepsMax: 10_000_000,
+  /** Steps of a single entry of a party's job. With many more, its block would outlast the turns of honest BFT leaders. */
+  entrySteps: 25_000_000,
+  /** Steps with priority that can be due in one period: those of deadlines, and those of flexible calls. */
+  deadlineSteps: 100_000_000,
+  flexibleSteps: 20_000_000,
+  /** Places for waiting calls, which can multiply without any submitted transaction, and the bytes that one holds. */
+  places: 2_000_000,
+  placeBytes: 512,
+  /** Calls without priority that may wait under rules 6. */
+  creditlessCalls: 100_000,
+  /** Failed calls that the state keeps: of one party, and of all. */
+  partyFailures: 10_000,
+  failures: 100_000,
+  /** Calls without priority in one block, and their steps after which no other may begin. */
+  blockCalls: 32,
+  blockSteps: BLOCK_STEPS_MAX / 2,
+  /** Time for which a lane rests for each `blockSteps` that one of its calls has taken, ms. */
+  restMs: 10_000,
+} as const;
+
+/** More than a call takes in a block besides its payload, bytes. */
+export const ENVELOPE_BYTES = 32;
+
+export function findPayloadBytesMax({ transactionBytes, blockBytes }: ChainLimits): number {
+  return Math.min(SCHEDULE_LIMITS.payloadBytes, Math.min(transactionBytes, blockBytes) - ENVELOPE_BYTES);
+}

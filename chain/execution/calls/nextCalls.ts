@@ -1,0 +1,40 @@
+/** The calls that come next: the first one of each tier [Q2]. */
+import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
+import { timeInNonce } from "../../block/scheduledCall.ts";
+import type { StateView } from "../application.ts";
+import { countCalls, listQueue, type WaitingCall } from "../schedule.ts";
+import { type CallPace, findResumeTime, IDLE_PACE } from "./callPace.ts";
+import { findFirstTurn, type Tier, TIERS } from "./lanes.ts";
+
+export interface NextCall extends WaitingCall {
+  readonly tier: Tier;
+  /** Time from which it may run, ms. */
+  readonly readyAt: number;
+}
+
+/** The queue whose calls are in a tier without any lane. */
+const PLAIN_QUEUES = { priority: 0, chain: undefined, parties: 1 } as const;
+
+/** A state without calls costs one read, and no range. */
+function listNextCalls(state: StateView): NextCall[] {
+  const counts = countCalls(state);
+  return TIERS.flatMap((tier) => {
+    const queue = PLAIN_QUEUES[tier];
+    const [call] = queue !== undefined && counts[queue] > 0 ? listQueue(state, queue, 1) : [];
+    const plain = call && { call, start: toBinaryString(call.nonce) };
+    const turn = counts[2] > 0 ? findFirstTurn(state, tier) : undefined;
+    const first = turn === undefined || (plain !== undefined && plain.start < turn.start) ? plain : turn;
+    return first === undefined ? [] : { ...first.call, tier, readyAt: timeInNonce(fromBinaryString(first.start)) };
+  });
+}
+
+/** The calls of which one may run next at a time. A call with priority leaves no choice. */
+export function findDueCalls(state: StateView, time: number): NextCall[] {
+  const due = listNextCalls(state).filter(({ readyAt }) => readyAt <= time);
+  return due[0]?.tier === "priority" ? [due[0]] : due;
+}
+
+/** Time from which a leader runs the next call, ms; Infinity if none waits. */
+export function nextCallTime(state: StateView, pace: CallPace = IDLE_PACE): number {
+  return Math.min(...listNextCalls(state).map(({ tier, readyAt }) => Math.max(readyAt, findResumeTime(pace, tier))));
+}

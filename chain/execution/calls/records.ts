@@ -1,0 +1,51 @@
+/** The values under the keys of the schedule. All are JSON, like those of collections. */
+import { fromUtf8, toBinaryString, utf8 } from "../../../base/bytes.ts";
+import type { StateAccess, StateView } from "../application.ts";
+
+/** Beginning of all keys of the schedule. No application may write them. */
+export const SCHEDULE_PREFIX = "\0cairn/schedule/";
+
+/** The party of the calls that a migration schedules, and of their descendants. */
+export const CHAIN_PARTY = "(chain)";
+
+/** Key of the entry that exists while a call with this key waits. Packed code reads it, and the failed calls. */
+export function keyOfName(key: string): string {
+  return `${SCHEDULE_PREFIX}k${encodeText(key)}`;
+}
+
+/** Under earlier rules, an application with its own keys could write anything there. */
+export function parseRecord(value: Uint8Array | undefined): unknown {
+  if (value === undefined) return undefined;
+  try {
+    return JSON.parse(fromUtf8(value) ?? "") as unknown;
+  } catch {
+    return undefined;
+  }
+}
+
+export function writeRecord(state: StateAccess, key: string, record: unknown): void {
+  state.put(key, utf8(JSON.stringify(record)));
+}
+
+export function readCounter(state: StateView, key: string): number {
+  const value = state.get(key);
+  return value === undefined ? 0 : Number(fromUtf8(value)) || 0;
+}
+
+/** A counter at zero has no entry. */
+export function addToCounter(state: StateAccess, key: string, more: number): void {
+  const sum = readCounter(state, key) + more;
+  if (sum > 0) state.put(key, utf8(String(sum)));
+  else state.delete(key);
+}
+
+/** Encodes text as a part of a key. */
+export function encodeText(text: string): string {
+  return toBinaryString(utf8(text));
+}
+
+/** The rest of the least key with this prefix, whose last character is ASCII. */
+export function findFirstSuffix(state: StateView, prefix: string): string | undefined {
+  const end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+  return state.range(prefix, end, 1)[0]?.key.slice(prefix.length);
+}

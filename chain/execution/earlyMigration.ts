@@ -1,0 +1,51 @@
+/**
+ * Migrates the state as soon as the last block of the old version is executed. All nodes thus work at the same time, whoever
+ * leads, and the first block of the new version only repeats the writes (preparation.ts).
+ */
+import type { BlockNode } from "../forkDatabase.ts";
+import { versionsOf } from "../producers/producerSets.ts";
+import type { Versions } from "../versions.ts";
+import { BlockExecution, type ExecutionSetting } from "./execution.ts";
+
+/** Whether the children of a block have another version of the application. @param first versions of the genesis */
+export function endsVersion({ sets, setsAfter }: BlockNode, first: Versions): boolean {
+  return sets !== setsAfter && versionsOf(sets, first).application !== versionsOf(setsAfter, first).application;
+}
+
+export class EarlyMigration {
+  readonly #setting: ExecutionSetting;
+  /** A block that is never finished. */
+  #execution: BlockExecution | undefined;
+  /** Id of the last block above which a migration was begun. */
+  #parent: string | undefined;
+
+  constructor(setting: ExecutionSetting) {
+    // The real block reports a failure.
+    this.#setting = { ...setting, unprepared: undefined };
+  }
+
+  /** While this is true, the state has an open block. */
+  get isRunning(): boolean {
+    return this.#execution !== undefined;
+  }
+
+  isDue(tip: BlockNode): boolean {
+    const { preparations, versions } = this.#setting;
+    return endsVersion(tip, versions) && tip.id !== this.#parent && preparations !== undefined;
+  }
+
+  /** Does some steps above the block whose state is in memory. */
+  proceed({ id, height, view, block, sets, setsAfter }: BlockNode): void {
+    const parentTime = block.header.time;
+    const place = { height: height + 1, time: parentTime + 1, parentTime, view, parent: id };
+    this.#parent = id;
+    this.#execution ??= new BlockExecution(this.#setting, { ...place, sets: setsAfter, setsBefore: sets });
+    if (this.#execution.prepareSome()) this.stop();
+  }
+
+  /** Undoes the writes, and leaves the work to the next block with the same parent. */
+  stop(): void {
+    this.#execution?.abort();
+    this.#execution = undefined;
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * The scheduled calls that have failed, from rules 7 on [Q8]. Each stays in the state until its key is retried, cancelled or
+ * scheduled again, or until newer failures push it out. PLACE is the height and index of its transaction.
+ *
+ *     PREFIX f c PLACE          a failed call
+ *     PREFIX f k KEY            the place of the one with this key
+ *     PREFIX f o PLACE          one that other parties' failures can push out, which those of the chain itself are not
+ *     PREFIX f p OWNER PLACE    one of this party, whose background calls count apart
+ *     PREFIX f n [OWNER]        their number, and that of one owner
+ */
+import type { StateAccess, StateView } from "./application.ts";
+import { SCHEDULE_LIMITS } from "./calls/limits.ts";
+import {
+  addToCounter,
+  CHAIN_PARTY,
+  encodeText,
+  findFirstSuffix,
+  parseRecord,
+  readCounter,
+  SCHEDULE_PREFIX,
+  writeRecord,
+} from "./calls/records.ts";
+import type { TransactionFailure } from "./failure.ts";
+import type { WaitingCall } from "./schedule.ts";
+
+const CALLS = `${SCHEDULE_PREFIX}fc`;
+const CALLS_END = `${SCHEDULE_PREFIX}fd`;
+const BY_KEY = `${SCHEDULE_PREFIX}fk`;
+const BY_AGE = `${SCHEDULE_PREFIX}fo`;
+const BY_OWNER = `${SCHEDULE_PREFIX}fp`;
+const COUNT = `${SCHEDULE_PREFIX}fn`;
+
+/** The transaction in which a call ran. The height is the one that the application sees. */
+interface CallRun {
+  readonly id: string;
+  readonly height: number;
+  readonly index: number;
+  readonly time: number;
+}
+
+export interface FailedCall extends CallRun, Omit<WaitingCall, "nonce" | "credit" | "booked"> {
+  /** The code that the application gave, or else that of the receipt. */
+  readonly code: string;
+  readonly message: string;
+}
+
+export function countFailedCalls(state: StateView): number {
+  return readCounter(state, COUNT);
+}
+
+/** The newest failed calls, or the newest before a transaction, newest first. */
+export function listFailedCalls(
+  state: StateView,
+  limit: number,
+  before?: Pick<CallRun, "height" | "index">,
+): FailedCall[] {
+  if (countFailedCalls(state) === 0) return [];
+  const end = before === undefined ? CALLS_END : CALLS + encodePlace(before);
+  return state.range(CALLS, end, limit, true).flatMap(({ value }) => parseFailedCall(value) ?? []);
+}
+
+export function findFailedCall(state: StateView, key: string): FailedCall | undefined {
+  return readFailedCall(state, parseRecord(state.get(BY_KEY + encodeText(key))));
+}
+
+export function recordFailedCall(
+  state: StateAccess,
+  call: WaitingCall,
+  failure: TransactionFailure,
+  run: CallRun,
+): void {
+  const { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated } = call;
+  const end = failure.code === "TRANSACTION_FAILED" ? failure.message.indexOf(": ") : -1;
+  const code = end > 0 ? failure.message.slice(0, end) : failure.code;
+  const message = end > 0 ? failure.message.slice(end + 2) : failure.message;
+  const [place, owner] = [encodePlace(run), encodeOwner(call)];
+  dismissFailedCall(state, key);
+  if (readCounter(state, COUNT + owner) >= SCHEDULE_LIMITS.partyFailures) dismissOldest(state, BY_OWNER + owner);
+  else if (countFailedCalls(state) >= SCHEDULE_LIMITS.failures) dismissOldest(state, BY_AGE);
+  const kept = { key, payload, kind, steps, places, party, account, plannedAt, hasRepeated };
+  writeRecord(state, CALLS + place, { ...kept, code, message, ...run });
+  writeRecord(state, BY_KEY + encodeText(key), place);
+  writeRecord(state, BY_OWNER + owner + place, 0);
+  if (party !== CHAIN_PARTY) writeRecord(state, BY_AGE + place, 0);
+  for (const counter of [COUNT, COUNT + owner]) addToCounter(state, counter, 1);
+}
+
+/** Removes the failed call with this key, and returns it. */
+export function dismissFailedCall(state: StateAccess, key: string): FailedCall | undefined {
+  const failed = findFailedCall(state, key);
+  if (failed === undefined) return undefined;
+  const [place, owner] = [encodePlace(failed), encodeOwner(failed)];
+  for (const entry of [CALLS + place, BY_AGE + place, BY_KEY + encodeText(key), BY_OWNER + owner + place])
+    state.delete(entry);
+  for (const counter of [COUNT, COUNT + owner]) addToCounter(state, counter, -1);
+  return failed;
+}
+
+function dismissOldest(state: StateAccess, prefix: string): void {
+  const oldest = readFailedCall(state, findFirstSuffix(state, prefix));
+  if (oldest !== undefined) dismissFailedCall(state, oldest.key);
+}
+
+function readFailedCall(state: StateView, place: unknown): FailedCall | undefined {
+  return typeof place === "string" ? parseFailedCall(state.get(CALLS + place)) : undefined;
+}
+
+/** An application with its own keys can write anything there. */
+function parseFailedCall(value: Uint8Array | undefined): FailedCall | undefined {
+  const call = Object(parseRecord(value)) as FailedCall;
+  const { key, payload, party, code, message, id, steps, height, index, time } = call;
+  const hasTexts = [key, payload, party, code, message, id].every((text) => typeof text === "string");
+  return hasTexts && [steps, height, index, time].every(Number.isFinite) ? call : undefined;
+}
+
+function encodePlace({ height, index }: Pick<CallRun, "height" | "index">): string {
+  return String(height).padStart(15, "0") + String(index).padStart(5, "0");
+}
+
+/** No such name is the beginning of another. */
+function encodeOwner({ party, kind }: Pick<WaitingCall, "party" | "kind">): string {
+  return encodeText(JSON.stringify([party, kind === "background"]));
+}

@@ -1,0 +1,57 @@
+/**
+ * Sizes a piece of background work. A call asks before each entry whether it may go on. No code can catch the end of a budget,
+ * so a piece that fails is attempted again with fewer entries. It fails for good only by its first entry.
+ *
+ * The size goes by accesses to the state, because these are the same for trusted code, and for code that stands in for the
+ * named code. Steps end only the pieces of heavy entries, and only at a power of two, so that a few more rarely matter.
+ */
+import type { PieceControl } from "./application.ts";
+import { SCHEDULE_LIMITS } from "./calls/limits.ts";
+import type { BudgetedState } from "./executionBudget.ts";
+import { appendToFailure, isFailure } from "./failure.ts";
+import { CALL_STEPS_MAX } from "./isolation.ts";
+import { CHAIN_PARTY, type WaitingCall } from "./schedule.ts";
+
+/** Use after which a piece takes no further entry. Results depend on these values. */
+const PIECE = { operations: 800, bytes: 256 * 1024, steps: 4_000_000 } as const;
+
+export class PieceSize implements PieceControl {
+  readonly #access: BudgetedState;
+  #entries = 0;
+  #entriesMax = Number.POSITIVE_INFINITY;
+  #label: string | undefined;
+
+  constructor(access: BudgetedState) {
+    this.#access = access;
+  }
+
+  admit(steps = 0): boolean {
+    const entries = this.#entries;
+    const isHeavy = steps > PIECE.steps && (entries & (entries - 1)) === 0;
+    if (entries > 0 && (entries >= this.#entriesMax || isHeavy || this.#access.hasUsed(PIECE))) return false;
+    this.#entries++;
+    return true;
+  }
+
+  label(text: string): void {
+    this.#label = text;
+  }
+
+  /**
+   * Attempts the call at most three times: at full size, with about half the entries, and with one. In a migration, a single
+   * entry has the steps of a transaction, since a transaction has written it.
+   * @param attempt executes the call, and undoes its changes if it fails
+   * @returns the last receipt
+   */
+  run({ steps, party }: WaitingCall, attempt: (stepsMax: number) => Uint8Array): Uint8Array {
+    const entrySteps = party === CHAIN_PARTY ? CALL_STEPS_MAX : SCHEDULE_LIMITS.entrySteps;
+    const attemptWith = (entriesMax: number): Uint8Array => {
+      [this.#entries, this.#entriesMax, this.#label] = [0, entriesMax, undefined];
+      return attempt(entriesMax === 1 ? entrySteps : steps);
+    };
+    let receipt = attemptWith(Number.POSITIVE_INFINITY);
+    if (isFailure(receipt) && this.#entries > 2) receipt = attemptWith(2 ** (31 - Math.clz32(this.#entries - 1)));
+    if (isFailure(receipt) && this.#entries > 0) receipt = attemptWith(1);
+    return this.#label === undefined ? receipt : appendToFailure(receipt, this.#label);
+  }
+}

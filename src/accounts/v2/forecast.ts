@@ -1,0 +1,45 @@
+/** Counts the waiting requests that an upgrade would end, and those that would outlast it. */
+
+export const FORECAST_QUERY = "cairn.requests";
+
+export interface ForecastQuestion {
+  /** The version that is in force before the upgrade. */
+  readonly from: number;
+  readonly after: ForecastPage["next"];
+}
+
+export interface ForecastPage {
+  readonly requests: readonly { readonly operation: string; readonly outlasts: boolean }[];
+  /** False if the state still has the earlier form, which the new policies cannot read. */
+  readonly arePartiesChecked: boolean;
+  readonly next: readonly [requester: string, id: string] | undefined;
+}
+
+/** Numbers of requests by their operations. */
+export interface RequestCounts extends Pick<ForecastPage, "arePartiesChecked"> {
+  readonly ending: Readonly<Record<string, number>>;
+  readonly outlasting: Readonly<Record<string, number>>;
+}
+
+/**
+ * @param ask asks the new code, on the state after the migration's first step and before any call
+ * @returns undefined if that code has no accounts that can tell
+ */
+export function countRequests(
+  ask: (name: string, input: ForecastQuestion) => { readonly ok: boolean; readonly value?: unknown } | undefined,
+  from: number,
+): RequestCounts | undefined {
+  const [ending, outlasting] = [new Map<string, number>(), new Map<string, number>()];
+  let page: ForecastPage | undefined;
+  do {
+    const answer = ask(FORECAST_QUERY, { from, after: page?.next });
+    if (!answer?.ok) return undefined;
+    page = answer.value as ForecastPage;
+    for (const { operation, outlasts } of page.requests) {
+      const counts = outlasts ? outlasting : ending;
+      counts.set(operation, (counts.get(operation) ?? 0) + 1);
+    }
+  } while (page.next !== undefined);
+  const { arePartiesChecked } = page;
+  return { ending: Object.fromEntries(ending), outlasting: Object.fromEntries(outlasting), arePartiesChecked };
+}

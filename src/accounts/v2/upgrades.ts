@@ -1,0 +1,97 @@
+/**
+ * The waiting requests in an upgrade. They expire when the new version begins, unless it keeps them. A job then records
+ * the ends, and checks the kept requests. An approval that comes before the job makes the same check.
+ */
+import { type CallContext, collection, type DefinedApplication, type Job } from "../../application/index.ts";
+import { findOperation } from "../../application/running/operations.ts";
+import { object } from "../v1/shapes.ts";
+import { FORECAST_QUERY, type ForecastPage, type ForecastQuestion } from "./forecast.ts";
+import { findRefusal } from "./guards.ts";
+import { end, isBeforeExpiry, isKept, statusOf } from "./requests.ts";
+import type { KeptRequests, Moment, OpenRequest, State, View } from "./state.ts";
+
+type Defined = DefinedApplication<{}, {}, {}>;
+
+const KEPT = { keptRequests: collection<KeptRequests, number>({ key: "version" }) };
+/** Requests in one query of a forecast. Each can take a schema and a policy. */
+const FORECAST_PAGE = 10;
+
+/** The decisions of {@link keepRequests}, for a forecast that is made before the state has them. */
+const decisions = new WeakMap<object, KeptRequests>();
+
+/**
+ * Lets waiting requests outlast the upgrade to this version, if it accepts their inputs and names the same parties.
+ * Give its result to `use`. Later versions do not inherit it.
+ * @param operations the operations whose inputs mean the same as before. Default: all, also those of accounts
+ * @example
+ * import { accounts, keepRequests } from "cairn-ledger/accounts/v2";
+ * import { application } from "cairn-ledger/application";
+ *
+ * const before = application("members", {}).use(accounts());
+ *
+ * export default before.nextVersion().use(keepRequests(["addOrganisation", "replaceKeys"]));
+ */
+export function keepRequests(operations?: readonly string[]): <A>(application: A) => A {
+  if (operations !== undefined && !Array.isArray(operations))
+    throw new TypeError('keepRequests takes a list of operations, such as ["order"], or nothing for all');
+  return ((application: Defined) => {
+    const from = application.previous?.version;
+    if (from === undefined || decisions.has(application))
+      throw new TypeError("keepRequests belongs to the version that nextVersion makes, once");
+    const kept = { from, ...(operations && { operations }) };
+    decisions.set(application, kept);
+    return application.parts(KEPT).setUp((state) => {
+      if (!("operationRequests" in state)) throw new Error("keepRequests needs accounts() of cairn-ledger/accounts/v2");
+      const stray = operations?.find((name) => !("rule" in (application.findOperation(name)?.guard ?? {})));
+      if (stray !== undefined) throw new Error(`keepRequests: ${stray} is no operation with the guard approvedBy`);
+      state.keptRequests.set(application.version, kept);
+    });
+  }) as never;
+}
+
+/** Has an application, and its later versions, look after the waiting requests in upgrades. */
+export function reviewInUpgrades(application: Defined): Defined {
+  application.upgradeHook = { query: FORECAST_QUERY, forecast: forecastRequests, onSwitch };
+  application.job("$requests", object({}), {
+    over: (_, state) => (state as State).operationRequests.by("requester"),
+    each: ([[, id], request], state, context) => reviewRequest(id, request as OpenRequest, state as State, context),
+  });
+  return application;
+}
+
+/** Starts the job, in place of that of the upgrade before. */
+function onSwitch({ version, previous }: Defined, state: State & { readonly $requests: Job<object, undefined> }): void {
+  state.$requests.cancel(`version ${previous?.version}`);
+  if (state.operationRequests.by("requester").count({ limit: 1 }) > 0) state.$requests.start(`version ${version}`, {});
+}
+
+/** Records the end of a request of an earlier version, or makes it one of the present version. */
+function reviewRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
+  if (request.version === context.version) return;
+  const status = statusOf(request, state, context);
+  if (status !== "waiting") end(id, request, status, state, context);
+  else if (findRefusal(id, request, findOperation(context, request.operation), state))
+    end(id, request, "void", state, context);
+  else state.operationRequests.set(id, { ...request, version: context.version });
+}
+
+/** Tells for some requests whether they outlast the upgrade. @param now has the version of the state */
+function forecastRequests(
+  application: Defined,
+  { from, after }: ForecastQuestion,
+  state: View,
+  now: Moment,
+): ForecastPage {
+  const hasBegun = now.version >= application.version;
+  const outlasts = (id: string, request: OpenRequest): boolean => {
+    for (let each = application; each.version > now.version; each = each.previous as Defined)
+      if (!isKept(request, decisions.get(each))) return false;
+    const operation = application.findOperation(request.operation);
+    return statusOf(request, state, now) === "waiting" && !findRefusal(id, request, operation, state, hasBegun);
+  };
+  const open = [...state.operationRequests.by("requester").entries({ after, limit: FORECAST_PAGE })];
+  const requests = (open as [readonly [string, string], OpenRequest][])
+    .filter(([, request]) => isBeforeExpiry(request, { time: now.time, version: from }, state))
+    .map(([[, id], request]) => ({ operation: request.operation, outlasts: outlasts(id, request) }));
+  return { requests, arePartiesChecked: hasBegun, next: open[FORECAST_PAGE - 1]?.[0] };
+}

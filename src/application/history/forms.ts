@@ -1,0 +1,88 @@
+/** Stored versions never change, so that their proofs hold. Readers get their values in the form of the present version. */
+import type { StateView } from "../../../chain/execution/application.ts";
+import { countKey } from "../indexes.ts";
+import { findNonJson } from "../json.ts";
+import { decodeKey } from "../key.ts";
+import { historyName, type Version, type Versions } from "./versions.ts";
+
+type Converter = (value: unknown, key: unknown) => unknown;
+export type Converters = Readonly<Record<string, Converter | undefined>>;
+
+/** An upgrade that may change the form of a collection's values. */
+export interface FormChange {
+  readonly version: number;
+  /** Undefined for a generator, which cannot convert a single value. */
+  readonly convert: Converter | undefined;
+}
+
+/** The changes of each versioned collection, oldest first. */
+export type Forms = ReadonlyMap<string, readonly FormChange[]>;
+
+/** Adds the changes of an upgrade. @param versioned the collections that had a history before it */
+export function extendForms(
+  forms: Forms,
+  versioned: readonly string[],
+  { version, converters, isGenerator }: { version: number; converters: Converters; isGenerator: boolean },
+): Forms {
+  const extended = new Map(forms);
+  for (const name of versioned) {
+    const convert = Object.hasOwn(converters, name) ? converters[name] : undefined;
+    if (convert !== undefined || isGenerator) extended.set(name, [...(forms.get(name) ?? []), { version, convert }]);
+  }
+  return extended;
+}
+
+/** Key of the note that the generator of a version has left a collection alone. */
+export function sparedKey(collection: string, version: number): string {
+  return countKey(historyName(collection), "spared", `${version}`);
+}
+
+/** The value of a version in the present form, or the reason why there is none. Both are absent if the form is the same. */
+export interface Conversion {
+  readonly converted?: { readonly applicationVersion: number; readonly value: unknown };
+  readonly unconverted?: string;
+}
+
+/** Passes a value through the converters of all later versions. Receipts can have the reasons, so their words are fixed. */
+export function convertVersion(
+  state: StateView,
+  versions: Versions,
+  stored: Version,
+  changes: readonly FormChange[],
+): Conversion {
+  let { applicationVersion = 1 } = stored;
+  if (stored.deleted || applicationVersion >= (changes.at(-1)?.version ?? 0)) return {};
+  const original = JSON.stringify(stored.value);
+  let text = original;
+  for (const { version, convert } of changes) {
+    if (version <= applicationVersion) continue;
+    if (convert !== undefined) {
+      const next = tryConvert(convert, text, versions.key);
+      if (next === undefined) return explain(`the converter of version ${version} fails on it`, versions);
+      text = next;
+    } else if (!state.get(sparedKey(versions.collection, version)) && !hasOutlasted(versions, stored, version))
+      return explain(`version ${version} migrates with a generator`, versions);
+    applicationVersion = version;
+  }
+  return text === original ? {} : { converted: { applicationVersion, value: JSON.parse(text) as unknown } };
+}
+
+function explain(cause: string, { collection }: Versions): Conversion {
+  return { unconverted: `${cause}; give its nextVersion the option { history: { ${collection}: (old) => ... } }` };
+}
+
+function tryConvert(convert: Converter, text: string, key: string): string | undefined {
+  try {
+    const value = convert(JSON.parse(text), decodeKey(key));
+    return findNonJson(value) === undefined ? JSON.stringify(value) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether a value was still in force after the migration to a version, and so has the form of that version, too. */
+function hasOutlasted(versions: Versions, { number }: Version, upgrade: number): boolean {
+  if (number === versions.count()) return true;
+  const { applicationVersion = 1, transaction } = versions.get(number + 1);
+  return applicationVersion > upgrade || (applicationVersion === upgrade && transaction !== undefined);
+}

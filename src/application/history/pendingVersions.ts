@@ -1,0 +1,54 @@
+/**
+ * A migration in the background writes its versions after the upgrade, but with the upgrade's height and time. Until then
+ * they are pending: a reader derives the version from the entry, and a writer records it before its own.
+ */
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { countKey } from "../indexes.ts";
+import { Recorder } from "./recorder.ts";
+import { historyName, historyPrefixes, type Since, type Version, Versions } from "./versions.ts";
+
+type Upgrade = Since & { readonly version: number };
+
+export function deferralKey(collection: string): string {
+  return countKey(historyName(collection), "deferred");
+}
+
+export function deferVersions(state: StateAccess, collection: string, { height, time, version }: Upgrade): void {
+  state.put(deferralKey(collection), utf8(JSON.stringify({ height, time, version })));
+}
+
+export function endDeferral(state: StateAccess, collection: string): void {
+  state.delete(deferralKey(collection));
+}
+
+/**
+ * Finds the version that the migration has yet to write for an entry.
+ * @param key the encoded key
+ * @param readEntry gives the entry in the new form
+ */
+export function findPendingVersion(
+  state: StateView,
+  collection: string,
+  key: string,
+  readEntry: () => Uint8Array | undefined,
+): Version | undefined {
+  const deferral = state.get(deferralKey(collection));
+  if (deferral === undefined) return undefined;
+  const { version, ...block } = JSON.parse(fromUtf8(deferral) as string) as Upgrade;
+  const versions = new Versions(state, collection, key);
+  const count = versions.count();
+  const last = count === 0 ? undefined : versions.get(count);
+  const entry = last?.applicationVersion === version ? undefined : readEntry();
+  const text = entry && fromUtf8(entry);
+  if (text === undefined || text === JSON.stringify(last?.value)) return undefined;
+  return { number: count + 1, ...block, applicationVersion: version, value: JSON.parse(text) as unknown };
+}
+
+/** Writes the pending version of an entry, if it has one. @param value the entry in the new form */
+export function recordPendingVersion(state: StateAccess, collection: string, key: string, value: Uint8Array): void {
+  const pending = findPendingVersion(state, collection, key, () => value);
+  if (pending === undefined) return;
+  const recorder = new Recorder({ ...pending, version: pending.applicationVersion as number });
+  recorder.record(state, historyPrefixes(collection), key, value);
+}

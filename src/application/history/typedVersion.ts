@@ -1,0 +1,14 @@
+/** Gives a version the shape that its type promises. Applications and clients share this. */
+import type { Conversion } from "./forms.ts";
+import type { Version } from "./versions.ts";
+
+export function applyConversion(stored: Version, { converted, unconverted }: Conversion): Version {
+  if (converted === undefined && unconverted === undefined) return stored;
+  const { value, ...facts } = stored;
+  const original = { applicationVersion: stored.applicationVersion ?? 1, value };
+  return { ...facts, ...(converted ?? { unconverted: unconverted as string }), original };
+}
+
+export function describeOldForm(collection: string, { original, unconverted }: Version): string {
+  return `this value of ${collection} has the form of version ${original?.applicationVersion}: ${unconverted}`;
+}

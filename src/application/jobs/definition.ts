@@ -1,0 +1,56 @@
+/** A job as its application keeps it, without the author's types. */
+import type { Key } from "../key.ts";
+import { findNonJson } from "../json.ts";
+import type { Parts } from "../parts.ts";
+import type { Operation } from "../running/operations.ts";
+import type { Schema } from "../schema.ts";
+import type { JobRecord } from "./progress.ts";
+import type { JobDefinition } from "./types.ts";
+
+export type AnyJobDefinition = JobDefinition<unknown, unknown, unknown, unknown, unknown, Key, Key> & {
+  readonly migrate?: (total: unknown) => unknown;
+};
+
+export interface DefinedJob extends AnyJobDefinition, Operation {
+  readonly kind: "job";
+  /** The version of the application that has defined it. */
+  readonly owner: { readonly version: number };
+  /** Finds the job that it replaces. `after` may name the earlier version only later. */
+  readonly findEarlier: () => DefinedJob | undefined;
+}
+
+export function defineJob(
+  name: string,
+  schema: Schema,
+  definition: AnyJobDefinition,
+  owner: DefinedJob["owner"],
+  findEarlier: DefinedJob["findEarlier"],
+): DefinedJob {
+  const { over, each, done, total } = definition;
+  if (typeof over !== "function" || typeof each !== "function")
+    throw new TypeError(`job ${name}: it needs the functions over and each`);
+  const lost = findNonJson(total);
+  if (lost !== undefined) throw new TypeError(`job ${name}: its total${lost}, which JSON cannot represent`);
+  // Only oldForm.ts runs the job as one operation, on stand-ins.
+  const run = (input: unknown, state: unknown, context: unknown): void => {
+    for (const entry of over(input, state).entries()) each(entry, state, context as never);
+    done?.(context, state, context as never);
+  };
+  return { ...definition, kind: "job", schema, run, owner, findEarlier };
+}
+
+export function findJob(parts: Parts, name: string): DefinedJob | undefined {
+  return parts[name]?.kind === "job" ? (parts[name] as DefinedJob) : undefined;
+}
+
+export function listJobParts(parts: Parts): Map<string, DefinedJob> {
+  return new Map(Object.entries(parts).filter((each): each is [string, DefinedJob] => each[1].kind === "job"));
+}
+
+/** Gives a stored total the form that a job's version expects. */
+export function convertTotal(job: DefinedJob, record: JobRecord): unknown {
+  if (job.owner.version <= record.version) return record.total;
+  const earlier = job.findEarlier();
+  const total = earlier === undefined ? record.total : convertTotal(earlier, record);
+  return job.migrate === undefined ? total : job.migrate(total);
+}

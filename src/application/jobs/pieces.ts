@@ -1,0 +1,85 @@
+/**
+ * Work that goes on over many blocks, for jobs and migrations. Each piece is a background call, which schedules the next one.
+ * The caller keeps its cursor in the state, and throws on a failure. `chain/execution/pieceSize.ts` is the other side.
+ */
+import {
+  type ExecutionContext,
+  type Scheduler,
+  type StateView,
+  TransactionFailed,
+} from "../../../chain/execution/application.ts";
+
+/** Steps of a piece. The chain ends a usual one far below them. */
+const PIECE_STEPS = 10_000_000;
+/** Most rows that are read ahead. */
+const PAGE = 32;
+
+export interface PieceCall {
+  /** Key of the call. It begins with `cairn/`, which applications cannot use. */
+  readonly key: string;
+  /** Name of its operation. It has a dot, so that no application has such an operation, and nobody can submit it. */
+  readonly name: string;
+  readonly input: unknown;
+  readonly party?: string | undefined;
+}
+
+type Row = ReturnType<StateView["range"]>[number];
+
+/** Schedules a piece for the next block, in place of a call with the same key. */
+export function schedulePiece(scheduler: Scheduler, { key, name, input, party }: PieceCall): void {
+  const terms = { steps: PIECE_STEPS, party, kind: "background" } as const;
+  const refusal = scheduler.schedule(key, 0, JSON.stringify({ [name]: input }), terms);
+  if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
+}
+
+/** The piece that is running. */
+export class Piece {
+  /** Whether the piece has refused an entry, so that the next piece has to go on. */
+  isFull = false;
+  readonly #context: ExecutionContext;
+  readonly #key: string;
+  #entries = 0;
+  /** Whether an entry was admitted for a row that did not exist. */
+  #hasSpare = false;
+
+  /** Schedules the next piece first, so that the entries cannot use up the budget for it. */
+  constructor(context: ExecutionContext, call: PieceCall) {
+    this.#context = context;
+    this.#key = call.key;
+    schedulePiece(context.scheduler as Scheduler, call);
+  }
+
+  /** Asks whether another entry may begin. The first always may. @param label names the entry in a failure */
+  admit(label: () => string): boolean {
+    if (!this.reserve()) return false;
+    this.#hasSpare = false;
+    if (this.#entries++ === 0) this.#context.piece?.label(label());
+    return true;
+  }
+
+  /** Makes sure that the next {@link admit} succeeds. Call it before reading an entry, which may be large. */
+  reserve(): boolean {
+    if (!this.#hasSpare && !this.isFull) this.#hasSpare = this.#context.piece?.admit() ?? this.#entries === 0;
+    this.isFull = !this.#hasSpare;
+    return this.#hasSpare;
+  }
+
+  /** The admitted rows with `start <= key < end`. They are read ahead, so the caller must not change later ones. */
+  *rows(state: StateView, start: string, end: string, label: (key: string) => string): Generator<Row, void, undefined> {
+    for (let from = start; this.reserve();) {
+      const asked = Math.min(PAGE, Math.max(1, this.#entries));
+      const rows = state.range(from, end, asked);
+      for (const row of rows) {
+        if (!this.admit(() => label(row.key))) return;
+        yield row;
+      }
+      if (rows.length < asked) return;
+      from = `${rows[asked - 1]?.key}\0`;
+    }
+  }
+
+  /** Ends the work, so that no piece follows. */
+  end(): void {
+    this.#context.scheduler?.cancel(this.#key);
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * The jobs that have not ended, as plain JSON in the state, which a node reads without the application's code:
+ *
+ *     \0job/r NAME ID                the record of a job
+ *     \0job/s NAME ID HEIGHT KEY     an entry that the job which began at this height has seen in an index
+ */
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import type { Application, ApplicationRefusal, StateView } from "../../../chain/execution/application.ts";
+import { findFailedCall } from "../../../chain/execution/failedCalls.ts";
+import { keyOfName } from "../../../chain/execution/calls/records.ts";
+import { decodeJson, encodePayload, readNamed } from "../json.ts";
+import { encodeParts, type Key } from "../key.ts";
+import type { PieceCall } from "./pieces.ts";
+import type { JobProgress } from "./types.ts";
+
+const RECORDS = "\0job/r";
+/** The operations that work on a job's entries, and that delete its notes of seen entries. */
+export const JOB_OPERATION = "cairn.job";
+export const SWEEP_OPERATION = "cairn.sweep";
+/** Code with which `check` refuses a piece that the version could run. */
+export const ONLY_SCHEDULED = "NOT_SCHEDULED";
+
+export interface JobName {
+  readonly name: string;
+  readonly id: string;
+}
+
+export interface JobRecord extends JobName {
+  readonly input: unknown;
+  readonly startedAt: number;
+  readonly height: number;
+  /** Version of the application that has written the record. */
+  version: number;
+  total: unknown;
+  entries: number;
+  /** Key of the last entry that was read. */
+  cursor?: Key | undefined;
+  /** Describes the range and the order to which the cursor belongs. It is absent before the first piece. */
+  source?: string;
+  /** The collection whose entries the job notes, if it goes through a whole index. */
+  noted?: string | undefined;
+}
+
+export function recordKey({ name, id }: JobName): string {
+  return RECORDS + encodeParts([name, id]);
+}
+
+export function notesPrefix({ name, id, height }: JobName & { readonly height: number }): string {
+  return `\0job/s${encodeParts([name, id, height])}`;
+}
+
+export function describePiece({ name, id }: JobName): PieceCall {
+  return { key: `cairn/job/${name}/${id}`, name: JOB_OPERATION, input: { name, id } };
+}
+
+export function readRecord(state: StateView, job: JobName): JobRecord | undefined {
+  const stored = isJobName(job) ? state.get(recordKey(job)) : undefined;
+  return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as JobRecord);
+}
+
+/** A job whose next piece does not wait has failed. */
+export function readStatus(state: StateView, job: JobName): Pick<JobProgress, "status" | "failure"> {
+  const { key } = describePiece(job);
+  if (state.get(keyOfName(key)) !== undefined) return { status: "running" };
+  const failed = findFailedCall(state, key);
+  return { status: "failed", ...(failed && { failure: { code: failed.code, message: failed.message } }) };
+}
+
+/** Most bytes of an id, so that the keys of the job's calls have room for it. */
+export const ID_MAX_BYTES = 128;
+
+export function isJobName({ name, id }: Partial<JobName>): boolean {
+  const isShortText = (text: unknown): boolean =>
+    typeof text === "string" && text.isWellFormed() && encodeParts([text]).length - 2 <= ID_MAX_BYTES;
+  return isShortText(name) && isShortText(id);
+}
+
+/** `key` is that of the job's calls. */
+export type ListedJob = JobName & Omit<JobProgress, "input" | "total"> & { readonly key: string };
+
+/** Lists jobs by name and id. Code without this library can write anything under these keys. */
+export function listJobs(state: StateView, limit: number, after?: JobName): ListedJob[] {
+  const start = after === undefined ? RECORDS : `${recordKey(after)}\0`;
+  return state.range(start, `${RECORDS}\xff`, limit).flatMap(({ value }) => {
+    const record = Object(decodeJson(value)) as JobRecord;
+    const { name, id, entries, startedAt } = record;
+    if (!isJobName(record) || !Number.isSafeInteger(entries) || !Number.isSafeInteger(startedAt)) return [];
+    return { name, id, key: describePiece(record).key, entries, startedAt, ...readStatus(state, record) };
+  });
+}
+
+/** An empty state is enough to check an operation: `check` looks only at its shape. */
+export const NO_STATE: StateView = { get: () => undefined, range: () => [] };
+
+/** Finds the reason for which a version cannot run a call that waits or has failed, such as the piece of a job. */
+export function checkWaitingCall(
+  application: Application,
+  state: StateView,
+  payload: string,
+  version: number,
+): ApplicationRefusal | undefined {
+  const call = readNamed(decodeJson(utf8(payload)));
+  const record = call?.name === JOB_OPERATION ? readRecord(state, Object(call.value) as JobName) : undefined;
+  if (record === undefined && call?.name.startsWith("cairn.") === true) return undefined;
+  const bytes = record ? encodePayload({ [JOB_OPERATION]: { ...record, total: undefined } }) : utf8(payload);
+  const checked = application.check(bytes, NO_STATE, version);
+  return checked.ok || checked.error.code === ONLY_SCHEDULED ? undefined : checked.error;
+}

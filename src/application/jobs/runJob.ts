@@ -1,0 +1,153 @@
+/**
+ * Runs a piece of a job. The cursor is stored with the piece's other changes, so a failure can neither skip nor repeat an
+ * entry. In the order of an index an entry can move, or have several places. There the job notes which entries it has seen.
+ */
+import { type ApplicationRefusal, type StateAccess, TransactionFailed } from "../../../chain/execution/application.ts";
+import { type Range, StoredEntries } from "../collection.ts";
+import { written } from "../indexes.ts";
+import { findNonJson, type NamedValue, RECEIPT_MAX_BYTES } from "../json.ts";
+import { decodeKey, type Key } from "../key.ts";
+import type { Parts } from "../parts.ts";
+import { makeContext, refuse, requireDone, type Scope } from "../running/operations.ts";
+import { validate } from "../schema.ts";
+import { convertTotal, findJob } from "./definition.ts";
+import { Piece } from "./pieces.ts";
+import {
+  describePiece,
+  JOB_OPERATION,
+  type JobRecord,
+  notesPrefix,
+  ONLY_SCHEDULED,
+  readRecord,
+  SWEEP_OPERATION,
+} from "./progress.ts";
+import { describeSweep, endJob, type JobScope, writeRecord } from "./storedJob.ts";
+
+/** Characters of events after which a piece ends. A character has at most three bytes. */
+const EVENTS_LENGTH = RECEIPT_MAX_BYTES / 4;
+
+export interface PieceSetting {
+  readonly scope: Scope & JobScope;
+  readonly parts: Parts;
+  readonly access: StateAccess;
+  /** The events of the transaction so far. */
+  readonly events: NamedValue[];
+}
+
+export function isJobOperation(name: string): boolean {
+  return name === JOB_OPERATION || name === SWEEP_OPERATION;
+}
+
+/** @returns the result for the receipt */
+export function runJobOperation(setting: PieceSetting, { name, value }: NamedValue): unknown {
+  if (name === SWEEP_OPERATION) return sweep(setting, value as JobRecord);
+  const record = readRecord(setting.access, value as JobRecord);
+  return record && runPiece(setting, record);
+}
+
+/** Refuses a piece as a transaction, with a code that says whether these parts could go on with its job. */
+export function refusePiece(parts: Parts, view: unknown, record: unknown): ApplicationRefusal {
+  try {
+    openJob(parts, view, Object(record) as JobRecord);
+  } catch (error) {
+    // Other exceptions come from an `over` that needs the state.
+    if (error instanceof TransactionFailed && error.code === "JOB_CHANGED")
+      return { code: "INVALID_INPUT", message: error.message };
+  }
+  return { code: ONLY_SCHEDULED, message: "only the chain runs the pieces of a job" };
+}
+
+/** Finds the entries of a job in the version that has these parts. */
+function openJob(parts: Parts, state: unknown, record: JobRecord) {
+  const refuseChange = (why: string): never =>
+    refuse("JOB_CHANGED", `job ${record.name}: ${why}; cancel it, or keep its definition until it has ended`);
+  const job = findJob(parts, record.name) ?? refuseChange("this version lacks it");
+  const read = validate(job.schema, record.input);
+  const input = "value" in read ? read.value : refuseChange("this version refuses its input");
+  const entries = job.over(input, state);
+  if (!(entries instanceof StoredEntries))
+    refuse("INVALID_SCHEDULE", `job ${record.name}: over must return a collection, or the result of its by()`);
+  const range = job.range?.(input) ?? {};
+  const [, collection, index] = /^(\w+)(\.\w+.$)?/.exec(entries.begin) ?? [];
+  const noted = index && collection;
+  const { from, after, before, prefix, reverse = false } = range;
+  const source = JSON.stringify([entries.begin, from, after, before, prefix, reverse]);
+  const canGoOn = record.source === undefined || record.source === source || (noted && noted === record.noted);
+  if (!canGoOn) refuseChange("it began with other entries");
+  return { job, input, entries: entries as StoredEntries<unknown, Key>, range, source, noted, collection };
+}
+
+function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRecord): unknown {
+  const piece = new Piece(scope.context, describePiece(record));
+  const { name, id } = record;
+  const { version } = scope.context;
+  scope.recorder.runs(name, undefined);
+  piece.reserve();
+  const { job, input, entries, range, source, noted, collection } = openJob(parts, scope.state, record);
+  // Another version may have given the index another order. The notes keep the job from repeating an entry.
+  if (noted && (record.version !== version || record.source !== source)) record.cursor = undefined;
+  scope.job = Object.assign(record, { total: convertTotal(job, record), version, source, noted });
+  const context = Object.assign(makeContext(scope), { id, input, total: record.total });
+  const notes = notesPrefix(record);
+  const rest = readRest(entries, range, record);
+  let eventsLength = 0;
+  while (eventsLength < EVENTS_LENGTH && piece.reserve()) {
+    const entry = record.entries >= (range.limit ?? Number.POSITIVE_INFINITY) ? undefined : rest.next().value;
+    if (entry === undefined) {
+      piece.admit(() => "the end");
+      writeRecord(access, record);
+      endJob(access, scope, record);
+      requireDone(name, job.done?.(record.total, scope.state, context));
+      return { entries: record.entries, isDone: true };
+    }
+    const [key] = entry;
+    const own = noted ? entries.findEntryKey(key) : undefined;
+    piece.admit(() => `${collection} ${JSON.stringify(own === undefined ? key : decodeKey(own))}`);
+    record.cursor = typeof key === "object" ? [...key] : key;
+    if (own !== undefined && !noteOnce(access, notes + own)) continue;
+    const emitted = events.length;
+    const total = requireDone(name, job.each(entry, scope.state, context));
+    if (total !== undefined && job.total !== undefined) context.total = record.total = total;
+    record.entries++;
+    eventsLength += copyEvents(events, emitted);
+    if (scope.job !== record) break;
+  }
+  if (scope.job === record) writeRecord(access, record);
+  return { entries: record.entries, isDone: false };
+}
+
+/** Reads the entries after the cursor. The first comes alone, because a budget may have room for only one. */
+function* readRest(entries: StoredEntries<unknown, Key>, range: Range<Key>, record: JobRecord) {
+  const bound = range.reverse === true ? "before" : "after";
+  for (const limit of [1, undefined])
+    yield* entries.entries({ ...range, [bound]: record.cursor ?? range[bound], limit });
+  return undefined;
+}
+
+/** @returns whether the note is new */
+function noteOnce(access: StateAccess, key: string): boolean {
+  if (access.get(key) !== undefined) return false;
+  access.put(key, written.utf8("true"));
+  return true;
+}
+
+/** Copies the events of an entry, since they may hold a total that later entries change. @returns the length of their JSON */
+function copyEvents(events: NamedValue[], from: number): number {
+  let length = 0;
+  for (let i = from; i < events.length; i++) {
+    // The receipt refuses such an event, and says why.
+    if (findNonJson(events[i]) !== undefined) return EVENTS_LENGTH;
+    const text = JSON.stringify(events[i]);
+    events[i] = JSON.parse(text) as NamedValue;
+    length += text.length;
+  }
+  return length;
+}
+
+/** Deletes the notes of a job that has ended. */
+function sweep({ scope, access }: PieceSetting, ended: JobRecord): void {
+  const piece = new Piece(scope.context, describeSweep(ended));
+  const notes = notesPrefix(ended);
+  for (const { key } of piece.rows(access, notes, `${notes}\xff`, () => "a note")) access.delete(key);
+  if (!piece.isFull) piece.end();
+}

@@ -1,0 +1,119 @@
+/** Starts, cancels, retries and reads the jobs of one name. */
+import type { Scheduler, StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
+import type { Principal } from "../guard.ts";
+import { written } from "../indexes.ts";
+import { findNonJson } from "../json.ts";
+import { refuse } from "../running/operations.ts";
+import { stringifyInput } from "../scheduling.ts";
+import { convertTotal, type DefinedJob } from "./definition.ts";
+import { type PieceCall, schedulePiece } from "./pieces.ts";
+import {
+  describePiece,
+  ID_MAX_BYTES,
+  isJobName,
+  type JobRecord,
+  readRecord,
+  readStatus,
+  recordKey,
+  SWEEP_OPERATION,
+} from "./progress.ts";
+import type { Job, JobProgress } from "./types.ts";
+
+/** The transaction or the upgrade in which a job is used. */
+export interface JobScope {
+  readonly context: {
+    readonly height: number;
+    readonly time: number;
+    readonly version: number;
+    readonly rules: number;
+    readonly scheduler?: Scheduler | undefined;
+  };
+  readonly principal?: Principal | undefined;
+  /** The job whose piece is running, until it is cancelled. */
+  job?: JobRecord | undefined;
+}
+
+export class StoredJob implements Job<unknown, unknown> {
+  readonly #name: string;
+  readonly #job: DefinedJob;
+  readonly #state: StateAccess;
+  readonly #findScope: (() => JobScope | undefined) | undefined;
+
+  /** @param findScope absent where nothing can be scheduled, as in a query */
+  constructor(name: string, job: DefinedJob, state: StateView, findScope?: () => JobScope | undefined) {
+    this.#name = name;
+    this.#job = job;
+    this.#state = state as StateAccess;
+    this.#findScope = findScope;
+  }
+
+  get(id: string): JobProgress | undefined {
+    const record = this.#read(id);
+    if (record === undefined) return undefined;
+    const { input, entries, startedAt } = record;
+    return { ...readStatus(this.#state, record), input, total: convertTotal(this.#job, record), entries, startedAt };
+  }
+
+  start(id: string, given: unknown): void {
+    const [name, { context, principal }] = [this.#name, this.#requireScope()];
+    if (!isJobName({ name, id }))
+      refuse(
+        "INVALID_SCHEDULE",
+        `job ${name}: start takes an id as text of at most ${ID_MAX_BYTES} bytes, and an input`,
+      );
+    const input: unknown = JSON.parse(stringifyInput(name, this.#job.schema, given));
+    if (this.#read(id) !== undefined)
+      refuse("JOB_EXISTS", `job ${name} ${JSON.stringify(id)} has not ended; wait for it, retry it or cancel it`);
+    const { time: startedAt, height, version } = context;
+    schedulePiece(context.scheduler as Scheduler, { ...describePiece({ name, id }), party: principal?.party });
+    writeRecord(this.#state, { name, id, input, startedAt, height, version, total: this.#job.total, entries: 0 });
+  }
+
+  cancel(id: string): boolean {
+    const record = this.#read(id);
+    if (record !== undefined) endJob(this.#state, this.#requireScope(), record);
+    return record !== undefined;
+  }
+
+  retry(id: string): boolean {
+    const record = this.#read(id);
+    if (record === undefined || readStatus(this.#state, record).status === "running") return false;
+    const { context, principal } = this.#requireScope();
+    schedulePiece(context.scheduler as Scheduler, { ...describePiece(record), party: principal?.party });
+    return true;
+  }
+
+  #read(id: string): JobRecord | undefined {
+    const running = this.#findScope?.()?.job;
+    if (running?.name === this.#name && running.id === id) return running;
+    return readRecord(this.#state, { name: this.#name, id });
+  }
+
+  #requireScope(): JobScope {
+    const scope = this.#findScope?.();
+    if (scope !== undefined && scope.context.rules < PIECE_RULES)
+      refuse("INVALID_SCHEDULE", "jobs need version 7 of the rules; cairn producers propose --upgrade brings it");
+    if (scope?.context.scheduler !== undefined) return scope;
+    return refuse("INVALID_SCHEDULE", `job ${this.#name}: nothing can be scheduled here; do it in an operation`);
+  }
+}
+
+export function writeRecord(state: StateAccess, record: JobRecord): void {
+  const lost = findNonJson(record.total);
+  if (lost !== undefined) refuse("NOT_JSON", `the total of ${record.name}${lost}`);
+  state.put(recordKey(record), written.utf8(JSON.stringify(record)));
+}
+
+/** Deletes a job, and has its notes deleted in the background. */
+export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): void {
+  const scheduler = scope.context.scheduler as Scheduler;
+  if (scope.job === record) scope.job = undefined;
+  state.delete(recordKey(record));
+  scheduler.cancel(describePiece(record).key);
+  if (record.noted !== undefined) schedulePiece(scheduler, { ...describeSweep(record), party: scope.principal?.party });
+}
+
+export function describeSweep({ name, id, height }: JobRecord): PieceCall {
+  return { key: `cairn/sweep/${name}/${id}/${height}`, name: SWEEP_OPERATION, input: { name, id, height } };
+}

@@ -1,0 +1,181 @@
+/** The phase after the switch. It rewrites the entries, and until then shows the state as if that were done. */
+import { utf8 } from "../../../base/bytes.ts";
+import type { StateAccess } from "../../../chain/execution/application.ts";
+import { recordPendingVersion } from "../history/pendingVersions.ts";
+import { parseValue } from "../shortcuts.ts";
+import { type Changes, type CollectionChange, convertValue, decodeEntryKey } from "./changes.ts";
+import { isAhead, type MigrationRecord, newFormKey, type Pass, type Sweep } from "./progress.ts";
+import { advancePass, type Portion, findFirstKey } from "./walks.ts";
+
+type Rows = ReturnType<StateAccess["range"]>;
+type Bounds = [start: string, end: string | undefined, limit: number, reverse?: boolean | undefined];
+
+/** The state as the new version sees it. Each range must lie within one collection or one index. */
+export class ConvertingState implements StateAccess {
+  readonly #state: StateAccess;
+  readonly #record: MigrationRecord;
+  readonly #changes: Changes;
+  /** The parts of the state that are not stored as they appear, by their prefixes. */
+  readonly #overlays = new Map<string, StateAccess>();
+
+  constructor(state: StateAccess, record: MigrationRecord, changes: Changes) {
+    this.#state = state;
+    this.#record = record;
+    this.#changes = changes;
+    record.passes.forEach((pass) => {
+      const change = changes.get(pass.collection) as CollectionChange;
+      this.#overlays.set(change.prefix, new ConvertedEntries(state, change, pass));
+    });
+    record.sweeps.forEach((sweep, place) => {
+      if (sweep.into) this.#overlays.set(sweep.into, new ShadowedRows(state, sweep, sweep.into, place === 0));
+    });
+  }
+
+  get(key: string): Uint8Array | undefined {
+    return this.#route(key).get(key);
+  }
+
+  range(start: string, end: string | undefined, limit: number, reverse?: boolean): Rows {
+    return this.#route(start).range(start, end, limit, reverse);
+  }
+
+  put(key: string, value: Uint8Array): void {
+    this.#route(key).put(key, value);
+  }
+
+  delete(key: string): void {
+    this.#route(key).delete(key);
+  }
+
+  #route(key: string): StateAccess {
+    return this.#overlays.get(key.slice(0, key.indexOf("\0") + 1)) ?? this.#state;
+  }
+
+  advance(pass: Pass, piece: Portion): void {
+    const state = this.#state;
+    const change = this.#changes.get(pass.collection) as CollectionChange;
+    const marks = newFormKey(change.name, "");
+    let marked = findFirstKey(state, marks, pass.cursor);
+    this.#record.entries += advancePass(state, pass, piece, (key, stored) => {
+      if (key === marked) {
+        state.delete(marks + key);
+        marked = findFirstKey(state, marks, key);
+        return;
+      }
+      const value = convertStored(change, key, stored);
+      if (change.convert) state.put(change.prefix + key, value);
+      if (change.addsVersions) recordPendingVersion(state, change.name, key, value);
+    });
+  }
+}
+
+function convertStored(change: CollectionChange, key: string, stored: Uint8Array): Uint8Array {
+  return change.convert ? convertValue(change, parseValue(stored), decodeEntryKey(key)) : stored;
+}
+
+/** Reads a range of the keys with the prefix `shown` under the prefix `stored`. */
+function readMoved(state: StateAccess, shown: string, stored: string, ...[start, end, limit, reverse]: Bounds): Rows {
+  const until = end?.startsWith(shown) === true ? end.slice(shown.length) : "\xff";
+  const rows = state.range(stored + start.slice(shown.length), stored + until, limit, reverse);
+  return rows.map(({ key, value }) => ({ key: shown + key.slice(stored.length), value }));
+}
+
+/** Entries that are converted on read ahead of the cursor. A write there leaves a mark, which goes with its entry. */
+class ConvertedEntries implements StateAccess {
+  readonly #state: StateAccess;
+  readonly #change: CollectionChange;
+  readonly #pass: Pass;
+  readonly #marks: string;
+
+  constructor(state: StateAccess, change: CollectionChange, pass: Pass) {
+    this.#state = state;
+    this.#change = change;
+    this.#pass = pass;
+    this.#marks = newFormKey(change.name, "");
+  }
+
+  get(place: string): Uint8Array | undefined {
+    const stored = this.#state.get(place);
+    const key = stored && this.#findKeyAhead(place);
+    return !key || this.#state.get(this.#marks + key) ? stored : convertStored(this.#change, key, stored);
+  }
+
+  range(...bounds: Bounds): Rows {
+    const change = this.#change;
+    const rows = this.#state.range(...bounds);
+    const [, , , reverse] = bounds;
+    const [first, last] = [rows.at(reverse ? -1 : 0)?.key, rows.at(reverse ? 0 : -1)?.key];
+    if (first === undefined) return rows;
+    const marks = readMoved(this.#state, change.prefix, this.#marks, first, `${last}\0`, rows.length);
+    const marked = new Set(marks.map(({ key }) => key));
+    return rows.map((row) => {
+      const key = this.#findKeyAhead(row.key);
+      if (key === undefined || marked.has(row.key)) return row;
+      // A reader of keys, or of the first rows alone, pays for no further conversion.
+      return {
+        key: row.key,
+        get value() {
+          return convertStored(change, key, row.value);
+        },
+      };
+    });
+  }
+
+  put(place: string, value: Uint8Array): void {
+    const key = this.#findKeyAhead(place);
+    this.#state.put(place, value);
+    if (key) this.#state.put(this.#marks + key, utf8("true"));
+  }
+
+  delete(place: string): void {
+    const key = this.#findKeyAhead(place);
+    this.#state.delete(place);
+    if (key) this.#state.delete(this.#marks + key);
+  }
+
+  #findKeyAhead(place: string): string | undefined {
+    const key = place.slice(this.#change.prefix.length);
+    return isAhead(this.#pass, key) ? key : undefined;
+  }
+}
+
+/** Rows or numbers of an index that stay in its shadow until the old ones are deleted. While they move, each is in one of both. */
+class ShadowedRows implements StateAccess {
+  readonly #state: StateAccess;
+  readonly #shadow: string;
+  readonly #prefix: string;
+  readonly #isMoving: boolean;
+
+  constructor(state: StateAccess, sweep: Sweep, prefix: string, isMoving: boolean) {
+    this.#state = state;
+    this.#shadow = sweep.prefix;
+    this.#prefix = prefix;
+    this.#isMoving = isMoving;
+  }
+
+  get(key: string): Uint8Array | undefined {
+    return this.#state.get(this.#toShadow(key)) ?? (this.#isMoving ? this.#state.get(key) : undefined);
+  }
+
+  range(...bounds: Bounds): Rows {
+    const rows = readMoved(this.#state, this.#prefix, this.#shadow, ...bounds);
+    if (!this.#isMoving) return rows;
+    const [, , limit, reverse] = bounds;
+    const merged = [...this.#state.range(...bounds), ...rows].sort((a, b) => (a.key < b.key ? -1 : 1));
+    return (reverse ? merged.reverse() : merged).slice(0, Math.ceil(limit));
+  }
+
+  put(key: string, value: Uint8Array): void {
+    if (this.#isMoving) this.#state.delete(this.#toShadow(key));
+    this.#state.put(this.#isMoving ? key : this.#toShadow(key), value);
+  }
+
+  delete(key: string): void {
+    this.#state.delete(this.#toShadow(key));
+    if (this.#isMoving) this.#state.delete(key);
+  }
+
+  #toShadow(key: string): string {
+    return this.#shadow + key.slice(this.#prefix.length);
+  }
+}

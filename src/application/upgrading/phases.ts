@@ -1,0 +1,103 @@
+/** Leads one migration through its phases: building, the switch, and converting. */
+import { utf8 } from "../../../base/bytes.ts";
+import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
+import { deferVersions, endDeferral } from "../history/pendingVersions.ts";
+import { Recorder } from "../history/recorder.ts";
+import { VERSION_KEY } from "../indexes.ts";
+import { badEntryKey, BuildingState } from "./building.ts";
+import { type Changes, isRewritten } from "./changes.ts";
+import { ConvertingState } from "./converting.ts";
+import { CONVERTING_SUFFIX, isUnfinished, type MigrationRecord, readStateVersion } from "./progress.ts";
+import type { Upgrade } from "./upgrade.ts";
+import { advanceSweep, beginPass, findFirstKey, type Portion } from "./walks.ts";
+
+export interface Plan {
+  readonly upgrade: Upgrade;
+  readonly changes: Changes;
+}
+
+/** The version and the code that the chain names. */
+export type Goal = Pick<MigrationRecord, "target" | "code">;
+
+export function beginBuilding(state: StateAccess, { upgrade, changes }: Plan, goal: Goal): MigrationRecord {
+  const all = [...changes.values()];
+  const walked = all.filter((each) => isRewritten(each) || each.indexes.length > 0 || each.total !== undefined);
+  const record: MigrationRecord = {
+    from: readStateVersion(state),
+    version: upgrade.version,
+    ...goal,
+    phase: "building",
+    entries: 0,
+    converted: all.filter(({ convert }) => convert !== undefined).map(({ name }) => name),
+    passes: walked.map(({ name }) => beginPass(state, name)),
+    sweeps: all.flatMap(({ dropped }) => dropped.map((prefix) => ({ prefix }))),
+    built: walked.flatMap(({ name, added }) => [...added, badEntryKey(name, "")]),
+  };
+  // Code that has dropped an index without a new version has left its rows behind.
+  if (record.built.some((prefix) => findFirstKey(state, prefix) !== undefined)) abandonBuilding(record);
+  return record;
+}
+
+export function abandonBuilding(record: MigrationRecord): void {
+  record.isAbandoned = true;
+  record.entries = 0;
+  record.passes = [];
+  record.sweeps = record.built.map((prefix) => ({ prefix }));
+}
+
+/**
+ * Works until the portion is full or the migration ends.
+ * @param plan undefined if building is abandoned
+ * @returns whether it has ended
+ */
+export function advanceMigration(
+  state: StateAccess,
+  record: MigrationRecord,
+  plan: Plan | undefined,
+  piece: Portion,
+  place: MigrationPlace,
+): boolean {
+  while (!piece.isFull) {
+    const pass = record.passes.find(isUnfinished);
+    if (plan && pass) openPhase(state, record, plan.changes).advance(pass, piece);
+    else if (plan && record.phase === "building") {
+      new BuildingState(state, record, plan.changes).requireConvertible(piece);
+      if (piece.admit(() => `setUp of version ${record.version}`)) switchVersion(state, record, plan, place);
+    } else if (record.sweeps.length > 0) advanceSweep(state, record.sweeps, piece);
+    else {
+      for (const { collection } of record.passes)
+        if (plan?.changes.get(collection)?.addsVersions) endDeferral(state, collection);
+      if (plan) state.put(VERSION_KEY, utf8(`${record.version}`));
+      return true;
+    }
+  }
+  return false;
+}
+
+/** Gives the state as the serving version sees it. */
+export function openPhase(
+  state: StateAccess,
+  record: MigrationRecord,
+  changes: Changes,
+): BuildingState | ConvertingState {
+  return new (record.phase === "building" ? BuildingState : ConvertingState)(state, record, changes);
+}
+
+function switchVersion(state: StateAccess, record: MigrationRecord, plan: Plan, place: MigrationPlace): void {
+  const { upgrade, changes } = plan;
+  const rewritten = [...changes.values()].filter(isRewritten);
+  const cause = { ...place, version: upgrade.version };
+  const recorder = new Recorder(cause);
+  record.phase = "converting";
+  record.switched = { height: place.height, time: place.time };
+  record.entries = 0;
+  record.built = [];
+  record.passes = rewritten.map(({ name }) => beginPass(state, name));
+  for (const { name, beginsHistory, addsVersions } of rewritten) {
+    if (beginsHistory) recorder.beginHistory(state, name, upgrade.isNewPart(name));
+    if (addsVersions) deferVersions(state, name, cause);
+  }
+  upgrade.setUp(new ConvertingState(state, record, changes), PIECE_RULES, place);
+  state.put(VERSION_KEY, utf8(`${upgrade.version}${CONVERTING_SUFFIX}`));
+}

@@ -1,0 +1,153 @@
+/**
+ * The record of a migration that runs in the background. Nodes read it without running code. The state has these keys only
+ * while a migration is unfinished, and no index has a name that begins with `_`:
+ *
+ *     \0migration                 the record, as JSON
+ *     shipments#_bad\0 KEY        building: the entry was written behind the cursor, and its conversion throws
+ *     shipments#_new\0 KEY        converting: the entry was written ahead of the cursor, so it has the new form
+ *     shipments._0\0 VALUE KEY    the shadow of the first index, if its rows change; its numbers are in shipments#_0
+ */
+import { exactText, fromUtf8 } from "../../../base/bytes.ts";
+import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
+import { findFailedCall } from "../../../chain/execution/failedCalls.ts";
+import { countKey, VERSION_KEY } from "../indexes.ts";
+
+export const MIGRATION_KEY = "\0migration";
+
+/** The scheduled call that does the next piece. */
+export const MIGRATION_CALL = { key: "cairn/migration", name: "cairn.migrate", input: {} } as const;
+
+/** A walk through the entries that a collection had when the walk began. Its keys are encoded. */
+export interface Pass {
+  readonly collection: string;
+  /** The last key that is done; empty at first. */
+  cursor: string;
+  /** The last key to do. Writes take care of later keys, so appends cannot outrun the cursor. */
+  readonly last: string;
+  /** The index whose shadow the pass builds, and nothing else. */
+  readonly shadow?: string;
+}
+
+/** A walk that deletes the keys with a prefix. */
+export interface Sweep {
+  readonly prefix: string;
+  /** The prefix under which the keys are written again. */
+  readonly into?: string;
+  /** The key with which it goes on. */
+  start?: string;
+}
+
+export interface MigrationRecord {
+  /** The migration leads from the version `from` to `version`. */
+  readonly from: number;
+  readonly version: number;
+  /** The version and the code that the chain names. */
+  target: number;
+  code?: string | undefined;
+  /** The version `from` serves while building, and `version` while converting. */
+  phase: "building" | "converting";
+  /** Number of entries that the phase has done. */
+  entries: number;
+  /** Collections that have a converter. */
+  readonly converted: readonly string[];
+  passes: Pass[];
+  /** The sweeps that follow the passes. */
+  sweeps: Sweep[];
+  /** Prefixes of all keys that building may have written. */
+  built: string[];
+  /** Set while those keys are deleted, because other code has come. Building then begins again. */
+  isAbandoned?: true;
+  /** The block in which `version` has begun to serve. */
+  switched?: { readonly height: number; readonly time?: number | undefined };
+}
+
+export interface MigrationProgress extends Readonly<MigrationRecord> {
+  /** The collection and the cursor of the present pass; undefined after the last one. */
+  readonly collection: string | undefined;
+  readonly cursor: string | undefined;
+  /** Why the migration stands still. The message names the collection and the key. */
+  readonly failure: { readonly code: string; readonly message: string } | undefined;
+}
+
+type Readable = Pick<StateView, "get">;
+
+/** Reads the unfinished migration, if there is one. Code may have stored anything under its key. */
+export function readMigration(state: Readable): MigrationProgress | undefined {
+  const stored = state.get(MIGRATION_KEY);
+  const record = stored && parseRecord(stored);
+  if (record === undefined) return undefined;
+  const pass = record.passes.find(isUnfinished);
+  const failed = findFailedCall(state as StateView, MIGRATION_CALL.key);
+  const failure = failed && { code: failed.code, message: failed.message };
+  return { ...record, collection: pass?.collection, cursor: pass?.cursor, failure };
+}
+
+function parseRecord(stored: Uint8Array): MigrationRecord | undefined {
+  try {
+    const record = JSON.parse(fromUtf8(stored) ?? "") as MigrationRecord;
+    const texts = record.passes.flatMap(({ collection, cursor, last }) => [collection, cursor, last]);
+    const isValid =
+      [record.from, record.version, record.target, record.entries].every(Number.isSafeInteger) &&
+      ["building", "converting"].includes(record.phase) &&
+      [texts, record.converted].every((list) => list.every((text) => typeof text === "string"));
+    return isValid ? record : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export function isUnfinished(pass: Pass): boolean {
+  return pass.cursor < pass.last;
+}
+
+/** Whether a pass has yet to come to an encoded key. */
+export function isAhead(pass: Pass, key: string): boolean {
+  return key > pass.cursor && key <= pass.last;
+}
+
+/** The key that marks an entry which was written ahead of the cursor while converting. */
+export function newFormKey(collection: string, key: string): string {
+  return countKey(collection, "_new", key);
+}
+
+/**
+ * Whether a stored entry is as the version `from` has left it, although the next version serves. The entry then has the old
+ * form if its collection is `converted`, and its stored history lacks the version that the migration adds.
+ * @param key the encoded key, without the collection's prefix
+ */
+export function awaitsRewrite(state: Readable, migration: MigrationRecord, collection: string, key: string): boolean {
+  return (
+    migration.phase === "converting" &&
+    migration.passes.some((pass) => pass.collection === collection && isAhead(pass, key)) &&
+    state.get(newFormKey(collection, key)) === undefined
+  );
+}
+
+/** Finds the version that serves operations and queries while the chain names the version `named`. */
+export function findServingVersion(state: Readable, named: number): number {
+  const migration = named > 1 ? readMigration(state) : undefined;
+  if (migration === undefined) return named;
+  return migration.phase === "building" ? migration.from : migration.version;
+}
+
+/** Reads the version of the application whose form the state shows. */
+export function readStateVersion(state: Readable): number {
+  const stored = state.get(VERSION_KEY);
+  return stored === undefined ? 1 : Number(fromUtf8(stored));
+}
+
+/** Follows the stored version while converting. The number stays the same, and {@link isSettled} needs only one read. */
+export const CONVERTING_SUFFIX = ".0";
+
+/** Whether the migration to a version above 1 has ended, and no later version has begun to serve. */
+export function isSettled(state: Readable, version: number): boolean {
+  const stored = state.get(VERSION_KEY);
+  return stored !== undefined && exactText(stored) === `${version}`;
+}
+
+export const MIGRATION_MISSING = "MIGRATION_MISSING";
+
+/** Fails a call of code that cannot go on with the unfinished migration. */
+export function refuseCode(message: string): never {
+  throw new TransactionFailed(MIGRATION_MISSING, message);
+}

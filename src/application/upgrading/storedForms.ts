@@ -1,0 +1,32 @@
+/** Questions of readers that show stored bytes without running code, while a migration rewrites the entries. */
+import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { ConvertingState } from "./converting.ts";
+import { awaitsRewrite, isUnfinished, readMigration } from "./progress.ts";
+
+type Readable = Pick<StateView, "get">;
+
+/** Whether some entries or histories are stored as an earlier version than the serving one has left them. */
+export function hasMixedForms(state: Readable): boolean {
+  const migration = readMigration(state);
+  return migration?.phase === "converting" && migration.passes.some(isUnfinished);
+}
+
+/** Shows the indexes of the serving version, whose rows may still be in their shadows. Entries stay as they are stored. */
+export function viewIndexes(state: StateView): StateView {
+  const migration = readMigration(state);
+  if (migration?.phase !== "converting") return state;
+  return new ConvertingState(state as StateAccess, { ...migration, passes: [] }, new Map());
+}
+
+/** Makes a function that tells whether the entry under a key of the state still has the earlier version's form. */
+export function makeOldFormTest(state: Readable): (key: string) => boolean {
+  const migration = readMigration(state);
+  if (migration === undefined) return () => false;
+  return (key) => {
+    const collection = key.slice(0, key.indexOf("\0"));
+    return (
+      migration.converted.includes(collection) &&
+      awaitsRewrite(state, migration, collection, key.slice(collection.length + 1))
+    );
+  };
+}

@@ -1,0 +1,84 @@
+/** The way from one version of an application to the next, and its migration in one step. */
+import { utf8 } from "../../../base/bytes.ts";
+import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
+import { type Collection, StoredCollection } from "../collection.ts";
+import { isVersioned, versionedIn } from "../history/declarations.ts";
+import type { Converters } from "../history/forms.ts";
+import { Recorder } from "../history/recorder.ts";
+import { VersionedCollection } from "../history/versionedCollection.ts";
+import { forget, VERSION_KEY } from "../indexes.ts";
+import { keptOf, type Parts } from "../parts.ts";
+
+export type Steps = Generator<void, void, undefined>;
+
+export interface Upgrade {
+  readonly version: number;
+  /** The parts of the version before, and of this one. */
+  readonly before: Parts;
+  readonly parts: Parts;
+  readonly migrate: ((state: never) => Iterator<unknown>) | undefined;
+  /** The functions that `migrate` applies to each entry; undefined if it is the application's own generator. */
+  readonly converters: Converters | undefined;
+  findEarlierPart(name: string): Parts[string] | undefined;
+  /** Whether no earlier version can have stored entries under this name. */
+  isNewPart(name: string): boolean;
+  /** @param plain names of collections whose indexes are not kept */
+  makeState(
+    state: StateAccess,
+    rules: number,
+    findRecorder: (name: string) => Recorder | undefined,
+    plain: readonly string[],
+  ): object;
+  /** Runs the version's own functions of `setUp`. */
+  setUp(state: StateAccess, rules: number, place: MigrationPlace | undefined): void;
+}
+
+export function listBegunHistories(upgrade: Upgrade): string[] {
+  return versionedIn(upgrade.parts).filter((name) => !isVersioned(upgrade.findEarlierPart(name)));
+}
+
+export function* migrateInOneStep(
+  upgrade: Upgrade,
+  state: StateAccess,
+  rules: number,
+  place: MigrationPlace | undefined,
+): Steps {
+  const { version, before, parts } = upgrade;
+  // An index is made anew, unless the earlier version has defined this very one. That happens after the migration,
+  // since an index may not understand entries of the earlier version.
+  const remade = Object.keys({ ...before, ...parts }).filter((name) => keptOf(before, name) !== keptOf(parts, name));
+  for (const name of remade) yield* forget(state, name);
+  // A new history begins with the entries as the migration leaves them.
+  const recorder = new Recorder(place && { ...place, version });
+  const begun = listBegunHistories(upgrade);
+  const migrated = upgrade.makeState(state, rules, (name) => (begun.includes(name) ? undefined : recorder), remade);
+  yield* runSteps(upgrade.migrate?.(migrated as never));
+  for (const [name, each] of Object.entries(migrated))
+    if (each instanceof VersionedCollection && before[name] === parts[name]) each.noteIfSpared(version);
+  for (const name of begun) {
+    recorder.beginHistory(state, name, upgrade.isNewPart(name));
+    yield* new VersionedCollection(name, state, undefined, rules, recorder).recordAll();
+  }
+  for (const name of remade) yield* new StoredCollection(name, state, keptOf(parts, name), rules).fill();
+  upgrade.setUp(state, rules, place);
+  state.put(VERSION_KEY, utf8(String(version)));
+}
+
+/** Converts each entry of some collections. */
+export function* convertEach(
+  converters: Readonly<Record<string, (value: unknown, key: string) => unknown>>,
+  state: Readonly<Record<string, Collection<unknown>>>,
+): Steps {
+  for (const [name, convert] of Object.entries(converters)) {
+    const entries = state[name] as Collection<unknown>;
+    for (const [key, value] of entries.entries()) {
+      entries.set(key, convert(value, key));
+      yield;
+    }
+  }
+}
+
+/** Goes through an iterator that may be absent. */
+export function* runSteps(steps: Iterator<unknown> | undefined): Steps {
+  if (steps !== undefined) for (let step = steps.next(); step.done !== true; step = steps.next()) yield;
+}

@@ -1,0 +1,58 @@
+/** Moves the cursors of a migration through the state, as far as a piece allows. */
+import { utf8 } from "../../../base/bytes.ts";
+import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { collectionPrefix } from "../collection.ts";
+import type { Piece } from "../jobs/pieces.ts";
+import { decodeEntryKey } from "./changes.ts";
+import { MIGRATION_KEY, type MigrationRecord, type Pass, type Sweep } from "./progress.ts";
+
+/** The work that is done at a time: a piece, or a step of the upgrade's block. */
+export type Portion = Pick<Piece, "rows" | "admit" | "isFull">;
+
+export function saveRecord(state: StateAccess, record: MigrationRecord): void {
+  state.put(MIGRATION_KEY, utf8(JSON.stringify(record)));
+}
+
+/** Finds the first key with a prefix from `start` on, and gives it without the prefix. */
+export function findFirstKey(state: StateView, prefix: string, start = ""): string | undefined {
+  return state.range(prefix + start, `${prefix}\xff`, 1)[0]?.key.slice(prefix.length);
+}
+
+export function beginPass(state: StateView, collection: string): Pass {
+  const prefix = collectionPrefix(collection);
+  const [last] = state.range(prefix, `${prefix}\xff`, 1, true);
+  return { collection, cursor: "", last: last?.key.slice(prefix.length) ?? "" };
+}
+
+export function labelEntry(collection: string, key: string): string {
+  return `entry ${JSON.stringify(decodeEntryKey(key))} of ${collection}`;
+}
+
+/** @param visit gets the encoded key and the stored value @returns the number of entries that it has visited */
+export function advancePass(
+  state: StateView,
+  pass: Pass,
+  piece: Portion,
+  visit: (key: string, value: Uint8Array) => void,
+): number {
+  const prefix = collectionPrefix(pass.collection);
+  const label = (key: string): string => labelEntry(pass.collection, key.slice(prefix.length));
+  let count = 0;
+  for (const row of piece.rows(state, `${prefix}${pass.cursor}\0`, `${prefix}${pass.last}\0`, label)) {
+    visit((pass.cursor = row.key.slice(prefix.length)), row.value);
+    count++;
+  }
+  if (!piece.isFull) pass.cursor = pass.last;
+  return count;
+}
+
+/** Advances the first sweep, and takes it off the list when it is done. */
+export function advanceSweep(state: StateAccess, sweeps: Sweep[], piece: Portion): void {
+  const sweep = sweeps[0] as Sweep;
+  const { prefix, into, start = prefix } = sweep;
+  for (const row of piece.rows(state, start, `${prefix}\xff`, () => `a row of ${prefix.slice(0, -1)}`)) {
+    state.delete((sweep.start = row.key));
+    if (into !== undefined) state.put(into + row.key.slice(prefix.length), row.value);
+  }
+  if (!piece.isFull) sweeps.shift();
+}

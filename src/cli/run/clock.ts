@@ -1,0 +1,53 @@
+/** `cairn clock`: shows the clock of `cairn dev`, or moves it forward. */
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { CALL_BLOCKS_MAX, readClockFile, writeClockFile } from "../../node/devClock.ts";
+import { timeText } from "../../system/shownText.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { parseTime } from "../input.ts";
+import { printError, printResult } from "../terminal.ts";
+
+const READ_EVERY_MS = 50;
+
+export async function clockCommand(
+  to: string | undefined,
+  flags: { readonly dir: string; readonly json?: boolean },
+): Promise<ExitStatus> {
+  const dir = join(flags.dir, "node0");
+  let clock = await awaitArrival(
+    dir,
+    "only the chain of cairn dev has a clock that moves; start it, or name its --dir",
+  );
+  if (to !== undefined) {
+    const now = Date.now() + clock.aheadMs;
+    const forwardMs = parseTime("clock", to, now) - now;
+    if (forwardMs < 0) {
+      const remedy = `to begin again at the present, stop cairn dev and delete ${flags.dir}`;
+      throw new CliError(EXIT.no, `the clock shows ${timeText(now)}, and cannot go back; ${remedy}`);
+    }
+    writeClockFile(dir, { ...clock, aheadMs: clock.aheadMs + forwardMs, status: "moving" });
+    clock = await awaitArrival(dir, "the clock moves on when that node starts again");
+    if (clock.status === "jumped")
+      printError(`warning: after ${CALL_BLOCKS_MAX} blocks the clock has jumped, so the remaining calls run late`);
+  }
+  const { aheadMs } = clock;
+  return printResult(flags, { time: Date.now() + aheadMs, aheadMs }, ({ time }) => `the clock shows ${timeText(time)}`);
+}
+
+/** Waits until no move is under way. Throws CliError 3 unless the node runs. */
+async function awaitArrival(dir: string, remedy: string) {
+  for (; ; await sleep(READ_EVERY_MS)) {
+    const clock = readClockFile(dir);
+    if (clock === undefined || !isRunning(clock.pid))
+      throw new CliError(EXIT.unreachable, `no node of cairn dev runs in ${dir}: ${remedy}`);
+    if (clock.status !== "moving") return clock;
+  }
+}
+
+function isRunning(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}

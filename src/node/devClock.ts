@@ -1,0 +1,100 @@
+/**
+ * The clock of the node of `cairn dev`, which `cairn clock` moves ahead of the machine's. The two talk through a file in the
+ * node's directory, so no request from the network can move a clock.
+ */
+import { join } from "node:path";
+import { z } from "zod";
+import type { Ledger } from "../../chain/ledger.ts";
+import type { GenesisFile } from "../directory/genesisFile.ts";
+import { readJsonValue } from "../system/textFile.ts";
+import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
+
+export const DEV_CHAIN_NAME = "dev";
+/** Most blocks that one move or one replay spends on running calls at their own times. Calls may repeat every second. */
+export const CALL_BLOCKS_MAX = 2_000;
+
+const CLOCK_FILE = "dev-clock.json";
+const READ_EVERY_MS = 100;
+/** A call that is due within this time, such as the next piece of a job, runs before the clock goes on. */
+const DUE_WITHIN_MS = 5;
+
+const clockFileSchema = z.object({
+  /** The process of the node. */
+  pid: z.int().positive(),
+  aheadMs: z.int().nonnegative(),
+  /** `jumped`: the clock has arrived, but has not stopped at every call. */
+  status: z.enum(["moving", "arrived", "jumped"]),
+});
+type ClockFile = z.infer<typeof clockFileSchema>;
+
+/** @returns undefined if the file is missing or damaged */
+export function readClockFile(dir: string): ClockFile | undefined {
+  try {
+    return clockFileSchema.parse(readJsonValue(join(dir, CLOCK_FILE)));
+  } catch {
+    return undefined;
+  }
+}
+
+export function writeClockFile(dir: string, content: ClockFile): void {
+  writeWhole(join(dir, CLOCK_FILE), jsonFileText(content));
+}
+
+/** Whether `cairn dev` has made the chain. No other chain may have such a clock, because its time never goes back. */
+export function isDevChain({ name, producers, terms }: GenesisFile): boolean {
+  return name === DEV_CHAIN_NAME && producers.length === 1 && terms.code === undefined;
+}
+
+export class DevClock {
+  aheadMs = 0;
+  readonly #dir: string;
+  readonly #findLedger: () => Ledger;
+  readonly #onMoved: () => void;
+  /** The height at which the present move began. */
+  #firstHeight: number | undefined;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(dir: string, findLedger: () => Ledger, onMoved: () => void) {
+    this.#dir = dir;
+    this.#findLedger = findLedger;
+    this.#onMoved = onMoved;
+  }
+
+  /** Begins at the newest block, and moves on to the time of the last run. */
+  start(): void {
+    this.aheadMs = Math.max(0, this.#findLedger().head.block.header.time - Date.now());
+    const aheadMs = Math.max(this.aheadMs, readClockFile(this.#dir)?.aheadMs ?? 0);
+    writeClockFile(this.#dir, { pid: process.pid, aheadMs, status: "moving" });
+    this.#poll();
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer);
+  }
+
+  #poll(): void {
+    const wanted = readClockFile(this.#dir);
+    const isMoving = wanted?.status === "moving";
+    this.#timer = setTimeout(() => this.#poll(), isMoving ? 1 : READ_EVERY_MS);
+    if (!isMoving) return;
+    this.#advance(wanted);
+    // The replica reads the clock at most once a millisecond, so one call after a jump would not be enough.
+    this.#onMoved();
+  }
+
+  /** Goes on to the next scheduled call, once those before it have run. */
+  #advance(wanted: ClockFile): void {
+    const { head, irreversible, blockBuilder, nextCallTime } = this.#findLedger();
+    this.#firstHeight ??= head.height;
+    const jumps = head.height >= this.#firstHeight + CALL_BLOCKS_MAX;
+    const callAheadMs = jumps ? Number.POSITIVE_INFINITY : nextCallTime - Date.now();
+    const isBusy = !jumps && (blockBuilder !== undefined || head !== irreversible);
+    if (isBusy || callAheadMs <= this.aheadMs + DUE_WITHIN_MS) return;
+    if (this.aheadMs < wanted.aheadMs) {
+      this.aheadMs = Math.min(callAheadMs, wanted.aheadMs);
+      return;
+    }
+    this.#firstHeight = undefined;
+    writeClockFile(this.#dir, { ...wanted, status: jumps ? "jumped" : "arrived" });
+  }
+}

@@ -1,0 +1,191 @@
+/**
+ * Runs the pieces of a background migration through all its phases. Each walk has a budget. When half of that is used, the
+ * cursor jumps ahead between pieces, so that the rest of a large collection is sampled evenly.
+ */
+import { callWithKey } from "../../../chain/execution/schedule.ts";
+import type { BackgroundTrial } from "../../api/upgrade.ts";
+import { collectionPrefix } from "../../application/collection.ts";
+import { placedText } from "../../application/faultMessages.ts";
+import {
+  isUnfinished,
+  MIGRATION_CALL,
+  type MigrationProgress,
+  type Pass,
+  readMigration,
+} from "../../application/upgrading/progress.ts";
+import { saveRecord } from "../../application/upgrading/walks.ts";
+import type { StateCopy, Survey } from "./stateCopy.ts";
+import type { TrialChain } from "./trialChain.ts";
+
+/** Processor time, and memory for writes. */
+interface Budget {
+  readonly ms: number;
+  readonly bytes: number;
+}
+
+/** The passes of a building phase share this budget. */
+const BUDGET: Budget = { ms: 3_000, bytes: 24 * 2 ** 20 };
+/** Factor by which a busy machine may stretch that time. */
+const BUSY_TIMES = 2;
+/** Parts of the budget for the other walks. They find few faults, and run mainly to be timed. */
+const SHARES = { building: 1, converting: 0.3, sweep: 0.05 } as const;
+/** Memory that a written key takes besides its bytes. */
+const KEY_BYTES = 200;
+/** A piece ends before an entry that throws. The cursor reaches that entry within this many pieces. */
+const APPROACH_PIECES = 12;
+/** Factor from the time of the pieces here to their time on an idle chain, where voters execute after the leader. */
+const CHAIN_TIMES = 3;
+
+/** A pass or a sweep, and what the trial has spent on it. */
+interface Walk {
+  readonly survey: Survey;
+  readonly budget: Budget;
+  readonly isBeforeSwitch: boolean;
+  /** Undefined for a sweep. */
+  readonly collection: string | undefined;
+  readonly phase: MigrationProgress["phase"];
+  rows: number;
+  ms: number;
+  elapsedMs: number;
+  bytes: number;
+  approaches: number;
+  isSampled: boolean;
+}
+
+export class BackgroundRun {
+  readonly #copy: StateCopy;
+  readonly #chain: TrialChain;
+  readonly #budget: Budget;
+  readonly #walks = new Map<string, Walk>();
+  /** The migration that stands still on the chain. The cursor never jumps over its entry. */
+  readonly #failed: MigrationProgress | undefined;
+  /** Collections whose conversion has left out entries. */
+  readonly #thinned = new Set<string>();
+
+  constructor(copy: StateCopy, chain: TrialChain, budget = BUDGET) {
+    this.#copy = copy;
+    this.#chain = chain;
+    this.#budget = budget;
+    const before = readMigration(copy.stored);
+    this.#failed = before?.failure && before;
+  }
+
+  /** @returns why the migration stands still; undefined if it ends */
+  run(): string | undefined {
+    const { state } = this.#copy;
+    for (let record = readMigration(state); record !== undefined; record = readMigration(state)) {
+      if (record.failure !== undefined) {
+        const { thrown } = this.#chain;
+        return `${record.failure.message}; ${thrown === undefined ? record.failure.code : placedText(thrown)}`;
+      }
+      if (callWithKey(state, MIGRATION_CALL.key) === undefined) return "this code does not continue it";
+      this.#runPiece(record);
+    }
+    return undefined;
+  }
+
+  summarize(): BackgroundTrial {
+    const walks = [...this.#walks.values()];
+    const estimateMs = (some: readonly Walk[]): number =>
+      Math.ceil(CHAIN_TIMES * some.reduce((sum, walk) => sum + walk.ms / (findCoverage(walk) || 1), 0));
+    const collections = new Map<string, BackgroundTrial["collections"][number]>();
+    for (const { collection: name, phase, survey, rows, isSampled } of walks)
+      if (name !== undefined && (phase === "building" || !collections.has(name)))
+        collections.set(name, { name, entries: survey.count, tried: isSampled ? rows : survey.count });
+    return {
+      switchMs: estimateMs(walks.filter(({ isBeforeSwitch }) => isBeforeSwitch)),
+      totalMs: estimateMs(walks),
+      counted: walks.every(({ survey }) => survey.isComplete),
+      collections: [...collections.values()],
+    };
+  }
+
+  #runPiece(before: MigrationProgress): void {
+    // A piece may do a small collection in passing.
+    for (const pass of before.passes.filter(isUnfinished)) this.#findWalk(before, pass);
+    const walk = this.#findWalk(before);
+    const [began, usedMs] = [performance.now(), readThreadMs()];
+    const written = this.#chain.runCall();
+    walk.ms += readThreadMs() - usedMs;
+    walk.elapsedMs += performance.now() - began;
+    for (const [key, value] of written) walk.bytes += KEY_BYTES + key.length + (value?.length ?? 0);
+    const after = readMigration(this.#copy.state);
+    if (after === undefined) return;
+    // A later version must not meet the entries that are left in the old form.
+    if (after.version !== before.version)
+      for (const collection of this.#thinned) this.#copy.hideStored(collectionPrefix(collection));
+    if (after.failure !== undefined || nameWalk(after) !== nameWalk(before)) return;
+    walk.rows += walk.collection === undefined ? written.size : after.entries - before.entries;
+    if (this.#chain.thrown === undefined || walk.approaches++ >= APPROACH_PIECES) this.#skipAhead(after, walk);
+  }
+
+  #skipAhead(record: MigrationProgress, walk: Walk): void {
+    const ms = Math.max(walk.ms, walk.elapsedMs / BUSY_TIMES);
+    const used = Math.max(ms / walk.budget.ms, walk.bytes / walk.budget.bytes);
+    const [pass, sweep] = [record.passes.find(isUnfinished), record.sweeps[0]];
+    if (pass !== undefined) {
+      const cursor = this.#chooseCursor(pass, walk.survey, 2 * used - 1);
+      if (cursor <= pass.cursor) return;
+      pass.cursor = cursor;
+      if (record.phase === "converting") this.#thinned.add(pass.collection);
+    } else if (sweep?.start !== undefined && used >= 1) this.#copy.hideStored(sweep.prefix);
+    else return;
+    walk.isSampled = true;
+    const { state } = this.#copy;
+    state.beginBlock(Number.MAX_SAFE_INTEGER);
+    saveRecord(state, record);
+    state.commitTransaction();
+    state.endBlock();
+  }
+
+  /** @param share part of the pass that should be behind the cursor */
+  #chooseCursor({ collection, cursor, last }: Pass, { landmarks }: Survey, share: number): string {
+    const wanted = share >= 1 ? last : (landmarks[Math.floor(share * landmarks.length)] ?? "");
+    const stop = this.#failed?.collection === collection ? (this.#failed.cursor ?? "") : "";
+    return cursor <= stop && stop < wanted ? stop : wanted;
+  }
+
+  #findWalk(record: MigrationProgress, pass = record.passes.find(isUnfinished)): Walk {
+    const name = nameWalk(record, pass);
+    const known = this.#walks.get(name);
+    if (known !== undefined) return known;
+    const { phase, passes, sweeps, version, target } = record;
+    const prefix = pass ? collectionPrefix(pass.collection) : sweeps[0]?.prefix;
+    // Only a conversion that the chain has begun is partly done.
+    const onChain = readMigration(this.#copy.stored);
+    const after = onChain?.phase === "converting" && onChain.version === version ? pass?.cursor : undefined;
+    const survey =
+      prefix === undefined ? { count: 0, landmarks: [], isComplete: true } : this.#copy.survey(prefix, after);
+    const share = pass ? SHARES[phase] / passes.length : SHARES.sweep;
+    const walk: Walk = {
+      survey,
+      budget: { ms: share * this.#budget.ms, bytes: share * this.#budget.bytes },
+      isBeforeSwitch: phase === "building" || version < target,
+      collection: pass?.collection,
+      phase,
+      rows: 0,
+      ms: 0,
+      elapsedMs: 0,
+      bytes: 0,
+      approaches: 0,
+      isSampled: pass !== undefined && this.#thinned.has(pass.collection),
+    };
+    this.#walks.set(name, walk);
+    return walk;
+  }
+}
+
+/** Reads the processor time of this thread. Early releases of Node.js 22 lack it, and get the elapsed time. */
+function readThreadMs(): number {
+  const usage = (process as { threadCpuUsage?: () => NodeJS.CpuUsage }).threadCpuUsage?.();
+  return usage === undefined ? performance.now() : (usage.user + usage.system) / 1_000;
+}
+
+function nameWalk({ version, phase, passes, sweeps }: MigrationProgress, pass = passes.find(isUnfinished)): string {
+  return JSON.stringify([version, phase, pass ? [pass.collection, pass.shadow] : sweeps[0]?.prefix]);
+}
+
+/** Finds the part of a walk that the trial has done. */
+function findCoverage({ isSampled, rows, survey }: Walk): number {
+  return isSampled ? Math.min(1, rows / survey.count) : 1;
+}

@@ -1,0 +1,85 @@
+/** The state of a trial: the node's database as of one block, below a layer in memory that is thrown away. */
+import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
+import { State } from "../../../chain/state/state.ts";
+import { type StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
+
+/** Number of stored keys from one landmark to the next. */
+const LANDMARK_KEYS = 500;
+const SURVEY_MAX_MS = 5_000;
+
+/** The stored keys of a range. */
+export interface Survey {
+  readonly count: number;
+  /** Keys at equal distances. */
+  readonly landmarks: readonly string[];
+  /** False if the time was over before the end of the range. */
+  readonly isComplete: boolean;
+}
+
+/** The changes that a migration would make to the entries of a collection. */
+export interface CollectionChange {
+  readonly name: string;
+  readonly added: number;
+  readonly changed: number;
+  readonly deleted: number;
+}
+
+type Database = Pick<StateReader, "get" | "range" | "countKeys">;
+
+export class StateCopy {
+  readonly state: State;
+  /** The state without the trial's writes. */
+  readonly stored: StateView;
+  readonly #database: Database;
+  readonly #hidden: string[] = [];
+  readonly #surveys = new Map<string, Survey>();
+
+  constructor(database: Database, height: number) {
+    this.#database = database;
+    const stored = (this.stored = stateReader(database));
+    const isHidden = (key: string): boolean => this.#hidden.some((prefix) => key.startsWith(prefix));
+    const get: StateView["get"] = (key) => (isHidden(key) ? undefined : stored.get(key));
+    const range: StateView["range"] = (start, ...rest) => (isHidden(start) ? [] : stored.range(start, ...rest));
+    this.state = new State({ get, range }, height);
+  }
+
+  /** Hides the keys with a prefix, except those that the trial has written. */
+  hideStored(prefix: string): void {
+    this.#hidden.push(prefix);
+  }
+
+  /** Surveys the keys with a prefix that follow `prefix + after`. Its landmarks lack the prefix. */
+  survey(prefix: string, after = ""): Survey {
+    const known = this.#surveys.get(prefix + after);
+    if (known !== undefined) return known;
+    const [end, until] = [fromBinaryString(`${prefix}\xff`), performance.now() + SURVEY_MAX_MS];
+    const landmarks: string[] = [];
+    let [count, isComplete] = [0, false];
+    while (!isComplete && performance.now() < until) {
+      const start = fromBinaryString(`${prefix}${landmarks.at(-1) ?? after}\0`);
+      const run = this.#database.countKeys(start, end, LANDMARK_KEYS);
+      count += run.count;
+      isComplete = run.count < LANDMARK_KEYS;
+      if (run.last !== null && !isComplete) landmarks.push(toBinaryString(run.last).slice(prefix.length));
+    }
+    const survey = { count, landmarks, isComplete };
+    this.#surveys.set(prefix + after, survey);
+    return survey;
+  }
+
+  /** Counts what the writes to these keys did to each collection. Indexes and the application's own notes do not count. */
+  countChanges(keys: Iterable<string>): CollectionChange[] {
+    const counts = new Map<string, { added: number; changed: number; deleted: number }>();
+    for (const key of keys) {
+      const name = /^([A-Za-z]\w*)\0/.exec(key)?.[1];
+      if (name === undefined) continue;
+      const [old, now] = [this.stored.get(key), this.state.get(key)];
+      if (old === now || (old !== undefined && now !== undefined && Buffer.compare(old, now) === 0)) continue;
+      const count = counts.get(name) ?? { added: 0, changed: 0, deleted: 0 };
+      counts.set(name, count);
+      count[old === undefined ? "added" : now === undefined ? "deleted" : "changed"]++;
+    }
+    return [...counts].map(([name, count]) => ({ name, ...count }));
+  }
+}

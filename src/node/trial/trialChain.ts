@@ -1,0 +1,59 @@
+/** The blocks of a trial: that of the upgrade, and then one for each scheduled call. */
+import { transactionId } from "../../../chain/block/transaction.ts";
+import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
+import { BlockExecution, type BlockPlace, type ExecutionSetting } from "../../../chain/execution/execution.ts";
+import { type BlockUndo, NO_STATE_HASH } from "../../../chain/state/state.ts";
+
+type Place = Pick<BlockPlace, "height" | "time" | "sets" | "setsBefore">;
+
+/** Small limits give calls only every second block. */
+const IDLE_BLOCKS_MAX = 4;
+
+export class TrialChain {
+  readonly #setting: Omit<ExecutionSetting, "duplicates">;
+  #next: Place;
+  #idleBlocks = 0;
+  /** The exception of the last call, also if a smaller attempt has then succeeded. */
+  thrown: unknown;
+
+  constructor(setting: Omit<ExecutionSetting, "duplicates">, first: Place) {
+    this.#setting = { ...setting, isTrial: true, threw: (error) => (this.thrown = error) };
+    this.#next = first;
+  }
+
+  /** @returns the keys that the block has written, and its times. `endMs` is the part after the last step */
+  runUpgrade(): { written: BlockUndo; durationMs: number; longestStepMs: number; endMs: number } {
+    const began = performance.now();
+    const block = this.#beginBlock();
+    let longestStepMs = 0;
+    for (let isDone = false; !isDone;) {
+      const stepBegan = performance.now();
+      isDone = block.prepare();
+      longestStepMs = Math.max(longestStepMs, performance.now() - stepBegan);
+    }
+    const preparedAt = performance.now();
+    const written = block.finish(NO_STATE_HASH).undo;
+    return { written, durationMs: performance.now() - began, longestStepMs, endMs: performance.now() - preparedAt };
+  }
+
+  /** Runs the call that comes next, if one is due. @returns the values that it has written */
+  runCall(): ReadonlyMap<string, Uint8Array | null> {
+    const block = this.#beginBlock();
+    this.thrown = undefined;
+    const call = block.nextCall();
+    if (call !== undefined) block.apply(call.bytes, transactionId(call.bytes), 0);
+    const written = this.#setting.state.blockChanges();
+    block.finish(NO_STATE_HASH);
+    this.#idleBlocks = block.count === 0 ? this.#idleBlocks + 1 : 0;
+    if (this.#idleBlocks > IDLE_BLOCKS_MAX) throw new Error("no block runs the next piece of the migration");
+    return written;
+  }
+
+  #beginBlock(): BlockExecution {
+    const place = this.#next;
+    const { height, time, sets } = place;
+    this.#next = { height: height + 1, time: time + 1, sets, setsBefore: sets };
+    const setting = { ...this.#setting, duplicates: new DuplicateWindow(0) };
+    return new BlockExecution(setting, { ...place, parentTime: time - 1, view: 0 });
+  }
+}

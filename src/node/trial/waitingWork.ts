@@ -1,0 +1,93 @@
+/** Checks the calls and requests that wait in a state against the code of an upgrade. */
+import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
+import { countFailedCalls, findFailedCall, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
+import { callAt, callWithKey, countCalls, QUEUE_KEYS, type WaitingCall } from "../../../chain/execution/schedule.ts";
+import { countRequests } from "../../accounts/v2/forecast.ts";
+import type { CheckedCalls, UpgradeTrial } from "../../api/upgrade.ts";
+import { checkWaitingCall } from "../../application/jobs/progress.ts";
+import { MIGRATION_CALL } from "../../application/upgrading/progress.ts";
+
+/** Time for each kind of work, ms. */
+const CHECKS_MS = 4_000;
+/** In the second half of that time, only operations with fewer checked calls are checked. */
+const OPERATION_CALLS = 200;
+const EXAMPLES_MAX = 5;
+const MESSAGE_CHARACTERS = 300;
+const PAGE_CALLS = 200;
+const FAILED_CALLS_MAX = 2_000;
+
+type Call = Pick<WaitingCall, "key" | "payload">;
+
+/** Repeating calls and the pieces of jobs are among the waiting calls. The piece of a migration does not count. */
+export function checkCalls(
+  application: Application,
+  state: StateView,
+  version: number,
+): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
+  const judge = ({ payload }: Call): string | undefined => {
+    const refusal = checkWaitingCall(application, state, payload, version);
+    // A strict application refuses unknown fields only in submitted transactions.
+    return refusal?.code === "UNKNOWN_FIELD" ? undefined : refusal?.message;
+  };
+  const waiting =
+    countCalls(state).reduce((sum, each) => sum + each) - (callWithKey(state, MIGRATION_CALL.key) ? 1 : 0);
+  const failed = countFailedCalls(state) - (findFailedCall(state, MIGRATION_CALL.key) ? 1 : 0);
+  return {
+    ...(waiting > 0 && { waitingCalls: judgeCalls(listWaitingCalls(state), waiting, judge) }),
+    ...(failed > 0 && { failedCalls: judgeCalls(listFailedCalls(state, FAILED_CALLS_MAX), failed, judge) }),
+  };
+}
+
+function judgeCalls(calls: Iterable<Call>, count: number, judge: (call: Call) => string | undefined): CheckedCalls {
+  const began = performance.now();
+  const byOperation = new Map<string, number>();
+  const examples = new Map<string, { key: string; message: string }>();
+  let [checked, refused] = [0, 0];
+  for (const call of calls) {
+    if (call.key === MIGRATION_CALL.key) continue;
+    const usedMs = performance.now() - began;
+    if (usedMs > CHECKS_MS) break;
+    const operation = call.payload.slice(0, call.payload.indexOf(":"));
+    const before = byOperation.get(operation) ?? 0;
+    if (usedMs > CHECKS_MS / 2 && before >= OPERATION_CALLS) continue;
+    byOperation.set(operation, before + 1);
+    checked++;
+    const message = judge(call)?.slice(0, MESSAGE_CHARACTERS);
+    if (message === undefined) continue;
+    refused++;
+    if (examples.size < EXAMPLES_MAX && !examples.has(message)) examples.set(message, { key: call.key, message });
+  }
+  return { count, checked, refused, examples: [...examples.values()] };
+}
+
+function* listWaitingCalls(state: StateView): Generator<Call, void, undefined> {
+  const readPage = (start: string) => state.range(start, QUEUE_KEYS.end, PAGE_CALLS);
+  for (let rows = readPage(QUEUE_KEYS.start); rows.length > 0; rows = readPage(`${rows.at(-1)?.key}\0`))
+    yield* rows.flatMap(({ key, value }) => callAt(key, value) ?? []);
+}
+
+/** @param state that after the upgrade's block @param from the version before it */
+export function checkRequests(
+  application: Application,
+  state: StateView,
+  context: QueryContext,
+  from: number,
+): UpgradeTrial["requests"] {
+  const until = performance.now() + CHECKS_MS;
+  let counted = true;
+  const ask = (name: string, input: unknown) => {
+    const answer = application.ask?.(name, input, state, context);
+    if (answer?.ok !== true || performance.now() < until) return answer;
+    const { next, ...page } = answer.value as { readonly next: unknown };
+    counted = next === undefined;
+    return { ...answer, value: page };
+  };
+  try {
+    const counts = countRequests(ask, from);
+    if (counts === undefined) return undefined;
+    return { ending: counts.ending, outlasting: counts.outlasting, partiesChecked: counts.arePartiesChecked, counted };
+  } catch {
+    // Code without the library may throw at an unknown query, or answer anything.
+    return undefined;
+  }
+}

@@ -1,0 +1,79 @@
+/** The findings of `cairn producers propose` about a background migration, and about the work that waits in the state. */
+import { execFile } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test, vi } from "vitest";
+import { writeProject } from "../../../tools/bench/project.ts";
+import { CAIRN } from "../../../tools/network/processes.ts";
+import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { start } from "./startedNode.ts";
+
+const root = scratchDirectory();
+const HEAD = `import { application, collection, fail, onlyScheduled, repeating } from "cairn-ledger/application";
+import { z } from "zod";`;
+const defineJob = (schema: string): string =>
+  `.job("audit", ${schema}, { over: (_, state) => state.loans, each: () => fail("CLOSED", "the books are closed") })`;
+writeProject(
+  root,
+  `${HEAD}
+export default application("loans", { loans: collection<number, number>() })
+  ${defineJob("z.object({})")}
+  .operation("remind", z.object({}), onlyScheduled, () => {})
+  .operation("accrue", z.object({}), repeating(3_600_000), () => {})
+  .operation("begin", z.object({}), (_, { loans, audit }, { schedule, time }) => {
+    for (let id = 0; id < 510; id++) loans.set(id, id);
+    for (const name of ["remind", "accrue"]) schedule("next " + name, time + 3_600_000, name, {});
+    audit.start("spring", {});
+  });`,
+);
+
+function cairn(line: string): Promise<string> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [CAIRN, ...line.split(" ")], { cwd: root }, (error, out, err) =>
+      resolve(`${out}${err}status ${error?.code ?? 0}`),
+    );
+  });
+}
+
+async function pack(name: string, rest: string): Promise<void> {
+  writeFileSync(
+    join(root, `${name}.ts`),
+    `${HEAD}\nimport first from "./application.ts";\nexport default first${rest};`,
+  );
+  expect(await cairn(`pack ${name}.ts --out ${name}.cairn`)).toMatch(/status 0$/);
+}
+
+test(
+  "The trial finds a faulty conversion and refused calls, and a proposal repairs the migration",
+  { timeout: 300_000 },
+  async () => {
+    await cairn("pack application.ts");
+    await cairn(`testnet net --producers 1 --base-port ${await reservePorts()} --application loans-1.cairn`);
+    const { client, url, api } = await start(join(root, "net/node0"));
+    const propose = (rest: string) => cairn(`producers propose net/node0 --url ${url} --application ${rest}`);
+    await client.for("loans").outcome({ begin: {} });
+
+    await pack(
+      "faulty",
+      `.nextVersion({}, { loans: (sum) => (sum === 3 ? fail("ODD", "a strange sum") : 100 * sum) })`,
+    );
+    const forced = await propose("faulty.cairn --force");
+    expect(forced).toMatch(/fails its trial: its migration stops: a strange sum.*entry 3 of loans/);
+    expect(forced).toContain("version 1 of the application serves until version 2 is built");
+    expect(forced).not.toContain("version 2 of the application is in force");
+    await vi.waitFor(() => expect(api.status().migration?.phase).toBe("failed"), 60_000);
+
+    const rated = "z.object({ rate: z.int() })";
+    const accrue = `.operation("accrue", ${rated}, repeating(3_600_000), () => {})`;
+    await pack("fixed", `.nextVersion({}, { loans: (sum) => 100 * sum })${defineJob(rated)}${accrue}`);
+    const refused = await propose("fixed.cairn");
+    expect(refused).toContain("the migration to version 2 has failed; it begins again");
+    expect(refused).toMatch(/operations with another input +accrue\n/);
+    expect(refused).toMatch(/refuses 1 of 2 waiting calls.*\n.* next accrue: .*rate/);
+    expect(refused).toMatch(/refuses 1 of 1 failed calls.*\n {2}cairn\/job\/audit\/spring: /);
+    expect(refused).toMatch(/status 1$/);
+
+    expect(await propose("fixed.cairn --force")).toMatch(/in the background\n.*\nloans +510 +\d+ +node0[^]*status 0$/);
+    await vi.waitFor(() => expect(api.status().migration).toBeUndefined(), 60_000);
+  },
+);

@@ -1,0 +1,176 @@
+/**
+ * Four producers upgrade the registry under load, to another form of its certificates and a new index. Meanwhile a producer is
+ * killed, a backup is restored, and a node joins by a snapshot. A fault is noted, and the soak goes on.
+ */
+import { cpSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { nodePorts } from "../../../src/directory/network.ts";
+import { messageOf } from "../../../src/system/systemError.ts";
+import { copyChain } from "../../../tools/bench/years/keptChains.ts";
+import { type Consortium, readKey } from "../../../tools/consortium/consortium.ts";
+import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
+import { stateDigest } from "../../../tools/network/stoppedNodes.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
+import type { SoakOptions, SoakReport } from "../underLoad.ts";
+import { checkFinalState } from "./finalState.ts";
+import { Issuers } from "./issuers.ts";
+import { provideRegistry, writeSecondVersion } from "./registry.ts";
+import { Timeline } from "./timeline.ts";
+
+const COMMAND_TIMEOUT_MS = 7_200_000;
+const CATCH_UP_TIMEOUT_MS = 900_000;
+/** A new node has to execute so many blocks of the producers. Each of them names the hash of the state. */
+const FOLLOWED_BLOCKS = 20;
+/** A node sizes its caches by its memory. On a large machine they would hold the whole state, and hide any other growth. */
+const AS_IF_4_GIB = "--import=data:text/javascript,process.constrainedMemory=()=>2**32";
+const KILL_AFTER_MS = 3_000;
+const PACKED = "registry-2.cairn";
+const SWITCHED = ["converting", "after"];
+
+export async function migrateUnderLoad(options: SoakOptions): Promise<SoakReport> {
+  const { entries, note } = options;
+  const kept = await provideRegistry({ ...options, dir: options.dir || scratchDirectory() });
+  const dir = scratchDirectory();
+  note(`  copying the chain to ${dir}, and starting it`);
+  const consortium = copyChain(kept, dir);
+  const operator = new Operator(consortium, options.port);
+  const { NODE_OPTIONS = "" } = process.env;
+  process.env.NODE_OPTIONS = `${NODE_OPTIONS} ${AS_IF_4_GIB}`;
+  try {
+    await Promise.all([operator.pack(), consortium.startAll()]);
+    const issuers = new Issuers(consortium);
+    await issuers.register();
+    const { figures, faults } = await measureUpgrade(operator, issuers, options);
+    note("  checking the state");
+    const network = new NetworkProcesses(operator.nodes.filter(({ running }) => running));
+    const isEqual = await network.awaitEqual(CATCH_UP_TIMEOUT_MS).catch(() => false);
+    for (const { running, node, stderr } of consortium.nodes)
+      if (!running) faults.push(`${node.name} has ended:\n${stderr.slice(-2_000)}`);
+    await network.endAll();
+    const digests = new Set(network.nodes.map(({ node }) => stateDigest(node.dir).digest));
+    if (!isEqual || digests.size > 1) faults.push("the nodes end with different chains or states");
+    faults.push(...checkFinalState(consortium.nodes[0].node.dir, entries, issuers.writes));
+    return { figures, faults };
+  } finally {
+    process.env.NODE_OPTIONS = NODE_OPTIONS;
+    await new NetworkProcesses(operator.nodes).endAll("SIGKILL");
+    for (const { node } of operator.nodes.filter(({ pid }) => pid !== undefined))
+      cpSync(`${node.dir}.log`, join(kept, "logs", `${node.name}.log`));
+  }
+}
+
+async function measureUpgrade(operator: Operator, issuers: Issuers, options: SoakOptions) {
+  const { seconds, note } = options;
+  const timeline = new Timeline([...operator.nodes], issuers.writes, note);
+  const [figures, faults] = [{}, [] as string[]];
+  const onFault = (error: unknown): void => {
+    faults.push(messageOf(error));
+    timeline.print(`FAULT ${messageOf(error)}`);
+  };
+  const attempt = async (name: string, work: () => Promise<unknown>): Promise<void> => {
+    const began = timeline.describeMoment();
+    timeline.print(`${name} begins`);
+    await work().catch(onFault);
+    timeline.print(`${name} has ended`);
+    figures[name] = `from ${began} to ${timeline.describeMoment()}`;
+  };
+  const disturbBuilding = async (): Promise<void> => {
+    await timeline.awaitPhase("building", ...SWITCHED);
+    // Otherwise nobody could tell whether the kill or the new code has caused a wait.
+    await sleep(KILL_AFTER_MS);
+    await attempt("kill and restart", () => operator.killProducer());
+    await attempt("backup and restore", () => operator.restoreBackup());
+  };
+  const disturbConverting = async (): Promise<void> => {
+    await timeline.awaitPhase(...SWITCHED);
+    await attempt("join by a snapshot", () => operator.joinBySnapshot());
+    await timeline.awaitPhase("after");
+  };
+
+  issuers.start(options, () => SWITCHED.includes(timeline.phase));
+  await sleep(seconds * 1_000);
+  timeline.beginProposal();
+  const works = [attempt("propose and approve", () => operator.upgrade(note)), disturbBuilding(), disturbConverting()];
+  await Promise.all(works.map((work) => work.catch(onFault)));
+  await sleep(seconds * 1_000);
+  await issuers.stop();
+  const measured = await timeline.stop();
+  return { figures: { ...measured.figures, ...figures }, faults: [...faults, ...measured.faults] };
+}
+
+/** Types the commands of all members. */
+class Operator {
+  /** The producers, and then the nodes that were added. */
+  readonly nodes: NodeProcess[];
+  readonly #home = scratchDirectory();
+  readonly #basePort: number;
+
+  constructor({ nodes }: Consortium, basePort: number) {
+    this.nodes = [...nodes];
+    this.#basePort = basePort;
+  }
+
+  async pack(): Promise<void> {
+    await this.#run("pack", writeSecondVersion(this.#home), "--out", PACKED);
+  }
+
+  async upgrade(note: SoakOptions["note"]): Promise<void> {
+    const [first, second, third] = this.nodes.map(({ node: { dir } }) => [
+      dir,
+      `--key=${join(dir, "..", "governance.key")}`,
+      "--yes",
+    ]);
+    const proposed = await this.#run("producers", "propose", ...first, "--application", PACKED);
+    note(proposed);
+    const [, id] = /producers approve ([0-9a-f]+)/.exec(proposed);
+    await this.#run("producers", "approve", id, ...second);
+    note(await this.#run("producers", "approve", id, ...third));
+  }
+
+  async killProducer(): Promise<void> {
+    const node = this.nodes[3];
+    await node.end("SIGKILL");
+    await node.start();
+    await awaitBlock(node, (await this.nodes[0].status()).irreversible.height);
+  }
+
+  async restoreBackup(): Promise<void> {
+    await this.#run("backup", "create", this.nodes[1].node.dir, "backup");
+    await (await this.#addFollower("backup")).end("SIGTERM");
+  }
+
+  /** A snapshot of a directory has its newest state, in which only some entries are converted. */
+  async joinBySnapshot(): Promise<void> {
+    await this.#run("snapshot", "create", this.nodes[0].node.dir, "--out", "snapshot");
+    await this.#addFollower("snapshot");
+  }
+
+  async #addFollower(source: "backup" | "snapshot"): Promise<NodeProcess> {
+    const producer = this.nodes[source === "backup" ? 1 : 0].node;
+    const { peers, http } = nodePorts(this.#basePort, this.nodes.length);
+    const name = `from-${source}`;
+    const dir = join(this.#home, name);
+    const node = new NodeProcess({ name, dir, url: `http://127.0.0.1:${http}` });
+    this.nodes.push(node);
+    const addresses = ["--listen", `127.0.0.1:${peers}`, "--http", `127.0.0.1:${http}`];
+    await this.#run(source, "restore", source, dir, "--genesis", join(producer.dir, "genesis.json"), ...addresses);
+    await this.#run("followers", "admit", producer.dir, readKey(join(dir, "node.key")).publicKey, "--name", name);
+    await node.start();
+    await awaitBlock(node, (await node.status()).irreversible.height + FOLLOWED_BLOCKS);
+    return node;
+  }
+
+  #run(...words: string[]): Promise<string> {
+    return runProgram(process.execPath, [CAIRN, ...words], { cwd: this.#home, withinMs: COMMAND_TIMEOUT_MS });
+  }
+}
+
+/** Asks rarely, to leave the processors to the nodes. A node has no status while it installs a snapshot. */
+async function awaitBlock(node: NodeProcess, height: number): Promise<void> {
+  await poll(`block ${height} at ${node.node.name}`, CATCH_UP_TIMEOUT_MS, async () => {
+    await sleep(500);
+    if (!node.running) throw new Error(`${node.node.name} has ended:\n${node.stderr}`);
+    return (await node.status().catch(() => undefined))?.irreversible?.height >= height || undefined;
+  });
+}

@@ -1,0 +1,107 @@
+/** A consortium that runs version 1 of examples/registry, with many certificates in its first state. */
+import { hash } from "node:crypto";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { application, collection } from "../../../src/application/index.ts";
+import { loadPacked } from "../../../src/application/loading/loadApplication.ts";
+import { readPacked } from "../../../src/application/loading/packedFile.ts";
+import { orThrow } from "../../../src/cli/error.ts";
+import { installedCodeOf } from "../../../src/directory/findApplication.ts";
+import { FIRST_STATE_FILE, firstStateBeside } from "../../../src/directory/firstStateFile.ts";
+import { toGenesis } from "../../../src/directory/genesisFile.ts";
+import { fillFirstState } from "../../../src/node/disk/firstState.ts";
+import { FoundingState } from "../../../src/snapshot/foundingState.ts";
+import { MODES } from "../../../src/system/ownership.ts";
+import { PACKAGE, writeProject } from "../../../tools/bench/project.ts";
+import { keepChain } from "../../../tools/bench/years/keptChains.ts";
+import { Consortium } from "../../../tools/consortium/consortium.ts";
+import { ChainFiller } from "../../../tools/network/chainFiller.ts";
+import { openDirectory } from "../../../tools/network/offlineChain.ts";
+import type { SoakOptions } from "../underLoad.ts";
+
+export const PRODUCERS = 4;
+const SOURCES = join(PACKAGE, "examples", "registry", "src");
+const PROGRESS_ENTRIES = 100_000;
+
+/** Returns the certificate with a number. Ids and expiry dates are scattered, so that writes fall on both sides of a cursor. */
+export function describeCertificate(number: number) {
+  const documentHash = hash("sha256", `document ${number}`);
+  const [organisation, serial] = [`node${number % PRODUCERS}`, `${documentHash.slice(-4)}-${number}`];
+  const fields = {
+    title: number % 3 === 0 ? "Inspection of a lift" : "Master of Science",
+    documentHash,
+    holderHash: hash("sha256", `holder ${number}`),
+    expiresAt: 2 ** 42 + Number.parseInt(documentHash.slice(8, 16), 16),
+  };
+  const stored = { ...fields, organisation, issuer: `${organisation}/office`, issuedAt: number, revoked: null };
+  return { id: `${organisation}/${serial}`, input: { serial, ...fields }, stored };
+}
+
+/** Founds the consortium unless the folder `dir` has it. Only the first producer gets a state.db. @returns its directory */
+export function provideRegistry(options: Pick<SoakOptions, "dir" | "entries" | "port" | "note">): Promise<string> {
+  const kept = join(options.dir, `registry-${options.entries}`);
+  return keepChain(kept, async () => {
+    const { nodes } = await Consortium.found({
+      dir: kept,
+      producers: PRODUCERS,
+      followers: 0,
+      basePort: options.port,
+      source: readFileSync(join(SOURCES, "version1.ts"), "utf8"),
+      onFounded: (genesisFile, packedFile) => addCertificates(genesisFile, packedFile, options),
+    });
+    options.note("  making state.db");
+    await makeDatabases(nodes.map(({ node }) => node.dir));
+    return nodes.map(({ node }) => node);
+  });
+}
+
+/** Makes state.db and an empty block. Without a block, every node would read the whole state at its start, to build the tree. */
+async function makeDatabases(dirs: readonly string[]): Promise<void> {
+  const directories = dirs.map(openDirectory);
+  const [{ dir, genesis }] = directories;
+  const code = installedCodeOf(genesis.application.name, undefined, dir).application;
+  await fillFirstState(dir, toGenesis(genesis), code, join(dir, FIRST_STATE_FILE));
+  const keys = directories.map(({ key }) => key);
+  const filler = await ChainFiller.open({ dir, genesis, application: code, keys, view: 1 });
+  try {
+    await filler.finish([filler.make(0)], true);
+  } finally {
+    await filler.close();
+  }
+}
+
+/** Writes a project with version 2 into an empty directory. @returns its module */
+export function writeSecondVersion(dir: string): string {
+  const module = writeProject(dir, "");
+  cpSync(SOURCES, dir, { recursive: true });
+  return module;
+}
+
+/** Moves the initial state into genesis.state. The certificates are written outside the engine, which is much faster. */
+function addCertificates(
+  genesisFile: string,
+  packedFile: string,
+  { entries, note }: Pick<SoakOptions, "entries" | "note">,
+): void {
+  const genesis = JSON.parse(readFileSync(genesisFile, "utf8"));
+  const { initialState, ...named } = genesis.application;
+  const certificates = collection<ReturnType<typeof describeCertificate>["stored"]>()
+    .index("issuedAt", ({ issuedAt }) => issuedAt)
+    .index("document", ({ documentHash }) => documentHash);
+  const filler = application("registry", { certificates }).setUp((parts) => {
+    for (let number = 0; number < entries; number++) {
+      const { id, stored } = describeCertificate(number);
+      parts.certificates.set(id, stored);
+      if ((number + 1) % PROGRESS_ENTRIES === 0) note(`  ${number + 1} certificates are written`);
+    }
+  });
+  const state = new FoundingState();
+  try {
+    orThrow(loadPacked(orThrow(readPacked(packedFile)))).initialize(initialState, state, 1, genesis.rules);
+    filler.initialize(null, state, 1);
+    const stateFile = state.write(firstStateBeside(genesisFile), MODES.ownerOnly);
+    writeFileSync(genesisFile, JSON.stringify({ ...genesis, application: { ...named, stateFile } }));
+  } finally {
+    state.close();
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * Executes the submitted transactions of a chain with changed code. Scheduled calls are not copied, because that code schedules
+ * its own: other ones, at other times, or in other pieces.
+ */
+import type { Block } from "../../chain/block/block.ts";
+import { elementsOf } from "../../chain/block/byteList.ts";
+import { scheduledTimeOf } from "../../chain/block/scheduledCall.ts";
+import { decodeTransaction } from "../../chain/block/transaction.ts";
+import type { TransactionRefusal } from "../../chain/execution/execution.ts";
+import { isFailure } from "../../chain/execution/failure.ts";
+import type { BlockNode, Execution } from "../../chain/forkDatabase.ts";
+import { CALL_BLOCKS_MAX } from "../../src/node/devClock.ts";
+import type { ChainFiller } from "./chainFiller.ts";
+
+/** Number of blocks that are written together. */
+const RUN_BLOCKS = 250;
+/** A later block has room for a transaction with such a refusal. */
+const NO_ROOM: readonly TransactionRefusal["code"][] = ["BLOCK_FULL", "DUPLICATE_WINDOW_FULL", "CALL_LEFT_OUT"];
+
+export class BlockReplay {
+  readonly submitted = { count: 0, failed: 0 };
+  readonly calls = { count: 0, failed: 0 };
+  readonly #filler: ChainFiller;
+  /** The blocks that are not written yet. */
+  #run: BlockNode[] = [];
+  #addedBlocks = 0;
+
+  constructor(filler: ChainFiller) {
+    this.#filler = filler;
+  }
+
+  /** Makes at least one block, because a client refuses a chain that is shorter than at its last write. */
+  async repeat({ header, transactions }: Block): Promise<void> {
+    const all = [...elementsOf(transactions)];
+    const times = all.map(findScheduledTime);
+    // A call that the old block has run keeps its place, so unchanged code gives the same heights and times.
+    await this.#runCallsBefore(times.reduce<number>((first, time = first) => Math.min(first, time), header.time));
+    let waiting = all.filter((_, index) => times[index] === undefined);
+    do waiting = await this.#addBlock(header.time, waiting);
+    while (waiting.length > 0);
+  }
+
+  async end(): Promise<void> {
+    if (this.#run.length > 0) await this.#filler.finish(this.#run, true);
+  }
+
+  async #runCallsBefore(time: number): Promise<void> {
+    for (; this.#addedBlocks < CALL_BLOCKS_MAX; this.#addedBlocks++) {
+      const { head, nextCallTime } = this.#filler.ledger;
+      if (isChanging(head) || Math.max(nextCallTime, head.block.header.time + 1) >= time) return;
+      await this.#addBlock(nextCallTime, []);
+    }
+  }
+
+  /** @returns the transactions for which the block had no room */
+  async #addBlock(time: number, submitted: readonly Uint8Array[]): Promise<Uint8Array[]> {
+    const { head } = this.#filler.ledger;
+    // An upgrade ends only when its block is irreversible, and the next transactions need its version.
+    if (this.#run.length === RUN_BLOCKS || isChanging(head)) await this.#filler.finish(this.#run.splice(0), false);
+    let taken = 0;
+    const node = this.#filler.build(Math.max(time, head.block.header.time + 1), (push) => {
+      for (const bytes of submitted) {
+        if (!push(bytes, NO_ROOM)) return;
+        taken++;
+      }
+    });
+    this.#run.push(node);
+    const receipts = [...elementsOf((node.execution as Execution).receipts)];
+    for (const [index, receipt] of receipts.entries()) {
+      const counts = index < receipts.length - taken ? this.calls : this.submitted;
+      counts.count++;
+      if (isFailure(receipt)) counts.failed++;
+    }
+    return submitted.slice(taken);
+  }
+}
+
+function isChanging({ setsAfter }: BlockNode): boolean {
+  return setsAfter.next !== undefined;
+}
+
+function findScheduledTime(bytes: Uint8Array): number | undefined {
+  const decoded = decodeTransaction(bytes);
+  return decoded.ok ? scheduledTimeOf(decoded.value) : undefined;
+}

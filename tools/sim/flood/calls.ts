@@ -1,0 +1,89 @@
+/** The scheduled calls of a run with a flood. A payload in JSON says what it costs, and what it schedules. */
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { ok } from "../../../base/result.ts";
+import {
+  type Application,
+  type CallTerms,
+  type Scheduler,
+  TransactionFailed,
+} from "../../../chain/execution/application.ts";
+import type { Dice } from "../world/dice.ts";
+import { createWorkApplication, RECEIPT } from "./application.ts";
+
+export interface PlannedCall extends CallTerms {
+  readonly key: string;
+  readonly steps: number;
+  /** Steps that it takes, if they are not those that it names. */
+  readonly takes?: number;
+  readonly afterMs?: number;
+  /** Copies of itself that it schedules. The first has its key. */
+  readonly copies?: number;
+  readonly fails?: boolean;
+}
+
+export interface CallOrder {
+  readonly schedule?: readonly PlannedCall[];
+  readonly cancel?: string;
+  readonly retry?: string;
+}
+
+export const CALL_KINDS = ["deadline", "flexible", "background", undefined] as const;
+
+export function encodeOrder(order: CallOrder): Uint8Array {
+  return utf8(JSON.stringify(order));
+}
+
+/** An honest member has few keys, so that its calls often replace, cancel and retry each other. */
+export function listKeys(member: number): string[] {
+  return Array.from({ length: 12 }, (_, index) => `${member}/${index}`);
+}
+
+/** Draws the light calls of an honest member. */
+export function drawOrder(dice: Dice, member: number): CallOrder {
+  const drawKey = (): string => dice.pick(listKeys(member));
+  const drawCall = (): PlannedCall => ({
+    key: drawKey(),
+    party: `member ${member}`,
+    kind: dice.pick(CALL_KINDS),
+    steps: 100_000,
+    afterMs: dice.pick([0, 300, 2_000]),
+    fails: dice.chance(0.3),
+    ...(dice.chance(0.1) && { kind: "flexible", repeats: true, copies: 1, afterMs: 2_000 }),
+  });
+  return { schedule: Array.from({ length: 3 }, drawCall), cancel: drawKey(), retry: drawKey() };
+}
+
+/** A refusal fails nothing, so that a flood takes all the room that it can get. */
+export function schedulePlanned(scheduler: Scheduler | undefined, time: number, call: PlannedCall): void {
+  scheduler?.schedule(call.key, time + (call.afterMs ?? 0), JSON.stringify(call), call);
+}
+
+/** The application of a flood, which also takes orders for calls. */
+export function createCallApplication(): Application {
+  const work = createWorkApplication();
+  const isJson = (payload: Uint8Array): boolean => payload[0] === "{".charCodeAt(0);
+  let steps = 0;
+  return {
+    ...work,
+    standsForIsolated: true,
+    usedSteps: () => steps + (work.usedSteps?.() ?? 0),
+    check: (payload, ...rest) => (isJson(payload) ? ok(undefined) : work.check(payload, ...rest)),
+    screen: (payload, ...rest) => (isJson(payload) || !work.screen ? ok(undefined) : work.screen(payload, ...rest)),
+    execute(payload, state, context) {
+      if (!isJson(payload)) return work.execute(payload, state, context);
+      const { scheduler, time, transactionId } = context;
+      const given = JSON.parse(fromUtf8(payload) ?? "") as CallOrder | PlannedCall;
+      if ("key" in given) {
+        steps += given.takes ?? given.steps;
+        for (let copy = 0; copy < (given.copies ?? 0); copy++)
+          schedulePlanned(scheduler, time, { ...given, key: copy === 0 ? given.key : `${transactionId?.()}/${copy}` });
+        if (given.fails === true) throw new TransactionFailed("FAILED", "the payload says so");
+        return RECEIPT;
+      }
+      for (const call of given.schedule ?? []) schedulePlanned(scheduler, time, call);
+      if (given.cancel !== undefined) scheduler?.cancel(given.cancel);
+      if (given.retry !== undefined) scheduler?.retry(given.retry);
+      return RECEIPT;
+    },
+  };
+}
