@@ -8,7 +8,7 @@ import type { Identity } from "../identity.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import type { Begun, ReadOptions } from "../request/reads.ts";
 import type { Signer } from "./signer.ts";
-import { encodeInput, EXPIRES_IN_MS, type PreparedTransaction, withId } from "./transactions.ts";
+import { encodeInput, EXPIRES_IN_MS, type PreparedTransaction, readPrepared, withId } from "./transactions.ts";
 
 /** The way in which the operations of an application become transactions. */
 export interface Drafting {
@@ -49,8 +49,8 @@ export function makeDraft(
 function readFinished(input: unknown): PreparedTransaction | undefined {
   if (typeof input !== "object" || input === null)
     throw new ClientError("INVALID_ARGUMENT", "a transaction is an object, a list of operations or encoded bytes");
-  if ("bytes" in input && "id" in input) return input as PreparedTransaction;
-  return input instanceof Uint8Array ? withId(input.slice()) : undefined;
+  if ("bytes" in input && "id" in input) return readPrepared(input);
+  return input instanceof Uint8Array ? withId(new Uint8Array(input)) : undefined;
 }
 
 /** Finds the expiry for a transaction that is sent at once. An explicit `expiresInMs` counts from the call. */
