@@ -35,6 +35,9 @@ export const SIGNED_KINDS = [
   "followerDecision",
   "nodeReport",
   "voucher",
+  "documentRequest",
+  "documentCopy",
+  "documentAccess",
 ] as const;
 export type SignedKind = (typeof SIGNED_KINDS)[number];
 

@@ -1,0 +1,83 @@
+/**
+ * What the chain holds of private documents. A document is a list of immutable age files: its body, and key files that
+ * open the body. Hashes and keys are 64 lower-case hex digits. Packed code and pages use this file, so it imports nothing.
+ */
+
+/** Files are hashed, uploaded and fetched in parts of this size. */
+export const PART_BYTES = 262_144;
+export const CONTENT_MAX_BYTES = 2 ** 30;
+/** The largest content fits, with its header and the overhead of age. */
+export const BODY_MAX_BYTES = 2 ** 30 + 2 ** 20;
+export const KEY_FILE_MAX_BYTES = 8_192;
+export const RECIPIENTS_MAX = 32;
+/** Most nodes that hold the documents of one organisation. */
+export const NODES_MAX = 8;
+/** Most renewals of one document by one organisation. */
+export const RENEWALS_MAX = 8;
+
+/** An encrypted file of a document. */
+export interface FileReference {
+  /** The SHA-256 of the concatenated SHA-256 hashes of the file's parts. */
+  readonly root: string;
+  readonly bytes: number;
+}
+
+/** An uploaded document, as the input of the operation that attaches it. */
+export interface DocumentReference {
+  /** `by`, a hyphen and `hash`. */
+  readonly id: string;
+  readonly by: string;
+  readonly about: string;
+  /** The recipients are distinct, and include `by`. */
+  readonly to: readonly string[];
+  /** The salted hash of `by`, `about` and the content. */
+  readonly hash: string;
+  /** Length of the content in bytes. */
+  readonly size: number;
+  readonly body: FileReference;
+  readonly key: FileReference;
+}
+
+/** An uploaded key file, as the input of the operation that shares a document or renews its keys. */
+export interface DocumentGrant {
+  readonly document: string;
+  readonly by: string;
+  /** The new recipients. A renewal has none. */
+  readonly to: readonly string[];
+  readonly key: FileReference;
+  /** The first 16 digits of the SHA-256 of the sorted encryption keys, joined by commas. */
+  readonly audience: string;
+}
+
+/** A document in the state. The record outlasts the erasure, so that its id cannot be used again. */
+export interface DocumentRecord {
+  readonly by: string;
+  readonly about: string;
+  readonly hash: string;
+  readonly size: number;
+  /** The body, and then the key files. An erased document has none. */
+  readonly files: readonly (FileReference & { readonly by: string; readonly audience?: string })[];
+  /** `file` is the index of the key file that has added the recipient. */
+  readonly recipients: readonly { readonly organisation: string; readonly file: number }[];
+  /** Number of the last change of this record, counted over all documents. */
+  readonly change: number;
+  readonly erased?: true;
+}
+
+/** Reads documents from a state. A malformed entry counts as absent. */
+export interface DocumentState {
+  findRecord(id: string): DocumentRecord | undefined;
+  /** Lists an organisation's documents whose last change is later than `after`, in that order. */
+  listChanges(organisation: string, after: number, limit: number): { readonly change: number; readonly id: string }[];
+  readLastChange(): number;
+  listOrganisations(): string[];
+  /** Lists the nodes that an organisation has named. A removed organisation has none. */
+  listNodes(organisation: string): string[];
+  /** Finds the organisation of the account for which a key signs. */
+  findOrganisation(accountKey: string): string | undefined;
+}
+
+/** Checks the form of an id, which is then safe as the name of a file. */
+export function isDocumentId(value: unknown): value is string {
+  return typeof value === "string" && /^[a-z0-9][a-z0-9-]{0,39}-[0-9a-f]{64}$/.test(value);
+}

@@ -1,0 +1,90 @@
+/** The border between the protocol of private documents and the shell, which stores their files. */
+import type { DocumentState, FileReference } from "../../../chain/documents/records.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
+
+/** What a file counts towards a quota beyond its length, so that tiny files cannot fill a disk. */
+export const FILE_OVERHEAD_BYTES = 8_192;
+
+export interface DocumentsStart {
+  /** Organisations whose documents the operator agrees to hold; "*" stands for all. */
+  readonly organisations: readonly string[];
+  /** The most that each other organisation can store here. */
+  readonly quotaBytes: number;
+  readState(view: StateView): DocumentState;
+  readonly index: DocumentIndex;
+}
+
+export interface StoredFile extends FileReference {
+  readonly id: string;
+  /** The organisation towards whose quota the file counts. */
+  readonly payer: string;
+}
+
+export type FileState = "held" | "fetching" | "missing" | "overQuota";
+
+/** Synchronous point reads. They show the result of a task by the time that it is answered. */
+export interface DocumentIndex {
+  /** Reads the last applied change of every organisation for which this node has ever held documents. */
+  readCursors(): ReadonlyMap<string, number>;
+  /** A file is "held" once it is synced to the disk. */
+  findState(id: string, root: string): FileState | undefined;
+  /** Lists the payers of the files that are not held. */
+  listPayers(): string[];
+  /** Lists files that are not held and are due at `time`, the earliest first. New files are due at 0. */
+  listDue(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[];
+  /** Sums up a payer's held files, each with {@link FILE_OVERHEAD_BYTES}. */
+  countBytes(payer: string): number;
+  /** Whether the disk takes these bytes and still leaves the chain its reserve. */
+  hasRoom(bytes: number): boolean;
+}
+
+/** Tasks are idempotent, and those of one document run in order. */
+export type DocumentTask =
+  /** Deletes `erased`. Adopts each new file from the uploads or the disk, or marks it "fetching". Then moves the cursor. */
+  | {
+      readonly kind: "apply";
+      readonly organisation: string;
+      readonly cursor: number;
+      readonly files: readonly StoredFile[];
+      readonly erased: readonly string[];
+    }
+  | { readonly kind: "read"; readonly id: string; readonly file: FileReference; readonly piece: number }
+  /** Writes a verified piece to the partial file. Pieces come in any order. */
+  | { readonly kind: "write"; readonly file: StoredFile; readonly piece: number; readonly data: Uint8Array }
+  /** Syncs the partial file, which is then held. */
+  | { readonly kind: "finish"; readonly file: StoredFile }
+  /** Drops the partial file and counts a try. A held or erased file stays as it is. `dueAt` is in ms since the epoch. */
+  | {
+      readonly kind: "defer";
+      readonly file: StoredFile;
+      readonly state: Exclude<FileState, "held">;
+      readonly dueAt: number;
+    };
+
+/** A node that has a document's body and its organisation's key file on its disk. */
+export interface DocumentCopy {
+  readonly organisation: string;
+  readonly node: string;
+}
+
+export type DocumentEffect =
+  /** The shell answers every task by `documentTaskDone`, also one that fails. */
+  | { readonly kind: "documentTask"; readonly request: number; readonly task: DocumentTask }
+  | { readonly kind: "documentCopies"; readonly request: number; readonly copies: readonly DocumentCopy[] };
+
+export type DocumentInput =
+  | { readonly kind: "documentTaskDone"; readonly request: number; readonly ok: boolean; readonly data?: Uint8Array }
+  /** The replica answers by `documentCopies` within 3 s, unless it halts. */
+  | { readonly kind: "findDocumentCopies"; readonly request: number; readonly id: string };
+
+/** What the shell reads of the protocol. */
+export interface DocumentsView {
+  /** Whether the state has all erasures from before the node's start, and from before it last fell behind. */
+  readonly isCurrent: boolean;
+  /** Whether all irreversible changes are applied to the disk. */
+  readonly isDrained: boolean;
+  /** The organisations that name this node, and to which its operator agrees. */
+  readonly holdsFor: readonly string[];
+  /** Reads the irreversible state. The result is valid until the next step. */
+  readState(): DocumentState;
+}

@@ -1,0 +1,123 @@
+/**
+ * Reads the collections of `documents()` and `accounts()` from a raw state. Any application can write collections of these
+ * names, so every value is checked before a node acts on it.
+ */
+import { fromUtf8 } from "../../../base/bytes.ts";
+import {
+  BODY_MAX_BYTES,
+  type DocumentRecord,
+  type DocumentState,
+  isDocumentId,
+  NODES_MAX,
+  RECIPIENTS_MAX,
+  RENEWALS_MAX,
+} from "../../../chain/documents/records.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
+import { AUTHOR_NAMES } from "../authorNames.ts";
+import { collectionPrefix } from "../collection.ts";
+import { decodeKey, encodeKey, type Key } from "../key.ts";
+
+/** Each recipient adds one key file and its renewals to the body. */
+const FILES_MAX = 1 + RECIPIENTS_MAX * (1 + RENEWALS_MAX);
+/** Most organisations that are listed. A chain with accounts has fewer. */
+const LISTED_MAX = 256;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+export function readDocumentState(view: StateView): DocumentState {
+  const read = (collection: string, key: Key): Fields => parseFields(view.get(toStateKey(collection, key)));
+  const isPresent = (name: unknown): name is string =>
+    isName(name) && view.get(toStateKey("organisations", name)) !== undefined;
+  return {
+    findRecord(id) {
+      const record: unknown = isDocumentId(id) && read("documentRecords", id);
+      return isRecord(record) ? record : undefined;
+    },
+    listChanges: (organisation, after, limit) =>
+      isName(organisation) ? listChanges(view, organisation, after, limit) : [],
+    readLastChange() {
+      const { last } = read("documentCounters", "change");
+      return isCount(last) ? last : 0;
+    },
+    listOrganisations() {
+      const prefix = collectionPrefix("organisations");
+      const rows = view.range(prefix, `${prefix}\xff`, LISTED_MAX);
+      return rows.map(({ key }) => parseKey(key)).filter(isName);
+    },
+    listNodes(organisation) {
+      const nodes = isPresent(organisation) && read("documentNodes", organisation)["nodes"];
+      return isList(nodes, NODES_MAX) ? nodes.filter(isHash) : [];
+    },
+    findOrganisation(accountKey) {
+      const name = isHash(accountKey) && read(AUTHOR_NAMES, accountKey)["name"];
+      if (typeof name !== "string" || !/^[a-z0-9/-]{1,81}$/.test(name)) return undefined;
+      const { keys, organisation } = read("namedAccounts", name);
+      return Array.isArray(keys) && keys.includes(accountKey) && isPresent(organisation) ? organisation : undefined;
+    },
+  };
+}
+
+/** A row without an id is listed with an empty one, so that a cursor gets past it. */
+function listChanges(view: StateView, name: string, after: number, limit: number): { change: number; id: string }[] {
+  const toKey = (change: number): string => toStateKey("documentChanges", [name, change]);
+  return view.range(toKey(after + 1), toKey(Number.MAX_SAFE_INTEGER), limit).flatMap(({ key, value }) => {
+    const parts = parseKey(key);
+    const change = isList(parts, 2) && parts[1];
+    const { id } = parseFields(value);
+    return isCount(change) ? [{ change, id: isDocumentId(id) ? id : "" }] : [];
+  });
+}
+
+function toStateKey(collection: string, key: Key): string {
+  return collectionPrefix(collection) + encodeKey(key);
+}
+
+function parseKey(stateKey: string): unknown {
+  try {
+    return decodeKey(stateKey.slice(stateKey.indexOf("\0") + 1));
+  } catch {
+    return undefined;
+  }
+}
+
+function parseFields(value: Uint8Array | undefined): Fields {
+  try {
+    return toFields(value && JSON.parse(fromUtf8(value) ?? ""));
+  } catch {
+    return {};
+  }
+}
+
+function toFields(value: unknown): Fields {
+  return typeof value === "object" && value !== null ? (value as Fields) : {};
+}
+
+function isRecord(value: unknown): value is DocumentRecord {
+  const { by, about, hash, size, files, recipients, change, erased } = toFields(value);
+  if (!isName(by) || typeof about !== "string" || !isHash(hash) || !isCount(size) || !isCount(change)) return false;
+  if (!isList(files, FILES_MAX) || !isList(recipients, RECIPIENTS_MAX)) return false;
+  const isRecipient = ({ organisation, file }: Fields): boolean =>
+    isName(organisation) && isCount(file) && (erased === true || file < files.length);
+  if (!recipients.map(toFields).every(isRecipient)) return false;
+  return erased === undefined ? files.map(toFields).every(isFile) : erased === true && files.length === 0;
+}
+
+function isFile({ root, bytes, by }: Fields): boolean {
+  return isHash(root) && isCount(bytes) && bytes > 0 && bytes <= BODY_MAX_BYTES && isName(by);
+}
+
+function isList(value: unknown, lengthMax: number): value is readonly unknown[] {
+  return Array.isArray(value) && value.length <= lengthMax;
+}
+
+function isName(value: unknown): value is string {
+  return typeof value === "string" && /^[a-z0-9][a-z0-9-]{0,39}$/.test(value);
+}
+
+function isHash(value: unknown): value is string {
+  return typeof value === "string" && /^[0-9a-f]{64}$/.test(value);
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}
