@@ -539,6 +539,51 @@ export const ERRORS = {
     message: "the wait timed out; the transaction is still pending: look it up by its id",
     details: { id: ID },
   },
+  ACCOUNT_REQUIRED: {
+    status: 401,
+    meaning: "The request lacks a valid signature of an account.",
+    example: "this endpoint needs the header Cairn-Account: KEY.EXPIRES.SIGNATURE",
+  },
+  NOT_A_RECIPIENT: {
+    status: 403,
+    meaning: "The account's organisation is not a recipient of the document.",
+    example: "west is not a recipient of this document",
+  },
+  NOT_A_HOLDER: {
+    status: 409,
+    meaning: "This node does not hold the organisation's documents.",
+    example: "this node holds no documents",
+  },
+  NO_DOCUMENT: {
+    status: 404,
+    meaning: "No operation has attached a document with this id.",
+    message: "no operation has attached this document; its request may still wait for approvals",
+  },
+  DOCUMENT_MISSING: {
+    status: 404,
+    meaning: "This node does not have the document's file.",
+    message: "this node does not have that file of the document",
+  },
+  DOCUMENT_ERASED: {
+    status: 410,
+    meaning: "An operation has erased the document.",
+    message: "this document is erased",
+  },
+  UPLOAD_INVALID: {
+    status: 400,
+    meaning: "An upload is unknown or incomplete, or does not match its root.",
+    example: "the parts do not match the root and the length; upload the file again",
+  },
+  DOCUMENT_QUOTA: {
+    status: 507,
+    meaning: "The node has no room for the upload.",
+    example: "the node's disk is nearly full",
+  },
+  DOCUMENTS_BEHIND: {
+    status: 503,
+    meaning: "The node serves no documents until it knows of all erasures.",
+    message: "this node serves documents only while it is current and reaches a quorum of producers; try again",
+  },
 } as const satisfies Readonly<Record<string, CodeDescription>>;
 
 export type ErrorCode = keyof typeof ERRORS;

@@ -2,6 +2,7 @@
 import type * as blocks from "./blocks.ts";
 import type * as chain from "./chain.ts";
 import type * as collections from "./collections.ts";
+import type * as documents from "./documents/routes.ts";
 import type * as evidence from "./evidence.ts";
 import type * as history from "./history.ts";
 import type * as kv from "./kv.ts";
@@ -21,6 +22,7 @@ type GetRoute = GetRoutesOf<
   | typeof blocks
   | typeof chain
   | typeof collections
+  | typeof documents
   | typeof evidence
   | typeof history
   | typeof kv

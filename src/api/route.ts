@@ -14,6 +14,7 @@ export const TAGS = {
   transactions: "submit and look up transactions",
   kv: "state of the key-value application",
   application: "queries and collections of your own application",
+  documents: "private documents",
   node: "the node itself",
 } as const;
 

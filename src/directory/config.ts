@@ -74,6 +74,7 @@ export interface Config {
     readonly readyWithinBlocks: number;
   };
   readonly log: { readonly level: LogLevel; readonly format: LogFormat };
+  readonly documents: { readonly organisations: readonly string[]; readonly quotaBytes: number };
   readonly index: { readonly enabled: boolean };
   readonly consensus: ConsensusSettings;
   /** Size of the largest transaction that the node takes. */
@@ -373,6 +374,10 @@ function configOf(values: ReadonlyMap<SettingName, SettingValue>, dir: string): 
       readyWithinBlocks: count("http.readyWithinBlocks"),
     },
     log: { level: text("log.level") as LogLevel, format: text("log.format") as LogFormat },
+    documents: {
+      organisations: values.get("documents.organisations") as readonly string[],
+      quotaBytes: count("documents.quotaBytes"),
+    },
     index: { enabled: values.get("index.enabled") as boolean },
     ...trustedBlockOf(text("node.trustedBlock")),
     ...(count("storage.keepBlocks") > 0 && { keepBlocks: count("storage.keepBlocks") }),

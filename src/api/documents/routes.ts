@@ -1,0 +1,232 @@
+/** Routes of private documents. They carry only ciphertext, and most of them need an account of a recipient. */
+import { z } from "zod";
+import { BODY_MAX_BYTES, isDocumentId, PART_BYTES } from "../../../chain/documents/records.ts";
+import { route } from "../route.ts";
+import {
+  type AnswerOf,
+  BLOCK_ID,
+  BYTES_TYPE,
+  CHAIN_ID,
+  count,
+  flag,
+  hex,
+  ID,
+  KEY,
+  PARENT_ID,
+  rawBytes,
+  time,
+  TIME,
+  wholeNumber,
+} from "../schemas.ts";
+
+const DOCUMENT_ID = `north-${ID}`;
+const BODY = { root: BLOCK_ID, bytes: 53_224 };
+
+const id = z.string().refine((text): boolean => isDocumentId(text), "must be the id of a document: ORGANISATION-HASH");
+const organisations = z.array(z.string());
+const state = z.enum(["held", "fetching", "missing", "overQuota", "erased"]);
+const file = z.object({ id, root: hex, bytes: count.min(1).max(BODY_MAX_BYTES) });
+const part = wholeNumber(1, BODY_MAX_BYTES / PART_BYTES);
+const after = wholeNumber(0, Number.MAX_SAFE_INTEGER).default(0).meta({ example: "0" });
+const documentParams = z.object({ id: id.meta({ example: DOCUMENT_ID }) });
+const fileParams = documentParams.extend({ root: hex.meta({ example: BODY.root }) });
+const upload = z
+  .string()
+  .regex(/^[0-9a-f]{32}$/, "must be 32 lower-case hex digits")
+  .meta({ description: "a random name that the client chooses", example: ID.slice(0, 32) });
+
+const common = { tag: "documents", notForKv: true } as const;
+const headers = z.object({
+  "cairn-account": z
+    .string()
+    .optional()
+    .meta({
+      description:
+        "KEY.EXPIRES.SIGNATURE in hex, milliseconds and base64url. An account's key signs `NODE SCOPE EXPIRES` as the kind " +
+        "documentAccess, for at most 5 minutes. SCOPE is the document's id, `upload` or `list`.",
+      example: `${KEY}.${TIME}.c2lnbmF0dXJl`,
+    }),
+});
+const ACCOUNT_ERRORS = ["ACCOUNT_REQUIRED", "NOT_A_HOLDER", "DOCUMENTS_BEHIND"] as const;
+const DOCUMENT_ERRORS = [...ACCOUNT_ERRORS, "NO_DOCUMENT", "NOT_A_RECIPIENT"] as const;
+
+const statusSchema = z.object({
+  id,
+  record: z.object({
+    by: z.string(),
+    about: z.string(),
+    hash: hex,
+    size: count,
+    files: z
+      .array(z.object({ root: hex, bytes: count, by: z.string(), audience: z.string().optional() }))
+      .describe("the body, then the key files; empty once erased"),
+    recipients: z.array(z.object({ organisation: z.string(), file: count.describe("the key file that added it") })),
+    change: count,
+    erased: z.literal(true).optional(),
+  }),
+  state: state.describe("of the body and of the key file for the account's organisation, on this node"),
+  heldFiles: z.array(count).describe("positions in record.files"),
+  copies: z
+    .array(z.object({ organisation: z.string(), node: hex }))
+    .optional()
+    .describe("nodes that confirm a copy on their disk"),
+});
+
+/** What a node knows and holds of a document. */
+export type DocumentStatus = AnswerOf<typeof statusSchema>;
+
+const STATUS: DocumentStatus = {
+  id: DOCUMENT_ID,
+  record: {
+    by: "north",
+    about: "north/17",
+    hash: ID,
+    size: 52_000,
+    files: [
+      { ...BODY, by: "north" },
+      { root: PARENT_ID, bytes: 373, by: "north" },
+    ],
+    recipients: [
+      { organisation: "north", file: 1 },
+      { organisation: "south", file: 1 },
+    ],
+    change: 1,
+  },
+  state: "held",
+  heldFiles: [0, 1],
+};
+
+export const documentNodeRoute = route({
+  ...common,
+  method: "GET",
+  path: "/v1/documents/node",
+  right: "read",
+  operationId: "documentNode",
+  summary: "The organisations whose documents this node holds",
+  answer: z.object({ node: hex, chainId: hex, time, organisations }),
+  example: { node: KEY, chainId: CHAIN_ID, time: TIME, organisations: ["north"] },
+});
+
+export const uploadPartRoute = route({
+  ...common,
+  method: "POST",
+  path: "/v1/documents/uploads/:upload/parts/:part",
+  right: "write",
+  operationId: "uploadPart",
+  summary: "Uploads one part of an encrypted file",
+  description: `Every part but the last has ${PART_BYTES} bytes. Parts can come in any order, and can be repeated.`,
+  params: z.object({ upload, part: part.meta({ example: "1" }) }),
+  headers,
+  bodies: { [BYTES_TYPE]: { schema: rawBytes } },
+  bodyBytes: PART_BYTES,
+  checksContentType: true,
+  answer: z.object({}),
+  example: {},
+  errors: [...ACCOUNT_ERRORS, "UPLOAD_INVALID", "DOCUMENT_QUOTA"],
+});
+
+export const finishUploadRoute = route({
+  ...common,
+  method: "POST",
+  path: "/v1/documents/uploads/:upload",
+  right: "write",
+  operationId: "finishUpload",
+  summary: "Checks an uploaded file, and keeps it until an operation names it",
+  description: "The root is the SHA-256 of the concatenated SHA-256 hashes of the parts. The request is idempotent.",
+  params: z.object({ upload }),
+  headers,
+  bodies: { "application/json": { schema: file, examples: { body: { id: DOCUMENT_ID, ...BODY } } } },
+  answer: z.object({ expiresAt: time }),
+  example: { expiresAt: TIME },
+  errors: [...ACCOUNT_ERRORS, "NOT_A_RECIPIENT", "UPLOAD_INVALID", "DOCUMENT_ERASED"],
+});
+
+export const listDocumentsRoute = route({
+  ...common,
+  method: "GET",
+  path: "/v1/documents",
+  right: "read",
+  operationId: "listDocuments",
+  summary: "The documents of the account's organisation, in the order of their last change",
+  query: z.strictObject({ after, state: state.optional().meta({ example: "held" }) }),
+  headers,
+  answer: z.object({
+    documents: z.array(statusSchema),
+    next: count.nullable().describe("the after of the next page, which can follow an empty one; null at the end"),
+  }),
+  example: { documents: [STATUS], next: null },
+  errors: ACCOUNT_ERRORS,
+});
+
+export const documentStatusRoute = route({
+  ...common,
+  method: "GET",
+  path: "/v1/documents/:id",
+  right: "read",
+  operationId: "documentStatus",
+  summary: "A document's record, and whether this node holds it",
+  description: "With copies, the node asks the other holders, which takes up to 3 seconds.",
+  params: documentParams,
+  query: z.strictObject({ copies: flag.default(false).meta({ example: "false" }) }),
+  headers,
+  answer: statusSchema,
+  example: STATUS,
+  errors: DOCUMENT_ERRORS,
+});
+
+const ageFile = { isLasting: true, answerType: BYTES_TYPE, answer: rawBytes, example: "age-encryption.org/v1" };
+
+export const documentFileRoute = route({
+  ...common,
+  ...ageFile,
+  method: "GET",
+  path: "/v1/documents/:id/files/:root",
+  right: "read",
+  operationId: "documentFile",
+  summary: "An encrypted file of a document",
+  params: fileParams,
+  query: z.strictObject({ from: part.default(1).meta({ description: "the first part to send", example: "1" }) }),
+  headers,
+  errors: [...DOCUMENT_ERRORS, "DOCUMENT_MISSING", "DOCUMENT_ERASED"],
+});
+
+const NEEDS_TOKEN = "The request needs a token even if the node has none configured.";
+
+export const documentBackupRoute = route({
+  ...common,
+  method: "GET",
+  path: "/v1/documents/backup",
+  right: "operate",
+  operationId: "documentBackup",
+  summary: "The files that this node has stored and the documents that it has erased, for a backup",
+  description: NEEDS_TOKEN,
+  query: z.strictObject({ after }),
+  answer: z.object({
+    epoch: z.string().describe("cursors are valid as long as this stays the same"),
+    organisations: organisations.describe("those whose erasures the node follows"),
+    entries: z.array(z.union([file, z.object({ id, erased: z.literal(true) })])),
+    cursor: count.describe("the after of the next request"),
+    isLast: z.boolean(),
+  }),
+  example: {
+    epoch: ID.slice(0, 32),
+    organisations: ["north"],
+    entries: [{ id: DOCUMENT_ID, ...BODY }],
+    cursor: 1,
+    isLast: true,
+  },
+  errors: ["NOT_A_HOLDER", "DOCUMENTS_BEHIND"],
+});
+
+export const documentBackupFileRoute = route({
+  ...common,
+  ...ageFile,
+  method: "GET",
+  path: "/v1/documents/backup/:id/:root",
+  right: "operate",
+  operationId: "documentBackupFile",
+  summary: "An encrypted file of a document, for a backup",
+  description: NEEDS_TOKEN,
+  params: fileParams,
+  errors: ["NOT_A_HOLDER", "DOCUMENTS_BEHIND", "NO_DOCUMENT", "DOCUMENT_MISSING", "DOCUMENT_ERASED"],
+});
