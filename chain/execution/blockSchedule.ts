@@ -147,6 +147,11 @@ export class BlockSchedule {
     return this.#running === undefined || this.#setting.runsCalls ? undefined : NOT_ISOLATED;
   }
 
+  /** See {@link CallScheduler.saveCount}. */
+  saveCount(): () => void {
+    return this.#scheduler.saveCount();
+  }
+
   onCallEnded(call: NextCall, id: string, receipt: Uint8Array, steps: number): void {
     const { state, height, time, hasShares, capWaitsMs } = this.#setting;
     const failure = hasShares ? decodeFailure(receipt) : undefined;

@@ -31,6 +31,12 @@ const versionSchema = z.object({
   operation: z.string().optional(),
   author: z.string().optional().describe("the public key that the operation saw as its author"),
   authorName: z.string().optional(),
+  request: hex.optional().describe("the request for approval that has run the operation"),
+  approvedBy: z
+    .array(z.string())
+    .optional()
+    .describe("the accounts that have approved it, beginning with the requester"),
+  declinedBy: z.array(z.string()).optional(),
   applicationVersion: count.optional().describe("version of the application that wrote it; absent for version 1"),
   value: z.unknown().optional().describe("as it is stored, in the form of applicationVersion"),
   deleted: z.literal(true).optional(),

@@ -5,7 +5,16 @@ import type { StateOf, ViewOf } from "./parts.ts";
 /** Information about the block and the author that an operation gets besides its input and the state. */
 export interface OperationContext extends Omit<
   ExecutionContext,
-  "author" | "version" | "rules" | "scheduler" | "runningCall" | "piece" | "stepsMax" | "transactionId"
+  | "author"
+  | "version"
+  | "rules"
+  | "scheduler"
+  | "runningCall"
+  | "piece"
+  | "savepoint"
+  | "isDryRun"
+  | "stepsMax"
+  | "transactionId"
 > {
   /** Public key that signed the transaction, hex. Reading it fails an unsigned transaction. */
   readonly author: string;

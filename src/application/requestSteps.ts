@@ -23,10 +23,13 @@ export interface Ended {
   readonly requester?: string;
   /** The accounts that have approved an executed operation, beginning with the requester; absent under version 1. */
   readonly approvedBy?: readonly string[];
+  /** The accounts that have declined. Only the option `inbox` records them, and the approvers of other ends. */
+  readonly declinedBy?: readonly string[];
 }
 
 export type RequestStep = Waiting | Ended;
 
+const REQUEST_ID = /^[0-9a-f]{64}$/;
 const ENDINGS: readonly unknown[] = ["executed", "declined", "withdrawn", "expired", "void"];
 
 const fieldsOf = (value: unknown) => Object(value) as Readonly<Record<string, unknown>>;
@@ -50,8 +53,10 @@ export function requestsIn(receipt: unknown): string[] {
 }
 
 function stepOf({ approvalGiven, requestEnded }: Readonly<Record<string, unknown>>): RequestStep | undefined {
-  const { request, operation, missing, status, input, requester, approvedBy } = fieldsOf(approvalGiven ?? requestEnded);
-  if (typeof request !== "string" || !/^[0-9a-f]{64}$/.test(request) || typeof operation !== "string") return undefined;
+  const { request, operation, missing, status, input, requester, approvedBy, declinedBy } = fieldsOf(
+    approvalGiven ?? requestEnded,
+  );
+  if (typeof request !== "string" || !REQUEST_ID.test(request) || typeof operation !== "string") return undefined;
   if (approvalGiven !== undefined) {
     if (typeof missing !== "number") return undefined;
     return missing > 0
@@ -59,9 +64,40 @@ function stepOf({ approvalGiven, requestEnded }: Readonly<Record<string, unknown
       : { status: "executed", request, operation };
   }
   if (!ENDINGS.includes(status) || typeof requester !== "string") return undefined;
-  const hasNames = Array.isArray(approvedBy) && approvedBy.every((name) => typeof name === "string");
-  const ran = { ...(input !== undefined && { input }), ...(hasNames && { approvedBy }) };
+  const ran = { ...(input !== undefined && { input }), ...readSigners({ approvedBy, declinedBy }) };
   return { status: status as Ended["status"], request, operation, requester, ...ran };
+}
+
+type Signers = Pick<Ended, "approvedBy" | "declinedBy">;
+
+const isNames = (value: unknown): value is string[] =>
+  Array.isArray(value) && value.every((name) => typeof name === "string");
+
+/** Reads who has approved and declined from a request, its end, or a version of an entry. */
+export function readSigners(record: unknown): Signers {
+  const { approvedBy, declinedBy } = fieldsOf(record);
+  return { ...(isNames(approvedBy) && { approvedBy }), ...(isNames(declinedBy) && { declinedBy }) };
+}
+
+/** Gives up to two phrases: "approved by north/ann, north/bob" and "declined by south/sam". */
+export function describeSigners(record: unknown): string[] {
+  return Object.entries(readSigners(record)).flatMap(([field, names]) =>
+    names.length === 0 ? [] : `${field.replace("By", " by")} ${names.join(", ")}`,
+  );
+}
+
+/** Describes the approvals of `approveEach` that have failed or were skipped. They have no events. */
+export function describeMissedApprovals(receipt: unknown): string[] {
+  const { result } = fieldsOf(receipt);
+  if (!Array.isArray(result)) return [];
+  return result.flat().flatMap((outcome) => {
+    const { request, status, error } = fieldsOf(outcome);
+    const { code, message } = fieldsOf(error);
+    if (typeof request !== "string" || !REQUEST_ID.test(request)) return [];
+    if (status === "skipped") return `skipped: the transaction was full; approve it again (request ${request})`;
+    if (status !== "failed" || typeof code !== "string" || typeof message !== "string") return [];
+    return `failed: ${code}: ${message} (request ${request})`;
+  });
 }
 
 /** The field `waiting` for the outcome of a transaction; no field if every requested operation has run. */
@@ -82,7 +118,7 @@ export function stepText(step: RequestStep): string {
 export function stepLine(step: RequestStep): string {
   const line = `${step.operation} ${stepText(step)} (request ${step.request})`;
   if (step.status === "waiting") return `waiting: ${line}`;
-  return step.approvedBy === undefined ? line : `${line}, approved by ${step.approvedBy.join(", ")}`;
+  return [line, ...describeSigners(step)].join(", ");
 }
 
 const ENDING_TEXTS = { declined: "was declined", withdrawn: "was withdrawn", expired: "has expired", void: "is void" };

@@ -147,8 +147,8 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tag: "accounts",
     name: "a nested call runs for the approver",
     file: "src/accounts/v2/guards.ts",
-    find: "new Identity(signers));",
-    replace: "new Identity(signers.toReversed()));",
+    find: "new Identity(signers, consent));",
+    replace: "new Identity(signers.toReversed(), consent));",
     tests: MODEL,
   },
   {

@@ -71,6 +71,12 @@ export class CallScheduler {
     this.#repetition = undefined;
   }
 
+  /** @returns a function that sets the number of the caller's calls back to the present one */
+  saveCount(): () => void {
+    const ordinal = this.#ordinal;
+    return () => void (this.#ordinal = ordinal);
+  }
+
   /**
    * Restores the successor of a repeating call whose changes were undone.
    * @returns the call as its failure is kept; undefined if a call waits under that key

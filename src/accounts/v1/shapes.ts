@@ -19,7 +19,7 @@ export interface Shape<T> extends Schema<T> {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-function shape<T>(json: object, issueOf: Shape<T>["issueOf"]): Shape<T> {
+export function shape<T>(json: object, issueOf: Shape<T>["issueOf"]): Shape<T> {
   const validate = (value: unknown): object => {
     const issue = issueOf(value);
     return issue === undefined ? { value } : { issues: [issue] };
@@ -41,7 +41,7 @@ function isFields(value: unknown): value is Fields {
 }
 
 /** @param what description that follows "must be" */
-export function text(pattern: RegExp, what: string): Shape<string> {
+export function text(pattern: Pick<RegExp, "source" | "test">, what: string): Shape<string> {
   return shape({ type: "string", pattern: pattern.source }, (value) =>
     typeof value === "string" && pattern.test(value) ? undefined : must(`be ${what}`),
   );

@@ -2,7 +2,9 @@
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
 import { object, optional, record, someOf, text } from "../v1/shapes.ts";
+import { hasValidChecksum } from "./encryptionKeys.ts";
 import { allow, type Approval, approve, approver, type Demand, guardOf, type Voided } from "./guards.ts";
+import { addInbox, findObstacleInQuery, type InboxOperations, pageSize, requestId as request } from "./inbox.ts";
 import {
   accountOf,
   addAccount,
@@ -16,6 +18,9 @@ import {
   recordChange,
   removeOrganisation,
   requireAdmins,
+  requireNewAccount,
+  requireNewKey,
+  requireNewOrganisation,
   requireRemovable,
   signerOf,
   takeKey,
@@ -31,6 +36,7 @@ import {
   type RequestView,
   requireUnreserved,
   viewOf,
+  voidInBackground,
   withdraw,
 } from "./requests.ts";
 import {
@@ -40,6 +46,7 @@ import {
   ADMIN,
   type Caller,
   FAILURES,
+  hasInbox,
   type Organisation,
   PARTS,
   refuse,
@@ -48,7 +55,13 @@ import {
 } from "./state.ts";
 import { reviewInUpgrades } from "./upgrades.ts";
 
-export interface AccountsOptions<Role extends string> {
+export interface AccountsOptions<Role extends string, Inbox extends boolean = boolean> {
+  /**
+   * Set it in every new application. Thousands of requests can wait, equal calls meet in one, inboxes leave out those that
+   * cannot succeed, every execution names its approvers, and values for replaced encryption keys are refused. It adds
+   * `approveEach` and `previewRequest`. Later versions inherit it. Default: false.
+   */
+  readonly inbox?: Inbox;
   /** Roles besides `admin`. */
   readonly roles?: readonly Role[];
   /** Roles that, like `admin`, one administrator alone can neither give nor take. */
@@ -92,7 +105,7 @@ export type AccountQueries<Role extends string> = {
 type AnyCode = string & { readonly anyCode?: never };
 
 /** Adds accounts to an application. */
-export type AddsAccounts<Role extends string> = <
+export type AddsAccounts<Role extends string, Inbox extends boolean = false> = <
   P extends Parts,
   O extends Calls,
   Q extends Calls,
@@ -102,7 +115,7 @@ export type AddsAccounts<Role extends string> = <
   application: DefinedApplication<P, O, Q, Name, Code>,
 ) => DefinedApplication<
   Merged<P, AccountParts<Role>>,
-  Merged<O, AccountOperations<Role>>,
+  [Inbox] extends [true] ? Merged<O, AccountOperations<Role> & InboxOperations> : Merged<O, AccountOperations<Role>>,
   Merged<Q, AccountQueries<Role>>,
   Name,
   (string extends Code ? AnyCode : Code) | AccountFailure
@@ -111,18 +124,20 @@ export type AddsAccounts<Role extends string> = <
 const name = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "1 to 40 lower-case letters, digits and -");
 const account = text(/^[a-z0-9-]{1,40}\/[a-z0-9-]{1,40}$/, "ORGANISATION/NAME, such as north/ann");
 const key = text(/^[0-9a-f]{64}$/, "a public key, 64 hex digits");
-const request = text(/^[0-9a-f]{64}$/, "the id of a request, 64 hex digits");
 const place = text(/^\d{1,16}-[0-9a-f]{64}$/, "the field next of the page before");
-const encryptionKey = text(
-  /^age1[02-9ac-hj-np-z]{58}$/,
-  "the public key that age-keygen prints, which begins with age1",
-);
-const founding = {
-  title: text(/^[^]{1,200}$/, "1 to 200 characters"),
-  admins: record(name, key, APPROVALS_MAX),
-  encryptionKey: optional(encryptionKey),
-};
-const founders = record(name, object(founding), ORGANISATIONS_MAX);
+const ENCRYPTION_KEY = /^age1[02-9ac-hj-np-z]{58}$/;
+
+function makeFoundingShapes(checksKeys: boolean) {
+  const test = (given: string): boolean => ENCRYPTION_KEY.test(given) && (!checksKeys || hasValidChecksum(given));
+  const what = `the public key that age-keygen prints, which begins with age1${checksKeys ? " and ends with a checksum" : ""}`;
+  const encryptionKey = text({ source: ENCRYPTION_KEY.source, test }, what);
+  const founding = {
+    title: text(/^[^]{1,200}$/, "1 to 200 characters"),
+    admins: record(name, key, APPROVALS_MAX),
+    encryptionKey: optional(encryptionKey),
+  };
+  return { encryptionKey, founding };
+}
 
 /**
  * Adds organisations, named accounts, roles and approvals to an application. Give its result to `use`.
@@ -131,23 +146,31 @@ const founders = record(name, object(founding), ORGANISATIONS_MAX);
  * import { application } from "cairn-ledger/application";
  * import { keyOf, testChain } from "cairn-ledger/testing";
  *
- * const members = application("members", {}).use(accounts({ roles: ["buyer"] }));
+ * const members = application("members", {}).use(accounts({ roles: ["buyer"], inbox: true }));
  *
  * const north = { title: "North Ltd", admins: { ann: keyOf("ann"), bob: keyOf("bob") } };
  * const chain = testChain(members, { initialState: { organisations: { north } } });
  * chain.as("ann").addAccount({ name: "carl", roles: ["buyer"], key: keyOf("carl") });
  * console.log(chain.query.accountOfKey({ key: keyOf("carl") })?.name); // north/carl
  */
-export function accounts<const Role extends string = never>(
-  options: AccountsOptions<Role> = {},
-): AddsAccounts<Role | typeof ADMIN> {
+export function accounts<const Role extends string = never, const Inbox extends boolean = boolean>(
+  options: AccountsOptions<Role, Inbox> = {},
+): AddsAccounts<Role | typeof ADMIN, Inbox> {
   const { adminApprovals = 2, outsideWitness = false } = options;
   requireCount("accounts: adminApprovals", adminApprovals, APPROVALS_MAX);
   const roles = someOf([...new Set<string>([ADMIN, ...(options.roles ?? [])])]);
   const protectedRoles = [ADMIN, ...(options.protectedRoles ?? [])];
 
   const byAdmins = <Input>(demand: (input: Input, state: View, requester: Caller) => Demand) =>
-    guardOf<Input>({ roles: [ADMIN], isAdministration: true, demand });
+    guardOf<Input>({
+      roles: [ADMIN],
+      isAdministration: true,
+      demand(input, state, requester) {
+        const demanded = demand(input, state, requester);
+        if (hasInbox(state)) for (const each of demanded.keys ?? []) requireNewKey(state, each);
+        return demanded;
+      },
+    });
   const neededFor = (before: readonly string[], after: readonly string[]): number =>
     protectedRoles.some((role) => before.includes(role) !== after.includes(role)) ? adminApprovals : 1;
 
@@ -174,8 +197,15 @@ export function accounts<const Role extends string = never>(
     return { parties, atLeast: Math.floor(all.length / 2) + 1, namesAll: true };
   };
 
-  const extend = (application: DefinedApplication<{}, {}, {}>): unknown =>
-    reviewInUpgrades(application)
+  const extend = (application: DefinedApplication<{}, {}, {}>): unknown => {
+    const inbox = options.inbox === true || hasInbox(application.lineage.parts);
+    if (inbox && options.inbox === false)
+      throw new TypeError("accounts: an earlier version has the option inbox, which stays on");
+    if (inbox) addInbox(application as never);
+    const { encryptionKey, founding } = makeFoundingShapes(inbox);
+    const filter = { organisation: optional(name), account: optional(account), after: optional(place) };
+    const findObstacle = inbox ? findObstacleInQuery : undefined;
+    return reviewInUpgrades(application)
       .parts(PARTS)
       .failures(...FAILURES)
       .setUp((state, initialState) => {
@@ -188,7 +218,10 @@ export function accounts<const Role extends string = never>(
       .operation(
         "addAccount",
         object({ name, roles, key }),
-        byAdmins((input) => ({ parties: [{ role: ADMIN, count: neededFor([], input.roles) }], keys: [input.key] })),
+        byAdmins((input, state, { organisation }) => {
+          if (inbox) requireNewAccount(state, `${organisation}/${input.name}`);
+          return { parties: [{ role: ADMIN, count: neededFor([], input.roles) }], keys: [input.key] };
+        }),
         (input, state, { caller }) => addAccount(state, caller.organisation, input.name, input.roles, input.key),
       )
       .operation(
@@ -234,7 +267,10 @@ export function accounts<const Role extends string = never>(
       .operation(
         "addOrganisation",
         object({ name, ...founding }),
-        byAdmins((input, state, requester) => ({ ...majority(state, requester), keys: Object.values(input.admins) })),
+        byAdmins((input, state, requester) => {
+          if (inbox) requireNewOrganisation(state, input.name);
+          return { ...majority(state, requester), keys: Object.values(input.admins) };
+        }),
         (input, state, context) => {
           found(state, input.name, input, adminApprovals);
           recordChange(state, input.name, "added", context);
@@ -247,14 +283,19 @@ export function accounts<const Role extends string = never>(
           requireRemovable(state, input.name);
           return majority(state, requester);
         }),
-        (input, state, context) => removeOrganisation(state, input.name, context),
+        (input, state, context) => {
+          removeOrganisation(state, input.name, context);
+          voidInBackground(input.name, state);
+        },
       )
       .operation(
         "setEncryptionKey",
         object({ encryptionKey }),
         byAdmins(() => ({ parties: [{ role: ADMIN, count: adminApprovals }] })),
         (input, state, { caller: { organisation } }) => {
-          state.organisations.set(organisation, { ...organisationOf(state, organisation), ...input });
+          const before = organisationOf(state, organisation);
+          const replaces = inbox && (before.encryptionKey ?? input.encryptionKey) !== input.encryptionKey;
+          state.organisations.set(organisation, { ...before, ...input, ...(replaces && { hasReplacedKey: true }) });
           state.organisationChanged({ organisation, what: "encryptionKey" });
         },
       )
@@ -288,13 +329,14 @@ export function accounts<const Role extends string = never>(
       )
       .query(
         "pendingApprovals",
-        object({ organisation: optional(name), account: optional(account), after: optional(place) }),
-        (filter, state, { now, version }) => pending(filter, state, { time: now, version }),
+        object<PendingFilter>(inbox ? { ...filter, limit: optional(pageSize) } : filter),
+        (input, state, { now, version }) => pending(input, state, { time: now, version }, findObstacle),
       )
       .query("requestStatus", object({ request }), (input, state, { now, version }) => {
         const stored = state.operationRequests.get(input.request);
-        return stored === undefined ? null : viewOf(input.request, stored, state, { time: now, version });
+        return stored === undefined ? null : viewOf(input.request, stored, state, { time: now, version }, findObstacle);
       });
+  };
   return extend as never;
 }
 
@@ -320,6 +362,7 @@ function setUp(state: State, given: unknown, adminsNeeded: number): void {
   const existing = [...state.organisations.keys()];
   for (const organisation of existing) requireAdmins(state, organisation, adminsNeeded);
   if (existing.length > 0) return;
+  const founders = record(name, object(makeFoundingShapes(hasInbox(state)).founding), ORGANISATIONS_MAX);
   const issue = founders.issueOf(given);
   if (issue !== undefined) {
     const example = '{"north": {"title": "North", "admins": {"ann": "4f0c...", "bob": "9a1e..."}}}';

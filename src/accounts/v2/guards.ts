@@ -10,7 +10,9 @@ import {
   sha256,
   type ViewOf,
 } from "../../application/index.ts";
-import { findOperation, type Operation } from "../../application/running/operations.ts";
+import { CONSENT, type Consent } from "../../application/history/recorder.ts";
+import { findOperation, type Operation, running } from "../../application/running/operations.ts";
+import { describeFailure } from "../../application/running/runEach.ts";
 import { validate } from "../../application/schema.ts";
 import { dropUnknownFields } from "../../application/unknownFields.ts";
 import type { RoleOf } from "../v1/guards.ts";
@@ -24,14 +26,19 @@ import {
   type Party,
   partyText,
   requireCount,
+  seatsOf,
   termsOf,
 } from "./parties.ts";
 import {
   approvalsOf,
   canComplete,
   end,
+  endIfOver,
+  hashCall,
   isWanted,
+  listNames,
   partiesLeft,
+  register,
   requireRoom,
   requireUnreserved,
   waitingRequest,
@@ -39,6 +46,8 @@ import {
 import {
   type AccountParts,
   type Caller,
+  hasInbox,
+  type Moment,
   type NamedParty,
   type OpenRequest,
   refuse,
@@ -93,7 +102,9 @@ class Identity implements Principal {
   declare readonly author: string;
   /** An organisation can make any number of accounts and keys, so its scheduled calls count together. */
   declare readonly party: string;
-  constructor(signers: readonly Signer[]) {
+  declare readonly [CONSENT]?: Consent;
+  constructor(signers: readonly Signer[], consent?: Consent) {
+    if (consent) this[CONSENT] = consent;
     this.signers = signers;
     this.author = (signers[0] as Signer).key;
     this.party = (signers[0] as Signer).organisation;
@@ -233,23 +244,43 @@ export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Ap
       const caller = callerOf(signers[0] as Signer);
       const reason = approving && changeOfTerms(approving.request, rule, call.input, caller, state);
       if (approving !== undefined && reason !== undefined) return { status: "void", request: approving.id, reason };
-      const { id, request } = approving ?? newRequest(call, signers, rule, state, context);
+      const found: ReturnType<typeof findOrMakeRequest> =
+        approving ?? findOrMakeRequest(call, signers, rule, state, context);
+      if (found.isEqual) return join(found, signers[0] as Signer, state, context);
+      const { id, request } = found;
       const missing = Math.max(0, request.needed - countApprovals(partiesLeft(request, state), signers));
       const names = signers.map(({ name }) => name);
       if (approving === undefined && missing > 0) {
         requireCanWait(call, request, state, context);
         state.requestInputs.set(id, { input: call.sent });
+        register(id, request, state);
       }
-      if (approving !== undefined || missing > 0) {
+      if (missing === 0 && hasInbox(state)) {
+        // The end names all approvers. Without a second event, a hundred executions fit into a receipt.
+        if (approving === undefined) state.requestInputs.set(id, { input: call.sent });
+        end(id, request, "executed", state, context);
+      } else if (approving !== undefined || missing > 0) {
         state.approvalGiven({ request: id, operation: call.name, account: names.at(-1) as string, missing });
         if (missing > 0) state.operationRequests.set(id, request);
         else end(id, request, "executed", state, context);
       }
       if (missing > 0) return { status: "waiting", request: id, approvedBy: names, missing };
-      const result = next({ caller, approvedBy: names }, new Identity(signers));
+      const consent = hasInbox(state) ? { request: id, ...listNames(request) } : undefined;
+      const result = next({ caller, approvedBy: names }, new Identity(signers, consent));
       return { status: "executed", request: id, approvedBy: names, missing, result };
     },
   };
+}
+
+/** Takes a call as an approval of the equal request. If the request has no use for it, the call only waits with it. */
+function join({ id, request }: Numbered, signer: Signer, state: State, context: CallContext): Approval | Voided {
+  const parties = partiesLeft(request, state);
+  const approvals = approvalsOf(request, parties, state);
+  if (isWanted(signer, parties, approvals))
+    return runWithApprovals(id, request, [...approvals, signer], state, context);
+  const missing = request.needed - countApprovals(parties, approvals);
+  state.approvalGiven({ request: id, operation: request.operation, account: signer.name, missing });
+  return { status: "waiting", request: id, approvedBy: approvals.map(({ name }) => name), missing };
 }
 
 function requireFirstParty(caller: Caller, { parties }: Terms): void {
@@ -268,6 +299,8 @@ function changeOfTerms<Input>(
   caller: Caller,
   state: View,
 ): string | undefined {
+  const outer = running.state;
+  running.state = state;
   try {
     const demand = rule.demand(input, state, caller);
     const { parties, needed } = termsOf(demand.parties, demand.atLeast, caller, state);
@@ -277,6 +310,8 @@ function changeOfTerms<Input>(
     if (name === "TransactionFailed") return code;
     // A lookup that finds nothing leads to a TypeError. Other errors may be faults of the node.
     if (name !== "TypeError") throw error;
+  } finally {
+    running.state = outer;
   }
   return "PARTIES_CHANGED";
 }
@@ -308,6 +343,43 @@ export function findRefusal(
   }
 }
 
+/** Finds the code that says why no approvals can make a waiting request run at present; undefined if they can. */
+export function findObstacle(
+  id: string,
+  request: OpenRequest,
+  operation: Operation | undefined,
+  state: View,
+  now: Moment,
+): string | undefined {
+  const isRemoved = ({ account }: NamedParty) => account !== undefined && !state.namedAccounts.get(account)?.active;
+  if (
+    request.parties.some(isRemoved) &&
+    seatsOf(partiesLeft(request, state).filter((each) => !isRemoved(each))) < request.needed
+  )
+    return "NO_ACCOUNT";
+  if (request.version < now.version || operation === undefined) return findRefusal(id, request, operation, state);
+  // A guard of the application may wrap that of approvals, and so hide the policy.
+  const rule = (operation.guard as Partial<Ruled<unknown>> | undefined)?.rule;
+  try {
+    const read = validate(operation.schema, state.requestInputs.get(id)?.input);
+    if ("problem" in read) return "INVALID_INPUT";
+    return rule && changeOfTerms(request, rule, read.value, callerOf(request.approvals[0] as Signer), state);
+  } catch (error) {
+    return describeFailure(error).code;
+  }
+}
+
+/** Finds the waiting request with a digest. One that cannot succeed ends, so that a new one takes its place. */
+function findEqualRequest(digest: string, state: State, context: CallContext): Numbered | undefined {
+  const id = hasInbox(state) ? state.requestDigests.get(digest) : undefined;
+  if (id === undefined) return undefined;
+  const request = state.operationRequests.get(id) as OpenRequest;
+  if (endIfOver(id, request, state, context)) return undefined;
+  if (!findObstacle(id, request, findOperation(context, request.operation), state, context)) return { id, request };
+  end(id, request, "void", state, context);
+  return undefined;
+}
+
 function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state: State, context: CallContext): void {
   if (!canComplete(request, state)) refuse("NO_ORGANISATION", "an organisation that has to approve was removed");
   // The calling operation would go on as if this one had run.
@@ -317,18 +389,21 @@ function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state:
   requireRoom(request, state, context);
 }
 
-function newRequest<Input>(
-  { name: operation, input: parsed, sent: input }: GuardedCall<Input>,
+function findOrMakeRequest<Input>(
+  { name: operation, input: parsed, sent: input, isNested }: GuardedCall<Input>,
   approvals: readonly Signer[],
   { demand, withinMs = WEEK_MS, isAdministration = false }: Rule<Input>,
   state: State,
   context: CallContext,
-): Numbered {
+): Numbered & { readonly isEqual?: true } {
   const { version, time, height } = context;
   const caller = callerOf(approvals[0] as Signer);
   const { parties, atLeast, keys, subject, namesAll = false } = demand(parsed, state, caller);
   const terms = termsOf(parties, atLeast, caller, state);
   requireFirstParty(caller, terms);
+  const digest = hasInbox(state) && !isNested && terms.needed > 1 && hashCall(operation, input, caller, terms);
+  const equal = digest && findEqualRequest(digest, state, context);
+  if (equal) return { ...equal, isEqual: true };
   requireUnreserved(keys ?? [], caller, state, context);
   const requester = caller.name;
   const account = accountOf(state, requester);
@@ -348,6 +423,7 @@ function newRequest<Input>(
     ...(subject !== undefined && { subject }),
     ...(namesAll && { untilChange: nextChangeNumber(state) }),
     ...(isAdministration && { isAdministration }),
+    ...(digest && { digest }),
   };
   return { id: sha256(JSON.stringify([operation, input, version, requester, requests])), request };
 }
@@ -379,12 +455,24 @@ export function approve(
   const reason =
     request.version < version && findRefusal(id, request, findOperation(context, request.operation), state);
   if (reason) return endAsVoid({ status: "void", request: id, reason }, request, state, context);
-  const approving = new Approving(id, { ...request, version, approvals: [...approvals, signer] });
+  const result = runWithApprovals(id, request, [...approvals, signer], state, context);
+  return result.status === "void" ? endAsVoid(result, request, state, context) : result;
+}
+
+/** Hands a request with these approvals to the guard of its operation, which runs the operation if they are enough. */
+export function runWithApprovals(
+  id: string,
+  request: OpenRequest,
+  approvals: readonly Signer[],
+  state: State,
+  context: CallContext,
+): Approval | Voided {
+  const approving = new Approving(id, { ...request, version: context.version, approvals });
   const result = context.call(request.operation, state.requestInputs.get(id)?.input, approving) as Approval | Voided;
   // New code of the same version may have another guard. The operation has then run for the approver, so this must fail.
   if (!approving.isReceived)
     refuse("PARTIES_CHANGED", `${request.operation} takes no approvals in the present code; decline the request`);
-  return result.status === "void" ? endAsVoid(result, request, state, context) : result;
+  return result;
 }
 
 function endAsVoid(

@@ -22,6 +22,7 @@ export {
   type Policy,
   type Voided,
 } from "./guards.ts";
+export type { ApprovalOutcome, InboxOperations } from "./inbox.ts";
 export type { Founding } from "./members.ts";
 export type { ApprovalOptions, Party } from "./parties.ts";
 export type { PendingPage, RequestView, WaitingRequest } from "./requests.ts";

@@ -69,16 +69,24 @@ export function organisationOf({ organisations }: View, name: string): Organisat
 
 export function addAccount(state: State, organisation: string, own: string, roles: readonly string[], key: string) {
   const name = `${organisation}/${own}`;
-  if (state.namedAccounts.has(name)) refuse("NAME_TAKEN", `there is or was an account ${name}`);
+  requireNewAccount(state, name);
   takeKey(state, name, key);
   state.namedAccounts.set(name, { organisation, roles, keys: [key], active: true, requests: 0 });
   state.accountChanged({ account: name, what: "added" });
 }
 
-export function takeKey({ authorNames }: State, name: string, key: string): void {
+export function requireNewAccount({ namedAccounts }: View, name: string): void {
+  if (namedAccounts.has(name)) refuse("NAME_TAKEN", `there is or was an account ${name}`);
+}
+
+export function takeKey(state: State, name: string, key: string): void {
+  requireNewKey(state, key);
+  state.authorNames.set(key, { name });
+}
+
+export function requireNewKey({ authorNames }: View, key: string): void {
   const owner = authorNames.get(key)?.name;
   if (owner !== undefined) refuse("KEY_TAKEN", `this is or was a key of ${owner}; make a new key`);
-  authorNames.set(key, { name });
 }
 
 /** Fails unless an organisation has enough administrators to approve a change. */
@@ -87,9 +95,13 @@ export function requireAdmins({ namedAccounts }: View, organisation: string, lea
     refuse("TOO_FEW_ADMINS", `${organisation} must have at least ${least} accounts with the role ${ADMIN}`);
 }
 
-export function found(state: State, name: string, { title, admins, encryptionKey }: Founding, adminsNeeded: number) {
+export function requireNewOrganisation(state: View, name: string): void {
   if (state.organisations.has(name) || removalOf(state, name) !== undefined)
     refuse("NAME_TAKEN", `there is or was an organisation ${name}`);
+}
+
+export function found(state: State, name: string, { title, admins, encryptionKey }: Founding, adminsNeeded: number) {
+  requireNewOrganisation(state, name);
   if (state.organisations.count() >= ORGANISATIONS_MAX)
     refuse("TOO_MANY_ORGANISATIONS", `a chain has at most ${ORGANISATIONS_MAX} organisations`);
   state.organisations.set(name, { title, ...(encryptionKey !== undefined && { encryptionKey }) });

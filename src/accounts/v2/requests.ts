@@ -4,14 +4,18 @@
  * Some ends are not written when they happen: no transaction marks an expiry, and an organisation can have too many requests
  * for the transaction that removes it. These ends follow from facts that never change back, so they are final, too.
  */
+import { sha256 } from "../../application/index.ts";
 import { accountOf, removalOf, rolesKept } from "./members.ts";
 import { belongsTo, countApprovals, indexParties, seatsOf } from "./parties.ts";
+import { sortedJson } from "./sealedFormat.ts";
 import {
   type Account,
   ANY_PARTY,
   type Caller,
   type EndedRequest,
   type Ending,
+  hasInbox,
+  type InboxState,
   type KeptRequests,
   type Moment,
   type NamedParty,
@@ -20,17 +24,24 @@ import {
   refuse,
   type Signer,
   type State,
+  type Terms,
   type View,
 } from "./state.ts";
 
-/** Most requests of one account that wait. */
+/** Most requests of one account that wait, without the option `inbox`. */
 const REQUESTS_MAX = 20;
+/** With that option, the most requests that a change of their account reads. A job reads the others. */
+const SETTLED_AT_ONCE = 5;
+/** Expired requests whose ends a new request of their account records. With more than one, a backlog shrinks. */
+const SWEPT_AT_ONCE = 2;
 /** Most organisations and roles in the parties of a request. The removal of its requester has to read them all. */
 const NAMES_MAX = 500;
 /** Most entries in the answer of a query. */
 export const PAGE = 100;
 /** Characters of requests and inputs after which a page ends. Other organisations choose them, and so the steps of the query. */
 const PAGE_CHARACTERS = 32_768;
+/** With the option `inbox`, a page has room for a hundred ordinary requests. */
+const INBOX_PAGE_CHARACTERS = 81_920;
 
 export interface Block extends Moment {
   readonly height: number;
@@ -47,6 +58,8 @@ export interface WaitingRequest extends Pick<
   readonly approvedBy: readonly string[];
   readonly declinedBy: readonly string[];
   readonly missing: number;
+  /** With the option `inbox`, the code that says why it cannot succeed at present, such as that of its policy. No inbox has it then. */
+  readonly blockedBy?: string;
 }
 
 /** A request as queries show it. `endHeight` is absent if no transaction has recorded the end. */
@@ -90,7 +103,8 @@ export function canComplete(request: OpenRequest, state: View): boolean {
 export function statusOf(request: OpenRequest, state: View, now: Moment): "waiting" | "expired" | "void" {
   const change = request.untilChange === undefined ? undefined : state.organisationChanges.get(request.untilChange);
   if (isBeforeExpiry(request, change, state) || !canComplete(request, state)) return "void";
-  return isBeforeExpiry(request, now, state) ? "waiting" : "expired";
+  if (!isBeforeExpiry(request, now, state)) return "expired";
+  return hasInbox(state) && !standing(request.approvals[0] as Signer, request.parties, state) ? "void" : "waiting";
 }
 
 /** The request with this id. Fails unless it waits. */
@@ -126,13 +140,61 @@ export function isWanted(caller: Caller, parties: readonly NamedParty[], approva
 
 export function end(id: string, request: OpenRequest, status: Ending, state: State, block: Block): void {
   const { operation, requester, height, approvals } = request;
-  state.operationRequests.set(id, { status, operation, requester, height, endHeight: block.height });
+  const names = hasInbox(state) && listNames(request);
+  state.operationRequests.set(id, { status, operation, requester, height, endHeight: block.height, ...names });
+  if (request.digest !== undefined && hasInbox(state)) {
+    if (state.requestDigests.get(request.digest) === id) state.requestDigests.delete(request.digest);
+    addToCounts(request, -1, state);
+  }
   const ran = status === "executed" && {
     input: state.requestInputs.get(id)?.input,
     approvedBy: approvals.map(({ name }) => name),
   };
   state.requestInputs.delete(id);
-  state.requestEnded({ request: id, status, operation, requester, height, ...ran });
+  state.requestEnded({ request: id, status, operation, requester, height, ...ran, ...names });
+}
+
+export function listNames({ approvals, declines }: OpenRequest): Record<"approvedBy" | "declinedBy", string[]> {
+  return { approvedBy: approvals.map(({ name }) => name), declinedBy: declines.map(({ name }) => name) };
+}
+
+/** An operation runs for its requester, so calls of different organisations are never equal. */
+export function hashCall(operation: string, input: unknown, { organisation }: Caller, terms: Terms): string {
+  return sha256(JSON.stringify([operation, organisation, terms.parties, terms.needed]) + sortedJson(input));
+}
+
+/** Counts a request that has a digest, and lets equal calls find it. */
+export function register(id: string, request: OpenRequest, state: State): void {
+  if (request.digest === undefined || !hasInbox(state)) return;
+  state.requestDigests.set(request.digest, id);
+  addToCounts(request, 1, state);
+}
+
+function addToCounts(request: OpenRequest, more: number, { requestCounts }: InboxState): void {
+  for (const { name } of quotasOf(request)) {
+    const count = (requestCounts.get(name) ?? 0) + more;
+    if (count === 0) requestCounts.delete(name);
+    else requestCounts.set(name, count);
+  }
+}
+
+/** Records the end of a request that has expired or is void. @returns whether it has ended */
+export function endIfOver(id: string, request: OpenRequest, state: State, block: Block): boolean {
+  const status = statusOf(request, state, block);
+  if (status !== "waiting") end(id, request, status, state, block);
+  return status !== "waiting";
+}
+
+/** Has a job record the ends of the requests of an account or an organisation. They are void without it, too. */
+export function voidInBackground(name: string, state: State): void {
+  if (!hasInbox(state)) return;
+  try {
+    state.$voidRequests.cancel(name);
+    state.$voidRequests.start(name, { name });
+  } catch (error) {
+    // Neither a chain without jobs nor a full schedule may prevent a removal.
+    if ((error as Error).name !== "TransactionFailed") throw error;
+  }
 }
 
 /** Records the ends of an account's requests. @returns the number of those that still wait */
@@ -156,11 +218,25 @@ export function requireRoom(request: OpenRequest, state: State, block: Block): v
       "TOO_MANY_ORGANISATIONS",
       `the parties of a request list at most ${NAMES_MAX} organisations and roles in all`,
     );
+  if (hasInbox(state)) return makeRoom(request, state, block);
   if (settle(requester, state, block) >= REQUESTS_MAX)
     refuse("TOO_MANY_REQUESTS", `${REQUESTS_MAX} requests of ${requester} wait; end some with withdrawApproval`);
   for (const { name, most } of quotasOf(request)) {
     const range = { prefix: [name, version], from: [name, version, block.time + 1], limit: most } as const;
     if (state.operationRequests.by("quota").count(range) === most)
+      refuse("TOO_MANY_REQUESTS", `${most} requests ${name} wait; their requesters can end some with withdrawApproval`);
+  }
+}
+
+/** Reads only the oldest requests of a quota, so the work does not depend on how many wait. */
+function makeRoom(request: OpenRequest, state: State & InboxState, block: Block): void {
+  const index = state.operationRequests.by("quota");
+  const endById = (id: string) => endIfOver(id, state.operationRequests.get(id) as OpenRequest, state, block);
+  for (const [at, { name, most }] of quotasOf(request).entries()) {
+    const listOldest = (limit: number) => [...index.keys({ prefix: [name], limit })];
+    for (const [, version, expiresAt, id] of at === 0 ? listOldest(SWEPT_AT_ONCE) : [])
+      if (version < block.version || expiresAt <= block.time) endById(id);
+    if ((state.requestCounts.get(name) ?? 0) >= most && !listOldest(REQUESTS_MAX).some(([, , , id]) => endById(id)))
       refuse("TOO_MANY_REQUESTS", `${most} requests ${name} wait; their requesters can end some with withdrawApproval`);
   }
 }
@@ -180,7 +256,12 @@ export function changeAccount(
   const lostRoles = { ...before.lostRoles, ...Object.fromEntries(lost.map((role) => [role, demotions])) };
   state.namedAccounts.set(name, lost.length > 0 ? { ...after, demotions, lostRoles } : after);
   state.accountChanged({ account: name, what });
-  settle(name, state, block);
+  if (!hasInbox(state)) settle(name, state, block);
+  else if (lost.length > 0 || before.keys.some((key) => !after.keys.includes(key))) {
+    const first = [...state.operationRequests.by("requester", name).entries({ limit: SETTLED_AT_ONCE })] as Entry[];
+    for (const [id, request] of first) endIfOver(id, request, state, block);
+    if (first.length === SETTLED_AT_ONCE) voidInBackground(name, state);
+  }
 }
 
 /**
@@ -218,11 +299,22 @@ export function decline(id: string, signer: Signer, state: State, block: Block):
   return { status };
 }
 
-export function viewOf(id: string, request: OpenRequest | EndedRequest, state: View, now: Moment): RequestView {
+/** Finds the code that says why a waiting request cannot succeed at present. */
+export type FindObstacle = (id: string, request: OpenRequest, state: View, now: Moment) => string | undefined;
+
+export function viewOf(
+  id: string,
+  request: OpenRequest | EndedRequest,
+  state: View,
+  now: Moment,
+  findObstacle?: FindObstacle,
+): RequestView {
   if (request.status !== "waiting") return { request: id, ...request };
   const { operation, requester, height, expiresAt, parties } = request;
   const status = statusOf(request, state, now);
-  if (status !== "waiting") return { request: id, status, operation, requester, height };
+  if (status !== "waiting")
+    return { request: id, status, operation, requester, height, ...(hasInbox(state) && listNames(request)) };
+  const blockedBy = findObstacle?.(id, request, state, now);
   const left = partiesLeft(request, state);
   const approvals = approvalsOf(request, left, state);
   return {
@@ -237,6 +329,7 @@ export function viewOf(id: string, request: OpenRequest | EndedRequest, state: V
     approvedBy: approvals.map(({ name }) => name),
     declinedBy: request.declines.map(({ name }) => name),
     missing: request.needed - countApprovals(left, approvals),
+    ...(blockedBy !== undefined && { blockedBy }),
   };
 }
 
@@ -247,6 +340,8 @@ export interface PendingFilter {
   readonly account?: string | undefined;
   /** The field `next` of the page before. */
   readonly after?: string | undefined;
+  /** With the option `inbox`, the most requests that the page reads. Default and maximum: 100. */
+  readonly limit?: number | undefined;
 }
 
 export interface PendingPage {
@@ -260,7 +355,13 @@ export interface PendingPage {
  * A page ends by the work that it takes, and not by the requests that it shows. Its `next` names a place in the index, so that
  * a requester cannot break the list by ending a request.
  */
-export function pending({ organisation, account, after }: PendingFilter, state: View, now: Moment): PendingPage {
+export function pending(
+  { organisation, account, after, limit = PAGE }: PendingFilter,
+  state: View,
+  now: Moment,
+  findObstacle?: FindObstacle,
+): PendingPage {
+  const characters = hasInbox(state) ? INBOX_PAGE_CHARACTERS : PAGE_CHARACTERS;
   const caller = account === undefined ? undefined : { name: account, ...accountOf(state, account) };
   const party = organisation ?? caller?.organisation ?? ANY_PARTY;
   const [lastExpiry, lastId] = after?.split("-") ?? [];
@@ -272,18 +373,19 @@ export function pending({ organisation, account, after }: PendingFilter, state: 
   const requests: WaitingRequest[] = [];
   const read = { count: 0, characters: 0, last: "" };
   for (const [, expiresAt, id] of state.operationRequests.by("party").keys(range)) {
-    if (read.count++ === PAGE || read.characters >= PAGE_CHARACTERS) return { requests, next: read.last };
+    if (read.count++ === limit || read.characters >= characters) return { requests, next: read.last };
     const request = state.operationRequests.get(id) as OpenRequest;
     read.characters += JSON.stringify(request).length;
     read.last = `${expiresAt}-${id}`;
     if (caller !== undefined) {
+      if (caller.name === request.requester) continue;
       const parties = partiesLeft(request, state);
       if (!isWanted(caller, parties, approvalsOf(request, parties, state))) continue;
     }
-    const view = viewOf(id, request, state, now);
+    const view = viewOf(id, request, state, now, findObstacle);
     if (view.status !== "waiting") continue;
     read.characters += JSON.stringify(view.input).length;
-    requests.push(view);
+    if (view.blockedBy === undefined) requests.push(view);
   }
   return { requests };
 }

@@ -1,6 +1,8 @@
 /** The checks that an operation can make of a sealed value, which it cannot read. */
+import { running } from "../../application/running/operations.ts";
+import { readKeyTags, tagKey } from "./encryptionKeys.ts";
 import { type Disclosure, isDisclosureOf, isSealed, type Sealed } from "./sealedFormat.ts";
-import { refuse } from "./state.ts";
+import { hasInbox, refuse, type View } from "./state.ts";
 
 export interface SealedTerms {
   /** The organisation that must have sealed the value, usually that of the caller. */
@@ -13,6 +15,7 @@ export interface SealedTerms {
 
 /**
  * Fails unless a value is sealed under these terms. So nobody can submit the sealed value of another party as their own.
+ * With the option `inbox` of accounts, it also fails if a recipient has replaced its key since the value was sealed.
  * @example
  * // offers.ts
  * import { accounts, allow, isSealed, requireSealed, type Sealed } from "cairn-ledger/accounts/v2";
@@ -22,7 +25,7 @@ export interface SealedTerms {
  * const offer = z.object({ id: z.string(), buyer: z.string(), price: z.custom<Sealed<number>>(isSealed) });
  *
  * export default application("offers", { prices: collection<Sealed<number>>() })
- *   .use(accounts())
+ *   .use(accounts({ inbox: true }))
  *   .operation("offer", offer, allow(), ({ id, buyer, price }, { prices }, { caller }) => {
  *     const about = `${caller.organisation}/${id}`;
  *     requireSealed(price, { by: caller.organisation, about, to: [buyer] });
@@ -36,6 +39,21 @@ export function requireSealed(sealed: Sealed, { by, about, to = [] }: SealedTerm
     refuse("WRONG_SEAL", `the value must be sealed by ${by}, about ${JSON.stringify(about)}`);
   const missing = to.filter((name) => !sealed.to.includes(name));
   if (missing.length > 0) refuse("WRONG_SEAL", `the value must also be sealed for ${missing.join(", ")}`);
+  const state = running.state as View | undefined;
+  if (state !== undefined && hasInbox(state)) requirePresentKeys(sealed, state);
+}
+
+/** A value without tags comes from another program than `seal`. It passes while no recipient has replaced a key. */
+function requirePresentKeys({ to, age }: Sealed, { organisations }: View): void {
+  const tags = readKeyTags(age);
+  for (const [at, name] of to.entries()) {
+    const { encryptionKey, hasReplacedKey } = organisations.get(name) ?? {};
+    if (encryptionKey !== undefined && (tags ? tags[at] !== tagKey(encryptionKey) : hasReplacedKey))
+      refuse(
+        "WRONG_SEAL",
+        `the value is not sealed for the present key of ${name}; seal it again${tags ? "" : " with a newer client"}`,
+      );
+  }
 }
 
 /** Returns the value of a disclosure, and fails unless it is the one that was sealed. */

@@ -62,7 +62,7 @@ export function isDisclosureOf(sealed: Subject & Pick<Sealed, "hash">, disclosur
 }
 
 /** JSON with sorted fields, because a schema may reorder those of a disclosed value. */
-function sortedJson(value: unknown): string {
+export function sortedJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(sortedJson).join(",")}]`;
   if (typeof value !== "object" || value === null) return JSON.stringify(value) ?? "null";
   const fields = Object.entries(value).filter(([, field]) => field !== undefined);

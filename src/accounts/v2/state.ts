@@ -6,6 +6,7 @@ import {
   event,
   type EventPart,
   fail,
+  type Job,
   type StateOf,
   type ViewOf,
 } from "../../application/index.ts";
@@ -50,6 +51,8 @@ export interface Organisation {
   readonly title: string;
   /** The age recipient, `age1...`, for which others seal values. */
   readonly encryptionKey?: string;
+  /** True once it has replaced an encryption key, with the option `inbox`. */
+  readonly hasReplacedKey?: boolean;
 }
 
 export interface Account<Role extends string = string> extends Account1<Role> {
@@ -121,6 +124,8 @@ export interface OpenRequest extends Requested, Terms {
   readonly untilChange?: number;
   /** True if the request changes accounts or organisations. */
   readonly isAdministration?: boolean;
+  /** With the option `inbox`, the hash by which an equal call finds the request. Only such requests are counted. */
+  readonly digest?: string;
 }
 
 /** The record that a request leaves for ever. */
@@ -128,6 +133,9 @@ export interface EndedRequest extends Requested {
   readonly status: Ending;
   /** Height of the block that has recorded the end. */
   readonly endHeight: number;
+  /** With the option `inbox`, the accounts that have approved, beginning with the requester, and those that have declined. */
+  readonly approvedBy?: readonly string[];
+  readonly declinedBy?: readonly string[];
 }
 
 /** The requests that the upgrade to a version has kept. */
@@ -176,6 +184,7 @@ export type AccountParts<Role extends string = string> = Pick<
       readonly status: Ending;
       readonly input?: unknown;
       readonly approvedBy?: readonly string[];
+      readonly declinedBy?: readonly string[];
     }
   >;
 };
@@ -191,12 +200,18 @@ export interface Quota {
 }
 
 /** The quotas that a request counts towards. Administration has its own, so that an account cannot keep off its removal. */
-export function quotasOf({ approvals, parties, isAdministration }: OpenRequest): Quota[] {
+export function quotasOf({ approvals, parties, requester, isAdministration, digest }: OpenRequest): Quota[] {
   const own = (approvals[0] as Signer).organisation;
-  if (isAdministration === true) return [{ name: `of the administrators of ${own}`, most: 100 }];
+  const quotas: Quota[] = [];
+  if (isAdministration === true) {
+    if (digest) quotas.push({ name: `of the administrator ${requester}`, most: 20 });
+    return [...quotas, { name: `of the administrators of ${own}`, most: 100 }];
+  }
+  if (digest) quotas.push({ name: `of ${requester}`, most: 10_000 });
   const others = [...new Set(parties.flatMap(({ organisations }) => organisations))].filter((name) => name !== own);
-  if (others.length === 0) return [{ name: `within ${own}`, most: 1_000 }];
-  return others.map((other) => ({ name: `of ${own} to ${other}`, most: 100 }));
+  if (others.length === 0) quotas.push({ name: `within ${own}`, most: digest ? 100_000 : 1_000 });
+  for (const other of others) quotas.push({ name: `of ${own} to ${other}`, most: digest ? 20_000 : 100 });
+  return quotas;
 }
 
 const ifOpen =
@@ -240,6 +255,24 @@ export const PARTS: AccountParts = {
   organisationChanged: event(),
   requestEnded: event(),
 };
+
+/** The collections that the option `inbox` adds. */
+export const INBOX_PARTS = {
+  /** The ids of open requests. */
+  requestDigests: collection<string>({ key: "digest" }),
+  /** The numbers of open requests. */
+  requestCounts: collection<number>({ key: "quota" }),
+};
+
+export type InboxState = StateOf<typeof INBOX_PARTS> & {
+  /** Records the ends of the requests of an account or an organisation, when it has lost rights. */
+  readonly $voidRequests: Job<{ name: string }, undefined>;
+};
+
+/** Whether the version that has this state, or these parts, uses the option `inbox`. No application has a part of this name. */
+export function hasInbox<T extends object>(state: T): state is T & InboxState {
+  return "$voidRequests" in state;
+}
 
 export type State = StateOf<AccountParts>;
 export type View = ViewOf<AccountParts> & {

@@ -7,8 +7,16 @@ import { findOperation } from "../../application/running/operations.ts";
 import { object } from "../v1/shapes.ts";
 import { FORECAST_QUERY, type ForecastPage, type ForecastQuestion } from "./forecast.ts";
 import { findRefusal } from "./guards.ts";
-import { end, isBeforeExpiry, isKept, statusOf } from "./requests.ts";
-import type { KeptRequests, Moment, OpenRequest, State, View } from "./state.ts";
+import { end, hashCall, isBeforeExpiry, isKept, register, statusOf } from "./requests.ts";
+import {
+  hasInbox,
+  type KeptRequests,
+  type Moment,
+  type OpenRequest,
+  type Signer,
+  type State,
+  type View,
+} from "./state.ts";
 
 type Defined = DefinedApplication<{}, {}, {}>;
 
@@ -67,12 +75,27 @@ function onSwitch({ version, previous }: Defined, state: State & { readonly $req
 
 /** Records the end of a request of an earlier version, or makes it one of the present version. */
 function reviewRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
-  if (request.version === context.version) return;
+  if (request.version === context.version && !lacksDigest(request, state)) return;
   const status = statusOf(request, state, context);
   if (status !== "waiting") end(id, request, status, state, context);
   else if (findRefusal(id, request, findOperation(context, request.operation), state))
     end(id, request, "void", state, context);
-  else state.operationRequests.set(id, { ...request, version: context.version });
+  else if (lacksDigest(request, state)) {
+    const digest = hashCall(
+      request.operation,
+      state.requestInputs.get(id)?.input,
+      request.approvals[0] as Signer,
+      request,
+    );
+    const kept = { ...request, version: context.version, digest };
+    state.operationRequests.set(id, kept);
+    register(id, kept, state);
+  } else state.operationRequests.set(id, { ...request, version: context.version });
+}
+
+/** Whether a request is older than the option `inbox`. */
+function lacksDigest(request: OpenRequest, state: State): boolean {
+  return request.digest === undefined && hasInbox(state);
 }
 
 /** Tells for some requests whether they outlast the upgrade. @param now has the version of the state */

@@ -8,7 +8,19 @@ interface Host {
   readonly delete: (key: string) => void;
   readonly range: (asked: string) => string;
   readonly fact: (
-    name: "height" | "time" | "now" | "producers" | "transaction" | "scheduler" | "call" | "admit" | "label",
+    name:
+      | "height"
+      | "time"
+      | "now"
+      | "producers"
+      | "transaction"
+      | "scheduler"
+      | "call"
+      | "admit"
+      | "label"
+      | "savepoint"
+      | "rollBack"
+      | "dryRun",
     text?: string,
   ) => string;
   readonly propose: (keys: string) => string;

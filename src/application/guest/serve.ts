@@ -5,6 +5,7 @@ import type {
   MigrationPlace,
   PieceControl,
   QueryContext,
+  Savepoint,
   Scheduler,
   StateAccess,
 } from "../../../chain/execution/application.ts";
@@ -49,6 +50,11 @@ const piece: PieceControl = {
   label: (text) => void host.fact("label", text.toWellFormed()),
 };
 
+const savepoint: Savepoint = {
+  set: () => host.fact("savepoint") === "true",
+  rollBack: () => void host.fact("rollBack"),
+};
+
 function locateMigration([, rules, height, time, code]: Facts): MigrationPlace {
   const runsCalls = (rules ?? 0) >= PIECE_RULES && host.fact("scheduler") === "true";
   return { height, time, code, ...(runsCalls && { scheduler }) } as never;
@@ -89,6 +95,14 @@ class BlockContext implements ExecutionContext {
 
   get piece(): PieceControl {
     return piece;
+  }
+
+  get savepoint(): Savepoint | undefined {
+    return this.rules >= PIECE_RULES && !this.isScheduled ? savepoint : undefined;
+  }
+
+  get isDryRun(): boolean {
+    return host.fact("dryRun") === "true";
   }
 
   get producers(): ExecutionContext["producers"] {

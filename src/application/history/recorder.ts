@@ -3,10 +3,15 @@ import { fromUtf8 } from "../../../base/bytes.ts";
 import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
 import { numberAt, written } from "../indexes.ts";
 import { encodeKey } from "../key.ts";
-import { type HistoryPrefixes, type Since, sinceKey } from "./versions.ts";
+import { type HistoryPrefixes, type Since, sinceKey, type Version } from "./versions.ts";
 
 /** The facts of a transaction; without an id, those of a migration or of the genesis. */
 export type Cause = Since & Pick<ExecutionContext, "version" | "author" | "transactionId">;
+
+/** The member of a principal that has its {@link Consent}. No guard of an application can set it by chance. */
+export const CONSENT = Symbol("consent");
+
+export type Consent = Required<Pick<Version, "request" | "approvedBy" | "declinedBy">>;
 
 /** A transaction that has written a version. */
 interface Writer {
@@ -20,6 +25,7 @@ export class Recorder {
   #cause: Cause | undefined;
   #operation: string | undefined;
   #principal: string | undefined;
+  #consent: Consent | undefined;
   #writer: Writer | undefined;
   /** The JSON with which each version of the running operation begins. */
   #facts: string | undefined;
@@ -30,24 +36,37 @@ export class Recorder {
 
   begin(cause: Cause): void {
     this.#cause = cause;
-    this.#operation = this.#principal = this.#writer = this.#facts = undefined;
+    this.#operation = this.#principal = this.#consent = this.#writer = this.#facts = undefined;
   }
 
   /** Names the operation that runs, and the author that a guard has given it in place of the signer. */
-  runs(operation: string | undefined, principal: string | undefined): void {
+  runs(
+    operation: string | undefined,
+    principal: { readonly author: string | undefined; readonly [CONSENT]?: Consent | undefined } | undefined,
+  ): void {
     this.#operation = operation;
-    this.#principal = principal;
+    this.#principal = principal?.author;
+    this.#consent = principal?.[CONSENT];
     this.#facts = undefined;
   }
 
   /** Runs a nested call, after which the calling operation goes on. */
   nested<T>(run: () => T): T {
-    const [operation, principal] = [this.#operation, this.#principal];
+    const [operation, principal] = [this.#operation, { author: this.#principal, [CONSENT]: this.#consent }];
     try {
       return run();
     } finally {
       this.runs(operation, principal);
     }
+  }
+
+  /** @returns a function that forgets the versions which are added from here on, for a rollback of their writes */
+  save(): () => void {
+    const count = this.#writer?.numbers.size ?? 0;
+    return () => {
+      const numbers = this.#writer?.numbers;
+      if (numbers && numbers.size > count) for (const key of [...numbers.keys()].slice(count)) numbers.delete(key);
+    };
   }
 
   /** Notes that the history of a collection begins. @param isWhole whether the collection had no entries before */
@@ -86,7 +105,7 @@ export class Recorder {
 
   #stringifyFacts(): string {
     const cause = this.#known;
-    return JSON.stringify({
+    const facts = JSON.stringify({
       height: cause.height,
       time: cause.time,
       transaction: this.#writer?.id,
@@ -94,6 +113,7 @@ export class Recorder {
       author: this.#principal ?? cause.author,
       applicationVersion: cause.version > 1 ? cause.version : undefined,
     }).slice(0, -1);
+    return this.#consent ? `${facts},${JSON.stringify(this.#consent).slice(1, -1)}` : facts;
   }
 
   get #known(): Cause {

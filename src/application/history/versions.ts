@@ -29,6 +29,10 @@ export interface Version<V = unknown> {
   /** The last operation of the transaction that has changed the entry, and the author that it saw. */
   readonly operation?: string;
   readonly author?: string;
+  /** The request that has run the operation, and the accounts that have approved and declined it. See `inbox` of accounts. */
+  readonly request?: string;
+  readonly approvedBy?: readonly string[];
+  readonly declinedBy?: readonly string[];
   /** Version of the application whose form the value has; absent for version 1. */
   readonly applicationVersion?: number;
   /** The value in the present form. Absent if the entry was deleted, or if the version is `unconverted`. */

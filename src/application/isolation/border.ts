@@ -59,6 +59,8 @@ export interface Reach {
   readonly transactionId?: ExecutionContext["transactionId"];
   readonly runningCall?: ExecutionContext["runningCall"];
   readonly piece?: ExecutionContext["piece"];
+  readonly savepoint?: ExecutionContext["savepoint"];
+  readonly isDryRun?: boolean | undefined;
   /** Version of the rules, in a transaction or a migration. */
   readonly rules?: number;
   readonly query?: QueryContext;
@@ -118,6 +120,12 @@ export function hostOf(
           need("piece", name).label(second);
           return undefined;
         }
+        if (hasPieces && first === "savepoint") return String(need("savepoint", name).set(countSteps?.()));
+        if (hasPieces && first === "rollBack") {
+          need("savepoint", name).rollBack();
+          return undefined;
+        }
+        if (reach.isDryRun && first === "dryRun") return "true";
         return producersText(need("producers", name));
       case "propose":
         charge(PROPOSAL_STEPS);

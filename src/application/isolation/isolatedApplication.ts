@@ -278,6 +278,8 @@ class Isolated implements Isolate {
         rules,
         runningCall: context.runningCall,
         piece: context.piece,
+        savepoint: context.savepoint,
+        isDryRun: context.isDryRun,
       };
       const receipt = this.#call("execute", exactText(payload) ?? "", facts, reach, context.stepsMax);
       requireReceipt(receipt);

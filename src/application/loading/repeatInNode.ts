@@ -101,7 +101,11 @@ class Pair {
             admit: (steps) => once([{ admit: true }], () => real.admit(steps)),
             label: (label) => once([{ label }], () => real.label(label)),
           };
-          return each.execute(payload, taped, { ...context, proposeProducers, scheduler, piece });
+          const savepoint: ExecutionContext["savepoint"] = context.savepoint && {
+            set: (steps) => once([{ savepoint: true }], () => context.savepoint?.set(steps) === true),
+            rollBack: () => once([{ rollBack: true }], () => context.savepoint?.rollBack()),
+          };
+          return each.execute(payload, taped, { ...context, proposeProducers, scheduler, piece, savepoint });
         }),
       ask: (name, input, state, context) =>
         this.#both(state, (each, taped) => (each.ask as NonNullable<Application["ask"]>)(name, input, taped, context)),

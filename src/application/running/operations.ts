@@ -3,6 +3,7 @@ import { type ExecutionContext, type ScreenContext, TransactionFailed } from "..
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { AdmissionContext, CallContext, Guard, Principal } from "../guard.ts";
 import type { Recorder } from "../history/recorder.ts";
+import type { NamedValue } from "../json.ts";
 import type { Parts } from "../parts.ts";
 import { isOwnKey, scheduleCall } from "../scheduling.ts";
 import { isPromise, type Schema, validate } from "../schema.ts";
@@ -20,6 +21,8 @@ export interface Scope {
   readonly operations: ReadonlyMap<string, Operation>;
   readonly recorder: Recorder;
   readonly state: unknown;
+  /** The events so far. */
+  readonly events: NamedValue[];
   readonly context: ExecutionContext;
   /** The principal of the operation that is running. */
   principal: Principal | undefined;
@@ -30,6 +33,14 @@ interface Nesting {
   readonly note: unknown;
   readonly principal: Principal | undefined;
 }
+
+/** The facts that functions of this package need where an application gives them no context. */
+export const running: {
+  /** The state of the transaction or the policy that is running. */
+  state: unknown;
+  /** The operations of the version that answers a query. */
+  operations: Scope["operations"] | undefined;
+} = { state: undefined, operations: undefined };
 
 export function refuse(code: string, message: string): never {
   throw new TransactionFailed(code, message);
@@ -50,7 +61,7 @@ export function prepareCall(
   let input: unknown;
   let unused: KnownContext | undefined = new KnownContext(scope, outer);
   const next = (added?: object, principal = outer): unknown => {
-    scope.recorder.runs(name, principal?.author);
+    scope.recorder.runs(name, principal);
     scope.principal = principal;
     // A guard may run the operation several times.
     const context = unused ?? new KnownContext(scope, outer);
@@ -76,7 +87,7 @@ export function prepareCall(
     if (!call) return next();
     call.input = input;
     call.sent = sent;
-    scope.recorder.runs(name, outer?.author);
+    scope.recorder.runs(name, outer);
     scope.principal = outer;
     const result = guard.run(call, scope.state as never, guardContext as CallContext, next);
     return result && isPromise(result) ? refuseLate(name) : result;
@@ -89,7 +100,7 @@ export function makeContext(scope: Scope): CallContext {
 }
 
 export function findExecution(context: CallContext): ExecutionContext {
-  return findScope(context as KnownContext).context;
+  return findScope(context).context;
 }
 
 /** Returns the result of an author's function, unless it is a promise. */
@@ -133,7 +144,7 @@ let setPrincipal: (context: KnownContext, principal: Principal | undefined) => v
 
 /** Finds an operation of the version that runs with this context. */
 export let findOperation: (context: CallContext, name: string) => Operation | undefined;
-let findScope: (context: KnownContext) => Scope;
+export let findScope: (context: CallContext) => Scope;
 
 /** This class does not extend {@link KnownAuthor}, because a second constructor would double its steps. */
 class KnownContext implements CallContext {
@@ -143,7 +154,7 @@ class KnownContext implements CallContext {
   static {
     findOperation = (context, name) => (context as KnownContext).#scope.operations.get(name);
     setPrincipal = (context, principal) => void (context.#principal = principal);
-    findScope = (context) => context.#scope;
+    findScope = (context) => (context as KnownContext).#scope;
   }
   constructor(scope: Scope, principal: Principal | undefined) {
     this.#scope = scope;

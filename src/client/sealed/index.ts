@@ -4,8 +4,9 @@
  *
  * The encryption is that of the age format. This entry is separate, so that other pages do not load its code.
  */
-import { armor, Decrypter, Encrypter, generateX25519Identity, identityToRecipient } from "age-encryption";
+import { armor, Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stanza } from "age-encryption";
 import { utf8 } from "../../../base/bytes.ts";
+import { KEYS_STANZA, tagKey } from "../../accounts/v2/encryptionKeys.ts";
 import { type Disclosure, hashOf, isDisclosureOf, isSealed, type Sealed } from "../../accounts/v2/sealedFormat.ts";
 import { findLost } from "../../application/lostInJson.ts";
 import { type Schema, validate } from "../../application/schema.ts";
@@ -74,10 +75,14 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   const { by, about } = options;
   const to = [...new Set([by, ...(options.to ?? [])])];
   const organisations = "query" in keys ? await keys.query.listOrganisations() : keys;
+  const findKey = (name: string): string => organisations.find((each) => each.name === name)?.encryptionKey ?? "";
   const encrypter = new Encrypter();
+  encrypter.addRecipient({
+    wrapFileKey: () => [new Stanza([KEYS_STANZA, ...to.map(findKey).map(tagKey)], new Uint8Array())],
+  });
   for (const name of to) {
     try {
-      encrypter.addRecipient(organisations.find((each) => each.name === name)?.encryptionKey ?? "");
+      encrypter.addRecipient(findKey(name));
     } catch {
       const remedy = "its administrators publish one with setEncryptionKey";
       throw new SealError(

@@ -61,6 +61,9 @@ export interface DryRunRequest {
 
 export type DryRun = Omit<DryRunAnswer, "height">;
 
+/** A call that is scheduled under a key, or undefined if the key is cancelled. */
+type ScheduleChange = readonly [key: string, call: DryRun["scheduled"][number] | undefined];
+
 /** @returns an error if the node cannot tell what the transaction would do */
 export function dryRun(setting: DryRunSetting, request: DryRunRequest): Result<DryRun, ApplicationRefusal> {
   const application = applicationUnder(setting.application, setting.next.sets, setting);
@@ -83,12 +86,12 @@ function run(setting: DryRunSetting, bounded: StateView, request: DryRunRequest)
   const { payload, author, transactionBytes, isScheduled = false } = request;
   const { application, next, applicationHeight = 0 } = setting;
   const state = new State(bounded, next.height - 1);
-  const scheduled = new Map<string, DryRun["scheduled"][number]>();
+  const noted: ScheduleChange[] = [];
   let thrown: unknown;
   const block = new BlockExecution(
     {
       ...setting,
-      application: noting(application, scheduled),
+      application: noting(application, noted),
       state,
       duplicates: new DuplicateWindow(0),
       isTrial: true,
@@ -137,7 +140,7 @@ function run(setting: DryRunSetting, bounded: StateView, request: DryRunRequest)
     boundedForQuery(setting.state),
     application.describe?.(version),
   );
-  const calls = [...scheduled.values()];
+  const calls = [...new Map(noted).values()].filter((each) => each !== undefined);
   return { ok: true, ...(result !== undefined && { result }), events, changes, scheduled: calls, steps, ...warning };
 }
 
@@ -161,21 +164,27 @@ function failed(error: ApplicationRefusal): DryRun {
   return { ok: false, error: withApplicationCode(error), events: [], changes: [], scheduled: [], steps: null };
 }
 
-/** The application without its migration. The calls that it schedules are noted by their keys. */
-function noting(application: Application, scheduled: Map<string, unknown>): Application {
+/** The application without its migration. Its changes of the schedule are noted. */
+function noting(application: Application, noted: ScheduleChange[]): Application {
   const { name, version, code, usesAllKeys, usedSteps } = application;
-  const execute: Application["execute"] = (payload, state, { scheduler, ...context }) =>
+  let saved: number | undefined;
+  const execute: Application["execute"] = (payload, state, { scheduler, savepoint, ...context }) =>
     application.execute(payload, state, {
       ...context,
+      isDryRun: true,
+      savepoint: savepoint && {
+        set: (steps) => ((saved = noted.length), savepoint.set(steps)),
+        rollBack: () => (noted.splice(saved ?? noted.length), savepoint.rollBack()),
+      },
       scheduler: scheduler && {
         ...scheduler,
         schedule: (key, at, call, terms) => {
           const refusal = scheduler.schedule(key, at, call, terms);
           const due = Math.max(Math.ceil(at), context.time + 1);
-          if (refusal === undefined) scheduled.set(key, { key, at: due, operation: decodeJson(Buffer.from(call)) });
+          if (refusal === undefined) noted.push([key, { key, at: due, operation: decodeJson(Buffer.from(call)) }]);
           return refusal;
         },
-        cancel: (key) => (scheduled.delete(key), scheduler.cancel(key)),
+        cancel: (key) => (noted.push([key, undefined]), scheduler.cancel(key)),
       },
     });
   return {

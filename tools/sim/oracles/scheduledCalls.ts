@@ -82,7 +82,13 @@ export class ScheduleOracle {
         const actions: Action[] = [];
         this.#actions.set(context.transactionId?.() ?? "", actions);
         const scheduler = context.scheduler && watchScheduler(context.scheduler, actions);
-        return application.execute(payload, state, { ...context, scheduler });
+        let saved: number | undefined;
+        const real = context.savepoint;
+        const savepoint: typeof real = real && {
+          set: (steps) => ((saved = actions.length), real.set(steps)),
+          rollBack: () => (actions.splice(saved ?? actions.length), real.rollBack()),
+        };
+        return application.execute(payload, state, { ...context, scheduler, savepoint });
       },
     };
   }

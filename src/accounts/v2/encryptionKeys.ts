@@ -1,0 +1,49 @@
+/**
+ * Checks of age's public keys. They use no library, because results of blocks depend on them.
+ *
+ * An age file does not show the keys that it is for. So `seal` begins its header with a stanza that has a tag of each key, in
+ * the order of `to`. Every reader of age skips a stanza of an unknown type.
+ */
+export const KEYS_STANZA = "cairn-keys";
+
+const HEADER_START = `age-encryption.org/v1\n-> ${KEYS_STANZA} `;
+/** Characters of armor that hold the tags of a hundred recipients. */
+const ARMOR_READ = 2_000;
+const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+const BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
+const BECH32_GENERATOR = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a1462b3];
+/** The prefix `age`, as the checksum covers it. */
+const BECH32_PREFIX = [3, 3, 3, 0, 1, 7, 5];
+
+/** The tag is the end of a key, with its checksum. */
+export function tagKey(encryptionKey: string): string {
+  return encryptionKey.slice(-10);
+}
+
+/** Reads the tags in an armored age file; undefined if it has none. */
+export function readKeyTags(age: string): string[] | undefined {
+  let [text, bits, count] = ["", 0, 0];
+  for (let at = age.indexOf("\n"); at < Math.min(age.length, ARMOR_READ); at++) {
+    const digit = BASE64.indexOf(age[at] as string);
+    if (digit < 0) continue;
+    bits = (bits << 6) | digit;
+    if ((count += 6) < 8) continue;
+    const byte = (bits >> (count -= 8)) & 0xff;
+    if (byte === 0x0a && text.length >= HEADER_START.length) break;
+    text += String.fromCharCode(byte);
+  }
+  return text.startsWith(HEADER_START) ? text.slice(HEADER_START.length).split(" ") : undefined;
+}
+
+/** Verifies the checksum of BIP 173. @param encryptionKey `age1` and digits of Bech32 */
+export function hasValidChecksum(encryptionKey: string): boolean {
+  let sum = 1;
+  for (const digit of [...BECH32_PREFIX, ...Array.from(encryptionKey.slice(4), (each) => BECH32.indexOf(each))]) {
+    const top = sum >> 25;
+    sum = BECH32_GENERATOR.reduce(
+      (all, each, bit) => ((top >> bit) & 1 ? all ^ each : all),
+      ((sum & 0x1ffffff) << 5) ^ digit,
+    );
+  }
+  return sum === 1;
+}

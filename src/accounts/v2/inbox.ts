@@ -1,0 +1,133 @@
+/** The operations and the job that the option `inbox` adds. */
+import { type CallContext, type DefinedApplication, fail } from "../../application/index.ts";
+import { findExecution, findOperation, running } from "../../application/running/operations.ts";
+import { runEach } from "../../application/running/runEach.ts";
+import { object, shape, type Shape, text } from "../v1/shapes.ts";
+import { allow, type Approval, approve, approver, findObstacle, runWithApprovals, type Voided } from "./guards.ts";
+import { findSigner, signerOf } from "./members.ts";
+import { countApprovals } from "./parties.ts";
+import { approvalsOf, endIfOver, type FindObstacle, isWanted, PAGE, partiesLeft, waitingRequest } from "./requests.ts";
+import {
+  type AccountParts,
+  INBOX_PARTS,
+  type NamedParty,
+  type OpenRequest,
+  refuse,
+  type Signer,
+  type State,
+  type View,
+} from "./state.ts";
+
+/**
+ * The outcome of one request in `approveEach`. A `failed` approval has changed nothing. A `skipped` one has found no room in
+ * the transaction, so send it again.
+ */
+export type ApprovalOutcome =
+  | { readonly request: string; readonly status: "executed"; readonly result?: unknown }
+  | { readonly request: string; readonly status: "waiting"; readonly missing: number }
+  | Voided
+  | {
+      readonly request: string;
+      readonly status: "failed";
+      readonly error: { readonly code: string; readonly message: string };
+    }
+  | { readonly request: string; readonly status: "skipped" };
+
+export type InboxOperations = {
+  readonly approveEach: { readonly input: { requests: readonly string[] }; readonly result: ApprovalOutcome[] };
+  /** Runs a waiting request as if all had approved. It succeeds only in a dry run. */
+  readonly previewRequest: { readonly input: { request: string }; readonly result: Approval };
+};
+
+export const requestId = text(/^[0-9a-f]{64}$/, "the id of a request, 64 hex digits");
+
+const isPageSize = (size: unknown): boolean => Number.isInteger(size) && Number(size) >= 1 && Number(size) <= PAGE;
+
+export const pageSize: Shape<number> = shape({ type: "integer", minimum: 1, maximum: PAGE }, (value) =>
+  isPageSize(value) ? undefined : { message: `must be a whole number from 1 to ${PAGE}`, path: [] },
+);
+
+const requestIds: Shape<readonly string[]> = shape(
+  { type: "array", items: requestId.json, minItems: 1, maxItems: PAGE },
+  (value) =>
+    Array.isArray(value) && isPageSize(value.length) && !value.some(requestId.issueOf)
+      ? undefined
+      : { message: `must be a list of 1 to ${PAGE} ids of requests`, path: [] },
+);
+
+export const findObstacleInQuery: FindObstacle = (id, request, state, now) =>
+  findObstacle(id, request, running.operations?.get(request.operation), state, now);
+
+export function addInbox(application: DefinedApplication<AccountParts, {}, {}>): void {
+  application.parts(INBOX_PARTS).failures("ONLY_DRY_RUN");
+  application.job("$voidRequests", object({ name: text(/^[a-z0-9/-]+$/, "an account or an organisation") }), {
+    over: ({ name }, { operationRequests }) => operationRequests.by(name.includes("/") ? "requester" : "party"),
+    range: ({ name }) => ({ prefix: [name] as const }),
+    each: ([key, request], state, context) =>
+      void endIfOver(key.at(-1) as string, request as OpenRequest, state, context),
+  });
+  application
+    .operation("approveEach", object({ requests: requestIds }), approver, (input, state, context) =>
+      approveEach(input.requests, state, context),
+    )
+    .operation("previewRequest", object({ request: requestId }), allow(), (input, state, context) =>
+      previewRequest(input.request, state, context),
+    );
+}
+
+function approveEach(
+  ids: readonly string[],
+  state: State,
+  context: CallContext & { readonly isAlone: boolean },
+): ApprovalOutcome[] {
+  const run = (request: string): ApprovalOutcome => {
+    // An earlier request of the list may have taken the approver's role or key.
+    const approval = approve(request, signerOf(state, context.author), state, context);
+    if (approval.status === "void") return approval;
+    if (approval.status === "waiting") return { request, status: "waiting", missing: approval.missing };
+    return { request, status: "executed", ...(approval.result !== undefined && { result: approval.result }) };
+  };
+  // Other operations of the transaction may rely on the approvals, so one failure fails it.
+  if (!context.isAlone) return ids.map(run);
+  return runEach<string, ApprovalOutcome>(ids, context, {
+    run,
+    onFailed: (request, error) => ({ request, status: "failed", error }),
+    onSkipped: (request) => ({ request, status: "skipped" }),
+  });
+}
+
+/** The missing approvals come from the author and other real accounts, because operations and nested guards read them. */
+function previewRequest(id: string, state: State, context: CallContext): Approval | Voided {
+  if (findExecution(context).isDryRun !== true) fail("ONLY_DRY_RUN", "previewRequest works only in a dry run");
+  const request = waitingRequest(id, state, context);
+  const obstacle = findObstacle(id, request, findOperation(context, request.operation), state, context);
+  if (obstacle !== undefined) fail(obstacle, "the request cannot succeed at present");
+  const parties = partiesLeft(request, state);
+  const approvals = approvalsOf(request, parties, state);
+  const isComplete = (): boolean => countApprovals(parties, approvals) >= request.needed;
+  const author = signerOf(state, context.author);
+  if (isWanted(author, parties, approvals)) approvals.push(author);
+  for (const party of parties) {
+    // Among this many accounts of a party, enough have no other seat.
+    const tried = new Set<string>();
+    for (const signer of listSigners(party, state)) {
+      if (isComplete() || tried.add(signer.name).size > request.needed) break;
+      if (isWanted(signer, parties, approvals)) approvals.push(signer);
+    }
+  }
+  if (!isComplete()) refuse("APPROVALS_MISSING", "the parties have too few accounts that could approve");
+  return runWithApprovals(id, request, approvals, state, context);
+}
+
+function* listSigners({ organisations, roles, account }: NamedParty, state: View): Generator<Signer> {
+  const { namedAccounts } = state;
+  const listNames = (organisation: string): Iterable<string>[] =>
+    roles?.map((role) => namedAccounts.by("role", [organisation, role]).keys()) ?? [
+      namedAccounts.keys({ prefix: `${organisation}/` }),
+    ];
+  for (const names of account === undefined ? organisations.flatMap(listNames) : [[account]])
+    for (const name of names) {
+      const signer = findSigner(state, namedAccounts.get(name)?.keys[0] ?? "");
+      if (signer !== undefined) yield signer;
+    }
+}

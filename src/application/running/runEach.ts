@@ -1,0 +1,83 @@
+/** Runs the parts of a transaction so that one which fails undoes only itself. */
+import { NodeFault } from "../../../chain/nodeFault.ts";
+import type { CallContext } from "../guard.ts";
+import { RECEIPT_MAX_BYTES } from "../json.ts";
+import { byteLength } from "../shortcuts.ts";
+import { findScope, refuse } from "./operations.ts";
+import { encodeReceipt } from "./receipt.ts";
+
+const CODE_LENGTH = 64;
+const MESSAGE_LENGTH = 200;
+/** Bytes of a receipt besides its result and its events. */
+const ENVELOPE_BYTES = '{"ok":true,"result":,"events":[]}'.length;
+
+export interface PartFailure {
+  readonly code: string;
+  readonly message: string;
+}
+
+/** The functions that give the outcome of a part. The list of outcomes must be the whole result of the transaction. */
+interface Runner<Part, Outcome> {
+  readonly run: (part: Part) => Outcome;
+  readonly onFailed: (part: Part, error: PartFailure) => Outcome;
+  /** Is called for the parts from the first that the transaction has no room for. These outcomes are ASCII of one length. */
+  readonly onSkipped: (part: Part) => Outcome;
+}
+
+/** The first part is never skipped, so sending the skipped ones again comes to an end. */
+export function runEach<Part, Outcome>(
+  parts: readonly Part[],
+  context: CallContext,
+  { run, onFailed, onSkipped }: Runner<Part, Outcome>,
+): Outcome[] {
+  const {
+    events,
+    recorder,
+    context: { savepoint },
+  } = findScope(context);
+  if (savepoint === undefined) return parts.map(run);
+  const skippedBytes = JSON.stringify(onSkipped(parts[0] as Part)).length + 1;
+  let room = RECEIPT_MAX_BYTES - ENVELOPE_BYTES - 2 - parts.length * skippedBytes;
+  const outcomes: Outcome[] = [];
+  for (const part of parts) {
+    const isFirst = outcomes.length === 0;
+    if (!savepoint.set() && !isFirst) break;
+    const [emitted, forgetVersions] = [events.length, recorder.save()];
+    const undo = (): void => {
+      savepoint.rollBack();
+      forgetVersions();
+      events.length = emitted;
+    };
+    const measure = (given: Outcome): number =>
+      byteLength(encodeReceipt(given, events.slice(emitted))) - '{"ok":true,"result":'.length - skippedBytes;
+    let outcome: Outcome;
+    let bytes: number;
+    try {
+      bytes = measure((outcome = run(part)));
+      if (isFirst && bytes > room) refuse("RECEIPT_TOO_LARGE", "its result and events leave no room; send it alone");
+    } catch (error) {
+      const failure = describeFailure(error);
+      undo();
+      bytes = measure((outcome = onFailed(part, failure)));
+    }
+    if ((room -= bytes) < 0) {
+      undo();
+      break;
+    }
+    outcomes.push(outcome);
+  }
+  return [...outcomes, ...parts.slice(outcomes.length).map(onSkipped)];
+}
+
+/** Throws a fault of the node again. The messages of JavaScript's own errors differ among nodes, so only their names are kept. */
+export function describeFailure(error: unknown): PartFailure {
+  if (error instanceof NodeFault) throw error;
+  const { name, code, message } = Object(error) as Readonly<Record<string, unknown>>;
+  return name === "TransactionFailed"
+    ? { code: shorten(code, CODE_LENGTH), message: shorten(message, MESSAGE_LENGTH) }
+    : { code: "TRANSACTION_FAILED", message: shorten(name, MESSAGE_LENGTH) };
+}
+
+function shorten(text: unknown, length: number): string {
+  return typeof text === "string" ? text.slice(0, length).toWellFormed() : "";
+}
