@@ -116,11 +116,11 @@ export class RoutedTransport implements Transport {
   }
 
   reaches(destination: PeerKey): boolean {
-    return this.#nextHop(destination) !== undefined;
+    return this.findNextHop(destination) !== undefined;
   }
 
   unicast(destination: PeerKey, lane: Lane, payload: Uint8Array, options: SendOptions): boolean {
-    const via = this.#nextHop(destination);
+    const via = this.findNextHop(destination);
     if (via === undefined) return false;
     const neighbour = via === destination ? this.#neighbours.get(via) : undefined;
     if (neighbour === undefined) this.multicast([destination], lane, payload, options);
@@ -160,7 +160,7 @@ export class RoutedTransport implements Transport {
     const mayDetour = ttl > DETOUR_HOPS && (source === self || payload.length <= RELAYED_DETOUR_BYTES);
     const [routes, detours]: [ByHop, ByHop] = [new Map(), new Map()];
     for (const destination of onward) {
-      const via = destination === self ? undefined : this.#nextHop(destination);
+      const via = destination === self ? undefined : this.findNextHop(destination);
       if (via === undefined) continue;
       addTo(routes, via, destination);
       if (via === destination || !mayDetour || !this.#host.needsDetours(source)) continue;
@@ -195,7 +195,7 @@ export class RoutedTransport implements Transport {
     if (source === self) return "taken";
     if (source !== from && !this.#host.isDestination(source)) this.#returnPaths.heard(source, from, this.#host.now());
     const onward = ttl > 1 ? [...new Set(destinations)].filter((key) => key !== self) : NOBODY;
-    const isDoubted = source !== from && (this.#nextHop(source) ?? from) !== from;
+    const isDoubted = source !== from && (this.findNextHop(source) ?? from) !== from;
     const left = Math.min(ttl - 1, isDoubted ? DOUBTED_TTL : HOPS_MAX);
     return { source, payload, broadcast: false, isMine: destinations.includes(self), onward, ttl: left };
   }
@@ -220,7 +220,7 @@ export class RoutedTransport implements Transport {
         const candidates = this.#routing.candidates(producer);
         return {
           producer,
-          via: this.#nextHop(producer),
+          via: this.findNextHop(producer),
           metric: route?.total,
           seqno: route?.seqno,
           candidates: candidates.map((each) => ({
@@ -236,7 +236,7 @@ export class RoutedTransport implements Transport {
    * The neighbour to which a message is sent. A producer is reached only by routes, and any other node only by return
    * paths, because a mix of both could cause loops.
    */
-  #nextHop(destination: PeerKey): PeerKey | undefined {
+  findNextHop(destination: PeerKey): PeerKey | undefined {
     if (this.#host.isDestination(destination)) return this.#routing.nextHop(destination);
     return this.#neighbours.has(destination) ? destination : this.#returnPaths.to(destination, this.#host.now());
   }

@@ -64,6 +64,8 @@ export interface Transport {
   finish(): void;
   /** Whether a route to a node is known. */
   reaches(destination: PeerKey): boolean;
+  /** Finds the neighbour over which the route to a node leads. */
+  findNextHop(destination: PeerKey): PeerKey | undefined;
   /** @returns false if no route is known; the message is dropped then */
   unicast(destination: PeerKey, lane: Lane, payload: Uint8Array, options: SendOptions): boolean;
   /** Sends a message to a neighbour over its own link, regardless of routes. */

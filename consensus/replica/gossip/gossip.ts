@@ -12,6 +12,7 @@ import type { Transport } from "../../../net/transport/types.ts";
 import { faultsOf } from "../../bft/rules.ts";
 import type { Engine } from "../../engine.ts";
 import type { Core } from "../core.ts";
+import type { Documents } from "../documents/documents.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
 import type { ProducerWatch } from "../peers/producerWatch.ts";
 import type { Submissions } from "../requests/submissions.ts";
@@ -29,6 +30,7 @@ interface Around {
   readonly transport: Transport;
   readonly watch: ProducerWatch;
   readonly submissions: Submissions;
+  readonly documents: Documents;
   readonly engine: () => Engine;
   readonly isSynced: () => boolean;
 }
@@ -94,7 +96,12 @@ export class Gossip {
       named: () => this.#namedCode(),
       keep: (code, file) => effects.add({ kind: "keepCode", code, file, named: this.#namedCode() }),
     });
-    this.#protocols = { "reports/1": this.reports, "code/1": this.#code, "proposals/1": this.proposals };
+    this.#protocols = {
+      "reports/1": this.reports,
+      "code/1": this.#code,
+      "proposals/1": this.proposals,
+      "documents/1": around.documents.exchange,
+    };
   }
 
   get deadline(): number {
@@ -149,6 +156,10 @@ export class Gossip {
         return this.proposals.positionTold(from, message.position);
       case "proposal":
         return this.proposals.receive(from, message.signed);
+      case "documentRequest":
+        return this.#around.documents.exchange.onRequest(from, message);
+      case "documentAnswer":
+        return this.#around.documents.exchange.onAnswer(from, message);
       default:
         return message satisfies never;
     }

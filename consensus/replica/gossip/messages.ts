@@ -9,9 +9,11 @@ import { isPrintable } from "../../../base/printable.ts";
 import { PACKED_MAX_BYTES, PRODUCERS_MAX } from "../../../chain/constants.ts";
 import type { Lane } from "../../../net/types.ts";
 import { signedMessage } from "../../messages.ts";
+import { decodeDocumentMessage, type DocumentMessage, encodeDocumentMessage } from "../documents/messages.ts";
 import { integer, list, object, optional, readJson, type Shaped, text } from "./jsonShape.ts";
 
 export type GossipMessage =
+  | DocumentMessage
   /** `content` is JSON in {@link reportShape}. It is read only if its signer's reports are of interest. */
   | { readonly kind: "report"; readonly signer: PeerKey; readonly content: Uint8Array; readonly signature: Uint8Array }
   | { readonly kind: "codeRequest"; readonly code: string }
@@ -26,6 +28,7 @@ export const PROTOCOLS = {
   "reports/1": { firstByte: 0xff, lane: "urgent", decode: decodeReport },
   "code/1": { firstByte: 0xfc, lane: "bulk", decode: decodeCode },
   "proposals/1": { firstByte: 0xf0, lane: "urgent", decode: decodeProposals },
+  "documents/1": { firstByte: 0xfb, lane: "bulk", decode: decodeDocumentMessage },
 } as const;
 export type Feature = keyof typeof PROTOCOLS;
 export const GOSSIP_FEATURES = Object.keys(PROTOCOLS) as readonly Feature[];
@@ -107,6 +110,9 @@ export function encodeGossip(message: GossipMessage): GossipFrame {
       return framed("code/1", Uint8Array.of(CODE_KINDS.codeRequest), hexBytes(message.code));
     case "codeResponse":
       return framed("code/1", Uint8Array.of(CODE_KINDS.codeResponse), hexBytes(message.code), message.file);
+    case "documentRequest":
+    case "documentAnswer":
+      return framed("documents/1", encodeDocumentMessage(message));
     case "position":
       return framed("proposals/1", utf8(JSON.stringify({ position: message.position })));
     case "proposal":

@@ -30,7 +30,9 @@ export function classifyFrame(
   frame: Uint8Array,
 ): Flow {
   if (lane === "chain") return accounts.findFlow(from, lane);
-  if (featureOf(lane, frame) !== undefined) return accounts.findFlow(from, lane === "urgent" ? "gossip" : lane);
+  const feature = featureOf(lane, frame);
+  if (feature === "documents/1") return accounts.findFlow(from, "documents");
+  if (feature !== undefined) return accounts.findFlow(from, lane === "urgent" ? "gossip" : lane);
   const kind = lane === "urgent" ? "relayedUrgent" : "relayedBulk";
   // Anybody can make a producer send this reply, by asking in the name of another node.
   if (isReadIndexReply(frame[envelopeBytes(frame) ?? 0])) return accounts.findFlow(from, kind);

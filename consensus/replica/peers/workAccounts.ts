@@ -44,6 +44,7 @@ export const FLOWS = {
   gossip: { lane: "urgent", isRelayed: false },
   relayedUrgent: { lane: "urgent", isRelayed: true },
   relayedBulk: { lane: "bulk", isRelayed: true },
+  documents: { lane: "bulk", isRelayed: true },
 } as const;
 type FlowKind = keyof typeof FLOWS;
 
@@ -99,6 +100,8 @@ export class WorkAccounts {
   readonly #accounts = new Map<string, Account>();
   readonly #flows = new Map<PeerKey, Map<string, Flow>>();
   readonly #income = { account: { steps: 0 }, reserve: { steps: 0 }, votes: { steps: 0 }, relayed: { steps: 0 } };
+  /** A large document empties any account, so all documents share one on which nothing else depends. */
+  readonly #documents = this.#makeAccount();
   #incomeAt: number;
   #busyUntil = Number.NEGATIVE_INFINITY;
   /** Accounts with waiting flows, the next one first. */
@@ -137,7 +140,8 @@ export class WorkAccounts {
     if (known !== undefined && isWaiting(known)) return known;
     const payer = findPayer(this.#core, peer, this.#countDebt);
     const member = this.#findAccount(payer);
-    const account = FLOWS[kind].isRelayed ? this.#findAccount(UNPROVEN) : member;
+    const usual = FLOWS[kind].isRelayed ? this.#findAccount(UNPROVEN) : member;
+    const account = kind === "documents" ? this.#documents : usual;
     const flow = known ?? { peer, kind, account, reserve: undefined, position: 0 };
     if (known === undefined) this.#flows.set(peer, flows.set(kind + origin, flow));
     if (flow.account !== account) flow.position = 0;
@@ -290,18 +294,22 @@ export class WorkAccounts {
   #findAccount(payer: string): Account {
     const known = this.#accounts.get(payer);
     if (known !== undefined) return known;
-    const bucket = new Bucket(() => ACCOUNT_MS * this.#stepsAMs, this.#income.account);
-    const account: Account = { bucket, reserves: new Map(), waiting: new Set(), position: 0, steps: 0 };
+    const account = this.#makeAccount();
     this.#accounts.set(payer, account);
     return account;
   }
 
+  #makeAccount(): Account {
+    const bucket = new Bucket(() => ACCOUNT_MS * this.#stepsAMs, this.#income.account);
+    return { bucket, reserves: new Map(), waiting: new Set(), position: 0, steps: 0 };
+  }
+
   /**
    * A producer has a reserve for each flow of its own, and a member a small one for each origin that its nodes relay. All other
-   * urgent frames of its nodes share one.
+   * urgent frames of its nodes share one, and so do their documents.
    */
   #findReserve({ reserves }: Account, kind: FlowKind, origin: string, isProducer: boolean): Bucket | undefined {
-    const isShared = origin === "" && (!isProducer || FLOWS[kind].isRelayed);
+    const isShared = kind !== "documents" && origin === "" && (!isProducer || FLOWS[kind].isRelayed);
     const hasVotes = kind === "urgent" || kind === "relayedUrgent";
     if (isShared && !hasVotes) return undefined;
     const name = isShared ? "shared" : kind + origin;

@@ -14,7 +14,8 @@ import type { Core } from "../core.ts";
 import type { ReadRefusal } from "../types.ts";
 
 export interface Read {
-  readonly request: number;
+  /** The number of the shell's request, or the function that a part of the replica waits with. */
+  readonly request: number | ((isReadable: boolean) => void);
   /** Time at which the read is refused, ms. */
   readonly until: number;
 }

@@ -22,6 +22,12 @@ import { proofRequestMessage, proofResponseMessage } from "../../../consensus/sy
 import { KIND as ADDRESSES_KIND, addressRecordsMessage } from "../../../net/transport/addressMessages.ts";
 import { encodeEnvelope, envelopeMessage } from "../../../net/transport/envelope.ts";
 import * as routes from "../../../net/transport/routeMessages.ts";
+import {
+  DOCUMENT_HOPS_MAX,
+  documentAnswerMessage,
+  documentQueryMessage,
+  hashQuery,
+} from "../../../consensus/replica/documents/messages.ts";
 import * as tree from "../../../net/transport/treeMessages.ts";
 import { FRAME_BYTES, type Lane } from "../../../net/types.ts";
 import { payloadIn } from "../byzantine/messages.ts";
@@ -176,6 +182,18 @@ export const EXTREME_MESSAGES: Readonly<Record<ExtremeKind, DrawFrame>> = {
   proposal: gossiped(drawProposal),
   position: gossiped(({ dice }) => ({ kind: "position", position: drawExtremeText(dice, 100) })),
   codeRequest: gossiped(({ dice, hashes }) => ({ kind: "codeRequest", code: dice.pick(hashes) })),
+  documentRequest: gossiped((source) => {
+    const { toolkit, dice } = source;
+    const holder = toolkit.keyOf(dice.pick(toolkit.others));
+    const drawn = { ...drawExtreme(source, documentQueryMessage, undefined), asker: toolkit.key };
+    const query = dice.chance(0.2) ? drawn : { ...drawn, holder, time: Math.floor(toolkit.node.timeMs) };
+    const signature = toolkit.sign(hashQuery(toolkit.chainId, query));
+    return { kind: "documentRequest", query, signature, ttl: dice.integer(0, DOCUMENT_HOPS_MAX) };
+  }),
+  documentAnswer: gossiped((source) => ({
+    kind: "documentAnswer",
+    ...drawExtreme(source, documentAnswerMessage, undefined),
+  })),
   codeResponse: gossiped(({ dice, hashes, maxBytes }) => ({
     kind: "codeResponse",
     code: dice.pick(hashes),

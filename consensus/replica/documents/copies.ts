@@ -1,0 +1,90 @@
+/** Asks the recipients' nodes which of them have a document on their disks. Their answers are signed, and never stored. */
+import type { PeerKey } from "../../../base/key.ts";
+import { SIGNATURE_BYTES } from "../../../chain/constants.ts";
+import { RECIPIENTS_MAX } from "../../../chain/documents/records.ts";
+import type { Core } from "../core.ts";
+import type { DocumentExchange } from "./exchange.ts";
+import type { DocumentHolder } from "./holder.ts";
+import { hashCopy } from "./messages.ts";
+import type { DocumentCopy } from "./types.ts";
+
+/** Most searches at a time. A further one finds only this node's own copies. */
+export const SEARCHES_MAX = 64;
+/** Time after which a search ends with the answers that it has, ms. */
+const SEARCH_MS = 2_000;
+
+interface Search {
+  readonly request: number;
+  readonly endsAt: number;
+  /** All copies that may exist, each with the index of its recipient. */
+  readonly candidates: readonly (DocumentCopy & { readonly recipient: number })[];
+  readonly marks: Map<PeerKey, Uint8Array>;
+  /** The probes that have no answer yet. */
+  readonly probes: Set<{ readonly node: PeerKey; readonly withdraw: () => void }>;
+}
+
+export class CopyFinder {
+  readonly #core: Core;
+  readonly #holder: DocumentHolder;
+  readonly #exchange: DocumentExchange;
+  readonly #searches = new Set<Search>();
+
+  constructor(core: Core, holder: DocumentHolder, exchange: DocumentExchange) {
+    this.#core = core;
+    this.#holder = holder;
+    this.#exchange = exchange;
+  }
+
+  find(request: number, id: string): void {
+    const { start, now, effects } = this.#core;
+    const entitlement = this.#holder.isCurrent ? this.#holder.findEntitlement(id) : undefined;
+    if (entitlement === undefined) return effects.add({ kind: "documentCopies", request, copies: [] });
+    const state = this.#holder.readState();
+    const candidates = entitlement.record.recipients.flatMap(({ organisation }, recipient) =>
+      state.listNodes(organisation).map((node) => ({ organisation, node, recipient })),
+    );
+    const marks = new Map([[start.self, this.#holder.markCopies(id, entitlement.record)]]);
+    const search: Search = { request, endsAt: now() + SEARCH_MS, candidates, marks, probes: new Set() };
+    const others = new Set(candidates.map(({ node }) => node).filter((node) => node !== start.self));
+    if (others.size === 0 || !this.#exchange.hasPeers || this.#searches.size >= SEARCHES_MAX) return this.#end(search);
+    this.#searches.add(search);
+    for (const holder of others) {
+      const subject = { holder, organisation: entitlement.organisation, id };
+      this.#probe(search, subject, false);
+      if (!this.#exchange.isNeighbour(holder)) this.#probe(search, subject, true);
+    }
+  }
+
+  tick(): void {
+    for (const search of this.#searches) if (search.endsAt <= this.#core.now()) this.#end(search);
+  }
+
+  #probe(search: Search, subject: { holder: PeerKey; organisation: string; id: string }, isDetour: boolean): void {
+    const { verify, genesis } = this.#core.start;
+    const { probes, marks } = search;
+    const withdraw = this.#exchange.ask({
+      query: { ...subject, file: 0, piece: 0, isProbe: true },
+      isDetour,
+      isValid: ({ request, data, signature }) =>
+        data.length <= RECIPIENTS_MAX &&
+        signature.length === SIGNATURE_BYTES &&
+        verify({ key: subject.holder, digest: hashCopy(genesis.chainId, request, data), signature }),
+      onAnswer: (data) => {
+        probes.delete(probe);
+        if (data !== undefined) marks.set(subject.holder, new Uint8Array(data));
+        if ([...probes].every(({ node }) => marks.has(node))) this.#end(search);
+      },
+    });
+    const probe = { node: subject.holder, withdraw };
+    probes.add(probe);
+  }
+
+  #end(search: Search): void {
+    this.#searches.delete(search);
+    for (const { withdraw } of search.probes) withdraw();
+    const copies = search.candidates
+      .filter(({ node, recipient }) => search.marks.get(node)?.[recipient] === 1)
+      .map(({ organisation, node }) => ({ organisation, node }));
+    this.#core.effects.add({ kind: "documentCopies", request: search.request, copies });
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Joins the protocol of private documents to the replica (docs/design/network.md, "Documents"). It works on its own inputs and
+ * its timer only. A node that neither agrees to hold documents nor has ever held any has no timer, and only relays.
+ */
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import type { Core } from "../core.ts";
+import { CopyFinder } from "./copies.ts";
+import { DocumentExchange, type ExchangeParts } from "./exchange.ts";
+import { DocumentFetcher } from "./fetcher.ts";
+import { DocumentHolder, type HolderParts } from "./holder.ts";
+import type { DocumentInput, DocumentsView } from "./types.ts";
+
+/** Interval at which a holder checks its timeouts and due files, and the shortest one when blocks come, ms. */
+const TICK_MS = { idle: 250, afterBlock: 50 } as const;
+
+export class Documents {
+  readonly exchange: DocumentExchange;
+  deadline = Number.POSITIVE_INFINITY;
+  readonly #core: Core;
+  readonly #holder: DocumentHolder | undefined;
+  readonly #fetcher: DocumentFetcher | undefined;
+  readonly #copies: CopyFinder | undefined;
+  /** Time from which a block causes a tick, ms; Infinity while this node follows no feed. */
+  #blockTickAt = Number.POSITIVE_INFINITY;
+
+  constructor(core: Core, parts: ExchangeParts & HolderParts) {
+    this.#core = core;
+    const { documents, self } = core.start;
+    const holder = documents && new DocumentHolder(core, documents, parts, () => (this.deadline = core.now()));
+    this.exchange = new DocumentExchange(core, parts, (query, request, reply) =>
+      holder === undefined ? reply(EMPTY_BYTES) : holder.serve(query, request, reply),
+    );
+    this.#holder = holder;
+    this.#fetcher = holder && new DocumentFetcher(self, core.now, holder, this.exchange);
+    this.#copies = holder && new CopyFinder(core, holder, this.exchange);
+    if (documents && documents.organisations.length + documents.index.readCursors().size > 0)
+      this.deadline = core.now();
+  }
+
+  get view(): DocumentsView | undefined {
+    return this.#holder;
+  }
+
+  get sizes(): Readonly<Record<string, number>> {
+    const [documentTasks, documentTransfers] = [this.#holder?.openTasks ?? 0, this.#fetcher?.size ?? 0];
+    return { ...this.exchange.sizes, documentTasks, documentTransfers };
+  }
+
+  onInput(input: DocumentInput): void {
+    if (input.kind === "documentTaskDone") this.#holder?.onTaskDone(input.request, input.ok, input.data);
+    else if (this.#copies !== undefined) this.#copies.find(input.request, input.id);
+    else this.#core.effects.add({ kind: "documentCopies", request: input.request, copies: [] });
+  }
+
+  onIrreversible(): void {
+    if (this.#blockTickAt < this.deadline) this.deadline = Math.max(this.#blockTickAt, this.#core.now());
+  }
+
+  tick(): void {
+    const now = this.#core.now();
+    if (now < this.deadline || this.#holder === undefined) return;
+    this.deadline = now + TICK_MS.idle;
+    this.#holder.tick();
+    this.#copies?.tick();
+    if (this.#holder.listFollowed().length === 0) return;
+    this.#blockTickAt = now + TICK_MS.afterBlock;
+    this.#fetcher?.tick();
+  }
+}

@@ -1,0 +1,212 @@
+/**
+ * Carries requests for documents to their holders, and answers back along the same links. The frames follow the transport's
+ * routes without its envelope, because a relay that lacks the feature would penalize an unknown payload. A relay keeps no
+ * bytes of a file.
+ */
+import { EMPTY_BYTES, toHex } from "../../../base/bytes.ts";
+import type { PeerKey } from "../../../base/key.ts";
+import { type Random, seededRandom } from "../../../base/random.ts";
+import { RecentMap } from "../../../base/recentMap.ts";
+import type { Transport } from "../../../net/transport/types.ts";
+import type { Core } from "../core.ts";
+import { encodeGossip } from "../gossip/messages.ts";
+import { findPayer } from "../peers/payers.ts";
+import type { PeerScore } from "../peers/peerScore.ts";
+import type { WorkAccounts } from "../peers/workAccounts.ts";
+import {
+  DOCUMENT_HOPS_MAX,
+  type DocumentAnswer,
+  type DocumentMessage,
+  type DocumentQuery,
+  type DocumentRequest,
+  hashQuery,
+} from "./messages.ts";
+
+/** Time for which askers and relays wait for an answer, ms. */
+export const ANSWER_MS = 10_000;
+/** Most by which the time of a request may differ from the common time, ms. */
+const REQUEST_AGE_MS = 60_000;
+/** Most open requests from one link. A member can also fill the places of unproven askers, and half are still left. */
+export const OPEN_REQUESTS = { perLink: 64, perMember: 16 } as const;
+/** Number of holders whose paths and delays are remembered. */
+export const HOLDERS_KEPT = 1_024;
+/** Paths are numbered below this. The number decides every choice of a hop, so a path that has worked can be taken again. */
+const PATHS = 2 ** 30;
+
+export interface ExchangeParts {
+  readonly transport: Pick<Transport, "findNextHop">;
+  readonly peerScore: Pick<PeerScore, "fault">;
+  readonly accounts: Pick<WorkAccounts, "bill" | "findFlow">;
+}
+
+/** Answers a request, at once or later. Empty data refuses it. */
+export type Reply = (data: Uint8Array, signature?: Uint8Array) => void;
+
+/** A request of this node. */
+export interface Question {
+  readonly query: Pick<DocumentQuery, "holder" | "organisation" | "id" | "file" | "piece" | "isProbe">;
+  /** True to try a random path, which may pass a relay that drops frames. */
+  readonly isDetour: boolean;
+  isValid(answer: DocumentAnswer): boolean;
+  /** Gets undefined after a refusal, a wrong answer or a lost link. It is never called from within `ask`. */
+  onAnswer(data: Uint8Array | undefined): void;
+}
+
+/** A request of another node, which this node serves or has passed on to `to`. */
+interface Received {
+  readonly from: PeerKey;
+  readonly to: PeerKey;
+  readonly member: string;
+  readonly expiresAt: number;
+}
+
+export class DocumentExchange {
+  readonly #core: Core;
+  readonly #parts: ExchangeParts;
+  readonly #serve: (query: DocumentQuery, request: string, reply: Reply) => void;
+  readonly #random: Random;
+  /** Neighbours with the feature. */
+  readonly #peers = new Set<PeerKey>();
+  readonly #asked = new Map<string, { readonly question: Question; readonly to: PeerKey; readonly path: number }>();
+  readonly #received = new Map<string, Received>();
+  readonly #paths = new RecentMap<PeerKey, number>(HOLDERS_KEPT);
+
+  /** @param serve gets the requests for this node whose time and signature are valid */
+  constructor(core: Core, parts: ExchangeParts, serve: (query: DocumentQuery, request: string, reply: Reply) => void) {
+    this.#core = core;
+    this.#parts = parts;
+    this.#serve = serve;
+    this.#random = seededRandom(core.start.seed);
+  }
+
+  get sizes(): Readonly<Record<string, number>> {
+    return { documentQuestions: this.#asked.size, documentRequests: this.#received.size };
+  }
+
+  get hasPeers(): boolean {
+    return this.#peers.size > 0;
+  }
+
+  isNeighbour(peer: PeerKey): boolean {
+    return this.#peers.has(peer);
+  }
+
+  /** Whether an answer is one that this node waits for, and so costs its sender nothing. */
+  awaits(from: PeerKey, { request }: DocumentAnswer): boolean {
+    return this.#asked.get(request)?.to === from;
+  }
+
+  peerUp(peer: PeerKey): void {
+    this.#peers.add(peer);
+  }
+
+  peerDown(peer: PeerKey): void {
+    this.#peers.delete(peer);
+    if (this.#core.effects.halted !== undefined) return;
+    for (const [request, { from }] of this.#received) if (from === peer) this.#received.delete(request);
+    for (const [request, { to }] of [...this.#received, ...this.#asked])
+      if (to === peer) this.onAnswer(peer, makeRefusal(request));
+  }
+
+  /** Sends a request. @returns the function that withdraws it, which the caller must call if no answer comes */
+  ask(question: Question): () => void {
+    const { start, ledger, time } = this.#core;
+    const { holder } = question.query;
+    const path = question.isDetour ? this.#random.below(PATHS) : (this.#paths.get(holder) ?? 0);
+    // Followers have no routes, so a request goes towards a producer that may have a link to the holder.
+    const [admitter] = path === 0 ? (start.findAdmitters?.(holder) ?? []) : [];
+    const via = admitter ?? pick(ledger.head.setsAfter.members, path) ?? holder;
+    const nonce = this.#random.below(2 ** 32);
+    const query = { ...question.query, asker: start.self, via, path, time: Math.floor(time()), nonce };
+    const digest = hashQuery(start.genesis.chainId, query);
+    const request = toHex(digest);
+    const to = this.#findHop(query, undefined, DOCUMENT_HOPS_MAX + 1);
+    if (to !== undefined) {
+      this.#asked.set(request, { question, to, path });
+      this.#send(to, { kind: "documentRequest", query, signature: start.sign(digest), ttl: DOCUMENT_HOPS_MAX });
+    }
+    return () => void this.#asked.delete(request);
+  }
+
+  onRequest(from: PeerKey, { query, signature, ttl }: DocumentRequest): void {
+    const { start, now, time } = this.#core;
+    const digest = hashQuery(start.genesis.chainId, query);
+    if (!start.verify({ key: query.asker, digest, signature }))
+      return this.#parts.peerScore.fault(from, "badSignature", "a request for a document");
+    const request = toHex(digest);
+    const member = findPayer(this.#core, query.asker);
+    const to = query.holder === start.self ? start.self : this.#findHop(query, from, ttl);
+    const isRecent = Math.abs(time() - query.time) <= REQUEST_AGE_MS;
+    const isNew = query.asker !== start.self && !this.#received.has(request);
+    if (to === undefined || !isRecent || !isNew || !this.#makeRoom(from, member))
+      return this.#send(from, { kind: "documentAnswer", ...makeRefusal(request) });
+    // A request that waits for the disk keeps its place, or reads could pile up.
+    const expiresAt = to === start.self ? Number.POSITIVE_INFINITY : now() + ANSWER_MS;
+    this.#received.set(request, { from, to, member, expiresAt });
+    if (to !== start.self) return this.#send(to, { kind: "documentRequest", query, signature, ttl: ttl - 1 });
+    this.#serve(query, request, (data, signed = EMPTY_BYTES) => {
+      if (this.#received.get(request)?.from !== from) return;
+      const { accounts } = this.#parts;
+      accounts.bill(accounts.findFlow(from, "documents"), () =>
+        this.onAnswer(to, { request, data, signature: signed }),
+      );
+    });
+  }
+
+  onAnswer(from: PeerKey, answer: DocumentAnswer): void {
+    const { request, data } = answer;
+    const received = this.#received.get(request);
+    if (received?.to === from) {
+      this.#received.delete(request);
+      return this.#send(received.from, { ...answer, kind: "documentAnswer" });
+    }
+    const asked = this.#asked.get(request);
+    if (asked?.to !== from) return;
+    this.#asked.delete(request);
+    const { question, path } = asked;
+    const { holder } = question.query;
+    const isValid = data.length > 0 && question.isValid(answer);
+    if (isValid) this.#paths.set(holder, from === holder ? 0 : path);
+    // A relay cannot check what it passes back.
+    else if (data.length > 0 && from === holder)
+      this.#parts.peerScore.fault(from, "refusedMessage", "a wrong answer about a document");
+    question.onAnswer(isValid ? data : undefined);
+  }
+
+  /** Forgets expired requests. @returns whether a link may open another one for a member */
+  #makeRoom(link: PeerKey, member: string): boolean {
+    const now = this.#core.now();
+    let [ofLink, ofMember] = [0, 0];
+    for (const [request, open] of this.#received) {
+      if (open.expiresAt <= now) this.#received.delete(request);
+      else if (open.from === link) {
+        ofLink++;
+        if (open.member === member) ofMember++;
+      }
+    }
+    return ofLink < OPEN_REQUESTS.perLink && ofMember < OPEN_REQUESTS.perMember;
+  }
+
+  /** @param from undefined at the asker, which leaves the route on every path but 0 */
+  #findHop({ asker, holder, via, path }: DocumentQuery, from: PeerKey | undefined, ttl: number): PeerKey | undefined {
+    if (ttl <= 1) return undefined;
+    const peers = [...this.#peers].filter((peer) => peer !== from && peer !== asker);
+    if (peers.includes(holder)) return holder;
+    const routed = this.#parts.transport.findNextHop(this.#core.ledger.isVoter(holder) ? holder : via);
+    const followsRoute = routed !== undefined && peers.includes(routed) && (from !== undefined || path === 0);
+    return followsRoute ? routed : pick(peers, path + ttl);
+  }
+
+  #send(to: PeerKey, message: DocumentMessage): void {
+    const { lane, frame } = encodeGossip(message);
+    this.#core.effects.add({ kind: "send", to, lane, parts: [frame] });
+  }
+}
+
+function makeRefusal(request: string): DocumentAnswer {
+  return { request, data: EMPTY_BYTES, signature: EMPTY_BYTES };
+}
+
+function pick(keys: readonly PeerKey[], seed: number): PeerKey | undefined {
+  return keys[seededRandom(seed).below(keys.length)];
+}

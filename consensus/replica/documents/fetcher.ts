@@ -1,0 +1,256 @@
+/**
+ * Fetches the files that the index lacks from the other holders. Payers take turns, so a sender that delivers nothing delays
+ * only its own documents. In a *round*, one holder after the other is asked for a piece.
+ */
+import type { PeerKey } from "../../../base/key.ts";
+import { RecentMap } from "../../../base/recentMap.ts";
+import { countParts, isPiece } from "../../../chain/documents/pieces.ts";
+import { PART_BYTES } from "../../../chain/documents/records.ts";
+import { RequestTable } from "../../sync/requests.ts";
+import { ANSWER_MS, type DocumentExchange, HOLDERS_KEPT } from "./exchange.ts";
+import { DISK_RETRY_MS, type DocumentHolder } from "./holder.ts";
+import { type DocumentTask, FILE_OVERHEAD_BYTES, type StoredFile } from "./types.ts";
+
+/** Most files that are fetched at a time, most of one payer, and most pieces of a file that are requested or being written. */
+export const TRANSFERS = { all: 8, perPayer: 2, pieces: 2 } as const;
+/** Number of a payer's due files among which a small one is sought while a large one is under way. */
+const DUE_FILES = 16;
+/** Rounds for a piece until its file is deferred. A begun file would lose its pieces, so it gets more, with pauses. */
+const ROUNDS = { atFirst: 3, whenBegun: 20, pauseMs: 1_000 } as const;
+/** The delay of a deferred file doubles with each try. All files together are tried again at a limited rate. */
+const RETRIES = { firstMs: 250, longestMs: 3_600_000, untilMissing: 5, perSecond: 20 } as const;
+/** A holder that takes longer than `afterMs` goes last for a while, and the first tries of a file do not wait for it. */
+const SLOW = { afterMs: 2_000, forMs: 60_000, skippedTries: 2 } as const;
+
+interface Transfer {
+  readonly file: StoredFile;
+  readonly tries: number;
+  /** The recipient in whose name this node asks, and the index of the file in the record. */
+  readonly organisation: string;
+  readonly index: number;
+  readonly pieces: Set<Piece>;
+  nextPiece: number;
+  list?: Uint8Array;
+  /** The holder that has given the last piece. */
+  source?: PeerKey;
+}
+
+interface Piece {
+  readonly transfer: Transfer;
+  readonly number: number;
+  readonly key: string;
+  round: number;
+  /** Time at which the pause between two rounds ends, ms; Infinity outside a pause. */
+  retryAt: number;
+  withdraw?: () => void;
+}
+
+export class DocumentFetcher {
+  readonly #self: PeerKey;
+  readonly #now: () => number;
+  readonly #holder: DocumentHolder;
+  readonly #exchange: DocumentExchange;
+  readonly #requests: RequestTable<Piece>;
+  /** A transfer keeps its place until the disk has finished or deferred its file. */
+  readonly #transfers = new Set<Transfer>();
+  readonly #slowUntil = new RecentMap<PeerKey, number>(HOLDERS_KEPT);
+  #lastPayer = "";
+  #pausedUntil = 0;
+  /** Time up to which the rate of retries is used up, ms. */
+  #retriedUntil = 0;
+
+  constructor(self: PeerKey, now: () => number, holder: DocumentHolder, exchange: DocumentExchange) {
+    this.#self = self;
+    this.#now = now;
+    this.#holder = holder;
+    this.#exchange = exchange;
+    this.#requests = new RequestTable({
+      now,
+      timeoutMs: ANSWER_MS,
+      listPeers: (piece) => this.#listSources(piece),
+      send: (source, piece) => this.#ask(source, piece),
+      onLate: (source) => this.#slowUntil.set(source, now() + SLOW.forMs),
+      onUnanswered: (piece) => this.#onUnanswered(piece),
+    });
+  }
+
+  get size(): number {
+    return this.#transfers.size;
+  }
+
+  tick(): void {
+    this.#requests.tick();
+    for (const { pieces } of this.#transfers)
+      for (const piece of pieces) if (piece.retryAt <= this.#now()) this.#beginRound(piece);
+    this.#beginTransfers();
+  }
+
+  #beginTransfers(): void {
+    if (this.#transfers.size >= TRANSFERS.all || this.#now() < this.#pausedUntil) return;
+    const payers = this.#holder.start.index.listPayers().toSorted();
+    if (payers.length === 0 || !this.#holder.isCurrent) return;
+    const queue = [
+      ...payers.filter((name) => name > this.#lastPayer),
+      ...payers.filter((name) => name <= this.#lastPayer),
+    ];
+    for (const payer of queue) {
+      if (this.#transfers.size >= TRANSFERS.all) return;
+      const due = this.#findDue(payer);
+      if (due === undefined) continue;
+      const { tries, ...file } = due;
+      this.#lastPayer = payer;
+      this.#beginTransfer(file, tries);
+      queue.push(payer);
+    }
+  }
+
+  /** Only one of a payer's transfers has several parts, so that its small files do not wait for large ones. */
+  #findDue(payer: string): (StoredFile & { readonly tries: number }) | undefined {
+    const running = this.#listRunning();
+    const own = running.filter((file) => file.payer === payer);
+    if (own.length >= TRANSFERS.perPayer) return undefined;
+    const mayBeLarge = own.every(({ bytes }) => bytes <= PART_BYTES);
+    const mayRetry = this.#retriedUntil < this.#now() + 1_000;
+    return this.#holder.start.index
+      .listDue(payer, this.#now(), DUE_FILES)
+      .filter(({ id, root }) => !running.some((file) => file.id === id && file.root === root))
+      .find(({ bytes, tries }) => (mayBeLarge || bytes <= PART_BYTES) && (mayRetry || tries === 0));
+  }
+
+  #listRunning(): StoredFile[] {
+    return [...this.#transfers].map(({ file }) => file);
+  }
+
+  #beginTransfer(file: StoredFile, tries: number): void {
+    if (tries > 0) this.#retriedUntil = Math.max(this.#retriedUntil, this.#now()) + 1_000 / RETRIES.perSecond;
+    const { record, organisation = "" } = this.#holder.findEntitlement(file.id) ?? {};
+    const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
+    const nextPiece = file.bytes > PART_BYTES ? 0 : 1;
+    const transfer: Transfer = { file, tries, organisation, index, pieces: new Set(), nextPiece };
+    this.#transfers.add(transfer);
+    if (index < 0) this.#defer(transfer);
+    else if (!this.#hasRoom(file)) this.#defer(transfer, "overQuota");
+    else this.#requestPieces(transfer);
+  }
+
+  /** A file that is being finished may count twice, which only defers another one. */
+  #hasRoom(file: StoredFile): boolean {
+    const { index, quotaBytes } = this.#holder.start;
+    const fetched = [...this.#transfers].filter(({ pieces, source }) => pieces.size > 0 || source !== undefined);
+    const files = [file, ...fetched.map((transfer) => transfer.file)];
+    if (!index.hasRoom(countBytes(files))) return false;
+    if (this.#holder.holdsFor.includes(file.payer)) return true;
+    return index.countBytes(file.payer) + countBytes(files.filter(({ payer }) => payer === file.payer)) <= quotaBytes;
+  }
+
+  /** The first piece is requested alone, because it finds the source and verifies the others. */
+  #requestPieces(transfer: Transfer): void {
+    const { file, pieces, source } = transfer;
+    const limit = source === undefined ? 1 : TRANSFERS.pieces;
+    while (pieces.size < limit && transfer.nextPiece <= countParts(file.bytes)) {
+      const number = transfer.nextPiece++;
+      const piece = { transfer, number, key: `${file.id}/${file.root}/${number}`, round: 0, retryAt: 0 };
+      pieces.add(piece);
+      this.#beginRound(piece);
+    }
+  }
+
+  #beginRound(piece: Piece): void {
+    piece.retryAt = Number.POSITIVE_INFINITY;
+    this.#requests.request(piece.key, piece);
+  }
+
+  #listSources({ transfer: { file, index, organisation, source, tries }, round }: Piece): PeerKey[] {
+    const record = this.#holder.findEntitlement(file.id)?.record;
+    if (record === undefined || !this.#exchange.hasPeers) return [];
+    const state = this.#holder.readState();
+    const names = [
+      record.files[index]?.by ?? record.by,
+      organisation,
+      ...record.recipients.map((each) => each.organisation),
+    ];
+    const listed = [...new Set(names)].flatMap((name) => state.listNodes(name)).filter((node) => node !== this.#self);
+    const isSlow = (node: PeerKey): boolean => (this.#slowUntil.get(node) ?? 0) > this.#now();
+    const rank = (node: PeerKey): number => (isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
+    const nodes = [...new Set(listed)].sort((a, b) => rank(a) - rank(b));
+    if (source !== undefined) return nodes;
+    // The further rounds of a file that has not begun only try other paths.
+    return nodes.filter(
+      (node) => (round === 0 || !this.#exchange.isNeighbour(node)) && (tries >= SLOW.skippedTries || !isSlow(node)),
+    );
+  }
+
+  #ask(source: PeerKey, piece: Piece): void {
+    const { transfer, number, key, round } = piece;
+    const { file, organisation, index } = transfer;
+    const askedAt = this.#now();
+    // The exchange matches the answers, so the table need not remember whom it has asked.
+    this.#requests.peerDown(source);
+    piece.withdraw?.();
+    piece.withdraw = this.#exchange.ask({
+      query: { holder: source, organisation, id: file.id, file: index, piece: number, isProbe: false },
+      isDetour: round % ROUNDS.atFirst > 0,
+      isValid: ({ data }) => isPiece(file, number, data, transfer.list),
+      onAnswer: (data) => {
+        if (this.#now() > askedAt + SLOW.afterMs) this.#slowUntil.set(source, this.#now() + SLOW.forMs);
+        if (data === undefined) return this.#requests.onRefused(key, source);
+        this.#requests.end(key);
+        transfer.source = source;
+        this.#write(piece, data);
+      },
+    });
+  }
+
+  #onUnanswered(piece: Piece): void {
+    const { transfer } = piece;
+    const isBegun = transfer.source !== undefined;
+    piece.withdraw?.();
+    const isOver = ++piece.round >= (isBegun ? ROUNDS.whenBegun : ROUNDS.atFirst);
+    if (isOver || !this.#isWanted(transfer)) this.#defer(transfer);
+    else if (isBegun) piece.retryAt = this.#now() + ROUNDS.pauseMs;
+    else this.#beginRound(piece);
+  }
+
+  #isWanted({ file }: Transfer): boolean {
+    return this.#holder.findEntitlement(file.id) !== undefined;
+  }
+
+  #write(piece: Piece, data: Uint8Array): void {
+    const { transfer, number } = piece;
+    const { file, pieces } = transfer;
+    if (!this.#isWanted(transfer)) return this.#defer(transfer);
+    if (number === 0) transfer.list = new Uint8Array(data);
+    this.#holder.run({ kind: "write", file, piece: number, data }, (ok) => {
+      if (!pieces.delete(piece)) return;
+      if (!ok || !this.#isWanted(transfer)) this.#defer(transfer);
+      else if (transfer.nextPiece <= countParts(file.bytes)) this.#requestPieces(transfer);
+      else if (pieces.size === 0) this.#end(transfer, { kind: "finish", file });
+    });
+  }
+
+  #defer(transfer: Transfer, reason?: "overQuota"): void {
+    const { file, tries, pieces } = transfer;
+    for (const { key, withdraw } of pieces) {
+      this.#requests.end(key);
+      withdraw?.();
+    }
+    pieces.clear();
+    transfer.nextPiece = Number.POSITIVE_INFINITY;
+    const state = reason ?? (tries + 1 < RETRIES.untilMissing ? "fetching" : "missing");
+    const dueAt = this.#now() + Math.min(RETRIES.firstMs * 2 ** tries, RETRIES.longestMs);
+    this.#end(transfer, { kind: "defer", file, state, dueAt });
+  }
+
+  #end(transfer: Transfer, task: DocumentTask): void {
+    this.#holder.run(task, (ok) => {
+      if (!ok && task.kind === "finish") return this.#defer(transfer);
+      if (!ok) this.#pausedUntil = this.#now() + DISK_RETRY_MS;
+      this.#transfers.delete(transfer);
+      this.#beginTransfers();
+    });
+  }
+}
+
+function countBytes(files: readonly StoredFile[]): number {
+  return files.reduce((sum, { bytes }) => sum + bytes + FILE_OVERHEAD_BYTES, 0);
+}

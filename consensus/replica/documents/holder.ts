@@ -1,0 +1,205 @@
+/**
+ * Decides from the irreversible state which documents this node holds, erases and gives to whom. It follows a feed of changes
+ * in the state, and no blocks, so snapshots, pruning and restores need no special case. Only a tombstone deletes a file.
+ */
+import { EMPTY_BYTES } from "../../../base/bytes.ts";
+import { countParts } from "../../../chain/documents/pieces.ts";
+import type { DocumentRecord, DocumentState } from "../../../chain/documents/records.ts";
+import type { Core } from "../core.ts";
+import type { LinearizableReads } from "../requests/linearizableReads.ts";
+import type { Reply } from "./exchange.ts";
+import { type DocumentQuery, hashCopy } from "./messages.ts";
+import type { DocumentsStart, DocumentsView, DocumentTask, StoredFile } from "./types.ts";
+
+/** Most rows of a feed in one task. */
+const FEED_ROWS = 64;
+/** Time for which a node may be out of sync and stay current, ms. On a busy chain every node is so for moments. */
+const LAG_MS = 1_000;
+/** Pause after a task that has failed, ms. */
+export const DISK_RETRY_MS = 1_000;
+/** Number of open tasks from which a node reads no more pieces for others. */
+export const READ_TASKS_MAX = 256;
+
+export interface HolderParts {
+  readonly reads: Pick<LinearizableReads, "read">;
+  readonly isSynced: () => boolean;
+}
+
+type OnDone = (ok: boolean, data?: Uint8Array) => void;
+
+export class DocumentHolder implements DocumentsView {
+  readonly start: DocumentsStart;
+  readonly #core: Core;
+  readonly #parts: HolderParts;
+  readonly #onProgress: () => void;
+  readonly #tasks = new Map<number, OnDone>();
+  #lastTask = 0;
+  #phase: "behind" | "reading" | "caughtUp" = "behind";
+  #syncedAt = 0;
+  #listed: { readonly height: number; readonly organisations: readonly string[] } | undefined;
+  /** Irreversible height at which all feeds were found to be applied. */
+  #drainedHeight = -1;
+  /** Time from which rows may be applied, ms; Infinity while a task applies some. */
+  #applyAt = 0;
+  #turn = 0;
+
+  /** @param onProgress is called when there may be more to apply or to fetch */
+  constructor(core: Core, start: DocumentsStart, parts: HolderParts, onProgress: () => void) {
+    this.#core = core;
+    this.start = start;
+    this.#parts = parts;
+    this.#onProgress = onProgress;
+  }
+
+  get openTasks(): number {
+    return this.#tasks.size;
+  }
+
+  get isCurrent(): boolean {
+    if (this.#phase !== "caughtUp" || this.#core.effects.halted !== undefined) return false;
+    return this.readState().readLastChange() >= Math.max(...this.start.index.readCursors().values());
+  }
+
+  get isDrained(): boolean {
+    return this.#listUnapplied().length === 0;
+  }
+
+  get holdsFor(): readonly string[] {
+    const { height } = this.#core.ledger.irreversible;
+    if (this.#listed?.height !== height) {
+      const state = this.readState();
+      const agreed = this.start.organisations.includes("*") ? state.listOrganisations() : this.start.organisations;
+      const organisations = agreed.filter((name) => state.listNodes(name).includes(this.#core.start.self));
+      this.#listed = { height, organisations };
+    }
+    return this.#listed.organisations;
+  }
+
+  readState(): DocumentState {
+    const { ledger } = this.#core;
+    return this.start.readState(ledger.viewAfter(ledger.irreversible.height));
+  }
+
+  /** Lists the organisations whose feeds this node follows. Erasures go on after it has stopped holding for one. */
+  listFollowed(): string[] {
+    return [...new Set([...this.holdsFor, ...this.start.index.readCursors().keys()])];
+  }
+
+  /** Finds a document that is not erased, with a recipient in whose name this node may ask for it. */
+  findEntitlement(id: string): { readonly record: DocumentRecord; readonly organisation: string } | undefined {
+    const record = this.#findLive(id);
+    const recipient = record?.recipients.find(({ organisation }) => this.holdsFor.includes(organisation));
+    return record && recipient && { record, organisation: recipient.organisation };
+  }
+
+  /** Returns a byte for each recipient: 1 if this node holds for it, and has the body and its key file. */
+  markCopies(id: string, { recipients, files }: DocumentRecord): Uint8Array {
+    const isHeld = (file: number): boolean => this.start.index.findState(id, files[file]?.root ?? "") === "held";
+    return Uint8Array.from(recipients, ({ organisation, file }) =>
+      Number(this.holdsFor.includes(organisation) && isHeld(0) && isHeld(file)),
+    );
+  }
+
+  run(task: DocumentTask, onDone: OnDone): void {
+    this.#tasks.set(++this.#lastTask, onDone);
+    this.#core.effects.add({ kind: "documentTask", request: this.#lastTask, task });
+  }
+
+  onTaskDone(request: number, ok: boolean, data: Uint8Array | undefined): void {
+    const onDone = this.#tasks.get(request);
+    this.#tasks.delete(request);
+    onDone?.(ok, data);
+  }
+
+  tick(): void {
+    this.#catchUp();
+    const { ledger, now } = this.#core;
+    if (now() < this.#applyAt || this.#drainedHeight === ledger.irreversible.height) return;
+    const unapplied = this.#listUnapplied();
+    const organisation = unapplied[this.#turn++ % unapplied.length];
+    if (organisation === undefined) this.#drainedHeight = ledger.irreversible.height;
+    else this.#apply(organisation);
+  }
+
+  serve(query: DocumentQuery, request: string, reply: Reply): void {
+    const { id, piece } = query;
+    const record = this.#findPermitted(query);
+    if (record !== undefined && query.isProbe) {
+      const { sign, genesis } = this.#core.start;
+      const marks = this.markCopies(id, record);
+      return reply(marks, sign(hashCopy(genesis.chainId, request, marks)));
+    }
+    const file = record?.files[query.file];
+    if (file === undefined || this.start.index.findState(id, file.root) !== "held") return reply(EMPTY_BYTES);
+    const parts = countParts(file.bytes);
+    if (piece > parts || (piece === 0 && parts === 1) || this.#tasks.size >= READ_TASKS_MAX) return reply(EMPTY_BYTES);
+    // The document may be erased while the disk reads.
+    this.run({ kind: "read", id, file, piece }, (ok, data = EMPTY_BYTES) =>
+      reply(ok && this.#findPermitted(query) !== undefined ? data : EMPTY_BYTES),
+    );
+  }
+
+  #findLive(id: string): DocumentRecord | undefined {
+    const record = this.readState().findRecord(id);
+    return record?.erased === true ? undefined : record;
+  }
+
+  #findPermitted({ id, organisation, asker }: DocumentQuery): DocumentRecord | undefined {
+    if (!this.isCurrent || !this.readState().listNodes(organisation).includes(asker)) return undefined;
+    const record = this.#findLive(id);
+    return record?.recipients.some((each) => each.organisation === organisation) === true ? record : undefined;
+  }
+
+  /** A linearizable read shows that the state has every erasure from before it. */
+  #catchUp(): void {
+    const now = this.#core.now();
+    if (!this.#parts.isSynced()) {
+      if (this.#phase === "caughtUp" && now > this.#syncedAt + LAG_MS) this.#phase = "behind";
+      return;
+    }
+    this.#syncedAt = now;
+    if (this.#phase !== "behind") return;
+    this.#phase = "reading";
+    this.#parts.reads.read((isReadable) => {
+      this.#phase = isReadable ? "caughtUp" : "behind";
+      if (isReadable) this.#onProgress();
+    });
+  }
+
+  /** Lists the feeds that have rows after their cursor, or no cursor yet. */
+  #listUnapplied(): string[] {
+    const [state, cursors] = [this.readState(), this.start.index.readCursors()];
+    const last = state.readLastChange();
+    return this.listFollowed().filter((name) => {
+      const cursor = cursors.get(name);
+      return cursor === undefined || (cursor < last && state.listChanges(name, cursor, 1).length > 0);
+    });
+  }
+
+  #apply(organisation: string): void {
+    const [state, followed] = [this.readState(), this.listFollowed()];
+    const files: StoredFile[] = [];
+    const erased: string[] = [];
+    let cursor = this.start.index.readCursors().get(organisation) ?? 0;
+    for (const { change, id } of state.listChanges(organisation, cursor, FEED_ROWS)) {
+      const record = state.findRecord(id);
+      if (record?.erased === true) erased.push(id);
+      else if (record !== undefined) files.push(...listStoredFiles(id, record, followed));
+      cursor = change;
+      if (this.#core.stepTime.isLong()) break;
+    }
+    this.#applyAt = Number.POSITIVE_INFINITY;
+    this.run({ kind: "apply", organisation, cursor, files, erased }, (ok) => {
+      this.#applyAt = ok ? 0 : this.#core.now() + DISK_RETRY_MS;
+      this.#onProgress();
+    });
+  }
+}
+
+/** Whoever has brought a document to this node pays for the files that it had then, so sharing cannot spend the author's quota. */
+function listStoredFiles(id: string, { files, recipients }: DocumentRecord, followed: readonly string[]): StoredFile[] {
+  const first = recipients.find(({ organisation }) => followed.includes(organisation));
+  const sharer = first && files[first.file]?.by;
+  if (first === undefined || sharer === undefined) return [];
+  return files.map(({ root, bytes, by }, index) => ({ id, root, bytes, payer: index <= first.file ? sharer : by }));
+}
