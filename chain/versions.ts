@@ -59,6 +59,9 @@ export const FORM_RULES = 7;
 /** First version with kinds of calls, failed calls in the state, and work in pieces. */
 export const PIECE_RULES = 7;
 
+/** First rules by which trusted code reads the time of its block from the clock. */
+export const CLOCK_RULES = 7;
+
 /** Greatest version that producers can decide on. It prevents a jump to a version that no program will ever have. */
 export const VERSION_MAX = 1_000_000;
 

@@ -12,6 +12,8 @@ export const isSurelyJson = (_value: unknown): boolean => false;
 /** Whether the output of a schema has every field of its input. */
 export const isSurelyKept = (_input: unknown, _output: unknown): boolean => false;
 
+export const TextMap: new <V>() => Map<string, V> = Map;
+
 /** Parses a value of the state. */
 export function parseValue<V>(bytes: Uint8Array): V {
   return JSON.parse(fromUtf8(bytes) as string) as V;

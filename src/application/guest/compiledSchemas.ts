@@ -32,7 +32,7 @@ interface Definition extends Readonly<Record<"element" | "keyType" | "valueType"
 }
 
 const INVALID = Symbol.for("zod.compile.invalid");
-const parsers = new Map<Schema, Parser>();
+const parsers = new WeakMap<Schema, Parser>();
 
 /** Work that may still be done. Each schema within a compiled one takes a unit. */
 interface Budget {

@@ -1,6 +1,7 @@
 /** Tells the packer what only running code can tell. `../packing/examination.ts` is the other side. No packed file has this. */
 import type { Lineage } from "../define.ts";
 import { findOldForm } from "../oldForm.ts";
+import { isOwnFrame, listCallers } from "./clock.ts";
 import { definitionStacks } from "./definitionStacks.ts";
 import { defineGlobals, host } from "./host.ts";
 
@@ -68,7 +69,6 @@ function guardGlobals(): void {
 }
 
 function refuseOwnCaller(what: string): void {
-  const error = new Error(`${what} differs among nodes; use a constant, or the input or context of an operation`);
-  const caller = error.stack?.split("\n").find((frame) => !/\(native\)|node_modules\/cairn-ledger\//.test(frame));
-  if (caller && !caller.includes("node_modules/")) throw error;
+  if (!("cairnGuest" in globalThis) && isOwnFrame(listCallers()[0]))
+    throw new Error(`${what} differs among nodes; use a constant, or the input or context of an operation`);
 }

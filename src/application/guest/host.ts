@@ -28,7 +28,7 @@ interface Host {
   /** @param call JSON of `at` and the terms, a line break and the payload; or `retry`; or empty, to cancel */
   readonly schedule: (key: string, call: string) => string;
   readonly log: (text: string) => void;
-  readonly refuse: (what: "Date.now()" | "Math.random()") => never;
+  readonly refuse: (what: "Math.random()") => never;
 }
 
 export const host = Reflect.get(globalThis, "cairnHost") as Host;

@@ -12,8 +12,11 @@ import type {
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../define.ts";
 import { PLAIN_SUCCESS } from "../json.ts";
+import { readFixedTime } from "../running/timeless.ts";
+import { clock, isOwnFrame, listCallers } from "./clock.ts";
 import type { Zod } from "./compiledSchemas.ts";
 import { defineGlobals, host } from "./host.ts";
+import { refusal, refuseCall } from "./refusals.ts";
 import { warmUp } from "./warmUp.ts";
 
 type Defined = DefinedApplication<never, never, never>;
@@ -158,6 +161,8 @@ function callsOf(
     warmUp: () => {
       const { operations, queries } = application.schemas;
       warmUp(operations, queries, zods);
+      // This stop discards the warm-up, in which a package may have cached the failure.
+      if (refusal.error) host.refuse("Math.random()");
       execute = application.prepareExecution(state, block);
       return "";
     },
@@ -183,6 +188,30 @@ function callsOf(
   };
 }
 
+/** Finds the time that `Date` gives in a call. */
+function readTime(kind: string, facts: Facts): number {
+  switch (kind) {
+    case "execute":
+    case "screen":
+      return block.time;
+    case "ask":
+    case "check":
+    case "trim":
+      return queryContext.now;
+    case "migrate":
+    case "initialize":
+      return facts[3] ?? readGenesisTime();
+    case "warmUp":
+      throw new Error("no time may stay in the image");
+    default:
+      return 0;
+  }
+}
+
+function readGenesisTime(): number {
+  return isOwnFrame(listCallers()[0]) ? refuseCall("the genesis has no time; put one into the initial state") : 0;
+}
+
 function errorText(error: unknown): string {
   if (!(error instanceof Error)) return stringify({ name: "", message: "", stack: "" });
   const { name, message, stack = "", code } = error as Error & { readonly code?: unknown };
@@ -195,13 +224,20 @@ export function serve(application: unknown, zods: readonly Zod[]): void {
   if (!(application instanceof DefinedApplication) || !application.isAllDefined)
     throw new TypeError("every version of isolated code is made by application() of cairn-ledger/application");
   const calls = callsOf(application as Defined, zods);
-  Date.now = () => host.refuse("Date.now()");
+  if (refusal.error) throw refusal.error;
+  let runningKind = "";
+  let runningFacts: Facts = [0];
+  clock.read = () => readFixedTime() ?? readTime(runningKind, runningFacts);
   defineGlobals({
     cairnGuest: (kind: string, input: string, facts: string): string => {
       try {
-        return `+${calls[kind]?.(input, parse(facts) as Facts)}`;
+        runningKind = kind;
+        runningFacts = parse(facts) as Facts;
+        const answer = calls[kind]?.(input, runningFacts);
+        if (refusal.error) throw refusal.error;
+        return `+${answer}`;
       } catch (error) {
-        return `-${errorText(error)}`;
+        return `-${errorText(refusal.error ?? error)}`;
       }
     },
   });

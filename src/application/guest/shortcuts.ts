@@ -4,6 +4,8 @@
  */
 import { binaryOfText } from "./binaryText.ts";
 
+export { TextMap } from "./corrections/textMap.ts";
+
 export { tryValidate } from "./compiledSchemas.ts";
 
 const { isArray } = Array;

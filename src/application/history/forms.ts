@@ -4,6 +4,7 @@ import { countKey } from "../indexes.ts";
 import { findNonJson } from "../json.ts";
 import { decodeKey } from "../key.ts";
 import { historyName, type Version, type Versions } from "./versions.ts";
+import { callTimeless } from "../running/timeless.ts";
 
 type Converter = (value: unknown, key: unknown) => unknown;
 export type Converters = Readonly<Record<string, Converter | undefined>>;
@@ -73,7 +74,8 @@ function explain(cause: string, { collection }: Versions): Conversion {
 
 function tryConvert(convert: Converter, text: string, key: string): string | undefined {
   try {
-    const value = convert(JSON.parse(text), decodeKey(key));
+    const read = (): unknown => JSON.parse(text);
+    const value = callTimeless(convert, read(), decodeKey(key), read);
     return findNonJson(value) === undefined ? JSON.stringify(value) : undefined;
   } catch {
     return undefined;

@@ -64,6 +64,8 @@ export interface Reach {
   /** Version of the rules, in a transaction or a migration. */
   readonly rules?: number;
   readonly query?: QueryContext;
+  /** The time of a check, ms. */
+  readonly now?: number | undefined;
 }
 
 /** Parses JSON from an application. It is nested at most 100 deep, and its numbers are finite. Throws Stopped. */
@@ -111,6 +113,7 @@ export function hostOf(
       case "range":
         return range(need("read", name), jsonFrom(first), charge);
       case "fact":
+        if (first === "now" && reach.now !== undefined) return String(reach.now);
         if (first === "height" || first === "time" || first === "now") return String(need("query", name)[first]);
         if (first === "transaction") return need("transactionId", name)();
         if (hasPieces && first === "scheduler") return String(reach.scheduler !== undefined);

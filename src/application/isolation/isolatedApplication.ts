@@ -196,13 +196,13 @@ class Isolated implements Isolate {
             scheduler: place?.scheduler,
           },
         ),
-      check: (payload, read, inForce) => this.#check("check", payload, [inForce], read),
+      check: (payload, read, inForce, _, now = 0) => this.#check("check", payload, [inForce], { read, now }),
       ...(outline.screens && {
         screen: (payload, read, { version: inForce, height, time, author, stepsMax }) =>
-          this.#check("screen", payload, [inForce, height, time, author], read, stepsMax),
+          this.#check("screen", payload, [inForce, height, time, author], { read }, stepsMax),
       }),
-      trim: (payload, inForce) => {
-        const trimmed = this.#trim(payload, inForce);
+      trim: (payload, inForce, now = 0) => {
+        const trimmed = this.#trim(payload, inForce, now);
         return trimmed.ok ? trimmed.value : undefined;
       },
       execute: (payload, state, context) => this.#execute(payload, state, context),
@@ -294,20 +294,23 @@ class Isolated implements Isolate {
     kind: "check" | "screen",
     payload: Uint8Array,
     facts: readonly unknown[],
-    read: StateView,
+    reach: Reach,
     steps?: number,
   ): Checked {
     return refusing(() => {
-      const answer = this.#call(kind, submittedText(payload), facts, { read }, steps);
+      const answer = this.#call(kind, submittedText(payload), facts, reach, steps);
       if (answer === PLAIN_SUCCESS) return ok(undefined);
       const checked = readAnswer("checked", answer);
       return checked.ok ? ok(checked.value) : checked;
     });
   }
 
-  #trim(payload: Uint8Array, version: number) {
+  #trim(payload: Uint8Array, version: number, now: number) {
     return refusing(() => {
-      const trimmed = readAnswer("trimmed", this.#call("trim", submittedText(payload), [version], {}, TRIM_STEPS_MAX));
+      const trimmed = readAnswer(
+        "trimmed",
+        this.#call("trim", submittedText(payload), [version], { now }, TRIM_STEPS_MAX),
+      );
       const shorter = trimmed === null ? payload : utf8(trimmed.payload);
       return ok(trimmed !== null && shorter.length < payload.length ? { ...trimmed, payload: shorter } : undefined);
     });

@@ -98,11 +98,12 @@ export function checkWaitingCall(
   state: StateView,
   payload: string,
   version: number,
+  time: number,
 ): ApplicationRefusal | undefined {
   const call = readNamed(decodeJson(utf8(payload)));
   const record = call?.name === JOB_OPERATION ? readRecord(state, Object(call.value) as JobName) : undefined;
   if (record === undefined && call?.name.startsWith("cairn.") === true) return undefined;
   const bytes = record ? encodePayload({ [JOB_OPERATION]: { ...record, total: undefined } }) : utf8(payload);
-  const checked = application.check(bytes, NO_STATE, version);
+  const checked = application.check(bytes, NO_STATE, version, undefined, time);
   return checked.ok || checked.error.code === ONLY_SCHEDULED ? undefined : checked.error;
 }

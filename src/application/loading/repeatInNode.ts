@@ -82,8 +82,7 @@ class Pair {
       initialize: (initialState, state, version, rules) =>
         this.#both(state, (each, taped) => each.initialize(initialState, taped, version, rules)),
       prepare: (...given) => this.#prepare(...given),
-      check: (payload, state, version, rules) =>
-        this.#both(state, (each, taped) => each.check(payload, taped, version, rules)),
+      check: (payload, state, ...rest) => this.#both(state, (each, taped) => each.check(payload, taped, ...rest)),
       screen:
         isolated.screen &&
         ((payload, state, context) =>

@@ -42,6 +42,8 @@ const PARTS: readonly Part[] = [
   builtIn("cairn-ledger/text", "text", /\bText(?:En|De)coder\b/),
   builtIn("cairn-ledger/structuredClone", "structuredClone", /\bstructuredClone\b/),
   builtIn("cairn-ledger/lastMatch", "lastMatch", /\bRegExp\.\$\d/),
+  builtIn("cairn-ledger/collation", "collation", /\blocaleCompare\b/),
+  builtIn("cairn-ledger/dateTimeFormat", "dateTimeFormat", /\bnew Intl\.DateTimeFormat\b/),
   builtIn("buffer", "buffer", /\bBuffer\b|["'](?:node:)?buffer["']/),
   builtIn("url", "url", /\bURL(?:SearchParams)?\b|["'](?:node:)?url["']/),
   { name: "module", path: "guest/builtIns/module", usedBy: /["'](?:node:)?module["']/ },

@@ -1,6 +1,7 @@
 /** Global names of applications from version 5 of the rules on, and the functions that instrument.ts puts into their source. */
 import { types } from "node:util";
 import { ALLOWED_GLOBALS, builtIns, REFUSED_GLOBALS } from "./allowList.ts";
+import { installClock, readCallTime } from "./clock.ts";
 import { LANGUAGE_ARGUMENT } from "./deterministic.ts";
 import { ClearedBuffer, GuardedPattern, local, needZone, SIZED, sized, TIME } from "./earlierGlobals.ts";
 import { has, hideUnlisted, intercept, type Method, readForApplication, runningEdition } from "./hiding.ts";
@@ -26,13 +27,13 @@ const ownDates = new WeakSet<object>();
 const GuardedDate = withMembers(
   Date,
   {
-    now: () => refuse("Date.now()", TIME),
+    now: () => readCallTime() ?? refuse("Date.now()", TIME),
     parse: (text: string) => (needZone(text), parseDate(text)),
   },
   {
     apply: () => refuse("Date()", TIME),
     construct: (target, parts, made) => {
-      if (parts.length === 0) refuse("new Date()", TIME);
+      if (parts.length === 0) parts.push(readCallTime() ?? refuse("new Date()", TIME));
       if (parts.length > 1) refuse("a date in the machine's time zone", "; use Date.UTC");
       if (typeof parts[0] === "string") needZone(parts[0]);
       const date = Reflect.construct(target, parts, made) as Date;
@@ -184,6 +185,8 @@ export function withGuardedGlobals<T>(run: () => T): T {
 /** Installs the sandbox. Call it once, before the first module of an application is loaded. */
 export function installGlobals(): void {
   Object.defineProperty(globalThis, SANDBOX, { value: FUNCTIONS });
+  installClock();
+  GUARDED.set(Date, GuardedDate);
   const dateMethods = builtIns().find(({ object }) => object === Date.prototype)?.allowed ?? [];
   for (const name of dateMethods.filter((each) => /^(get|set|to)/.test(each) && !/UTC|ISO|JSON|Time$/.test(each))) {
     intercept(Date.prototype, name, (method, self, given) =>

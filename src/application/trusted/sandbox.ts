@@ -7,11 +7,13 @@ import type { Application, ApplicationRefusal, OperationWatcher } from "../../..
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { RULES_VERSION, SANDBOX_RULES } from "../../../chain/versions.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
+import { bindClock } from "./clock.ts";
 import { type Edition, inEdition } from "./hiding.ts";
 import { counted, MIGRATION_STEPS_MAX, shallow } from "./steps.ts";
 
 /** Wraps an application so that each transaction and query has a step limit. */
 export function withStepLimit(application: Application, edition: Edition = "present"): Application {
+  const withClock = bindClock(application);
   const entered = <T>(run: () => T): T => {
     // `RegExp.$1` and its like show the last match of the process, which an empty match replaces.
     if (edition === "present") /(?:)/.test("");
@@ -33,22 +35,55 @@ export function withStepLimit(application: Application, edition: Edition = "pres
     name: application.name,
     version: application.version,
     initialize: (initialState, state, version) => unlimited(() => application.initialize(initialState, state, version)),
-    check: (payload, state, version) => checked(() => application.check(payload, state, version)),
-    screen: screen && ((payload, state, context) => checked(() => screen(payload, state, context))),
-    trim: (payload, version) => {
-      const trimmed = checked(() => ok(application.trim?.(payload, version)));
+    check: (payload, state, version, rules, time = 0) =>
+      withClock(
+        rules,
+        () => time,
+        () => checked(() => application.check(payload, state, version)),
+      ),
+    screen:
+      screen &&
+      ((payload, state, context) =>
+        withClock(
+          context.rules,
+          () => context.time,
+          () => checked(() => screen(payload, state, context)),
+        )),
+    trim: (payload, version, time = 0) => {
+      const trimmed = withClock(
+        undefined,
+        () => time,
+        () => checked(() => ok(application.trim?.(payload, version))),
+      );
       return trimmed.ok ? trimmed.value : undefined;
     },
-    execute: (payload, state, context) => limited(() => application.execute(payload, state, context)),
+    execute: (payload, state, context) =>
+      withClock(
+        context.rules,
+        () => context.time,
+        () => limited(() => application.execute(payload, state, context)),
+      ),
     ...(application.prepare && {
       prepare: (state, version, rules, place) => {
-        const bounded = <T>(run: () => T): T => (rules >= 2 ? limited(run, MIGRATION_STEPS_MAX) : unlimited(run));
+        const bounded = <T>(run: () => T): T =>
+          withClock(
+            rules,
+            () => place?.time,
+            () => (rules >= 2 ? limited(run, MIGRATION_STEPS_MAX) : unlimited(run)),
+          );
         const steps = bounded(() => application.prepare?.(state, version, rules, place));
         return steps && { next: () => bounded(() => steps.next()) };
       },
     }),
     ...(application.json && { json: application.json }),
-    ...(ask && { ask: (name, input, state, context) => limited(() => ask(name, input, state, context)) }),
+    ...(ask && {
+      ask: (name, input, state, context) =>
+        withClock(
+          context.rules,
+          () => context.now,
+          () => limited(() => ask(name, input, state, context)),
+        ),
+    }),
     ...(application.watch && { watch: application.watch.bind(application) }),
     ...(application.describe && { describe: application.describe.bind(application) }),
   };
@@ -82,7 +117,7 @@ export function byRules({ present, loadEarlier, unfit }: Editions): Application 
       if (rules >= SANDBOX_RULES && unfit !== undefined) throw new Error(unfit);
       under(rules).initialize(initialState, state, version);
     },
-    check: (payload, state, version, rules) => under(rules).check(payload, state, version),
+    check: (payload, state, version, rules, time) => under(rules).check(payload, state, version, rules, time),
     screen:
       first.screen &&
       ((payload, state, context) => {

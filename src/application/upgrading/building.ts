@@ -12,6 +12,7 @@ import { parseValue } from "../shortcuts.ts";
 import { type ChangedIndex, type Changes, type CollectionChange, convertValue, decodeEntryKey } from "./changes.ts";
 import { isAhead, MIGRATION_CALL, type MigrationRecord, type Pass } from "./progress.ts";
 import { advancePass, type Portion, beginPass, findFirstKey, labelEntry, saveRecord } from "./walks.ts";
+import { callTimeless } from "../running/timeless.ts";
 
 /** The state as the old version sees it. A write behind a cursor keeps what is built current. */
 export class BuildingState implements StateAccess {
@@ -119,12 +120,12 @@ class Builder {
     let value = parseValue<never>(stored);
     for (let i = 0; i < indexes.length; i++) {
       const findValues = (indexes[i] as ChangedIndex).old?.findValues;
-      derived.oldCounts[i] = findValues ? countValues(findValues(value, key)) : 0;
+      derived.oldCounts[i] = findValues ? countValues(callTimeless(findValues, value, key)) : 0;
     }
-    if (change.convert) value = parseValue<never>(convertValue(change, value, key));
+    if (change.convert) value = parseValue<never>(convertValue(change, value, key, stored));
     for (let i = 0; i < indexes.length; i++) {
       const findValues = (indexes[i] as ChangedIndex).findValues;
-      derived.values[i] = encodeValues(findValues(value, key));
+      derived.values[i] = encodeValues(callTimeless(findValues, value, key));
     }
     return derived;
   }

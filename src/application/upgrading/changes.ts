@@ -5,8 +5,9 @@ import { isVersioned } from "../history/declarations.ts";
 import { countKey, indexPrefix, type Kept, VALUE_MAX_BYTES, written } from "../indexes.ts";
 import { decodeKey, type Key } from "../key.ts";
 import { keptOf } from "../parts.ts";
-import { byteLength, tryDecodeKey, tryStringify } from "../shortcuts.ts";
+import { byteLength, parseValue, tryDecodeKey, tryStringify } from "../shortcuts.ts";
 import { listBegunHistories, type Upgrade } from "./upgrade.ts";
+import { callTimeless } from "../running/timeless.ts";
 
 type FindValues = Kept["indexes"][string];
 
@@ -105,9 +106,9 @@ export function decodeEntryKey(encoded: string): Key {
 }
 
 /** Gives the bytes of a value in the new form. The converter may change the value that it gets. */
-export function convertValue(change: CollectionChange, value: unknown, key: Key): Uint8Array {
+export function convertValue(change: CollectionChange, value: unknown, key: Key, stored: Uint8Array): Uint8Array {
   const convert = change.convert;
-  const converted = convert?.(value, key);
+  const converted = convert && callTimeless(convert, value, key, () => parseValue(stored));
   const text = tryStringify(converted);
   if (text === undefined) requireJson(change.name, converted);
   const bytes = written.utf8(text ?? JSON.stringify(converted));

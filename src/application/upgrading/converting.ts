@@ -70,7 +70,7 @@ export class ConvertingState implements StateAccess {
 }
 
 function convertStored(change: CollectionChange, key: string, stored: Uint8Array): Uint8Array {
-  return change.convert ? convertValue(change, parseValue(stored), decodeEntryKey(key)) : stored;
+  return change.convert ? convertValue(change, parseValue(stored), decodeEntryKey(key), stored) : stored;
 }
 
 /** Reads a range of the keys with the prefix `shown` under the prefix `stored`. */

@@ -8,6 +8,7 @@ import { Recorder } from "../history/recorder.ts";
 import { VersionedCollection } from "../history/versionedCollection.ts";
 import { forget, VERSION_KEY } from "../indexes.ts";
 import { keptOf, type Parts } from "../parts.ts";
+import { callTimeless } from "../running/timeless.ts";
 
 export type Steps = Generator<void, void, undefined>;
 
@@ -72,7 +73,10 @@ export function* convertEach(
   for (const [name, convert] of Object.entries(converters)) {
     const entries = state[name] as Collection<unknown>;
     for (const [key, value] of entries.entries()) {
-      entries.set(key, convert(value, key));
+      entries.set(
+        key,
+        callTimeless(convert, value, key, () => entries.get(key)),
+      );
       yield;
     }
   }

@@ -118,7 +118,7 @@ function run(setting: DryRunSetting, bounded: StateView, request: DryRunRequest)
 
   const facts = { author, height: applicationHeight + next.height, time: next.time, version, rules };
   const screened = isScheduled ? undefined : application.screen?.(payload, state, facts);
-  const checked = screened ?? application.check(payload, state, version, rules);
+  const checked = screened ?? application.check(payload, state, version, rules, next.time);
   if (!checked.ok) return failed(checked.error);
 
   const stepsSoFar = application.usedSteps ?? countedSteps;

@@ -19,6 +19,6 @@ export function trimmer(
       end = steps + BATCH_STEPS_MAX;
       setImmediate(() => (end = undefined));
     }
-    return steps !== undefined && steps >= (end ?? 0) ? undefined : application.trim?.(payload, version);
+    return steps !== undefined && steps >= (end ?? 0) ? undefined : application.trim?.(payload, version, Date.now());
   };
 }

@@ -16,7 +16,7 @@ const MESSAGE_CHARACTERS = 300;
 const PAGE_CALLS = 200;
 const FAILED_CALLS_MAX = 2_000;
 
-type Call = Pick<WaitingCall, "key" | "payload">;
+type Call = Pick<WaitingCall, "key" | "payload"> & { readonly at?: number };
 
 /** Repeating calls and the pieces of jobs are among the waiting calls. The piece of a migration does not count. */
 export function checkCalls(
@@ -24,8 +24,8 @@ export function checkCalls(
   state: StateView,
   version: number,
 ): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
-  const judge = ({ payload }: Call): string | undefined => {
-    const refusal = checkWaitingCall(application, state, payload, version);
+  const judge = ({ payload, at = 0 }: Call): string | undefined => {
+    const refusal = checkWaitingCall(application, state, payload, version, Math.max(at, Date.now()));
     // A strict application refuses unknown fields only in submitted transactions.
     return refusal?.code === "UNKNOWN_FIELD" ? undefined : refusal?.message;
   };

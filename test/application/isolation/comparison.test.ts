@@ -71,6 +71,31 @@ it("The built-ins that come from Node.js give its results", async () => {
   expect(receipts.filter((each) => !each.startsWith('{"ok":true,"result"'))).toEqual([]);
 });
 
+it("Dates, sorting, maps and locales give the results of Node.js", async () => {
+  const numbers =
+    "[0, -0, 1, -1, 0.5, 1.0005, 999.9996, 0.0005, -1e-7, 4e9, 1e23, 5e-324, -5e-324, NaN, Infinity, -Infinity]";
+  const receipts = await expectSame(
+    [
+      "['0000-00-00', '2026-01-00', '2026-00-10', '2026-00', '00/00/0000', '1/0/2026', '0000-01-01', '2026-10-10', '1/2/00', '2026-01-05t10:00z', '2026-01-05T10:00:00.1234567891Z'].map((text) => [new Date(text).toJSON(), String(Date.parse(text))])",
+      "[Date, Date.now, Date.prototype.setUTCHours, [].sort, new Set().add, new Set().keys].map((each) => [each.name, each.length])",
+      "((Own) => [new Own(5) instanceof Own, +new Own(new Date(2026, 1)), new Date(0).constructor === Date, Own.UTC(2026)])(class extends Date {})",
+      ...["a[0] > b[0] ? -1 : 1", "a[0] > b[0] ? 1 : -1", "a[0] > b[0]", "a[0] - b[0]"].map(
+        (order) =>
+          `[0, 1, 2, 3, 9, 63, 64, 300].map((length) => Array.from({ length }, (_, at) => [at * at % 7, at]).toSorted((a, b) => ${order}).join())`,
+      ),
+      "Object.entries([3, , undefined, 1, 2].sort((a, b) => a - b)).join()",
+      `((set) => [[...set], [...set.entries()], set.has(-0), set.delete(1), set.has(1), [...structuredClone(set)].length].join())(new Set(${numbers}))`,
+      `((map, seen) => [[...map], map.keys().toArray(), map.get(4e9), map.forEach((value, key) => seen.push(key, value)), seen].join())(Map.groupBy(${numbers}, (each) => each), [])`,
+      "[new Set([1]), new Set('a')].map((set) => { for (const _ of set) if (set.size < 4) set.add(set.size + 1); return [...set, set.has(3), ...set.union(new Set([3, 9])), ...new Set([3, 9]).difference(set)]; })",
+      "'union intersection difference symmetricDifference isSubsetOf isSupersetOf isDisjointFrom'.split(' ').flatMap((name) => [[2], [1, 2, 3, 'a']].map((other) => new Set([1, 2])[name](new Set(other)))).map((each) => each instanceof Set ? [...each] : each)",
+      `[...${numbers}, -1234567n].map((each) => each.toLocaleString('en-US'))`,
+      "[0, 1783000000000, NaN].map((time) => new Date(time).toLocaleString('en-US', { timeZone: 'UTC' }))",
+      "'Zoe adam Adam Ärger Arm Müller Muller Mueller Maße Masse Mast côte coté cote Łódź Lyon Øre a_b a-b a.b a1 a10 a2 ab é É è e'.split(' ').concat(Array.from({ length: 95 }, (_, at) => String.fromCharCode(32 + at))).sort((a, b) => a.localeCompare(b, 'en'))",
+    ].map((expression) => `return ${expression}`),
+  );
+  expect(receipts.filter((each) => !each.startsWith('{"ok":true,"result"'))).toEqual([]);
+});
+
 it("Failures have the same receipts", async () => {
   const receipts = await expectSame([
     "fail('NO', 'because ä')",

@@ -28,8 +28,6 @@ const STOPPED: readonly (readonly [body: string, code: string])[] = [
   ["for (let i = 0; i < 2e5; i++) cairnHost.get('')", "TOO_MANY_STEPS"],
   ["const all = []; for (;;) try { all.push(new ArrayBuffer(1e5)); } catch {}", "TOO_MUCH_MEMORY"],
   ...RECURSIONS.map((body) => [body, "TOO_DEEP"] as const),
-  ["try { return Date.now(); } catch {}", "NOT_DETERMINISTIC"],
-  ["try { return +new Date(); } catch {}", "NOT_DETERMINISTIC"],
   ["try { return performance.now(); } catch {}", "NOT_DETERMINISTIC"],
   ["try { return random(); } catch {}", "NOT_DETERMINISTIC"],
 ];

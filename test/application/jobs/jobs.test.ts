@@ -102,8 +102,8 @@ it("A node lists a job and checks it against a version, and nothing of it stays 
   const definition = { total: { sum: 0 }, each: () => undefined };
   const next = ledger.nextVersion().job("byRank", range, { ...definition, over: (_, { visits }) => visits });
   const payload = JSON.stringify(chain.scheduled[0]?.operation);
-  expect(checkWaitingCall(next, state, payload, 1)).toBeUndefined();
-  expect(checkWaitingCall(next, state, payload, 2)?.message).toContain("it began with other entries");
+  expect(checkWaitingCall(next, state, payload, 1, 0)).toBeUndefined();
+  expect(checkWaitingCall(next, state, payload, 2, 0)?.message).toContain("it began with other entries");
   chain.as().stop({ job: "byRank", id: "b" });
   chain.runPieces();
   expect(state.range("\0job/", "\0job0", 9)).toEqual([]);

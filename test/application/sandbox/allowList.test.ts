@@ -54,13 +54,13 @@ it.each([
   ['return "A".search("(?i:a)")', "SyntaxError"],
   ['return new RegExp("\\\\p{Script=Sidetic}", "u").test("a")', "SyntaxError"],
   ['return new RegExp("\\\\p{L}", "u").test("\\ua7d2")', "NOT_DETERMINISTIC"],
-  ["return new Date(0).constructor.now()", "NOT_DETERMINISTIC"],
-  ['return new Date(0)["con" + "structor"].now()', "NOT_DETERMINISTIC"],
+  ["return new Date(0).constructor.now()", 1_000],
+  ['return new Date(0)["con" + "structor"].now()', 1_000],
   ['return (() => {}).constructor("return Date.now()")()', "NOT_DETERMINISTIC"],
   ['return eval("1")', "NOT_DETERMINISTIC"],
   ["return new SharedArrayBuffer(1).byteLength", "NOT_DETERMINISTIC"],
   ['return "a"["locale" + "Compare"]("b")', "NOT_DETERMINISTIC"],
-  ["const { now = Date.now() } = {}; return now", "NOT_DETERMINISTIC"],
+  ["const { now = Date.now() } = {}; return now", 1_000],
   ['return [Buffer.from("a").buffer.byteLength, Buffer.concat([Buffer.from("a")]).byteOffset]', [1, 0]],
   ['return sha256("a").slice(0, 4)', "ca97"],
 ])("`%s` has the same outcome under every release", (body, expected) => {
@@ -99,7 +99,7 @@ it.each([
   ["helper.cts", "exports.now = (): number => (function (this: any) { return this; })().Date.now();"],
 ])("The CommonJS file %s is in the sandbox from version 5 of the rules on", (name, text) => {
   const application = load(dir, "return helper.now() > 0", `import helper from "./${name}";`, { [name]: text });
-  expect(outcome(application)).toBe("NOT_DETERMINISTIC");
+  expect(outcome(application, 5)).toBe("NOT_DETERMINISTIC");
   if (name.endsWith("js")) expect(outcome(application, 4)).toBe(true);
 });
 

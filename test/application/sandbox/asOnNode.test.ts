@@ -18,7 +18,6 @@ async function imported(files: Files): Promise<typeof inTest> {
 }
 
 it.each([
-  ["return +new Date()", /new Date\(\) differs among nodes/],
   ["return Math.random()", /Math\.random\(\) differs among nodes/],
   ["for (let i = 0; i < 2e6; i++);", /more than 1000000 steps/],
   ["return it(input)", /more than 500 functions/],
@@ -37,7 +36,7 @@ it("testChain rejects unsupported code, with file and line", async () => {
 
 it("An application that several modules define is found, and the test can go on importing what it likes", async () => {
   const folder = write(dir, {
-    "base.js": sourceWith("return Date.now()"),
+    "base.js": sourceWith("return Math.random()"),
     "main.js": 'import base from "./base.js"; export const named = base.strict();',
     "later.js": 'import "node:fs"; export default await Date.now();',
   });
@@ -46,7 +45,7 @@ it("An application that several modules define is found, and the test can go on 
     testChain(named as typeof inTest)
       .as()
       .it(),
-  ).toThrow("Date.now()");
+  ).toThrow("Math.random()");
   expect((await import(pathToFileURL(join(folder, "later.js")).href)).default).toBeGreaterThan(0);
 });
 
@@ -71,14 +70,16 @@ it("An error from the engine has its class, file and line, and a code that failu
   expect(() => call({ code: "OTHER" })).toThrow("failures() does not name this code");
 });
 
-it("An application that the test defines itself has no clock and no random numbers", () => {
+it("An application that the test defines itself has the time of its chain, and no random numbers", () => {
   expect(() => testChain(inTest).as().it()).toThrow("Math.random()");
-  expect(() => testChain(inTest).query.it()).toThrow("new Date()");
+  const chain = testChain(inTest);
+  chain.time += 86_400_000;
+  expect(chain.query.it()).toBe(chain.time);
   expect(Date.now() + Math.random()).toBeGreaterThan(0);
 });
 
-it("A simulation fails if an operation reads the clock", async () => {
-  const timed = await imported({ "main.js": sourceWith("Date.now()") });
+it("A simulation fails if an operation draws a random number", async () => {
+  const drawing = await imported({ "main.js": sourceWith("Math.random()") });
   const options = { seeds: 1, durationMs: 300, diagram: null, next: () => ({ it: {} }) };
-  expect(() => simulate(timed, options)).toThrow("Date.now() differs among nodes");
+  expect(() => simulate(drawing, options)).toThrow("Math.random() differs among nodes");
 });

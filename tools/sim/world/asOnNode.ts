@@ -90,7 +90,7 @@ function moduleOf(application: object): Site | undefined {
   return site !== undefined && /\.[cm]?[jt]s$/.test(site.file) ? site : undefined;
 }
 
-/** Refuses the clock and random numbers to an application whose source was not rewritten. */
+/** Refuses the real clock and random numbers to an application whose source was not rewritten. */
 function withoutClocks(application: Application): Application {
   installHooks();
   const guarded = <F>(method: F): F =>

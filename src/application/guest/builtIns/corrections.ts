@@ -1,18 +1,9 @@
-/** Changes of the engine's own `Date` and `Math`. */
+/** Changes of the runtime's own built-ins, which every isolated application has. */
+import "../corrections/dates.ts";
+import "../corrections/locales.ts";
+import "../corrections/numberKeys.ts";
+import "../corrections/sorting.ts";
 import { host } from "../host.ts";
-
-type Setter = (this: Date, ...given: unknown[]) => number;
-
-const setTime = Reflect.get(Date.prototype, "setTime");
-
-// These setters return NaN for an invalid argument, but keep the old time. date-fns would take any text for a date.
-for (const name of Object.getOwnPropertyNames(Date.prototype).filter((each) => each.startsWith("set"))) {
-  const set = Reflect.get(Date.prototype, name) as Setter;
-  const corrected: Setter = function (...given) {
-    return setTime.call(this, set.apply(this, given));
-  };
-  Reflect.set(Date.prototype, name, corrected);
-}
 
 // A package may draw numbers while it is loaded, and may keep the function for later.
 const { random } = Math;

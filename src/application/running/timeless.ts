@@ -1,0 +1,40 @@
+/**
+ * Functions of indexes and conversions run again for the same entry in later blocks, so their results must not depend on the
+ * time. Their packages may still read the clock without needing it. So such a function runs at a fixed time, and if it has
+ * read the clock, at a second one, with which it must give the same result.
+ */
+import { TransactionFailed } from "../../../chain/execution/application.ts";
+
+/** A time in 2201 that differs from the time 0 in every field, ms. */
+export const OTHER_TIME = 7_309_403_249_500;
+
+/** The time that the application gets; undefined outside such a function. */
+let time: number | undefined;
+let isRead = false;
+
+export function readFixedTime(): number | undefined {
+  isRead = true;
+  return time;
+}
+
+/** @param reread gives the value again, if the function may change it */
+export function callTimeless<V, K, R>(run: (value: V, key: K) => R, value: V, key: K, reread?: () => V): R {
+  time = 0;
+  isRead = false;
+  try {
+    const result = run(value, key);
+    if (!isRead) return result;
+    const text = stringify(result);
+    const again = reread ? reread() : value;
+    time = OTHER_TIME;
+    if (stringify(run(again, key)) === text) return result;
+  } finally {
+    time = undefined;
+  }
+  const why = "an index or a conversion depends on the clock; use only the value and the key of the entry";
+  throw new TransactionFailed("NOT_DETERMINISTIC", why);
+}
+
+function stringify(result: unknown): string {
+  return JSON.stringify(result instanceof Set ? [...result] : result);
+}

@@ -1,0 +1,41 @@
+/** The time that trusted code and its packages get from `Date`. */
+import { CLOCK_RULES, RULES_VERSION } from "../../../chain/versions.ts";
+import { readFixedTime } from "../running/timeless.ts";
+import { intercept } from "./hiding.ts";
+
+type Clock = () => number | undefined;
+
+let running: Clock | undefined;
+
+function withClock<T>(clock: Clock | undefined, run: () => T): T {
+  const before = running;
+  running = clock;
+  try {
+    return run();
+  } finally {
+    running = before;
+  }
+}
+
+/** Makes the function that runs a call of an application at a time, if the rules allow it. */
+export function bindClock(application: object): <T>(rules: number | undefined, clock: Clock, run: () => T) => T {
+  const readFixed = (application as { readonly readFixedTime?: Clock }).readFixedTime ?? readFixedTime;
+  return (rules, clock, run) =>
+    (rules ?? RULES_VERSION) >= CLOCK_RULES ? withClock(() => readFixed() ?? clock(), run) : run();
+}
+
+/** Gives undefined outside a call that has a time. */
+export function readCallTime(): number | undefined {
+  // The node may read its own clock to answer.
+  return running && withClock(undefined, running);
+}
+
+/** Packages share `Date` with the node, so this replaces it in the whole process. */
+export function installClock(): void {
+  intercept(Date, "now", (now) => readCallTime() ?? now());
+  globalThis.Date = Date.prototype.constructor = new Proxy(Date, {
+    apply: (Native) => new Native(Native.now()).toString(),
+    construct: (Native, parts, made) =>
+      Reflect.construct(Native, parts.length > 0 ? parts : [Native.now()], made) as Date,
+  });
+}
