@@ -121,4 +121,9 @@ export function stepLine(step: RequestStep): string {
   return [line, ...describeSigners(step)].join(", ");
 }
 
+/** Describes each step and each missed approval of a receipt in a line. */
+export function describeOutcomes(receipt: unknown): string[] {
+  return [...requestStepsOf(receipt).map(stepLine), ...describeMissedApprovals(receipt)];
+}
+
 const ENDING_TEXTS = { declined: "was declined", withdrawn: "was withdrawn", expired: "has expired", void: "is void" };

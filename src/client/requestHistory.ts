@@ -1,6 +1,6 @@
 /** Finds the transactions of a request for approval: the one that has opened it, and the one that has ended it. */
 import type { SearchAnswer } from "../api/transactions.ts";
-import { type RequestStep, requestStepsOf } from "../application/requestSteps.ts";
+import { readSigners, type RequestStep, requestStepsOf } from "../application/requestSteps.ts";
 import { isHeight, isObject, isText } from "./shape.ts";
 
 /** The history of a request, as a node reports it. To rely on it, verify the proofs of the transactions. */
@@ -13,6 +13,9 @@ export interface RequestHistory {
   readonly endedIn?: string;
   /** The operation with its input, such as `{ transfer: { lot: "a" } }`; absent without `requestedIn`. */
   readonly operation?: Readonly<Record<string, unknown>>;
+  /** The accounts that have approved and declined. After the end, only the option `inbox` of accounts keeps them. */
+  readonly approvedBy?: readonly string[];
+  readonly declinedBy?: readonly string[];
 }
 
 /** Most searches for one request. Each looks at up to 2,000 blocks. */
@@ -33,26 +36,34 @@ export async function requestHistory(
   );
   const record = isObject(answer) && isObject(answer["result"]) ? answer["result"] : {};
   const { status, height, endHeight } = record;
-  let history: RequestHistory = { request, status: isText(status) ? (status as RequestStep["status"]) : "unknown" };
+  let history: RequestHistory = {
+    request,
+    status: isText(status) ? (status as RequestStep["status"]) : "unknown",
+    ...readSigners(record),
+  };
 
   /** @returns the place at which the search goes on; null at its end */
   const search = async (before: string): Promise<string | null> => {
     const page = (await get(
       `/v1/transactions?request=${request}&limit=100${before && `&before=${before}`}`,
     )) as SearchAnswer;
-    for (const { id, receipt, transaction } of page.transactions) {
+    for (const { id, receipt, transaction, height: foundAt } of page.transactions) {
       const steps = requestStepsOf(receipt).filter((each) => each.request === request);
       const end = steps.find((each) => each.status !== "waiting");
       if (end !== undefined) history = { ...history, status: end.status, endedIn: id };
-      const step = steps.find((each) => each.status === "waiting");
+      // Later calls can join a request. The search goes backwards, so the opening one is the last that it finds.
+      if (isHeight(height) && foundAt > height) continue;
+      const mayBeSingle = height === endHeight && end?.status === "executed" && end.declinedBy !== undefined;
+      const step = steps.find((each) => each.status === "waiting") ?? (mayBeSingle ? end : undefined);
       if (step === undefined) continue;
       const operations = transaction.operations ?? [];
       // Anybody can compute the id, so the opening transaction can have it in its input, too. But it cannot approve again.
-      if (operations.some((each) => isApprovalOf(request, each))) continue;
+      if (!mayBeSingle && operations.some((each) => isApprovalOf(request, each))) continue;
       const named = operations.filter((each) => isObject(each) && step.operation in each);
-      if (named.length === 0) continue;
+      if (named.length === 0 && !mayBeSingle) continue;
       const isOnly = named.length === 1;
-      history = { ...history, requestedIn: id, ...(isOnly && { operation: named[0] as Record<string, unknown> }) };
+      const { operation: _, ...known } = history;
+      history = { ...known, requestedIn: id, ...(isOnly && { operation: named[0] as Record<string, unknown> }) };
     }
     return page.next;
   };

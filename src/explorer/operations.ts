@@ -3,7 +3,13 @@
  * application are told by their name and the main fields of their input.
  */
 import { changeText } from "../application/producerChangeJson.ts";
-import { type RequestStep, requestStepsOf, stepText } from "../application/requestSteps.ts";
+import {
+  describeMissedApprovals,
+  describeSigners,
+  type RequestStep,
+  requestStepsOf,
+  stepText,
+} from "../application/requestSteps.ts";
 import { describeBytes } from "../application/shownJson.ts";
 import { hadEffect, isObject } from "../client/shape.ts";
 import { isBytesJson } from "../client/stream/watch.ts";
@@ -63,6 +69,13 @@ export function headline(
     ];
   }
   const steps = requestStepsOf(receipt);
+  const missed = describeMissedApprovals(receipt);
+  if (missed.length > 0)
+    return [
+      element("h2", "outcome bad", `${missed.length} of the approvals changed nothing`),
+      element("p", "", ...shortened(missed, (line) => [userText(line)])),
+      element("p", "", ...shortened(steps, stepInList)),
+    ];
   if (steps.length > 0) return requestHeadline(content, steps, isFinal, who, statuses);
   const [first, ...others] = effectSentences(content, who);
   const kind = effect === true && isFinal ? "outcome good" : "outcome";
@@ -120,10 +133,15 @@ export function isDropped(status: unknown): boolean {
 
 /** A list cannot say "waiting" by the receipt alone. `tellSinceThen` ends the sentence. */
 function stepInList(step: RequestStep): Child[] {
-  if (step.status !== "waiting") return stepSentence(step);
+  if (step.status !== "waiting") return [...stepSentence(step), ...listSigners(step)];
   const since = element("span", "");
   since.dataset["request"] = step.request;
   return [element("strong", "", step.operation), " was only requested here", since];
+}
+
+/** Names the accounts that have approved and declined a request, or the operation behind a version. */
+export function listSigners(record: unknown): HTMLElement[] {
+  return describeSigners(record).map((line) => element("div", "faint", nameText(line)));
 }
 
 function stepSentence(step: RequestStep): Child[] {
@@ -182,8 +200,9 @@ export function eventLines(receipt: unknown): HTMLElement[] {
 export function operationsText(content: ShownContent, receipt: unknown, key?: string): HTMLElement {
   const failure =
     hadEffect(receipt) === false ? [element("div", "bad", "no effect: ", ...reasonOf(content, receipt))] : [];
+  const missed = shortened(describeMissedApprovals(receipt), (line) => [element("span", "bad", userText(line))]);
   const steps = shortened(requestStepsOf(receipt), stepInList);
-  return element("div", "does", ...operationLines(content, key), ...failure, ...steps);
+  return element("div", "does", ...operationLines(content, key), ...failure, ...missed, ...steps);
 }
 
 /** Operations in short: "`invoice/2026-117` = `paid`". */

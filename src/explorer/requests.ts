@@ -1,9 +1,9 @@
 /** Leads from one transaction of a request for approval to the others. */
-import { type RequestStep, requestsIn } from "../application/requestSteps.ts";
+import { readSigners, type RequestStep, requestsIn, requestStepsOf } from "../application/requestSteps.ts";
 import { requestHistory } from "../client/requestHistory.ts";
 import { addressOf, requestOf } from "./address.ts";
 import { ask, messageOf, NodeError } from "./answers.ts";
-import { type Child, element, link, shortId } from "./dom.ts";
+import { type Child, element, link, nameText, shortId } from "./dom.ts";
 import { fieldOf } from "./application/values.ts";
 import { isDropped, operationLines, SINCE_TEXTS, type Statuses } from "./operations.ts";
 
@@ -17,7 +17,7 @@ export async function requestFacts(
 ): Promise<{ readonly facts: [string, Child][]; readonly statuses: Statuses }> {
   const requests = requestsIn(receipt).slice(0, REQUESTS_SHOWN);
   const statuses = new Map<string, RequestStep["status"]>();
-  const facts = await Promise.all(requests.map((request) => factsOf(request, id, statuses)));
+  const facts = await Promise.all(requests.map((request) => factsOf(request, id, receipt, statuses)));
   return { facts: facts.flat(), statuses };
 }
 
@@ -42,18 +42,23 @@ export async function tellSinceThen(list: HTMLElement): Promise<void> {
 async function factsOf(
   request: string,
   shown: string,
+  receipt: unknown,
   statuses: Map<string, RequestStep["status"]>,
 ): Promise<[string, Child][]> {
   const facts: [string, Child][] = [["request", link(addressOf("transactions", "", { request }), shortId(request))]];
   const linkTo = (id: string): HTMLElement => link(addressOf("tx", id), "transaction ", shortId(id));
   try {
     const isRefusal = (error: unknown): boolean => error instanceof NodeError && (error.status ?? 500) < 500;
-    const { status, requestedIn, endedIn, operation } = await requestHistory(request, ask, isRefusal);
+    const { status, requestedIn, endedIn, operation, ...record } = await requestHistory(request, ask, isRefusal);
     if (Object.hasOwn(SINCE_TEXTS, status) && endedIn !== shown) statuses.set(request, status as RequestStep["status"]);
     if (requestedIn !== undefined && requestedIn !== shown) {
       const what = operation === undefined ? [] : operationLines({ operations: [operation], payload: "" });
       facts.push(["requested in", element("div", "", linkTo(requestedIn), ...what)]);
     }
+    const step = requestStepsOf(receipt).findLast((each) => each.request === request);
+    const { approvedBy = [], declinedBy = [] } = { ...readSigners(step), ...record };
+    if (approvedBy.length > 0) facts.push(["approved by", nameText(approvedBy.join(", "))]);
+    if (declinedBy.length > 0) facts.push(["declined by", nameText(declinedBy.join(", "))]);
     const now = status === "unknown" ? "no execution found" : status;
     const where = endedIn === undefined ? [] : [" in ", linkTo(endedIn)];
     if (endedIn !== shown)

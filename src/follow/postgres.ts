@@ -63,10 +63,11 @@ EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
 
 /** The view reads the events of accounts, as `requestSteps.ts` does. */
 const OUTCOMES = `
-DO $$ BEGIN IF to_regclass('cairn_outcomes') IS NULL THEN
-  CREATE VIEW cairn_outcomes AS
+DO $$ BEGIN IF coalesce(pg_get_viewdef(to_regclass('cairn_outcomes')), '') NOT LIKE '%approveEach%' THEN
+  CREATE OR REPLACE VIEW cairn_outcomes AS
   SELECT height, transaction_index, id,
-    CASE WHEN NOT ok THEN 'failed' WHEN given IS NULL THEN 'done' WHEN given ->> 'status' = 'void' THEN 'void'
+    CASE WHEN NOT ok THEN 'failed' WHEN given IS NULL THEN 'done'
+      WHEN given ->> 'status' IN ('void', 'failed', 'skipped') THEN given ->> 'status'
       WHEN given -> 'missing' > '0' THEN 'waiting' ELSE 'executed' END AS outcome,
     given ->> 'request' AS request,
     given ->> 'operation' AS operation
@@ -76,6 +77,11 @@ DO $$ BEGIN IF to_regclass('cairn_outcomes') IS NULL THEN
     UNION ALL
     SELECT ended FROM jsonb_path_query(receipt, '$.events[*].requestEnded ? (@.status == "void")') AS ended
     WHERE ended -> 'request' = operations #> '{0,approve,request}'
+    UNION ALL
+    SELECT jsonb_path_query(receipt, '$.events[*].requestEnded ? (@.status == "executed" && exists (@.declinedBy))')
+    UNION ALL
+    SELECT part FROM jsonb_path_query(receipt, '$.result[*][*]') AS part
+    WHERE operations #> '{0,approveEach,requests}' IS NOT NULL AND part ->> 'status' IN ('failed', 'skipped', 'void')
   ) AS step (given) ON true;
 END IF;
 -- A role that may only write rows goes on without the view.

@@ -57,9 +57,10 @@ CREATE TABLE IF NOT EXISTS cairn_calls (
   scheduled_for TEXT NOT NULL
 ) STRICT`;
 
+const IS_LIST = "receipt IS NOT NULL AND operations -> '$[0].approveEach.requests' IS NOT NULL";
+
 /** The view reads the events of accounts, as `requestSteps.ts` does. */
-const OUTCOMES = `
-CREATE VIEW IF NOT EXISTS cairn_outcomes AS
+const OUTCOMES = `CREATE VIEW cairn_outcomes AS
 SELECT height, transaction_index, transactions.id,
   CASE WHEN NOT ok THEN 'failed' WHEN event.value IS NULL THEN 'done'
     WHEN event.value ->> '$.requestEnded.status' = 'void' THEN 'void'
@@ -68,8 +69,20 @@ SELECT height, transaction_index, transactions.id,
   coalesce(event.value ->> '$.approvalGiven.operation', event.value ->> '$.requestEnded.operation') AS operation
 FROM transactions LEFT JOIN json_each(receipt, '$.events') AS event
   ON json_type(event.value, '$.approvalGiven.missing') = 'integer'
+  OR event.value ->> '$.requestEnded.status' = 'executed' AND event.value -> '$.requestEnded.declinedBy' IS NOT NULL
   OR event.value ->> '$.requestEnded.status' = 'void'
-    AND event.value ->> '$.requestEnded.request' = operations ->> '$[0].approve.request'`;
+    AND event.value ->> '$.requestEnded.request' = operations ->> '$[0].approve.request'
+WHERE NOT ok OR event.value IS NOT NULL OR NOT (${IS_LIST})
+UNION ALL
+SELECT height, transaction_index, transactions.id, part.value ->> 'status', part.value ->> 'request', NULL
+FROM transactions, json_each(receipt, iif(json_type(receipt, '$.result[0]') = 'array', '$.result[0]', '$.result')) AS part
+WHERE ${IS_LIST} AND CASE part.type WHEN 'object' THEN part.value ->> 'status' IN ('failed', 'skipped', 'void') END`;
+
+/** Creates the view, or replaces that of another release. */
+function createOutcomes(connection: Database.Database): void {
+  if (connection.prepare("SELECT sql FROM sqlite_schema WHERE name = 'cairn_outcomes'").pluck().get() !== OUTCOMES)
+    connection.transaction(() => connection.exec("DROP VIEW IF EXISTS cairn_outcomes").exec(OUTCOMES)).immediate();
+}
 
 const CLEAR_KEYS = "DELETE FROM keys WHERE EXISTS (SELECT 1 FROM cairn_position WHERE block_id = ?)";
 
@@ -88,7 +101,7 @@ export async function openSqlite(file: string, chainId: string): Promise<Target>
       connection.pragma("synchronous = NORMAL");
       connection.pragma(`cache_size = -${CACHE_KIB}`);
       const stored = connection.transaction(() => readPosition(connection, chainId)).immediate();
-      connection.exec(CALLS).exec(OUTCOMES);
+      createOutcomes(connection.exec(CALLS));
       const write = writerOf(connection);
       return {
         ...stored,

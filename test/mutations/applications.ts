@@ -3,10 +3,51 @@ import type { MutationSpec } from "./runner.ts";
 
 const SCREENING = ["test/sim/scenarios/screening.test.ts"];
 const MODEL = ["test/accounts/v2/model.test.ts"];
+const INBOX = ["test/accounts/v2/inbox.test.ts"];
 const ACCOUNTS = ["test/accounts/accounts.test.ts"];
 const IDLE = ["test/sim/scenarios/idleBlocks.test.ts"];
 
 export const APPLICATIONS: readonly MutationSpec[] = [
+  {
+    tag: "accounts",
+    name: "a failed approval of a list keeps its writes",
+    file: "src/application/running/runEach.ts",
+    find: "savepoint.rollBack();",
+    replace: "",
+    tests: INBOX,
+  },
+  {
+    tag: "accounts",
+    name: "a failed approval of a list keeps the numbers of its versions",
+    file: "src/application/running/runEach.ts",
+    find: "forgetVersions();",
+    replace: "",
+    tests: INBOX,
+  },
+  {
+    tag: "accounts",
+    name: "a block executes a preview",
+    file: "src/accounts/v2/inbox.ts",
+    find: ".isDryRun !== true",
+    replace: ".isDryRun === false",
+    tests: INBOX,
+  },
+  {
+    tag: "accounts",
+    name: "calls of different organisations meet",
+    file: "src/accounts/v2/requests.ts",
+    find: "[operation, organisation, terms",
+    replace: "[operation, terms",
+    tests: INBOX,
+  },
+  {
+    tag: "accounts",
+    name: "a request outlasts the role of its requester",
+    file: "src/accounts/v2/requests.ts",
+    find: "hasInbox(state) && !standing(",
+    replace: "false && !standing(",
+    tests: INBOX,
+  },
   {
     tag: "jobs",
     name: "a job visits an entry again that has moved in its index",

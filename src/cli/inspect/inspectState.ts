@@ -6,10 +6,12 @@ import { toBinaryString, toHex, utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { elementAt } from "../../../chain/block/byteList.ts";
 import { authorNameKey, nameIn } from "../../application/authorNames.ts";
+import { Versions } from "../../application/history/versions.ts";
 import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
-import type { Key } from "../../application/key.ts";
+import { encodeKey, type Key } from "../../application/key.ts";
 import { jsonFormOf } from "../../application/loading/applicationByName.ts";
 import { parseJson } from "../../application/parseJson.ts";
+import { describeSigners, readSigners } from "../../application/requestSteps.ts";
 import { showValue } from "../../application/shownJson.ts";
 import { ClientError } from "../../client/errors.ts";
 import { type KeyRange, rangeOf, rangeOfEntry } from "../../client/light/state.ts";
@@ -101,11 +103,11 @@ async function entryHistory(source: Source, entry: Entry, range: Range, flags: R
   return showCovered(source, {}, flags, answer, () => {
     const noteVersion = (version: number | undefined): string =>
       version === changes[0]?.applicationVersion ? "" : ` (written by version ${version ?? 1})`;
-    const rows = changes.map(({ height, id, time, transaction, authorName, value, applicationVersion }) => [
+    const rows = changes.map(({ height, id, time, transaction, authorName, value, applicationVersion, ...signers }) => [
       String(height),
       id === undefined ? (height === 0 ? "genesis" : "migration") : shortId(id),
       timeText(time),
-      authorName === undefined ? shortId(authorOf(transaction) ?? "-") : printable(authorName),
+      printable(describeSigners(signers).join("; ") || (authorName ?? shortId(authorOf(transaction) ?? "-"))),
       value === undefined ? "deleted" : printable(JSON.stringify(value)) + noteVersion(applicationVersion),
     ]);
     return rows.length === 0 ? "none found" : table(["HEIGHT", "TRANSACTION", "TIME", "AUTHOR", "NEW VALUE"], rows);
@@ -157,7 +159,7 @@ async function changesOf(
   let [length, more] = [0, false];
   const followed = await followEntry(chain, toBinaryString(entry.range.start), (change) => {
     if (change.block.header.height < from) return;
-    const shown = changeJson(change, name);
+    const shown = changeJson(change, name, entry);
     changes.push(shown);
     length += JSON.stringify(shown).length;
     while (changes.length > limit || (length > LIST_LENGTH_MAX && changes[0]?.height !== shown.height)) {
@@ -174,7 +176,7 @@ function authorOf(transaction: object | undefined): string | undefined {
   return (transaction as { readonly author?: string } | undefined)?.author;
 }
 
-function changeJson({ block, index, value, read }: EntryChange, application: string) {
+function changeJson({ block, index, value, read }: EntryChange, application: string, entry: Entry) {
   const { height, time } = block.header;
   const made = index !== undefined && {
     id: toHex(block.transactionIds.subarray(32 * index, 32 * index + 32)),
@@ -184,13 +186,16 @@ function changeJson({ block, index, value, read }: EntryChange, application: str
   const by: Partial<Exclude<typeof made, false>> = made || {};
   const author = authorOf(by.transaction);
   const authorName = author === undefined ? undefined : nameIn(read(authorNameKey(author)));
-  const applicationVersion = numberAt({ get: read, range: () => [] }, VERSION_KEY);
+  const state = { get: read, range: () => [] };
+  const applicationVersion = numberAt(state, VERSION_KEY);
+  const [version] = new Versions(state, entry.collection, encodeKey(entry.key)).newestFirst({ limit: 1 });
   return {
     height,
     time,
     blockId: block.id,
     ...by,
     ...(authorName !== undefined && { authorName }),
+    ...(version?.transaction === by.id && readSigners(version)),
     ...(applicationVersion > 1 && { applicationVersion }),
     deleted: value === undefined,
     value: value && showValue(value),

@@ -3,7 +3,7 @@ import type { TransactionAnswer } from "../../api/transactions.ts";
 import { changeText } from "../../application/producerChangeJson.ts";
 import { describeBytes } from "../../application/shownJson.ts";
 import { outcomeText } from "../../client/lostBlockText.ts";
-import { requestStepsOf, stepLine, waitingIn } from "../../application/requestSteps.ts";
+import { describeOutcomes, waitingIn } from "../../application/requestSteps.ts";
 import { hadEffect } from "../../client/shape.ts";
 import { missingHistory, missingReceipts } from "../../inspect/source/gaps.ts";
 import {
@@ -59,7 +59,7 @@ export async function inspectTx(source: Source, digits: string, flags: InspectFl
         "receipt",
         receipt === undefined ? "not held" : printable(withoutCiphertext(JSON.stringify(receipt))),
       ]);
-    for (const step of requestStepsOf(receipt)) lines.push(["outcome", printable(stepLine(step))]);
+    for (const line of describeOutcomes(receipt)) lines.push(["outcome", printable(line)]);
     if (transaction === undefined) return fields(lines);
     const { author = "nobody has signed it", operations, producerChange, payload, scheduledFor } = transaction;
     return fields([

@@ -1,4 +1,5 @@
 /** `cairn call --dry-run`: shows what an operation would do. */
+import { describeMissedApprovals } from "../../application/requestSteps.ts";
 import type { DryRun } from "../../client/index.ts";
 import { oneLine, timeText } from "../../system/shownText.ts";
 import { answerOf, type ClientFlags, clientOf } from "../client.ts";
@@ -21,7 +22,7 @@ export async function dryRunCommand(operation: object, flags: DryRunFlags): Prom
   const { application } = await answerOf(client.genesis());
   const answer = await answerOf(client.for(application.name).dryRun(operation, { author, scheduled, time }));
   printResult(flags, answer, (each) => forPeople(linesOf(each).map(oneLine).join("\n")));
-  return answer.ok ? EXIT.ok : EXIT.no;
+  return answer.ok && describeMissedApprovals(answer).length === 0 ? EXIT.ok : EXIT.no;
 }
 
 function linesOf(answer: DryRun): string[] {
@@ -37,6 +38,7 @@ function linesOf(answer: DryRun): string[] {
   const waits = answer.waiting?.map(({ operation }) => `it would wait for approvals: ${operation} was not tried`);
   return [
     ...(waits ?? [success]),
+    ...describeMissedApprovals(answer),
     ...answer.events.map((event) => `emits ${stringify(event)}`),
     ...answer.changes.map(({ collection, key, before, after, oldForm }) => {
       const entry = `${collection} ${stringify(key)}`;

@@ -17,6 +17,7 @@ import {
   userText,
   type View,
 } from "../dom.ts";
+import { listSigners } from "../operations.ts";
 import { stateProof } from "../stateProof.ts";
 import { verifyEntry } from "../verify.ts";
 import { accountLink, authorLink } from "./authors.ts";
@@ -108,6 +109,7 @@ async function pastFields(collection: string, key: unknown, { time, version }: M
       ...causeOf(found),
       ".",
       ...noteOldForm(found),
+      ...listSigners(found),
     ),
     element("div", "record", found.deleted ? "The entry was deleted." : fullValue(found.value)),
     pending
@@ -170,7 +172,7 @@ async function history(collection: string, key: unknown): Promise<HTMLElement[]>
           " ",
           element("span", "faint", time === undefined ? "" : timeText(time)),
         ),
-        element("div", "", ...causeOf(version), ...noteOldForm(version)),
+        element("div", "", ...causeOf(version), ...noteOldForm(version), ...listSigners(version)),
         differenceOf((page.versions[at + 1] ?? earlier[0])?.value, value),
       );
     });

@@ -2,9 +2,13 @@
 import { addressOf, requestOf } from "../address.ts";
 import { ask } from "../answers.ts";
 import { bodyOf, type Child, countText, element, link, row, shortId, table, timeText } from "../dom.ts";
-import { operationLines } from "../operations.ts";
+import { listSigners, operationLines } from "../operations.ts";
 import { accountLink } from "./authors.ts";
 import { paged } from "./controls.ts";
+import { askCollections } from "./state.ts";
+
+/** Most pages that one click reads while they show nothing. */
+const PAGES_READ = 20;
 
 interface Party {
   readonly organisations: readonly string[];
@@ -22,6 +26,7 @@ interface Pending {
   readonly requester?: string;
   readonly parties?: readonly Party[];
   readonly approvedBy?: readonly string[];
+  readonly declinedBy?: readonly string[];
   readonly proposer?: string;
   readonly organisation?: string;
   readonly approvals?: readonly { readonly account: string }[];
@@ -60,11 +65,16 @@ export async function waitingRequests(filter: {
     filter.organisation === undefined ||
     each.parties === undefined ||
     awaitedParties(each).some(({ organisations }) => organisations.includes(filter.organisation ?? ""));
+  const hasPreviews = (await askCollections()).collections.includes("requestDigests");
   const foot = await paged(async () => {
-    const input = JSON.stringify({ ...filter, after });
-    const page = pageOf((await ask(requestOf(`/v1/query/${"pendingApprovals" as string}`, { input }))).result);
-    after = page.next;
-    bodyOf(all).append(...page.requests.filter(isAwaited).map(requestRow));
+    for (let left = PAGES_READ; left > 0; left--) {
+      const input = JSON.stringify({ ...filter, after });
+      const page = pageOf((await ask(requestOf(`/v1/query/${"pendingApprovals" as string}`, { input }))).result);
+      after = page.next;
+      const shown = page.requests.filter(isAwaited);
+      bodyOf(all).append(...shown.map((each) => requestRow(each, hasPreviews, filter.account)));
+      if (shown.length > 0 || after === undefined) break;
+    }
     const count = bodyOf(all).childElementCount;
     all.hidden = count === 0;
     const isAll = after === undefined;
@@ -76,16 +86,18 @@ export async function waitingRequests(filter: {
   return [all, foot];
 }
 
-function requestRow(each: Pending): HTMLElement {
+function requestRow(each: Pending, hasPreview: boolean, reader: string | undefined): HTMLElement {
   const { request, operation, input, expiresAt, requester = each.proposer ?? "" } = each;
   const others = (each.approvedBy ?? each.approvals?.map(({ account }) => account) ?? []).filter(
     (name) => name !== requester,
   );
-  const approved = others.length === 0 ? [] : [element("div", "faint", `approved by ${others.join(", ")}`)];
+  const approved = listSigners({ ...each, approvedBy: others });
+  const asked = { operation: "previewRequest", input: JSON.stringify({ request }), as: reader ?? requester };
+  const preview = hasPreview ? [" · ", link(addressOf("run", "", asked), "Preview")] : [];
   const awaited = each.parties === undefined ? ["further approvals"] : awaitedParties(each).map(partyLine);
   const what = operationLines({ operations: [{ [operation]: input }], payload: "" });
   const made = row(
-    element("div", "", ...what, link(addressOf("transactions", "", { request }), shortId(request))),
+    element("div", "", ...what, link(addressOf("transactions", "", { request }), shortId(request)), ...preview),
     element("span", "", accountLink(requester), ...approved),
     element("span", "", ...awaited),
     timeText(expiresAt),

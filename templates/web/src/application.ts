@@ -16,7 +16,7 @@ export default application("board", {
   counters: collection<number>(),
 })
   .strict()
-  .use(accounts({ roles: ["member"] }))
+  .use(accounts({ roles: ["member"], inbox: true }))
   .operation("post", newNotice, allow(["member", "admin"]), ({ text, minutes }, state, { caller, time }) => {
     const id = (state.counters.get("notices") ?? 0) + 1;
     state.counters.set("notices", id);
