@@ -33,7 +33,7 @@ export interface KeptPreparation {
   readonly rest: Iterator<unknown> | undefined;
 }
 
-/** Keeps the last such work. Shorter work is not worth it. */
+/** Keeps the last such work. */
 export class Preparations {
   #kept: KeptPreparation | undefined;
   /** How far the newest work has come, and what it threw. Only the node's status reads this. */

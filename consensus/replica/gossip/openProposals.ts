@@ -86,6 +86,12 @@ export class OpenProposals {
     return byTurns(this.#live()).flatMap(({ difference }) => difference.code?.to ?? []);
   }
 
+  /** Those of {@link codes} whose proposals have most of the approvals that they need. */
+  listExpectedCodes(): string[] {
+    const likely = this.#live().filter(({ approvedBy, missing }) => approvedBy.length > missing);
+    return likely.flatMap(({ difference }) => difference.code?.to ?? []);
+  }
+
   /**
    * Judges what an operator has signed, and changes nothing. The shell stores the board, so that it can report a failure
    * of the disk, and then feeds the input `proposalPublished`.

@@ -50,6 +50,14 @@ export function machineOf(isolated: IsolatedCode): Machine {
   return machine;
 }
 
+/** Brings a machine from the cache into memory, unless that would displace another. @returns whether loading is needless */
+export function restoreMachine(code: string): boolean {
+  if (cache === undefined || machines.has(code)) return true;
+  const image = cache.read(code) as Image | undefined;
+  if (image !== undefined && machines.size < MACHINES_MAX) machines.set(code, Machine.restore(image));
+  return image !== undefined;
+}
+
 /** Loads code for other processes, if there is a cache. They find out themselves if it cannot be loaded. */
 export function cacheImage(isolated: IsolatedCode): void {
   try {

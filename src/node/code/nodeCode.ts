@@ -20,6 +20,7 @@ import { messageOf } from "../../system/systemError.ts";
 import type { StartOptions } from "../startTypes.ts";
 import type { Halt } from "../../../consensus/reasons.ts";
 import type { CodeFacts, Wanted } from "./codeProblems.ts";
+import { CodePreloader } from "./codePreloader.ts";
 import { NamedCode } from "./namedCode.ts";
 import { CODE_FILES_MAX, type CodeStore } from "../../../consensus/replica/gossip/codeExchange.ts";
 
@@ -37,6 +38,8 @@ export interface CodeHost {
   decided(): string | undefined;
   /** Hashes of the code that open and approved proposals name. */
   proposed(): readonly string[];
+  /** Those of them that are likely to come into force. */
+  expected(): readonly string[];
   /** Producer sets that vote on the next block. */
   sets(): ProducerSets;
   /** Producer sets of the irreversible chain. */
@@ -62,6 +65,7 @@ export class NodeCode implements CodeStore {
   readonly #installed: InstalledCode | undefined;
   readonly #host: CodeHost;
   readonly #named: NamedCode;
+  readonly #preloader = new CodePreloader();
   /** Hash of the code for lack of which the node has halted. */
   #awaited: string | undefined;
   /** True while the node opens again. It shows its last status meanwhile, so the code still counts as awaited. */
@@ -92,6 +96,10 @@ export class NodeCode implements CodeStore {
     if (installed === undefined) return;
     installed.current = () => applicationUnder(installed.application, this.#host.sets(), this.#genesis);
     this.refresh();
+  }
+
+  stop(): Promise<void> {
+    return this.#preloader.stop();
   }
 
   /** Hash of the code that the chain names for the next block. */
@@ -208,6 +216,7 @@ export class NodeCode implements CodeStore {
     if (this.#installed === undefined) return;
     this.refresh();
     this.#installed.checkNext();
+    this.#preloader.update(this.#host.proposed(), this.#host.expected(), (code) => this.#installed?.runnable(code));
     if (this.#awaited === undefined || this.#isResuming) return;
     if (!this.mayRun(this.#awaited) && !(this.#awaitsAnyFile && this.#installed.current().ok))
       return this.#tell(this.#awaited);

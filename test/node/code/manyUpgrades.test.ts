@@ -50,6 +50,7 @@ function openNode(dir: string) {
     now: () => 0,
     isSynced: () => true,
     decided: () => undefined,
+    expected: () => [],
     proposed: () => [],
     sets: () => setsAt(entries, FILES.length),
     history: () => history,
