@@ -140,6 +140,8 @@ export const PROBLEMS = {
   HISTORY_GAP: warning(
     "The node lacks blocks that it should keep, and cannot get them. [What to do](../guides/operate.md#a-gap-in-the-history).",
   ),
+  DOCUMENTS_FAULT: warning("The node cannot store or erase private documents."),
+  DOCUMENTS_NOT_HELD: notice("The node has, or agrees to hold, an organisation's documents, but is not its holder."),
   CLOCK_WRONG: warning("The clock is over a second off. Run NTP; the node needs no restart."),
   PEER_PORT_OPEN: warning(`HTTP needs a token, but the peer port lets anybody read and write. ${PORTS}`),
   PEER_PORT_TAKES_WRITES: notice(`Writing by HTTP needs a token, but the peer port lets anybody write. ${PORTS}`),

@@ -18,6 +18,7 @@ import { HistoryReader } from "../storage/history/historyReader.ts";
 import { LocalPages } from "../storage/history/localPages.ts";
 import { StorageError } from "../storage/types.ts";
 import type { Manifest } from "./backupFolder.ts";
+import { type DocumentSource, openDocumentSource } from "./documentSource.ts";
 import { Archive, segmentDir } from "../storage/archive.ts";
 import type { OpenedEntry } from "../../chain/history/historyPage.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
@@ -39,6 +40,8 @@ export interface BackupSource extends Pick<Source, "gaps" | "code" | "close"> {
   readonly isRunning?: boolean;
   /** True if the node is about to get older blocks. A backfill that has stalled does not count. */
   readonly isBackfilling: boolean;
+  /** Absent if the node holds no private documents. */
+  readonly documents?: DocumentSource;
   readonly evidence: Manifest["evidence"];
   /** Height of the newest snapshot that producers have signed; 0 if there is none. */
   readonly snapshotHeight: number;
@@ -74,6 +77,7 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
       snapshotHeight: proven?.signed.root.height ?? 0,
       irreversibleHeight,
       isRunning,
+      documents: openDocumentSource(dir, genesis.chainId, state, isRunning),
       isBackfilling: findRange(pages.sources, (chain.firstHeight() ?? 1) - 1) !== undefined,
       uncommitted: isRunning ? 0 : [...chain.blocksAbove(irreversibleHeight)].length,
       evidence: chain.evidence().map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),

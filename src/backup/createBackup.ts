@@ -23,6 +23,7 @@ import {
   SNAPSHOT_NAME,
   writeManifest,
 } from "./backupFolder.ts";
+import { resetDocumentCursor, saveDocuments, type SavedDocuments } from "./backupDocuments.ts";
 import { adoptSnapshot, fetchSnapshot, NEXT_SNAPSHOT_FILE } from "./backupSnapshot.ts";
 import type { BackupSource } from "./backupSource.ts";
 import { withoutManifest } from "./lostManifest.ts";
@@ -35,6 +36,7 @@ export interface Created extends Pick<Run, "manifest" | "added" | "repaired" | "
   readonly reread: { readonly files: number; readonly of: number };
   /** Hashes of the packed applications that neither the backup nor the node has. */
   readonly missingCode: readonly string[];
+  readonly documents: SavedDocuments | undefined;
 }
 
 /** Names that a folder may have before its first backup. */
@@ -98,6 +100,7 @@ async function updateBackup(run: Run, isSalvaged: boolean): Promise<Created> {
   const isNew = run.manifest.completedAt === null;
   const end = endOf(run.manifest)?.height ?? 0;
   await requireSameEnd(run);
+  if (existsSync(join(folder, RECHECK_FILE))) await resetDocumentCursor(folder);
   const reread = await rereadFiles(run);
   if (run.manifest.format !== BACKUP_FORMAT) await convertParts(run);
   await repairParts(run);
@@ -126,7 +129,9 @@ async function updateBackup(run: Run, isSalvaged: boolean): Promise<Created> {
   writeManifest(folder, run.manifest);
   if (reread.files === reread.of) rmSync(join(folder, RECHECK_FILE), { force: true });
   removeReplacedFiles(run);
-  return { ...run, reread, missingCode };
+  // A node that is behind the backup could bring back an erased document.
+  const documents = source.irreversibleHeight < end ? undefined : await saveDocuments(run);
+  return { ...run, reread, missingCode, documents };
 }
 
 /** @param end height of the newest block before this run */

@@ -10,8 +10,8 @@ export const SIZES = {
 };
 
 export interface BackupProgress {
-  /** Earlier files are read first, in bytes. Then blocks are copied. */
-  readonly step: "checks" | "copies";
+  /** Earlier files are read first, in bytes. Then blocks are copied, and the files of documents, whose total is unknown. */
+  readonly step: "checks" | "copies" | "documents";
   readonly done: number;
   readonly total: number;
 }

@@ -74,7 +74,8 @@ export interface Config {
     readonly readyWithinBlocks: number;
   };
   readonly log: { readonly level: LogLevel; readonly format: LogFormat };
-  readonly documents: { readonly organisations: readonly string[]; readonly quotaBytes: number };
+  /** Absent: the node agrees to hold no private documents. */
+  readonly documents?: { readonly organisations: readonly string[]; readonly quotaBytes: number };
   readonly index: { readonly enabled: boolean };
   readonly consensus: ConsensusSettings;
   /** Size of the largest transaction that the node takes. */

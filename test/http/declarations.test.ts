@@ -8,7 +8,7 @@ import { SILENT } from "../../src/system/logging.ts";
 import { appOf, FakeNode } from "./fakeNode.ts";
 
 const API = join(import.meta.dirname, "..", "..", "src", "api");
-const files = readdirSync(API).filter((file) => file.endsWith(".ts"));
+const files = readdirSync(API, { recursive: true, encoding: "utf8" }).filter((file) => file.endsWith(".ts"));
 const modules = await Promise.all(files.map((file) => import(join(API, file)) as Promise<object>));
 const ROUTES = modules.flatMap((each) => Object.values(each)).filter((each): each is Route => each?.isAnswer);
 

@@ -19,6 +19,7 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
   "the vote record": ["storage/chain/journal", "storage/chain/journalReplay"],
   snapshots: ["snapshot/snapshotFolder"],
   "received code": ["directory/codeFiles", "node/code/nodeCode"],
+  "private documents": ["storage/documents/heldFiles", "storage/documents/fileIndex", "backup/backupDocuments"],
   "lists of a node": [
     "directory/followersFile",
     "directory/knownPeers",

@@ -49,7 +49,11 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
   }
 }
 
-function describeResult({ manifest, added, repaired, reread }: Created, folder: string, problems: readonly string[]) {
+function describeResult(
+  { manifest, added, repaired, reread, documents }: Created,
+  folder: string,
+  problems: readonly string[],
+) {
   const { chainId, base, parts } = manifest;
   const { height = 0, id = null, time = null } = endOf(manifest) ?? {};
   const snapshotHeight = listSnapshots(manifest).at(-1)?.height;
@@ -69,23 +73,29 @@ function describeResult({ manifest, added, repaired, reread }: Created, folder: 
     gaps: listBackupGaps(manifest),
     lacksReceipts: lacking[0] && { from: lacking[0].from, to: (lacking.at(-1) ?? lacking[0]).to },
     reread,
+    documents,
     problems,
   };
 }
 
 type Result = ReturnType<typeof describeResult>;
 
-function formatResult({ folder, time, added, repaired, reread, ranges, snapshotHeight }: Result): string {
+function formatResult({ folder, time, added, repaired, reread, ranges, snapshotHeight, documents }: Result): string {
   const lines = repaired.map((file) => `${file} was damaged or missing, and is repaired`);
   if (reread.files < reread.of)
     lines.push(`checked the checksums of ${reread.files} of ${reread.of} earlier files, and the sizes of all parts`);
+  if (documents !== undefined)
+    lines.push(
+      `documents: added ${documents.files} files, ${documents.bytes} bytes; dropped ${documents.erased} erased documents`,
+    );
+  const nothing = documents === undefined ? "nothing is new" : "no block is new";
   const news = `added ${added.blocks} blocks with ${added.transactions} transactions, ${added.bytes} bytes`;
   const all =
     time === null
       ? "the genesis; the chain has no blocks yet"
       : `blocks ${formatRanges(ranges)}, up to ${timeText(time)}`;
   const state = snapshotHeight === undefined ? "" : `, and a signed snapshot at height ${snapshotHeight}`;
-  return [...lines, added.blocks === 0 ? "nothing is new" : news, `${folder} has ${all}${state}`].join("\n");
+  return [...lines, added.blocks === 0 ? nothing : news, `${folder} has ${all}${state}`].join("\n");
 }
 
 function printWarnings(result: Result, { name, uncommitted = 0, isRunning }: BackupSource): void {
@@ -151,6 +161,7 @@ function withTrustedGenesis(source: BackupSource, file: string | undefined): Bac
 }
 
 function progressText({ step, done, total }: BackupProgress, seconds: number): string {
+  if (step === "documents") return `copying documents: ${done} files`;
   if (step === "checks") return `checking the earlier parts: ${shareText(done, total, seconds)}`;
   return `copying block ${done} of ${total}: ${shareText(done, total, seconds)}`;
 }

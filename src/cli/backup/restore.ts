@@ -12,6 +12,7 @@ import {
   listRanges,
   openBackup,
 } from "../../backup/backupFolder.ts";
+import { type CheckedDocuments, listBackupOrganisations } from "../../backup/backupDocuments.ts";
 import { disableImageCache } from "../../application/isolation/loadMachine.ts";
 import { copyIsolatedCode, restoreHistory } from "../../backup/fillNode.ts";
 import { type Plan, planRestore, planVerification, type Stage } from "../../backup/replayPlan.ts";
@@ -37,6 +38,7 @@ import { nameOfInput, wholeNumber } from "../input.ts";
 import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
 import { chosenApplication } from "../setup/project.ts";
 import { colour, fields, printError, printJson, printResult } from "../terminal.ts";
+import { checkWithProgress, describeHolderSteps } from "./documents.ts";
 import { codeOfLog, type LogCode } from "./logCode.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 // oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
@@ -51,12 +53,15 @@ interface OpenLog extends Log, LogCode {
   readonly blocks: Stage["blocks"];
   /** Height of the last block that is wanted; default: all. */
   readonly to: number | undefined;
+  /** The organisations whose private documents a backup has. */
+  readonly organisations?: readonly string[];
   readonly share: (counts: Counts) => readonly [done: number, total: number];
 }
 
 type BackupLog = Omit<OpenLog, "blocks">;
 
 interface Outcome extends Replayed {
+  readonly documents?: CheckedDocuments | undefined;
   readonly gaps?: readonly HeightRange[];
   /** The blocks that a restored node copies and checks after its start. */
   readonly backfill?: HeightRange;
@@ -77,10 +82,12 @@ export function backupVerifyCommand(
     const plan = await planVerification(backup, log, place);
     const replayed = await replayPlan(log, plan, undefined);
     if (plan.damages.length > 0) throw new Damaged(plan.damages.map(({ message }) => message).join("\n"), 0);
+    const documents = await checkWithProgress(folder);
+    if (documents?.damaged.length) throw new Damaged(describeDamage(documents), 0);
     const gaps = listBackupGaps(backup.manifest);
     const verdict = replayed.spoiled === undefined ? "everything checked is right" : "the backup can be restored";
     const end = gaps.length === 0 ? colour("green", `ok: ${verdict}`) : `ok: ${verdict}, but blocks are missing`;
-    return report({ ...log, ...plan.last }, { ...replayed, gaps }, flags, end);
+    return report({ ...log, ...plan.last }, { ...replayed, gaps, documents }, flags, end);
   });
 }
 
@@ -97,7 +104,9 @@ export function backupRestoreCommand(
       const replayed = {
         ...(await replayPlan(log, plan, unfinished)),
         gaps: listBackupGaps(backup.manifest).filter(({ to }) => to < (log.to ?? Infinity)),
+        documents: await checkWithProgress(folder, unfinished),
       };
+      if (replayed.documents?.damaged.length) requestRecheck(folder);
       copyIsolatedCode(backup, unfinished);
       const height = plan.last.base?.height;
       if (height === undefined || backup.manifest.format !== BACKUP_FORMAT) return replayed;
@@ -181,6 +190,7 @@ function backupLog(backup: Backup, flags: VerifyFlags): BackupLog {
     })),
     trusted: trustedOf(flags),
     mayBeSpoiled: true,
+    organisations: listBackupOrganisations(folder),
     share: ({ blocks }) => [blocks, height],
   };
 }
@@ -332,7 +342,11 @@ async function restore(
 ): Promise<ExitStatus> {
   if (log.module !== undefined && isNodeDirectory(log.module))
     throw new CliError(EXIT.usage, `--application ${log.module}: a new node needs the application's file or package`);
-  const settings = settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosenApplication(log.module));
+  const { organisations = [] } = log;
+  const settings = {
+    ...settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosenApplication(log.module)),
+    ...(organisations.length > 0 && { "documents.organisations": organisations }),
+  };
   const firstState = existsSync(log.firstState) ? log.firstState : undefined;
   const node = { genesis: log.genesis, key: generateNodeKey(), settings, firstState };
   const fill = async (unfinished: string): Promise<Outcome> => {
@@ -346,7 +360,18 @@ async function restore(
     printError(`warning: ${what}; get it with cairn code fetch, and add it with cairn code install`);
   }
   const status = report(log, replayed, flags, `made ${dir}: a follower with a new key; next: cairn start ${dir}`);
-  if (replayed.faults === undefined) return status;
+  if (organisations.length > 0)
+    printError(
+      describeHolderSteps(
+        organisations,
+        node.key.publicKey,
+        log.genesis.terms.private === true,
+        Boolean(flags.peer?.length),
+      ),
+    );
+  if (replayed.documents?.damaged.length)
+    printError(`${describeDamage(replayed.documents)}\n${dir} lacks these files until another holder gives them`);
+  if (replayed.faults === undefined) return replayed.documents?.damaged.length ? EXIT.no : status;
   const lack = `${dir} has the state, but lacks old blocks. It fetches them from peers, or cairn backup fill adds them after a repair`;
   throw new CliError(EXIT.no, [...replayed.faults, lack].join("\n"));
 }
@@ -381,7 +406,7 @@ function report(
   return printResult(
     flags,
     {
-      ok: replayed.faults === undefined,
+      ok: replayed.faults === undefined && !replayed.documents?.damaged.length,
       name,
       chainId,
       height: blocks,
@@ -389,7 +414,7 @@ function report(
       ...replayed,
     },
     () => {
-      const { checks, gaps = [], backfill } = replayed;
+      const { checks, gaps = [], backfill, documents } = replayed;
       const isExecuted = checks.some(
         ({ kind, from, to }) => kind === "executed" && from === (base?.height ?? 0) + 1 && to === blocks,
       );
@@ -408,6 +433,11 @@ function report(
       if (signers.length > 0) lines.push(["signed by", signers.join(", ")]);
       if (replayed.evidence > 0) lines.push(["evidence", `${replayed.evidence} against producers`]);
       lines.push(...checkLines(checks));
+      if (documents)
+        lines.push([
+          "documents",
+          `${documents.files} files, ${documents.bytes} bytes, for ${documents.organisations.join(", ")}`,
+        ]);
       if (gaps.length > 0) lines.push(["missing", `blocks ${formatRanges(gaps)}`]);
       if (backfill)
         lines.push(["history", `the running node copies blocks ${formatRanges([backfill])}, and checks their hashes`]);
@@ -439,6 +469,10 @@ export async function withErrors(
       ? new CliError(EXIT.unreachable, whyNotWritten(written, error))
       : error;
   }
+}
+
+function describeDamage({ damaged }: CheckedDocuments): string {
+  return damaged.map((file) => `${file} is damaged; cairn backup create repairs it from a holder`).join("\n");
 }
 
 function wrongText({ fault }: FaultFound): string {

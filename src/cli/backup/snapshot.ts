@@ -83,9 +83,14 @@ function fileNameOf(first: SnapshotRecord): string {
 
 /** The bytes of a node's snapshot, and the height of its newest irreversible block. */
 async function fetchSnapshot(url: string, flags: SnapshotFlags) {
-  const token = findToken(resolveTokens({ ...flags, url }), url);
   const { irreversible } = await answerOf(clientOf({ ...flags, url }).status()); // says why a node cannot be asked
-  const response = await download(`${baseUrl(url)}/v1/snapshot`, token).catch((error: unknown) => {
+  return { bytes: await fetchBytes(url, "/v1/snapshot", flags), newest: irreversible.height };
+}
+
+/** Downloads from a node. Failures are CliErrors. */
+export async function fetchBytes(url: string, path: string, flags: SnapshotFlags): Promise<AsyncIterable<Uint8Array>> {
+  const token = findToken(resolveTokens({ ...flags, url }), url);
+  const response = await download(baseUrl(url) + path, token).catch((error: unknown) => {
     throw new CliError(EXIT.unreachable, `cannot reach ${url}: ${messageOf(error)}`);
   });
   if (response.status !== 200 || response.body === null) {
@@ -94,7 +99,7 @@ async function fetchSnapshot(url: string, flags: SnapshotFlags) {
     throw new CliError(EXIT.no, `the node refused the request (${response.status}${why || ")"}`);
   }
   const whyBroken = (error: unknown): string => `the connection to ${url} broke: ${messageOf(error)}; try again`;
-  return { bytes: orThrowing(Readable.fromWeb(response.body as never), whyBroken), newest: irreversible.height };
+  return orThrowing(Readable.fromWeb(response.body as never), whyBroken);
 }
 
 /** Follows a redirect without the token, since even another path of the same proxy may lead to another node. */

@@ -18,6 +18,7 @@ import { nodeSource, type Source } from "../../inspect/source/source.ts";
 import { SnapshotError } from "../../snapshot/snapshotFile.ts";
 import { clientOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
+import { openUrlDocuments } from "./documents.ts";
 import { recordsOf } from "./snapshot.ts";
 
 export async function urlSource(url: string, token: string | undefined, onStale: OnStale): Promise<BackupSource> {
@@ -27,7 +28,7 @@ export async function urlSource(url: string, token: string | undefined, onStale:
   if (!genesis.ok) throw new CliError(EXIT.no, `the node's genesis is wrong: ${genesis.error.message}`);
   const evidence = evidenceSchema.safeParse(await node.evidence());
   if (!evidence.success) throw new CliError(EXIT.no, "the node's evidence against producers has a wrong form");
-  const { irreversible, snapshot, backfill } = await client.status({ current: true });
+  const { irreversible, snapshot, backfill, documents } = await client.status({ current: true });
   return {
     name: url,
     genesis: genesis.value,
@@ -36,6 +37,7 @@ export async function urlSource(url: string, token: string | undefined, onStale:
     snapshotHeight: snapshot?.height ?? 0,
     isBackfilling: backfill?.stalled === false,
     evidence: evidence.data,
+    ...(documents && { documents: openUrlDocuments(client, url, token) }),
     gaps: () => node.gaps(),
     async *blocks(range) {
       try {

@@ -8,7 +8,7 @@ import { pathOf, patternOf } from "../errors.ts";
 
 const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, HEAD, POST",
-  "access-control-allow-headers": "accept, authorization, content-type, if-none-match, last-event-id",
+  "access-control-allow-headers": "accept, authorization, cairn-account, content-type, if-none-match, last-event-id",
   // Some browsers ask for this before a public page may call a private address.
   "access-control-allow-private-network": "true",
   "access-control-max-age": "600",
@@ -19,12 +19,15 @@ const EXPOSED_HEADERS =
 /** Whether a page of a listed origin may make this request. */
 export type IsForPages = (method: string, target: string) => boolean;
 
-/** Pages may read and submit transactions; other routes are for operators and producers. Call this before routes are added. */
+/** Pages may read, submit and upload; other routes are for operators and producers. Call this before routes are added. */
 export function routesForPages(app: FastifyInstance): IsForPages {
   const posted: RegExp[] = [];
   app.addHook("onRoute", ({ config }) => {
     const declared = config?.declared;
-    if (declared?.method === "POST" && (declared.right === "read" || declared.tag === "transactions"))
+    if (
+      declared?.method === "POST" &&
+      (declared.right === "read" || declared.tag === "transactions" || declared.tag === "documents")
+    )
       posted.push(patternOf(declared.path));
   });
   return (method, target) =>

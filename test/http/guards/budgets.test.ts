@@ -30,6 +30,8 @@ import {
   STREAM_SLICE,
   STREAMS_MAX,
 } from "../../../src/directory/limits.ts";
+import { PART_BYTES } from "../../../chain/documents/records.ts";
+import { ID } from "../../../src/api/schemas.ts";
 import { Answers } from "../../../src/http/guards/answers.ts";
 import { type HttpOptions, makeHttpApp } from "../../../src/http/server.ts";
 import { encodeKvPayload } from "../../../src/kv/kvPayload.ts";
@@ -59,6 +61,19 @@ const { paths } = (await (await appOf(new FakeNode())).inject("/openapi.json")).
 const exampleOf = ({ responses }) => responses[200].content["application/json"].example;
 const PROPOSAL = exampleOf(paths[PROPOSALS].post);
 
+const UPLOAD = `/v1/documents/uploads/${ID.slice(0, 32)}`;
+const download = async () => ({ bytes: 1, parts: [Buffer.alloc(1)] });
+const DOCUMENTS = {
+  ...Object.fromEntries(
+    ["listOrganisations", "uploadPart", "finishUpload", "list", "readStatus", "listForBackup"].map((name) => [
+      name,
+      () => [],
+    ]),
+  ),
+  download,
+  downloadForBackup: download,
+};
+
 function transaction(value: Uint8Array): Uint8Array {
   const payload = encodeKvPayload([{ kind: "put", key: utf8("greeting"), value }]);
   return encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: NOW });
@@ -87,13 +102,14 @@ function makeNode(name = "kv"): FakeNode {
   node.state.set(sinceKey("assets"), { key: fromBinaryString(sinceKey("assets")), value: utf8('{"height":0}') });
   node.changesPage = { height: 2, changes: packChanges([entry]), next: undefined };
   return Object.assign(node, {
+    documents: () => DOCUMENTS as never,
     ask: () => ({ ok: true, value: 1 }),
     dryRun: () => ({ ok: true, value: { ok: true } }),
   });
 }
 
-async function serve(node: FakeNode, memory: HttpOptions["memory"] = MEMORY): Promise<FastifyInstance> {
-  const app = await makeHttpApp(node, { token: undefined, log: SILENT, memory });
+async function serve(node: FakeNode, memory: HttpOptions["memory"] = MEMORY, token?: string): Promise<FastifyInstance> {
+  const app = await makeHttpApp(node, { token, log: SILENT, memory });
   onTestFinished(() => app.close());
   return app;
 }
@@ -146,8 +162,9 @@ function post(path: string, type: string, body: string | Uint8Array): [string, s
   return [head("POST", path, type, Buffer.byteLength(body)), body];
 }
 
+const needsToken = (path: string): boolean => path.startsWith("/v1/documents/backup");
 const statusOf = async (app: FastifyInstance, url = "/health/live"): Promise<number> =>
-  (await app.inject(url)).statusCode;
+  (await app.inject({ url, headers: needsToken(url) ? { authorization: "Bearer secret" } : {} })).statusCode;
 
 interface Route {
   readonly name: string;
@@ -163,7 +180,7 @@ function routeOf({ method, path, parameters, requestBody }: Operation, name: str
     path === "/v1/transactions/{id}"
       ? toHex(transactionId(PUT))
       : parameters.find((each) => each.name === parameter)!.example!;
-  const filled = path.replace(/\{(\w+)\}/, (_, parameter: string) => example(parameter));
+  const filled = path.replaceAll(/\{(\w+)\}/g, (_, parameter: string) => example(parameter));
   return {
     name: `${method} ${path}`,
     application: name,
@@ -186,6 +203,8 @@ const BODIES = WRITING.flatMap((route) =>
 );
 
 function requestOf({ method, path, types }: Route): (string | Uint8Array)[] {
+  if (needsToken(path)) return [head(method, path).replace("Host", "Authorization: Bearer secret\r\nHost")];
+  if (path === UPLOAD) return post(path, "application/json", JSON.stringify({ id: `a-${ID}`, root: ID, bytes: 1 }));
   if (types.length === 0) return [head(method, path)];
   if (path === QUERY) return post(path, "application/json", "{}");
   if (path === DRY_RUN) return post(path, "application/json", '{"open":{}}');
@@ -202,7 +221,7 @@ describe("Answers", () => {
   test.each(ROUTES)(
     "The answer of $name counts against the memory budget until its slow reader disconnects",
     async (route) => {
-      const app = await serve(makeNode(route.application), ONE_ANSWER);
+      const app = await serve(makeNode(route.application), ONE_ANSWER, needsToken(route.path) ? "secret" : undefined);
       const slow = await new Client(app, false, ...requestOf(route)).answered();
       expect(slow.status, slow.text).toBe(200);
       await turns();
@@ -358,6 +377,7 @@ describe("Bodies", () => {
       [DRY_RUN]: QUERY_BODY_BYTES,
       [QUERIES]: QUERY_BODY_BYTES,
       [LIVE]: QUERY_BODY_BYTES,
+      [`${UPLOAD}/parts/1`]: PART_BYTES,
     })[path] ?? SINGLE_BODY_BYTES;
   /** The beginning of a body that is too large not to count: a transaction of 60,000 bytes, behind its length. */
   const BEGINNING = Buffer.concat([Buffer.from([0xe0, 0xd4, 0x03]), Buffer.alloc(2 * SMALL_BODY_BYTES)]);

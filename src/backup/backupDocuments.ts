@@ -1,0 +1,145 @@
+/**
+ * The private documents in a backup. They lie apart from the blocks and the manifest, so that they can be erased. A run costs
+ * what has changed. Only a reported erasure deletes, so a node that has lost its disk cannot empty the backup.
+ */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { locateDocuments } from "../storage/documents/folder.ts";
+import { type DocumentFile, HeldFiles, removePath } from "../storage/documents/heldFiles.ts";
+import { messageOf } from "../system/systemError.ts";
+import { readJsonValue } from "../system/textFile.ts";
+import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
+import type { DocumentSource } from "./documentSource.ts";
+import type { Run } from "./run.ts";
+
+const CURSOR_FILE = "cursor.json";
+/** After so many failed files a run only drops erased ones. */
+const FAILURES_MAX = 20;
+const cursorSchema = z.object({ epoch: z.string(), cursor: z.int().min(0) });
+
+/** The files that a run has added, and the erased documents that it has dropped. */
+export interface SavedDocuments {
+  files: number;
+  bytes: number;
+  erased: number;
+}
+
+export interface CheckedDocuments {
+  readonly organisations: readonly string[];
+  readonly files: number;
+  readonly bytes: number;
+  /** Paths of the files that do not match their roots. */
+  readonly damaged: readonly string[];
+}
+
+/**
+ * Brings the documents up to date, and notes what fails among the run's problems.
+ * @returns undefined if the node has never held documents
+ */
+export async function saveDocuments(run: Run): Promise<SavedDocuments | undefined> {
+  const {
+    source: { name, documents: source },
+    folder,
+    problems,
+  } = run;
+  const files = new HeldFiles(locateDocuments(folder));
+  const saved = { files: 0, bytes: 0, erased: 0 };
+  try {
+    const { organisations = [], epoch = "" } = (await source?.list(Number.MAX_SAFE_INTEGER)) ?? {};
+    const foreign = files.listOrganisations().filter((each) => !organisations.includes(each));
+    if (foreign.length > 0) {
+      const why = `${files.folder} has documents of ${foreign.join(", ")}, whose erasures ${name} does not follow`;
+      problems.push(`${why}. The blocks are saved\nBack up a node that holds these documents, or delete that folder`);
+    }
+    if (source === undefined || organisations.length === 0) return undefined;
+    for (const each of organisations) await files.addOrganisation(each);
+    await removePath(files.partial);
+    await copyChanges(run, source, files, readCursor(files, epoch), saved);
+  } catch (error) {
+    problems.push(`the blocks are saved, but not all documents of ${name}: ${messageOf(error)}`);
+  }
+  return saved;
+}
+
+async function copyChanges(
+  run: Run,
+  source: DocumentSource,
+  files: HeldFiles,
+  from: number,
+  saved: SavedDocuments,
+): Promise<void> {
+  const copyFile = async (file: DocumentFile): Promise<void> => {
+    if ((await files.verify(file)) !== undefined) return;
+    const path = files.locate(file);
+    const isRepair = existsSync(path);
+    if (!(await files.copy(file, source.read(file))))
+      throw new Error("its file is damaged; open the document on that node, which then fetches it again");
+    if (isRepair) run.repaired.push(path);
+    saved.bytes += file.bytes;
+    run.onProgress({ step: "documents", done: ++saved.files, total: 0 });
+  };
+  const failures = new Map<string, string>();
+  let hasSkipped = false;
+  for (let after = from, epoch: string | undefined, isDone = false; !isDone;) {
+    const page = await source.list(after);
+    if (page.epoch !== (epoch ??= page.epoch)) throw new Error("its index has changed; run this command again");
+    const failedBefore = failures.size;
+    for (const entry of page.entries) {
+      if ("erased" in entry) {
+        if (await files.erase(entry.id)) saved.erased++;
+        failures.delete(entry.id);
+      } else if (failures.size >= FAILURES_MAX) hasSkipped = true;
+      else await copyFile(entry).catch((error: unknown) => failures.set(entry.id, `${entry.id}: ${messageOf(error)}`));
+    }
+    after = page.cursor;
+    if (failures.size === 0 && !hasSkipped)
+      writeWhole(join(files.folder, CURSOR_FILE), jsonFileText({ epoch, cursor: after }));
+    // A file can have failed because it was just erased, which the next page shows.
+    isDone = page.isLast && failures.size <= failedBefore;
+  }
+  if (failures.size > 0 || hasSkipped) throw new Error([...failures.values(), "Run this command again"].join("\n"));
+}
+
+function readCursor({ folder }: HeldFiles, epoch: string): number {
+  try {
+    const read = cursorSchema.parse(readJsonValue(join(folder, CURSOR_FILE)));
+    return read.epoch === epoch ? read.cursor : 0;
+  } catch {
+    return 0;
+  }
+}
+
+/** Has the next run read all files again, and copy those that are damaged or absent. */
+export function resetDocumentCursor(folder: string): Promise<void> {
+  return removePath(join(locateDocuments(folder), CURSOR_FILE));
+}
+
+export function listBackupOrganisations(folder: string): string[] {
+  return new HeldFiles(locateDocuments(folder)).listOrganisations();
+}
+
+/**
+ * Compares every file of a backup's documents with its root. Rejects with the system's error.
+ * @param dir a new node, which gets the intact files and builds its own index
+ * @returns undefined if the backup has no documents
+ */
+export async function checkDocuments(
+  folder: string,
+  dir: string | undefined,
+  onFile: (count: number) => void,
+): Promise<CheckedDocuments | undefined> {
+  const files = new HeldFiles(locateDocuments(folder));
+  const target = dir === undefined ? undefined : new HeldFiles(locateDocuments(dir));
+  const checked = { organisations: files.listOrganisations(), files: 0, bytes: 0, damaged: [] as string[] };
+  if (checked.organisations.length === 0) return undefined;
+  for (const name of checked.organisations) await target?.addOrganisation(name);
+  for await (const document of files.listDocuments())
+    for (const file of document.files) {
+      if (await (target?.copy(file, files.read(file)) ?? files.verify(file))) {
+        checked.bytes += file.bytes;
+        onFile(++checked.files);
+      } else checked.damaged.push(files.locate(file));
+    }
+  return checked;
+}

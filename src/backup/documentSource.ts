@@ -1,0 +1,46 @@
+/** The private documents of the node that is backed up, and how its directory gives them. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { readDocumentState } from "../application/documents/documentState.ts";
+import { type StateReader, stateReader } from "../storage/derived/stateDatabase.ts";
+import { FileIndex, hasApplied, type SettledPage } from "../storage/documents/fileIndex.ts";
+import { locateDocuments } from "../storage/documents/folder.ts";
+import { type DocumentFile, HeldFiles } from "../storage/documents/heldFiles.ts";
+
+/** A running node gets so many times so long to apply the changes that its state has. */
+const FEED_WAIT = { tries: 50, ms: 100 };
+
+export interface DocumentSource {
+  /** Lists what the node has stored or erased, and whose erasures it follows. Rejects with a message for the operator. */
+  list(after: number): Promise<SettledPage & { readonly organisations: readonly string[] }>;
+  read(file: DocumentFile): AsyncIterable<Uint8Array>;
+}
+
+export function openDocumentSource(
+  dir: string,
+  chainId: string,
+  database: StateReader | undefined,
+  isRunning: boolean,
+): DocumentSource {
+  const files = new HeldFiles(locateDocuments(dir));
+  const state = database && readDocumentState(stateReader(database));
+  return {
+    async list(after) {
+      const organisations = files.listOrganisations();
+      const last = organisations.length === 0 ? 0 : (state?.readLastChange() ?? 0);
+      for (let tries = isRunning ? FEED_WAIT.tries : 1; tries > 0; tries--) {
+        const index = new FileIndex(files.folder, chainId, "read");
+        try {
+          if (organisations.length === 0 || (state && hasApplied(state, index.readCursors(organisations), last)))
+            return { ...index.listSettled(after), organisations };
+        } finally {
+          index.close();
+        }
+        await sleep(FEED_WAIT.ms);
+      }
+      throw new Error(
+        "it may not have applied all erasures; let the node run and catch up, and run this command again",
+      );
+    },
+    read: (file) => files.read(file),
+  };
+}

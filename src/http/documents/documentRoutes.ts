@@ -1,0 +1,88 @@
+/** `/v1/documents`: uploads, downloads and backups of private documents. */
+import { Readable } from "node:stream";
+import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import { PART_BYTES } from "../../../chain/documents/records.ts";
+import {
+  documentBackupFileRoute,
+  documentBackupRoute,
+  documentFileRoute,
+  documentNodeRoute,
+  documentStatusRoute,
+  finishUploadRoute,
+  listDocumentsRoute,
+  uploadPartRoute,
+} from "../../api/documents/routes.ts";
+import { BYTES_TYPE } from "../../api/schemas.ts";
+import type { DocumentService, Download } from "../../node/documents/documentService.ts";
+import { describeConsent, describeNaming } from "../../node/documents/holderSteps.ts";
+import type { HttpContext } from "../context.ts";
+import { httpError } from "../errors.ts";
+import { takeBody } from "../guards/bodies.ts";
+import { bufferChunks } from "../json/blockJson.ts";
+import { serve } from "../serve.ts";
+
+const ACCOUNT = "cairn-account";
+/** A download holds its first part, the one that it sends, and the next. */
+const DOWNLOAD_BYTES = 3 * PART_BYTES;
+
+export function addDocumentRoutes(app: FastifyInstance, { api, answers, hasToken }: HttpContext): void {
+  const requireService = (reply: FastifyReply): DocumentService => {
+    void reply.header("cache-control", "no-store");
+    const service = api.documents?.();
+    if (service !== undefined) return service;
+    const steps = `${describeConsent("ORGANISATION")}. Unless they have, ${describeNaming("ORGANISATION", [api.status().node.key])}`;
+    throw httpError("NOT_A_HOLDER", `this node holds no documents. Ask one that does, or ${steps}`);
+  };
+  /** A node without tokens grants every right to everybody, and that must not include its documents. */
+  const requireOperator = (request: FastifyRequest, reply: FastifyReply): DocumentService => {
+    if (hasToken(request)) return requireService(reply);
+    void reply.header("www-authenticate", "Bearer");
+    throw httpError("UNAUTHORIZED", "a backup of documents needs a token of http.tokens that may operate");
+  };
+  const sendFile = async (reply: FastifyReply, open: () => Promise<Download>): Promise<FastifyReply> => {
+    answers.hold(reply, DOWNLOAD_BYTES);
+    const { bytes, parts } = await open();
+    const chunks = reply.request.method === "HEAD" ? [] : cutParts(parts);
+    return reply.type(BYTES_TYPE).header("content-length", bytes).send(Readable.from(chunks));
+  };
+
+  serve(app, documentNodeRoute, (_, reply) => {
+    void reply.header("cache-control", "no-store");
+    const organisations = api.documents?.()?.listOrganisations() ?? [];
+    return { node: api.status().node.key, chainId: api.chainId, time: api.now(), organisations };
+  });
+  serve(app, uploadPartRoute, async (request, reply) => {
+    const { headers, params } = request;
+    const data = takeBody(request);
+    if (!Buffer.isBuffer(data) || data.length === 0) throw httpError("UPLOAD_INVALID", "the part is empty");
+    await requireService(reply).uploadPart(headers[ACCOUNT], params.upload, params.part, data);
+    return {};
+  });
+  serve(app, finishUploadRoute, async ({ headers, params, body }, reply) => {
+    const { data: file } = finishUploadRoute.bodies!["application/json"].schema.safeParse(body);
+    if (file === undefined)
+      throw httpError("UPLOAD_INVALID", "the body must be JSON with the file's id, root and bytes");
+    return { expiresAt: await requireService(reply).finishUpload(headers[ACCOUNT], params.upload, file) };
+  });
+  serve(app, listDocumentsRoute, ({ headers, query }, reply) =>
+    requireService(reply).list(headers[ACCOUNT], query.after, query.state),
+  );
+  serve(app, documentStatusRoute, ({ headers, params, query }, reply) =>
+    requireService(reply).readStatus(headers[ACCOUNT], params.id, query.copies),
+  );
+  serve(app, documentFileRoute, ({ headers, params, query }, reply) =>
+    sendFile(reply, () => requireService(reply).download(headers[ACCOUNT], params.id, params.root, query.from)),
+  );
+  serve(app, documentBackupRoute, (request, reply) =>
+    requireOperator(request, reply).listForBackup(request.query.after),
+  );
+  serve(app, documentBackupFileRoute, (request, reply) =>
+    sendFile(reply, () => requireOperator(request, reply).downloadForBackup(request.params.id, request.params.root)),
+  );
+}
+
+/** Small writes show the progress of a slow reader. */
+async function* cutParts(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer, void, undefined> {
+  for await (const { buffer, byteOffset, length } of parts)
+    yield* bufferChunks(Buffer.from(buffer, byteOffset, length));
+}

@@ -1,0 +1,223 @@
+/** Answers clients' requests for private documents, and decides who may ask. Every method rejects with a DocumentRefusal. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { utf8 } from "../../../base/bytes.ts";
+import { signingDigest } from "../../../chain/block/signing.ts";
+import { countParts } from "../../../chain/documents/pieces.ts";
+import { type DocumentRecord, PART_BYTES } from "../../../chain/documents/records.ts";
+import type { DocumentCopy, DocumentsView } from "../../../consensus/replica/documents/types.ts";
+import type { documentBackupRoute, DocumentStatus, listDocumentsRoute } from "../../api/documents/routes.ts";
+import type { RouteAnswer } from "../../api/route.ts";
+import type { DocumentStore } from "../../storage/documents/documentStore.ts";
+import { hasApplied } from "../../storage/documents/fileIndex.ts";
+import { DocumentRefusal } from "../../storage/documents/folder.ts";
+import type { DocumentFile } from "../../storage/documents/heldFiles.ts";
+import { verifySignature } from "../../system/signatures.ts";
+import type { ReadVerdict } from "../reads/pendingReads.ts";
+import { describeConsent, describeNaming } from "./holderSteps.ts";
+
+const HEADER = /^([0-9a-f]{64})\.(\d{1,16})\.([\w-]{86})$/;
+const HEADER_LIFETIME_MS = 300_000;
+const PAGE_ROWS = 200;
+/** A backup waits so many times so long for the feeds. */
+const FEED_WAIT = { tries: 100, ms: 50 };
+const WORST_FIRST = ["overQuota", "missing", "fetching"] as const;
+
+export interface ServiceHost {
+  readonly self: string;
+  readonly chainId: string;
+  /** The organisations to which the operator agrees. */
+  readonly organisations: readonly string[];
+  readonly view: () => DocumentsView;
+  readonly now: () => number;
+  readonly linearizable: () => Promise<ReadVerdict>;
+  readonly findCopies: (id: string) => Promise<readonly DocumentCopy[]>;
+}
+
+export interface Download {
+  readonly bytes: number;
+  readonly parts: AsyncIterable<Uint8Array>;
+}
+
+type Header = string | undefined;
+
+export class DocumentService {
+  readonly #store: DocumentStore;
+  readonly #host: ServiceHost;
+
+  constructor(store: DocumentStore, host: ServiceHost) {
+    this.#store = store;
+    this.#host = host;
+  }
+
+  listOrganisations(): readonly string[] {
+    return this.#host.view().holdsFor;
+  }
+
+  async uploadPart(header: Header, upload: string, part: number, data: Uint8Array): Promise<void> {
+    const key = this.#authenticate(header, "upload");
+    const view = this.#host.view();
+    // Only a refusal needs the newest state, because the end of the upload is checked again.
+    if (!view.holdsFor.includes(view.readState().findOrganisation(key) ?? "")) await this.#catchUp();
+    await this.#store.uploadPart(this.#requireOrganisation(key), `${key}.${upload}`, part, data);
+  }
+
+  async finishUpload(header: Header, upload: string, file: DocumentFile): Promise<number> {
+    const key = this.#authenticate(header, "upload");
+    const name = `${key}.${upload}`;
+    await this.#catchUp();
+    try {
+      const organisation = this.#requireOrganisation(key);
+      const record = this.#host.view().readState().findRecord(file.id);
+      if (record !== undefined) requireRecipient(record, organisation);
+      else if (file.id.slice(0, file.id.lastIndexOf("-")) !== organisation)
+        throw new DocumentRefusal(
+          "UPLOAD_INVALID",
+          `the id of a new document of ${organisation} is ${organisation}-HASH`,
+        );
+      if (record?.erased) throw new DocumentRefusal("DOCUMENT_ERASED");
+    } catch (error) {
+      await this.#store.dropUpload(name);
+      throw error;
+    }
+    return this.#store.finishUpload(name, file);
+  }
+
+  async list(
+    header: Header,
+    after: number,
+    wanted?: DocumentStatus["state"],
+  ): Promise<RouteAnswer<typeof listDocumentsRoute>> {
+    const key = this.#authenticate(header, "list");
+    await this.#catchUp();
+    const organisation = this.#requireOrganisation(key);
+    const state = this.#requireCurrent().readState();
+    const rows = state.listChanges(organisation, after, PAGE_ROWS);
+    const documents = rows.flatMap(({ id }) => {
+      const record = state.findRecord(id);
+      return record === undefined ? [] : this.#describe(id, record, organisation);
+    });
+    return {
+      documents: documents.filter((each) => wanted === undefined || each.state === wanted),
+      next: rows[PAGE_ROWS - 1]?.change ?? null,
+    };
+  }
+
+  async readStatus(header: Header, id: string, withCopies: boolean): Promise<DocumentStatus> {
+    const key = this.#authenticate(header, id);
+    await this.#catchUp();
+    const organisation = this.#requireOrganisation(key);
+    const status = this.#describe(id, this.#requireRecord(id, organisation), organisation);
+    if (status.heldFiles.length < status.record.files.length && this.#store.listPayers().length > 0)
+      this.#store.index.makeDue(id);
+    return withCopies ? { ...status, copies: await this.#host.findCopies(id) } : status;
+  }
+
+  async download(header: Header, id: string, root: string, from: number): Promise<Download> {
+    const key = this.#authenticate(header, id);
+    await this.#catchUp();
+    return this.#openFile(id, root, from, () => this.#requireRecord(id, this.#requireOrganisation(key)));
+  }
+
+  /** Lists what a backup lacks, with every erasure that was irreversible when the request came. */
+  async listForBackup(after: number): Promise<RouteAnswer<typeof documentBackupRoute>> {
+    await this.#catchUp();
+    const cursors = this.#store.readCursors();
+    const last = this.#host.view().readState().readLastChange();
+    for (let tries = 0; cursors.size > 0 && !hasApplied(this.#requireCurrent().readState(), cursors, last); tries++) {
+      if (tries === FEED_WAIT.tries) throw new DocumentRefusal("DOCUMENTS_BEHIND");
+      await sleep(FEED_WAIT.ms);
+    }
+    return { ...this.#store.index.listSettled(after), organisations: [...cursors.keys()] };
+  }
+
+  downloadForBackup(id: string, root: string): Promise<Download> {
+    return this.#openFile(id, root, 1, () => this.#requireRecord(id));
+  }
+
+  /** @param requireRecord runs for each part, so that an erasure or the loss of the account ends the download */
+  async #openFile(id: string, root: string, from: number, requireRecord: () => DocumentRecord): Promise<Download> {
+    const requireFile = (): DocumentFile => {
+      const { files, erased } = requireRecord();
+      const found = files.find((each) => each.root === root);
+      if (found === undefined) throw new DocumentRefusal(erased ? "DOCUMENT_ERASED" : "DOCUMENT_MISSING");
+      return { id, root, bytes: found.bytes };
+    };
+    const file = requireFile();
+    const read = (part: number): Promise<Uint8Array> => this.#store.readPiece(file, part).finally(requireFile);
+    const first = await read(from);
+    const readParts = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+      yield first;
+      for (let part = from + 1; part <= countParts(file.bytes); part++) yield await read(part);
+    };
+    return { bytes: file.bytes - (from - 1) * PART_BYTES, parts: readParts() };
+  }
+
+  #describe(id: string, record: DocumentRecord, organisation: string): DocumentStatus {
+    const states = record.files.map(({ root }) => this.#store.findState(id, root) ?? "fetching");
+    const needed = [states[0], states[record.recipients.find((each) => each.organisation === organisation)?.file ?? 0]];
+    const state = record.erased ? "erased" : (WORST_FIRST.find((each) => needed.includes(each)) ?? "held");
+    return { id, record, state, heldFiles: states.flatMap((each, at) => (each === "held" ? at : [])) };
+  }
+
+  /** @returns the key that has signed the header */
+  #authenticate(header: Header, scope: string): string {
+    const { self, chainId, now } = this.#host;
+    const [, key, expires = "", signature = ""] = HEADER.exec(header ?? "") ?? [];
+    if (key === undefined)
+      throw new DocumentRefusal(
+        "ACCOUNT_REQUIRED",
+        "this endpoint needs the header Cairn-Account: KEY.EXPIRES.SIGNATURE",
+      );
+    const leftMs = Number(expires) - now();
+    if (leftMs < 0 || leftMs > HEADER_LIFETIME_MS)
+      throw new DocumentRefusal(
+        "ACCOUNT_REQUIRED",
+        `Cairn-Account must expire within 5 minutes after the node's time, ${now()}`,
+      );
+    const text = `${self} ${scope} ${expires}`;
+    const digest = signingDigest("documentAccess", chainId, utf8(text));
+    if (verifySignature({ key, digest, signature: Buffer.from(signature, "base64url") })) return key;
+    throw new DocumentRefusal("ACCOUNT_REQUIRED", `Cairn-Account has no valid signature of "${text}"`);
+  }
+
+  async #catchUp(): Promise<void> {
+    if ((await this.#host.linearizable()) !== "readable") throw new DocumentRefusal("DOCUMENTS_BEHIND");
+  }
+
+  #requireCurrent(): DocumentsView {
+    const view = this.#host.view();
+    if (!view.isCurrent) throw new DocumentRefusal("DOCUMENTS_BEHIND");
+    return view;
+  }
+
+  /** Finds the organisation of a key's account, for which this node must hold documents. */
+  #requireOrganisation(key: string): string {
+    const { self, organisations, view } = this.#host;
+    const state = view().readState();
+    const name = state.findOrganisation(key);
+    if (name === undefined) throw new DocumentRefusal("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);
+    const nodes = state.listNodes(name);
+    const steps = [
+      ...(organisations.includes(name) || organisations.includes("*") ? [] : [describeConsent(name)]),
+      ...(nodes.includes(self) ? [] : [describeNaming(name, [...nodes, self])]),
+    ];
+    if (steps.length === 0) return name;
+    throw new DocumentRefusal(
+      "NOT_A_HOLDER",
+      `this node holds no documents of ${name}. Ask one that does, or ${steps.join("; then ")}`,
+    );
+  }
+
+  /** @param organisation must be a recipient; a backup has none */
+  #requireRecord(id: string, organisation?: string): DocumentRecord {
+    const record = this.#requireCurrent().readState().findRecord(id);
+    if (record === undefined) throw new DocumentRefusal("NO_DOCUMENT");
+    if (organisation !== undefined) requireRecipient(record, organisation);
+    return record;
+  }
+}
+
+function requireRecipient({ recipients }: DocumentRecord, name: string): void {
+  if (!recipients.some(({ organisation }) => organisation === name))
+    throw new DocumentRefusal("NOT_A_RECIPIENT", `${name} is not a recipient of this document`);
+}

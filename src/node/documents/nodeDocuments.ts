@@ -1,0 +1,166 @@
+/** Connects the store of private documents with the replica, and reports on it. Only a holder loads this module. */
+import { statfsSync } from "node:fs";
+import type {
+  DocumentCopy,
+  DocumentEffect,
+  DocumentInput,
+  DocumentsStart,
+  FileState,
+} from "../../../consensus/replica/documents/types.ts";
+import type { NodeStatus } from "../../api/node.ts";
+import { readDocumentState } from "../../application/documents/documentState.ts";
+import { DocumentStore } from "../../storage/documents/documentStore.ts";
+import { removeIndex } from "../../storage/documents/fileIndex.ts";
+import { DocumentRefusal, locateDocuments } from "../../storage/documents/folder.ts";
+import { messageOf } from "../../system/systemError.ts";
+import { type HealthFacts, isNearlyFull } from "../health/health.ts";
+import type { StartOptions } from "../startTypes.ts";
+import { DocumentService, type ServiceHost } from "./documentService.ts";
+
+const EXPIRE_EVERY_MS = 60_000;
+/** A failed task is tried again, so a lasting fault renews its report within this time. */
+const FAULT_SHOWN_MS = 120_000;
+
+interface DocumentsHost extends Pick<ServiceHost, "view" | "now" | "linearizable"> {
+  step(input: DocumentInput): void;
+}
+
+export class NodeDocuments {
+  readonly store: DocumentStore;
+  readonly service: DocumentService;
+  readonly replicaStart: DocumentsStart;
+  readonly #options: StartOptions;
+  readonly #host: DocumentsHost;
+  readonly #awaitedCopies = new Map<number, (copies: readonly DocumentCopy[]) => void>();
+  #nextRequest = 1;
+  #fault: { readonly message: string; readonly at: number } | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #isStopped = false;
+
+  /** @param isDev the node of `cairn dev` holds for every organisation, also without being named */
+  constructor(options: StartOptions, isDev: boolean, host: DocumentsHost) {
+    const {
+      dir,
+      log,
+      config,
+      genesis: { chainId },
+      key: { publicKey: self },
+    } = options;
+    const { organisations: agreed = [], quotaBytes = 0 } = config.documents ?? {};
+    const organisations = isDev ? ["*"] : agreed;
+    this.#options = options;
+    this.#host = host;
+    // A replay with other code can number the changes differently.
+    if (isDev) removeIndex(locateDocuments(dir));
+    this.store = new DocumentStore(locateDocuments(dir), {
+      chainId,
+      quotaBytes,
+      hasRoom: (bytes) => hasRoom(dir, bytes),
+      onDamaged: (file) => log.write("warn", "storage", "a document's file is damaged, and is fetched again", { file }),
+    });
+    const readState: DocumentsStart["readState"] = isDev
+      ? (view) => ({ ...readDocumentState(view), listNodes: () => [self] })
+      : readDocumentState;
+    this.replicaStart = { organisations, quotaBytes, readState, index: this.store };
+    this.service = new DocumentService(this.store, {
+      ...host,
+      self,
+      chainId,
+      organisations,
+      findCopies: (id) => this.#findCopies(id),
+    });
+  }
+
+  start(): void {
+    this.#expireUploads();
+    this.#timer = setInterval(() => this.#expireUploads(), EXPIRE_EVERY_MS);
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    clearInterval(this.#timer);
+    this.endWaits();
+    await this.store.close();
+  }
+
+  /** Answers the clients that wait for a replica which has halted or stopped. */
+  endWaits(): void {
+    for (const resolve of this.#awaitedCopies.values()) resolve([]);
+  }
+
+  onEffect(effect: DocumentEffect): void {
+    const { request } = effect;
+    if (effect.kind === "documentCopies") return this.#awaitedCopies.get(request)?.(effect.copies);
+    const answer = (ok: boolean, data?: Uint8Array): void => {
+      if (!this.#isStopped) this.#host.step({ kind: "documentTaskDone", request, ok, ...(data && { data }) });
+    };
+    this.store.run(effect.task).then(
+      (data) => answer(true, data),
+      (error: unknown) => {
+        this.#onError(error);
+        answer(false);
+      },
+    );
+  }
+
+  readStatus(): NodeStatus["documents"] {
+    if (!this.#options.config.documents?.organisations.length && this.store.readCursors().size === 0) return undefined;
+    const totals = this.store.index.listTotals();
+    const sum = (state: FileState, field: "files" | "bytes" = "files"): number =>
+      totals.reduce((total, each) => total + (each.state === state ? each[field] : 0), 0);
+    const { holdsFor: organisations, isCurrent, isDrained } = this.#host.view();
+    return {
+      organisations,
+      current: isCurrent && isDrained,
+      held: sum("held"),
+      bytes: sum("held", "bytes"),
+      fetching: sum("fetching"),
+      missing: sum("missing"),
+      overQuota: sum("overQuota"),
+    };
+  }
+
+  readHealth(): HealthFacts["documents"] {
+    const { holdsFor } = this.#host.view();
+    const names = new Set([...this.replicaStart.organisations, ...this.store.readCursors().keys()]);
+    const unserved = [...names].filter((name) => name !== "*" && !holdsFor.includes(name));
+    return { unserved, fault: this.store.index.fault ?? this.#findRecentFault() };
+  }
+
+  #findCopies(id: string): Promise<readonly DocumentCopy[]> {
+    const request = this.#nextRequest++;
+    const { promise, resolve } = Promise.withResolvers<readonly DocumentCopy[]>();
+    this.#awaitedCopies.set(request, resolve);
+    this.#host.step({ kind: "findDocumentCopies", request, id });
+    return promise.finally(() => this.#awaitedCopies.delete(request));
+  }
+
+  #expireUploads(): void {
+    const { isCurrent, isDrained } = this.#host.view();
+    this.store.expireUploads(Date.now(), isCurrent && isDrained).catch((error: unknown) => this.#onError(error));
+  }
+
+  #onError(error: unknown): void {
+    if (error instanceof DocumentRefusal) return;
+    const message = messageOf(error);
+    if (this.#findRecentFault() === undefined)
+      this.#options.log.write("error", "storage", `cannot store or erase documents: ${message}`);
+    this.#fault = { message, at: performance.now() };
+  }
+
+  #findRecentFault(): string | undefined {
+    return this.#fault !== undefined && performance.now() < this.#fault.at + FAULT_SHOWN_MS
+      ? this.#fault.message
+      : undefined;
+  }
+}
+
+/** A full disk would stop the node's votes, so documents leave it a reserve. */
+function hasRoom(dir: string, bytes: number): boolean {
+  try {
+    const { bavail, blocks, bsize } = statfsSync(dir);
+    return !isNearlyFull({ freeBytes: bavail * bsize - bytes, totalBytes: blocks * bsize });
+  } catch {
+    return true; // not every file system reports its space
+  }
+}

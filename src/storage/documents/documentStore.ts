@@ -1,0 +1,241 @@
+/**
+ * Runs the replica's tasks and the clients' uploads on a node's folder of documents. Files change first and the index second,
+ * so whatever a crash takes from the index is done again.
+ */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { countParts } from "../../../chain/documents/pieces.ts";
+import {
+  type DocumentIndex,
+  type DocumentTask,
+  FILE_OVERHEAD_BYTES,
+  type FileState,
+  type StoredFile,
+} from "../../../consensus/replica/documents/types.ts";
+import { FileIndex } from "./fileIndex.ts";
+import { DocumentRefusal } from "./folder.ts";
+import {
+  type DocumentFile,
+  HeldFiles,
+  listNames,
+  removePath,
+  removeWithList,
+  sealFile,
+  writePiece,
+} from "./heldFiles.ts";
+import { type Upload, UPLOAD_LIFETIME_MS, Uploads } from "./uploads.ts";
+
+interface StoreOptions {
+  readonly chainId: string;
+  readonly quotaBytes: number;
+  readonly hasRoom: (bytes: number) => boolean;
+  readonly onDamaged: (path: string) => void;
+}
+
+export class DocumentStore implements DocumentIndex {
+  readonly index: FileIndex;
+  readonly hasRoom: StoreOptions["hasRoom"];
+  /** Number of documents whose files were deleted since the start. */
+  erasedCount = 0;
+  readonly #onDamaged: StoreOptions["onDamaged"];
+  readonly #files: HeldFiles;
+  readonly #uploads: Uploads;
+  readonly #cursors: Map<string, number>;
+  /** The end of the last work for each document or upload. The replica and the HTTP server bound what waits. */
+  readonly #queues = new Map<string, Promise<unknown>>();
+  #loaded: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(folder: string, { chainId, quotaBytes, hasRoom, onDamaged }: StoreOptions) {
+    this.hasRoom = hasRoom;
+    this.#onDamaged = onDamaged;
+    this.#files = new HeldFiles(folder);
+    this.#uploads = new Uploads(this.#files, quotaBytes);
+    this.index = new FileIndex(folder, chainId, "write");
+    this.#cursors = this.index.readCursors(this.#files.listOrganisations());
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all(this.#queues.values());
+    this.index.close();
+  }
+
+  readCursors(): ReadonlyMap<string, number> {
+    return this.#cursors;
+  }
+
+  findState(id: string, root: string): FileState | undefined {
+    return this.index.findFile(id, root)?.state;
+  }
+
+  listPayers(): string[] {
+    const wanted = this.index.listTotals().filter(({ state }) => state !== "held" && state !== "erased");
+    return [...new Set(wanted.map(({ payer }) => payer))];
+  }
+
+  listDue(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[] {
+    return this.index.listDue(payer, time, limit);
+  }
+
+  countBytes(payer: string): number {
+    const held = this.index.listTotals().find((total) => total.payer === payer && total.state === "held");
+    return held === undefined ? 0 : held.bytes + held.files * FILE_OVERHEAD_BYTES;
+  }
+
+  /** Resolves with the piece for a read. Rejects with a DocumentRefusal or the system's error. */
+  async run(task: DocumentTask): Promise<Uint8Array | undefined> {
+    if (task.kind === "read") return this.readPiece({ ...task.file, id: task.id }, task.piece);
+    if (task.kind === "apply")
+      await this.#enqueue([...task.erased, ...task.files.map(({ id }) => id), task.organisation], () =>
+        this.#apply(task),
+      );
+    else await this.#enqueue([task.file.id], () => this.#transfer(task));
+    return undefined;
+  }
+
+  /** Reads a checked piece. A file that turns out to be damaged is fetched again. */
+  readPiece(file: DocumentFile, piece: number): Promise<Uint8Array> {
+    return this.#enqueue([file.id], async () => {
+      const parts = countParts(file.bytes);
+      if (this.#findExactState(file) === "held" && piece >= (parts > 1 ? 0 : 1) && piece <= parts) {
+        let data = await this.#files.readPiece(file, piece);
+        if (data === undefined && (await this.#files.repair(file))) data = await this.#files.readPiece(file, piece);
+        if (data !== undefined) return data;
+        this.#onDamaged(this.#files.locate(file));
+        this.index.setState(file, "fetching");
+      }
+      throw new DocumentRefusal("DOCUMENT_MISSING");
+    });
+  }
+
+  /** @param name identifies the upload among those of all accounts, and is safe as the name of a file */
+  uploadPart(organisation: string, name: string, part: number, data: Uint8Array): Promise<void> {
+    return this.#enqueue([name], async () => {
+      this.#requireRoom(data.length);
+      await this.#follow(organisation);
+      await this.#uploads.writePart(organisation, name, part, data);
+    });
+  }
+
+  /** @returns the time at which the file expires unless an operation names it */
+  finishUpload(name: string, file: DocumentFile): Promise<number> {
+    return this.#enqueue([name, file.id], async () => {
+      try {
+        if (this.index.isErased(file.id)) throw new DocumentRefusal("DOCUMENT_ERASED");
+        const state = this.#findExactState(file);
+        if (state === "held") return Date.now() + UPLOAD_LIFETIME_MS;
+        const { expiresAt } = this.#uploads.find(file) ?? (await this.#uploads.finish(name, file));
+        if (state !== undefined && (await this.#adopt(file))) this.index.setState(file, "held");
+        return expiresAt;
+      } finally {
+        await this.#uploads.dropUnfinished(name);
+      }
+    });
+  }
+
+  dropUpload(name: string): Promise<void> {
+    return this.#enqueue([name], () => this.#uploads.dropUnfinished(name));
+  }
+
+  /** @param isCurrent whether the node has applied all operations that can have named a finished upload */
+  async expireUploads(time: number, isCurrent: boolean): Promise<void> {
+    await this.#load();
+    for (const name of this.#uploads.listIdle(time)) await this.dropUpload(name);
+    if (!isCurrent) return;
+    const isExpired = ({ expiresAt }: Upload): boolean => expiresAt <= time;
+    for (const id of this.#uploads.listIds(isExpired))
+      await this.#enqueue([id], () => this.#uploads.drop(id, isExpired));
+  }
+
+  async #apply({ organisation, cursor, files, erased }: Extract<DocumentTask, { kind: "apply" }>): Promise<void> {
+    await this.#follow(organisation);
+    const partial = erased.length === 0 ? [] : listNames(this.#files.partial);
+    for (const id of erased) {
+      for (const name of partial) if (name.startsWith(`${id}.`)) await removePath(join(this.#files.partial, name));
+      await this.#uploads.drop(id);
+      if (await this.#files.erase(id)) this.erasedCount++;
+    }
+    const added: (StoredFile & { isHeld: boolean })[] = [];
+    for (const file of files)
+      if (this.findState(file.id, file.root) === undefined && !this.index.isErased(file.id))
+        added.push({ ...file, isHeld: await this.#adopt(file) });
+    this.index.apply(organisation, cursor, added, erased);
+    this.#cursors.set(organisation, cursor);
+  }
+
+  async #transfer(task: Extract<DocumentTask, { file: StoredFile }>): Promise<void> {
+    const { file } = task;
+    const path = join(this.#files.partial, `${file.id}.${file.root}`);
+    const state = this.#findExactState(file);
+    if (state === undefined || state === "held") return removeWithList(path);
+    switch (task.kind) {
+      case "write":
+        this.#requireRoom(task.data.length);
+        // A client waits for a file that is arriving, and gives up on one that is missing.
+        if (state !== "fetching") this.index.setState(file, "fetching");
+        return writePiece(path, task.piece, task.data);
+      case "finish":
+        await sealFile(file, path);
+        await this.#files.adopt(file, path);
+        return this.index.setState(file, "held");
+      case "defer":
+        await removeWithList(path);
+        // After a power loss the disk can have a file that the index lacks.
+        if (await this.#adopt(file)) return this.index.setState(file, "held");
+        return this.index.setState(file, task.state, task.dueAt);
+    }
+  }
+
+  /** Takes a file from the uploads if it is there. @returns whether it is among the held files */
+  async #adopt(file: DocumentFile): Promise<boolean> {
+    const upload = this.#uploads.find(file);
+    if (upload !== undefined) {
+      const path = this.#uploads.locate(upload);
+      if (existsSync(path)) await this.#files.adopt(file, path);
+      await this.#uploads.drop(file.id, (each) => each === upload);
+    }
+    return this.#files.has(file);
+  }
+
+  /** A record can name one root with two lengths. The wrong one must not make the right file look damaged. */
+  #findExactState({ id, root, bytes }: DocumentFile): FileState | undefined {
+    const known = this.index.findFile(id, root);
+    return known?.bytes === bytes ? known.state : undefined;
+  }
+
+  async #follow(organisation: string): Promise<void> {
+    if (this.#cursors.has(organisation)) return;
+    await this.#files.addOrganisation(organisation);
+    if (!this.#cursors.has(organisation)) this.#cursors.set(organisation, 0);
+  }
+
+  #requireRoom(bytes: number): void {
+    if (!this.hasRoom(bytes)) throw new DocumentRefusal("DOCUMENT_QUOTA", "the node's disk is nearly full");
+  }
+
+  /** Runs before the first work, so that the node's start does not wait for it. */
+  #load(): Promise<void> {
+    return (this.#loaded ??= removePath(this.#files.partial)
+      .then(() => this.#uploads.load())
+      .catch((error: unknown) => {
+        this.#loaded = undefined;
+        throw error;
+      }));
+  }
+
+  /** Runs work after all earlier work that shares a key with it. */
+  #enqueue<T>(keys: readonly string[], work: () => Promise<T>): Promise<T> {
+    const result = Promise.all(keys.flatMap((key) => this.#queues.get(key) ?? [])).then(async () => {
+      if (this.#isClosed) throw new DocumentRefusal("DOCUMENTS_BEHIND");
+      await this.#load();
+      return work();
+    });
+    const release = (): void => {
+      for (const key of keys) if (this.#queues.get(key) === ended) this.#queues.delete(key);
+    };
+    const ended = result.then(release, release);
+    for (const key of keys) this.#queues.set(key, ended);
+    return result;
+  }
+}

@@ -1,0 +1,232 @@
+/**
+ * The index of a node's documents. It has only public facts, and follows from the state and the files. So an index that is
+ * damaged or of another chain is deleted, and the feeds fill a new one. The first write creates it.
+ */
+import { randomUUID } from "node:crypto";
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import Database from "better-sqlite3";
+import type { DocumentState } from "../../../chain/documents/records.ts";
+import type { FileState, StoredFile } from "../../../consensus/replica/documents/types.ts";
+import { messageOf } from "../../system/systemError.ts";
+import { checkpointWhenDue, type Connection, openReader, openWriter } from "../connection.ts";
+import type { DocumentFile } from "./heldFiles.ts";
+
+const CACHE_BYTES = 2 * 1024 * 1024;
+const CHECKPOINT_PAGES = 1_000;
+const PAGE_ENTRIES = 500;
+const ADD_TO_TOTALS = `INSERT INTO totals VALUES (new.payer, new.state, 1, new.bytes)
+  ON CONFLICT DO UPDATE SET files = files + 1, bytes = bytes + new.bytes;`;
+const TAKE_FROM_TOTALS =
+  "UPDATE totals SET files = files - 1, bytes = bytes - old.bytes WHERE payer = old.payer AND state = old.state;";
+/** An erased document has one row with an empty root. Held and erased rows have a serial, by which backups continue. */
+const SCHEMA = `
+  CREATE TABLE meta (chainId TEXT, epoch TEXT);
+  CREATE TABLE cursors (organisation TEXT PRIMARY KEY, change INTEGER) WITHOUT ROWID;
+  CREATE TABLE files (id TEXT, root TEXT, bytes INTEGER, payer TEXT, state TEXT, serial INTEGER,
+    tries INTEGER DEFAULT 0, dueAt INTEGER DEFAULT 0, PRIMARY KEY (id, root)) WITHOUT ROWID;
+  CREATE INDEX due ON files (payer, dueAt) WHERE serial IS NULL;
+  CREATE INDEX settled ON files (serial) WHERE serial IS NOT NULL;
+  CREATE TABLE totals (payer TEXT, state TEXT, files INTEGER, bytes INTEGER, PRIMARY KEY (payer, state)) WITHOUT ROWID;
+  CREATE TRIGGER added AFTER INSERT ON files BEGIN ${ADD_TO_TOTALS} END;
+  CREATE TRIGGER changed AFTER UPDATE OF state ON files BEGIN ${TAKE_FROM_TOTALS} ${ADD_TO_TOTALS} END;
+  CREATE TRIGGER removed AFTER DELETE ON files BEGIN ${TAKE_FROM_TOTALS} END;`;
+
+export interface Total {
+  readonly payer: string;
+  readonly state: FileState | "erased";
+  readonly files: number;
+  readonly bytes: number;
+}
+
+/** What was stored or erased after a cursor. The cursors of one index have the same epoch. */
+export interface SettledPage {
+  readonly epoch: string;
+  readonly entries: readonly (DocumentFile | { readonly id: string; readonly erased: true })[];
+  readonly cursor: number;
+  readonly isLast: boolean;
+}
+
+export class FileIndex {
+  /** Why the index has failed. It then reads as empty and takes no writes, so that the chain goes on without it. */
+  fault: string | undefined;
+  readonly #folder: string;
+  readonly #chainId: string;
+  readonly #isWriter: boolean;
+  readonly #statements = new Map<string, Database.Statement>();
+  #connection: Connection | undefined;
+
+  constructor(folder: string, chainId: string, mode: "read" | "write") {
+    this.#folder = folder;
+    this.#chainId = chainId;
+    this.#isWriter = mode === "write";
+    if (!existsSync(locateIndex(folder))) return;
+    try {
+      this.#connection = this.#connect();
+      if (this.#prepare("SELECT chainId FROM meta").pluck().get() !== chainId) this.#discard();
+      else if (this.#isWriter)
+        this.#run("UPDATE files INDEXED BY due SET dueAt = 0 WHERE serial IS NULL AND dueAt > 0");
+    } catch {
+      this.#discard();
+    }
+  }
+
+  close(): void {
+    this.#connection?.close();
+    this.#connection = undefined;
+    this.#statements.clear();
+  }
+
+  readCursors(organisations: readonly string[]): Map<string, number> {
+    const rows = this.#select<{ organisation: string; change: number }>("SELECT * FROM cursors");
+    const cursors = new Map(rows.map(({ organisation, change }) => [organisation, change]));
+    return new Map(organisations.map((name) => [name, cursors.get(name) ?? 0]));
+  }
+
+  findFile(id: string, root: string): { readonly state: FileState; readonly bytes: number } | undefined {
+    return this.#select<{ state: FileState; bytes: number }>(
+      "SELECT state, bytes FROM files WHERE id = ? AND root = ?",
+      id,
+      root,
+    )[0];
+  }
+
+  isErased(id: string): boolean {
+    return this.findFile(id, "") !== undefined;
+  }
+
+  listTotals(): Total[] {
+    return this.#select("SELECT * FROM totals WHERE files > 0");
+  }
+
+  listDue(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[] {
+    const where = "serial IS NULL AND payer = ? AND dueAt <= ?";
+    return this.#select(
+      `SELECT id, root, bytes, payer, tries FROM files WHERE ${where} ORDER BY dueAt LIMIT ?`,
+      payer,
+      time,
+      limit,
+    );
+  }
+
+  listSettled(after: number): SettledPage {
+    const sql = "SELECT id, root, bytes, serial FROM files WHERE serial > ? ORDER BY serial LIMIT ?";
+    const rows = this.#select<DocumentFile & { serial: number }>(sql, after, PAGE_ENTRIES);
+    const epoch = this.#select<{ epoch: string }>("SELECT epoch FROM meta")[0]?.epoch ?? "";
+    if (this.fault !== undefined) throw new Error(this.fault);
+    const entries = rows.map(({ id, root, bytes }) =>
+      root === "" ? { id, erased: true as const } : { id, root, bytes },
+    );
+    return { epoch, entries, cursor: rows.at(-1)?.serial ?? after, isLast: rows.length < PAGE_ENTRIES };
+  }
+
+  /** Records a step of a feed in one transaction. */
+  apply(
+    organisation: string,
+    cursor: number,
+    files: readonly (StoredFile & { readonly isHeld: boolean })[],
+    erased: readonly string[],
+  ): void {
+    const insert =
+      "INSERT INTO files (id, root, bytes, payer, state, serial) VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING";
+    this.#write(() => {
+      for (const { id, root, bytes, payer, isHeld } of files)
+        this.#run(insert, id, root, bytes, payer, isHeld ? "held" : "fetching", isHeld ? this.#takeSerial() : null);
+      for (const id of erased) {
+        this.#run(insert, id, "", 0, "", "erased", this.#takeSerial());
+        this.#run("DELETE FROM files WHERE id = ? AND root > ''", id);
+      }
+      this.#run("REPLACE INTO cursors VALUES (?, ?)", organisation, cursor);
+    });
+  }
+
+  /** Changes the state of a known file. A time for the next try also counts a try. */
+  setState({ id, root }: DocumentFile, state: FileState, dueAt = 0): void {
+    const sql =
+      "UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = iif(?, tries + 1, 0) WHERE id = ? AND root = ?";
+    this.#write(() => this.#run(sql, state, state === "held" ? this.#takeSerial() : null, dueAt, dueAt, id, root));
+  }
+
+  /** Has the files of a document tried again at once, if the node has given up on them. */
+  makeDue(id: string): void {
+    this.#write(() => this.#run("UPDATE files SET dueAt = 0 WHERE id = ? AND state IN ('missing', 'overQuota')", id));
+  }
+
+  /** Serials follow the clock, so an index that has lost its last writes gives none out again that a backup has passed. */
+  #takeSerial(): number {
+    const last = this.#prepare("SELECT max(serial) FROM files WHERE serial IS NOT NULL").pluck().get();
+    return Math.max(Number(last) + 1, Date.now() * 1_000);
+  }
+
+  #connect(): Connection {
+    const file = locateIndex(this.#folder);
+    return this.#isWriter
+      ? openWriter(file, { durable: false, pageBytes: 4_096, cacheBytes: CACHE_BYTES })
+      : openReader(file, CACHE_BYTES);
+  }
+
+  #create(): Connection {
+    try {
+      this.#connection = this.#connect();
+      this.#connection.exec(SCHEMA);
+      this.#run("INSERT INTO meta VALUES (?, ?)", this.#chainId, randomUUID());
+      return this.#connection;
+    } catch (error) {
+      this.#discard();
+      throw error;
+    }
+  }
+
+  #discard(): void {
+    this.close();
+    if (this.#isWriter) removeIndex(this.#folder);
+  }
+
+  #fail(error: unknown): void {
+    this.fault = `${locateIndex(this.#folder)} is damaged (${messageOf(error)}), and the next start builds it again`;
+    this.#discard();
+  }
+
+  #write(change: () => void): void {
+    if (this.fault !== undefined) throw new Error(this.fault);
+    const connection = this.#connection ?? this.#create();
+    try {
+      connection.transaction(change)();
+      checkpointWhenDue(connection, CHECKPOINT_PAGES, true);
+    } catch (error) {
+      if (error instanceof Database.SqliteError && error.code.startsWith("SQLITE_CORRUPT")) this.#fail(error);
+      throw error;
+    }
+  }
+
+  #select<Row>(sql: string, ...values: unknown[]): Row[] {
+    try {
+      return this.#connection === undefined ? [] : (this.#prepare(sql).all(...values) as Row[]);
+    } catch (error) {
+      this.#fail(error);
+      return [];
+    }
+  }
+
+  #run(sql: string, ...values: unknown[]): void {
+    this.#prepare(sql).run(...values);
+  }
+
+  #prepare(sql: string): Database.Statement {
+    if (!this.#statements.has(sql)) this.#statements.set(sql, this.#connection!.prepare(sql));
+    return this.#statements.get(sql)!;
+  }
+}
+
+/** Whether the feeds are applied up to a change. */
+export function hasApplied(state: DocumentState, cursors: ReadonlyMap<string, number>, last: number): boolean {
+  return [...cursors].every(([name, cursor]) => (state.listChanges(name, cursor, 1)[0]?.change ?? Infinity) > last);
+}
+
+export function removeIndex(folder: string): void {
+  for (const suffix of ["-wal", "-shm", ""]) rmSync(locateIndex(folder) + suffix, { force: true });
+}
+
+function locateIndex(folder: string): string {
+  return join(folder, "index.db");
+}

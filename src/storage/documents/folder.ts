@@ -1,0 +1,29 @@
+/** The few names of private documents that every node loads. Only a holder loads the store. */
+import { join } from "node:path";
+
+/** Names the folder of documents in a node's directory or in a backup. */
+export function locateDocuments(dir: string): string {
+  return join(dir, "documents");
+}
+
+type RefusalCode =
+  | "ACCOUNT_REQUIRED"
+  | "NOT_A_RECIPIENT"
+  | "NOT_A_HOLDER"
+  | "NO_DOCUMENT"
+  | "DOCUMENT_MISSING"
+  | "DOCUMENT_ERASED"
+  | "UPLOAD_INVALID"
+  | "DOCUMENT_QUOTA"
+  | "DOCUMENTS_BEHIND";
+
+/** A client's request is refused. Without a message, the answer has the usual text of the code. */
+export class DocumentRefusal extends Error {
+  override readonly name = "DocumentRefusal";
+  readonly code: RefusalCode;
+
+  constructor(code: RefusalCode, message?: string) {
+    super(message);
+    this.code = code;
+  }
+}

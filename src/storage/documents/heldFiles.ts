@@ -1,0 +1,240 @@
+/**
+ * The encrypted files in the folder of documents, which nodes and backups share (docs/design/storage.md). A file is found by
+ * its document and its root, never by the root alone, so no document can reach another one's file. All functions reject
+ * with the system's error.
+ */
+import { createHash } from "node:crypto";
+import { constants, createReadStream, existsSync, readdirSync } from "node:fs";
+import { mkdir, open, readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { countParts, isPiece } from "../../../chain/documents/pieces.ts";
+import { type FileReference, isDocumentId, PART_BYTES } from "../../../chain/documents/records.ts";
+import { syncDirectoryInBackground } from "../../system/diskSync.ts";
+import { MODES } from "../../system/ownership.ts";
+import { systemCode } from "../../system/systemError.ts";
+
+export interface DocumentFile extends FileReference {
+  readonly id: string;
+}
+
+/** The hashes of a file's parts lie beside it under this suffix, if it has several parts. */
+export const LIST_SUFFIX = ".list";
+const DAMAGED_SUFFIX = ".damaged";
+/** A large file is synced after so many parts, so that a sync of the chain never waits behind much of it. */
+const SYNC_EVERY_PARTS = 16;
+const NEW_FOLDER = { recursive: true, mode: 0o700 };
+
+export class HeldFiles {
+  readonly folder: string;
+  /** The folder of files that are being written. */
+  readonly partial: string;
+
+  constructor(folder: string) {
+    this.folder = folder;
+    this.partial = join(folder, "partial");
+  }
+
+  locate({ id, root }: Omit<DocumentFile, "bytes">): string {
+    if (!isRoot(root)) throw new Error("a file of a document has a malformed root");
+    return join(this.#locateDocument(id), root);
+  }
+
+  #locateDocument(id: string): string {
+    if (!isDocumentId(id)) throw new Error("a document has a malformed id");
+    return join(this.folder, "held", id.slice(-2), id);
+  }
+
+  /** Lists the organisations whose documents can be here, and whose erasures must therefore be followed. */
+  listOrganisations(): string[] {
+    return listNames(join(this.folder, "organisations")).filter(isOrganisation);
+  }
+
+  /** Creates the folder if need be. This comes before the organisation's first file. */
+  async addOrganisation(name: string): Promise<void> {
+    if (!isOrganisation(name)) throw new Error("an organisation has a malformed name");
+    const names = join(this.folder, "organisations");
+    for (const each of [names, join(this.folder, "held")]) await mkdir(each, NEW_FOLDER);
+    await writeFile(join(names, name), "", { mode: MODES.ownerOnly });
+    for (const each of [names, this.folder, dirname(this.folder)]) await syncDirectoryInBackground(each);
+  }
+
+  removeOrganisation(name: string): Promise<void> {
+    return removePath(join(this.folder, "organisations", name));
+  }
+
+  /** Walks the whole folder, which a running node never does. */
+  async *listDocuments(): AsyncGenerator<{ readonly id: string; readonly files: DocumentFile[] }, void, undefined> {
+    const held = join(this.folder, "held");
+    for (const group of listNames(held).filter((name) => name.length === 2))
+      for (const id of listNames(join(held, group)).filter(isDocumentId)) {
+        const files: DocumentFile[] = [];
+        for (const root of listNames(this.#locateDocument(id)).filter(isRoot))
+          files.push({ id, root, bytes: (await stat(this.locate({ id, root }))).size });
+        yield { id, files };
+      }
+  }
+
+  /** Checks only name and length. */
+  async has(file: DocumentFile): Promise<boolean> {
+    return (await stat(this.locate(file)).catch(ignoreLost))?.size === file.bytes;
+  }
+
+  /** Moves a synced file and its list here. */
+  async adopt(file: DocumentFile, from: string): Promise<void> {
+    const path = this.locate(file);
+    await moveFile(file, from, path);
+    await removePath(path + DAMAGED_SUFFIX);
+    await syncDirectoryInBackground(join(this.folder, "held"));
+  }
+
+  /** Stores a file from elsewhere. @returns false if the bytes do not match the root */
+  async copy(file: DocumentFile, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
+    const path = join(this.partial, "copy");
+    await removePath(this.partial);
+    await mkdir(this.partial, NEW_FOLDER);
+    const handle = await open(path, "wx", MODES.ownerOnly);
+    try {
+      const list = await computeList(file, chunks, (chunk) => handle.writeFile(chunk)).finally(() => handle.close());
+      if (list === undefined) return false;
+      await sealFile(file, path, list);
+      await this.adopt(file, path);
+      return true;
+    } finally {
+      await removePath(this.partial);
+    }
+  }
+
+  /** Reads a whole file without checking it. */
+  async *read(file: DocumentFile): AsyncGenerator<Uint8Array, void, undefined> {
+    yield* createReadStream(this.locate(file), { highWaterMark: PART_BYTES });
+  }
+
+  /** Reads a whole file. @returns its list; undefined if the file is damaged or absent */
+  verify(file: DocumentFile): Promise<Uint8Array | undefined> {
+    return computeList(file, this.read(file)).catch(ignoreLost);
+  }
+
+  /** @returns undefined if the piece is damaged or absent */
+  async readPiece(file: DocumentFile, piece: number): Promise<Uint8Array | undefined> {
+    const path = this.locate(file);
+    const list = countParts(file.bytes) > 1 ? await readFile(path + LIST_SUFFIX).catch(ignoreLost) : undefined;
+    if (list !== undefined && !isPiece(file, 0, list)) return undefined;
+    if (piece === 0) return list;
+    const data = await readPart(path, file, piece).catch(ignoreLost);
+    return data !== undefined && isPiece(file, piece, data, list) ? data : undefined;
+  }
+
+  /** Writes a file's list again, or else sets the file aside until a good copy arrives. @returns whether it is intact */
+  async repair(file: DocumentFile): Promise<boolean> {
+    const path = this.locate(file);
+    const list = await this.verify(file);
+    await (list === undefined ? rename(path, path + DAMAGED_SUFFIX).catch(ignoreLost) : sealFile(file, path, list));
+    return list !== undefined;
+  }
+
+  /** Deletes all files of a document. @returns whether there were any */
+  async erase(id: string): Promise<boolean> {
+    const path = this.#locateDocument(id);
+    if (!existsSync(path)) return false;
+    await removePath(path);
+    await syncDirectoryInBackground(dirname(path));
+    return true;
+  }
+}
+
+/** Writes a piece of an unfinished file. Pieces come in any order. */
+export async function writePiece(path: string, piece: number, data: Uint8Array): Promise<void> {
+  await mkdir(dirname(path), NEW_FOLDER);
+  if (piece === 0) return writeFile(path + LIST_SUFFIX, data, { mode: MODES.ownerOnly, flush: true });
+  const handle = await open(path, constants.O_WRONLY | constants.O_CREAT, MODES.ownerOnly);
+  try {
+    for (let at = 0; at < data.length;)
+      at += (await handle.write(data, at, data.length - at, (piece - 1) * PART_BYTES + at)).bytesWritten;
+    if (piece % SYNC_EVERY_PARTS === 0) await handle.datasync();
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Syncs a file whose parts are written. @param list its piece 0, unless that is written too */
+export async function sealFile(file: FileReference, path: string, list?: Uint8Array): Promise<void> {
+  if (list !== undefined && countParts(file.bytes) > 1) await writePiece(path, 0, list);
+  const handle = await open(path, "r+");
+  try {
+    if ((await handle.stat()).size !== file.bytes) throw new Error(`${path} is incomplete`);
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Moves a file with its list, and syncs the new name and that of its folder. A lost list is computed when it is read. */
+export async function moveFile(file: FileReference, from: string, to: string): Promise<void> {
+  await mkdir(dirname(to), NEW_FOLDER);
+  if (countParts(file.bytes) > 1) await rename(from + LIST_SUFFIX, to + LIST_SUFFIX).catch(ignoreLost);
+  await rename(from, to);
+  for (const each of [dirname(to), dirname(dirname(to))]) await syncDirectoryInBackground(each);
+}
+
+export async function removeWithList(path: string): Promise<void> {
+  for (const each of [path + LIST_SUFFIX, path]) await removePath(each);
+}
+
+export function removePath(path: string): Promise<void> {
+  return rm(path, { recursive: true, force: true });
+}
+
+export function listNames(folder: string): string[] {
+  return existsSync(folder) ? readdirSync(folder).sort() : [];
+}
+
+async function readPart(path: string, { bytes }: FileReference, part: number): Promise<Uint8Array> {
+  const at = (part - 1) * PART_BYTES;
+  const data = Buffer.allocUnsafeSlow(Math.min(PART_BYTES, bytes - at));
+  const handle = await open(path, "r");
+  try {
+    return data.subarray(0, (await handle.read(data, 0, data.length, at)).bytesRead);
+  } finally {
+    await handle.close();
+  }
+}
+
+/** @returns the hashes of the parts; undefined if they are not those of the file */
+async function computeList(
+  file: FileReference,
+  chunks: AsyncIterable<Uint8Array>,
+  onChunk?: (chunk: Uint8Array) => Promise<void>,
+): Promise<Uint8Array | undefined> {
+  const hashes: Buffer[] = [];
+  let hash = createHash("sha256");
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    if (bytes + chunk.length > file.bytes) return undefined;
+    await onChunk?.(chunk);
+    for (let at = 0; at < chunk.length;) {
+      const slice = chunk.subarray(at, at + PART_BYTES - (bytes % PART_BYTES));
+      hash.update(slice);
+      at += slice.length;
+      bytes += slice.length;
+      if (bytes % PART_BYTES !== 0 && bytes < file.bytes) continue;
+      hashes.push(hash.digest());
+      hash = createHash("sha256");
+    }
+  }
+  const list = Buffer.concat(hashes);
+  return isPiece(file, 0, list) ? list : undefined;
+}
+
+/** Other errors, such as a lack of descriptors, say nothing about the file. */
+function ignoreLost(error: unknown): undefined {
+  if (systemCode(error) === "ENOENT" || systemCode(error) === "EIO") return undefined;
+  throw error;
+}
+
+function isRoot(name: string): boolean {
+  return /^[0-9a-f]{64}$/.test(name);
+}
+
+function isOrganisation(name: string): boolean {
+  return /^[a-z0-9-]{1,40}$/.test(name);
+}

@@ -1,0 +1,180 @@
+/** Files that clients upload, until an operation names them or they expire. The store orders the calls for one name or id. */
+import { stat } from "node:fs/promises";
+import { join } from "node:path";
+import { addCount } from "../../../base/counts.ts";
+import { HASH_BYTES, sha256Into } from "../../../base/hash.ts";
+import { countParts, isPiece } from "../../../chain/documents/pieces.ts";
+import { BODY_MAX_BYTES, PART_BYTES } from "../../../chain/documents/records.ts";
+import { syncDirectoryInBackground } from "../../system/diskSync.ts";
+import { DocumentRefusal } from "./folder.ts";
+import {
+  type DocumentFile,
+  type HeldFiles,
+  LIST_SUFFIX,
+  listNames,
+  moveFile,
+  removePath,
+  removeWithList,
+  sealFile,
+  writePiece,
+} from "./heldFiles.ts";
+
+/** A finished upload outlasts by a day a request that waits for approvals for the default week. */
+export const UPLOAD_LIFETIME_MS = 8 * 86_400_000;
+const IDLE_MS = 600_000;
+/** Most finished files of one organisation. A document has two, and an account can have 10,000 waiting requests. */
+const WAITING_MAX = 50_000;
+const UNFINISHED_MAX = 256;
+const PARTS_MAX = countParts(BODY_MAX_BYTES);
+
+interface Unfinished {
+  readonly organisation: string;
+  readonly list: Uint8Array;
+  readonly lengths: Uint32Array;
+  /** The end of the highest part. */
+  bytes: number;
+  expiresAt: number;
+}
+
+export interface Upload extends DocumentFile {
+  readonly organisation: string;
+  readonly expiresAt: number;
+}
+
+export class Uploads {
+  readonly #files: HeldFiles;
+  readonly #folder: string;
+  readonly #quotaBytes: number;
+  readonly #unfinished = new Map<string, Unfinished>();
+  /** Finished uploads by the id of their document. */
+  readonly #waiting = new Map<string, Upload[]>();
+  /** What each organisation uses. */
+  readonly #used = {
+    bytes: new Map<string, number>(),
+    waiting: new Map<string, number>(),
+    unfinished: new Map<string, number>(),
+  };
+
+  constructor(files: HeldFiles, quotaBytes: number) {
+    this.#files = files;
+    this.#folder = join(files.folder, "uploads");
+    this.#quotaBytes = quotaBytes;
+  }
+
+  async load(): Promise<void> {
+    const names = new Set(listNames(this.#folder));
+    const found: Upload[] = [];
+    for (const name of names) {
+      const path = join(this.#folder, name);
+      if (name.endsWith(LIST_SUFFIX) && !names.has(name.slice(0, -LIST_SUFFIX.length))) await removePath(path);
+      const [id = "", organisation = "", root, suffix] = name.split(".");
+      if (root === undefined || suffix !== undefined) continue;
+      const { size, mtimeMs } = await stat(path);
+      found.push({ id, organisation, root, bytes: size, expiresAt: Math.ceil(mtimeMs) + UPLOAD_LIFETIME_MS });
+    }
+    for (const upload of found) this.#add(upload);
+  }
+
+  async writePart(organisation: string, name: string, part: number, data: Uint8Array): Promise<void> {
+    const growth = Math.max(0, (part - 1) * PART_BYTES + data.length - (this.#unfinished.get(name)?.bytes ?? 0));
+    if ((this.#used.bytes.get(organisation) ?? 0) + growth > this.#quotaBytes) {
+      const why = `the uploads of ${organisation} that no operation has attached would exceed ${this.#quotaBytes} bytes`;
+      throw new DocumentRefusal("DOCUMENT_QUOTA", `${why}; attach them, or raise documents.quotaBytes`);
+    }
+    const upload = this.#unfinished.get(name) ?? this.#begin(organisation, name);
+    upload.bytes += growth;
+    upload.expiresAt = Date.now() + IDLE_MS;
+    addCount(this.#used.bytes, upload.organisation, growth);
+    upload.lengths[part - 1] = 0;
+    await writePiece(join(this.#files.partial, name), part, data);
+    upload.lengths[part - 1] = data.length;
+    sha256Into(data, upload.list, (part - 1) * HASH_BYTES);
+  }
+
+  #begin(organisation: string, name: string): Unfinished {
+    for (const [kind, most] of [
+      ["unfinished", UNFINISHED_MAX],
+      ["waiting", WAITING_MAX],
+    ] as const)
+      if ((this.#used[kind].get(organisation) ?? 0) >= most)
+        throw new DocumentRefusal("DOCUMENT_QUOTA", `${organisation} has ${most} ${kind} uploads; try again later`);
+    const list = new Uint8Array(PARTS_MAX * HASH_BYTES);
+    const upload = { organisation, list, lengths: new Uint32Array(PARTS_MAX), bytes: 0, expiresAt: 0 };
+    this.#unfinished.set(name, upload);
+    addCount(this.#used.unfinished, organisation, 1);
+    return upload;
+  }
+
+  /** Checks and syncs an upload, which then waits for its operation. */
+  async finish(name: string, file: DocumentFile): Promise<Upload> {
+    const unfinished = this.#unfinished.get(name);
+    if (unfinished === undefined)
+      throw new DocumentRefusal(
+        "UPLOAD_INVALID",
+        "this upload is unknown, perhaps after a restart; upload the file again",
+      );
+    const { organisation, lengths, bytes } = unfinished;
+    const parts = countParts(file.bytes);
+    const list = unfinished.list.subarray(0, parts * HASH_BYTES);
+    const isWhole = lengths
+      .subarray(0, parts)
+      .every((length, at) => length === Math.min(PART_BYTES, bytes - at * PART_BYTES));
+    if (bytes !== file.bytes || !isWhole || !isPiece(file, 0, list))
+      throw new DocumentRefusal(
+        "UPLOAD_INVALID",
+        "the parts do not match the root and the length; upload the file again",
+      );
+    const upload = { ...file, organisation, expiresAt: Date.now() + UPLOAD_LIFETIME_MS };
+    const path = join(this.#files.partial, name);
+    await sealFile(file, path, list);
+    await moveFile(file, path, this.locate(upload));
+    this.#add(upload);
+    return upload;
+  }
+
+  async dropUnfinished(name: string): Promise<void> {
+    const upload = this.#unfinished.get(name);
+    if (upload === undefined) return;
+    await removeWithList(join(this.#files.partial, name));
+    this.#unfinished.delete(name);
+    addCount(this.#used.unfinished, upload.organisation, -1);
+    addCount(this.#used.bytes, upload.organisation, -upload.bytes);
+  }
+
+  find({ id, root, bytes }: DocumentFile): Upload | undefined {
+    return this.#waiting.get(id)?.find((each) => each.root === root && each.bytes === bytes);
+  }
+
+  locate({ id, organisation, root }: Upload): string {
+    return join(this.#folder, `${id}.${organisation}.${root}`);
+  }
+
+  listIdle(time: number): string[] {
+    return [...this.#unfinished].flatMap(([name, { expiresAt }]) => (expiresAt <= time ? name : []));
+  }
+
+  /** Lists the documents that have such an upload. */
+  listIds(isChosen: (upload: Upload) => boolean): string[] {
+    return [...this.#waiting.keys()].filter((id) => this.#waiting.get(id)!.some(isChosen));
+  }
+
+  async drop(id: string, isChosen: (upload: Upload) => boolean = () => true): Promise<void> {
+    const { true: chosen, false: kept } = Object.groupBy(this.#waiting.get(id) ?? [], (each) => `${isChosen(each)}`);
+    if (chosen === undefined) return;
+    for (const upload of chosen) await removeWithList(this.locate(upload));
+    await syncDirectoryInBackground(this.#folder);
+    for (const upload of chosen) this.#count(upload, -1);
+    if (kept === undefined) this.#waiting.delete(id);
+    else this.#waiting.set(id, kept);
+  }
+
+  #add(upload: Upload): void {
+    this.#waiting.set(upload.id, [...(this.#waiting.get(upload.id) ?? []), upload]);
+    this.#count(upload, 1);
+  }
+
+  #count({ organisation, bytes }: Upload, sign: 1 | -1): void {
+    addCount(this.#used.waiting, organisation, sign);
+    addCount(this.#used.bytes, organisation, sign * bytes);
+  }
+}
