@@ -127,7 +127,7 @@ export class DocumentService {
       if (tries === FEED_WAIT.tries) throw new DocumentRefusal("DOCUMENTS_BEHIND");
       await sleep(FEED_WAIT.ms);
     }
-    return { ...this.#store.index.listSettled(after), organisations: [...cursors.keys()] };
+    return { ...this.#store.index.listSettled(after), organisations: [...this.#store.organisations] };
   }
 
   downloadForBackup(id: string, root: string): Promise<Download> {

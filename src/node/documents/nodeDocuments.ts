@@ -104,7 +104,7 @@ export class NodeDocuments {
   }
 
   readStatus(): NodeStatus["documents"] {
-    if (!this.#options.config.documents?.organisations.length && this.store.readCursors().size === 0) return undefined;
+    if (!this.#options.config.documents?.organisations.length && this.store.organisations.size === 0) return undefined;
     const totals = this.store.index.listTotals();
     const sum = (state: FileState, field: "files" | "bytes" = "files"): number =>
       totals.reduce((total, each) => total + (each.state === state ? each[field] : 0), 0);
@@ -122,7 +122,7 @@ export class NodeDocuments {
 
   readHealth(): HealthFacts["documents"] {
     const { holdsFor } = this.#host.view();
-    const names = new Set([...this.replicaStart.organisations, ...this.store.readCursors().keys()]);
+    const names = new Set([...this.replicaStart.organisations, ...this.store.organisations]);
     const unserved = [...names].filter((name) => name !== "*" && !holdsFor.includes(name));
     return { unserved, fault: this.store.index.fault ?? this.#findRecentFault() };
   }

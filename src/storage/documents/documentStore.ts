@@ -37,6 +37,8 @@ export class DocumentStore implements DocumentIndex {
   readonly hasRoom: StoreOptions["hasRoom"];
   /** Number of documents whose files were deleted since the start. */
   erasedCount = 0;
+  /** The organisations whose files can be on the disk. */
+  readonly organisations: Set<string>;
   readonly #onDamaged: StoreOptions["onDamaged"];
   readonly #files: HeldFiles;
   readonly #uploads: Uploads;
@@ -52,7 +54,8 @@ export class DocumentStore implements DocumentIndex {
     this.#files = new HeldFiles(folder);
     this.#uploads = new Uploads(this.#files, quotaBytes);
     this.index = new FileIndex(folder, chainId, "write");
-    this.#cursors = this.index.readCursors(this.#files.listOrganisations());
+    this.organisations = new Set(this.#files.listOrganisations());
+    this.#cursors = this.index.readCursors([...this.organisations]);
   }
 
   async close(): Promise<void> {
@@ -149,6 +152,8 @@ export class DocumentStore implements DocumentIndex {
   }
 
   async #apply({ organisation, cursor, files, erased }: Extract<DocumentTask, { kind: "apply" }>): Promise<void> {
+    // An empty feed leaves no trace, so a chain without documents gets no folder for them.
+    if (cursor === 0) return void this.#cursors.set(organisation, 0);
     await this.#follow(organisation);
     const partial = erased.length === 0 ? [] : listNames(this.#files.partial);
     for (const id of erased) {
@@ -205,8 +210,9 @@ export class DocumentStore implements DocumentIndex {
   }
 
   async #follow(organisation: string): Promise<void> {
-    if (this.#cursors.has(organisation)) return;
+    if (this.organisations.has(organisation)) return;
     await this.#files.addOrganisation(organisation);
+    this.organisations.add(organisation);
     if (!this.#cursors.has(organisation)) this.#cursors.set(organisation, 0);
   }
 

@@ -143,7 +143,7 @@ export class FileIndex {
   /** Changes the state of a known file. A time for the next try also counts a try. */
   setState({ id, root }: DocumentFile, state: FileState, dueAt = 0): void {
     const sql =
-      "UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = iif(?, tries + 1, 0) WHERE id = ? AND root = ?";
+      "UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = tries + (? > 0) WHERE id = ? AND root = ?";
     this.#write(() => this.#run(sql, state, state === "held" ? this.#takeSerial() : null, dueAt, dueAt, id, root));
   }
 
