@@ -172,6 +172,13 @@ groups:
           summary: "{{ $labels.instance }} has skipped blocks that it should keep"
           action: cairn status names them. Save them from another node before it prunes them.
 
+      - alert: CairnDocumentsFault
+        expr: cairn_problem{code="DOCUMENTS_FAULT"} == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot store or erase private documents"
+          action: cairn status has the reason. Repair the disk, and restart the node.
+
       - alert: CairnProposalAwaits
         expr: cairn_consensus_proposals_awaiting > 0
         for: 5m

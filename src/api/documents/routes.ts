@@ -215,7 +215,7 @@ export const documentBackupRoute = route({
     cursor: 1,
     isLast: true,
   },
-  errors: ["NOT_A_HOLDER", "DOCUMENTS_BEHIND"],
+  errors: ["FOREIGN_ORIGIN", "NOT_A_HOLDER", "DOCUMENTS_BEHIND"],
 });
 
 export const documentBackupFileRoute = route({
@@ -228,5 +228,5 @@ export const documentBackupFileRoute = route({
   summary: "An encrypted file of a document, for a backup",
   description: NEEDS_TOKEN,
   params: fileParams,
-  errors: ["NOT_A_HOLDER", "DOCUMENTS_BEHIND", "NO_DOCUMENT", "DOCUMENT_MISSING", "DOCUMENT_ERASED"],
+  errors: ["FOREIGN_ORIGIN", "NOT_A_HOLDER", "DOCUMENTS_BEHIND", "NO_DOCUMENT", "DOCUMENT_MISSING", "DOCUMENT_ERASED"],
 });

@@ -32,7 +32,7 @@ const SCHEMA = `
   CREATE TRIGGER changed AFTER UPDATE OF state ON files BEGIN ${TAKE_FROM_TOTALS} ${ADD_TO_TOTALS} END;
   CREATE TRIGGER removed AFTER DELETE ON files BEGIN ${TAKE_FROM_TOTALS} END;`;
 
-export interface Total {
+interface Total {
   readonly payer: string;
   readonly state: FileState | "erased";
   readonly files: number;
@@ -55,6 +55,8 @@ export class FileIndex {
   readonly #isWriter: boolean;
   readonly #statements = new Map<string, Database.Statement>();
   #connection: Connection | undefined;
+  /** The replica polls the totals, so they are kept until the next write. */
+  #totals: readonly Total[] | undefined;
 
   constructor(folder: string, chainId: string, mode: "read" | "write") {
     this.#folder = folder;
@@ -74,6 +76,7 @@ export class FileIndex {
   close(): void {
     this.#connection?.close();
     this.#connection = undefined;
+    this.#totals = undefined;
     this.#statements.clear();
   }
 
@@ -95,8 +98,8 @@ export class FileIndex {
     return this.findFile(id, "") !== undefined;
   }
 
-  listTotals(): Total[] {
-    return this.#select("SELECT * FROM totals WHERE files > 0");
+  listTotals(): readonly Total[] {
+    return (this.#totals ??= this.#select<Total>("SELECT * FROM totals WHERE files > 0"));
   }
 
   listDue(payer: string, time: number, limit: number): (StoredFile & { readonly tries: number })[] {
@@ -142,8 +145,7 @@ export class FileIndex {
 
   /** Changes the state of a known file. A time for the next try also counts a try. */
   setState({ id, root }: DocumentFile, state: FileState, dueAt = 0): void {
-    const sql =
-      "UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = tries + (? > 0) WHERE id = ? AND root = ?";
+    const sql = "UPDATE files SET state = ?, serial = ?, dueAt = ?, tries = tries + (? > 0) WHERE id = ? AND root = ?";
     this.#write(() => this.#run(sql, state, state === "held" ? this.#takeSerial() : null, dueAt, dueAt, id, root));
   }
 
@@ -190,6 +192,7 @@ export class FileIndex {
   #write(change: () => void): void {
     if (this.fault !== undefined) throw new Error(this.fault);
     const connection = this.#connection ?? this.#create();
+    this.#totals = undefined;
     try {
       connection.transaction(change)();
       checkpointWhenDue(connection, CHECKPOINT_PAGES, true);

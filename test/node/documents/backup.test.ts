@@ -1,0 +1,81 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { checkDocuments, resetDocumentCursor, saveDocuments } from "../../../src/backup/backupDocuments.ts";
+import { openDocumentSource } from "../../../src/backup/documentSource.ts";
+import { apply, findCopies, hold, makeFolder, makeSample, openStore } from "./fixture.ts";
+
+const EMPTY_STATE = { get: () => undefined, range: () => [] } as never;
+
+async function backUp(dir: string, folder: string, documents = openDocumentSource(dir, "chain", EMPTY_STATE, false)) {
+  const run = { source: { name: "node", documents }, folder, problems: [], repaired: [], onProgress: () => undefined };
+  return { ...(await saveDocuments(run as never)), problems: run.problems.join("\n") };
+}
+
+async function makeBackup() {
+  const [dir, folder] = [makeFolder(), makeFolder()];
+  const store = openStore(dir);
+  const sample = await hold(store);
+  expect(await backUp(dir, folder)).toEqual({ files: 1, bytes: sample.data.length, erased: 0, problems: "" });
+  return { dir, folder, store, sample };
+}
+
+test("A node that has lost its disk drops from a backup only what is erased", async () => {
+  const { folder, sample } = await makeBackup();
+  const dir = makeFolder();
+  expect((await backUp(dir, folder)).problems).toContain("documents of north, whose erasures node does not follow");
+  const store = openStore(dir);
+  await apply(store, [sample]);
+  expect(await backUp(dir, folder)).toMatchObject({ erased: 0, problems: "" });
+  expect(findCopies(folder, sample)).toEqual([sample.path]);
+  await apply(store, [], [sample]);
+  expect(await backUp(dir, folder)).toMatchObject({ erased: 1, problems: "" });
+  expect(findCopies(folder, sample)).toEqual([]);
+});
+
+test("A damaged file of the node fails the run, delays no erasure, and is tried again", async () => {
+  const { dir, folder, store, sample } = await makeBackup();
+  const damaged = await hold(store, makeSample(100));
+  writeFileSync(join(dir, damaged.path), Buffer.alloc(100));
+  await apply(store, [], [sample]);
+  expect(await backUp(dir, folder)).toMatchObject({
+    files: 0,
+    erased: 1,
+    problems: expect.stringContaining(damaged.id),
+  });
+  writeFileSync(join(dir, damaged.path), damaged.data);
+  expect(await backUp(dir, folder)).toMatchObject({ files: 1, problems: "" });
+});
+
+test("A document that is erased while it is copied does not fail the run", async () => {
+  const { dir, store, sample } = await makeBackup();
+  const source = openDocumentSource(dir, "chain", EMPTY_STATE, false);
+  const read = async function* () {
+    await apply(store, [], [sample]);
+    yield* source.read(sample.file);
+  };
+  expect(await backUp(dir, makeFolder(), { ...source, read })).toMatchObject({ files: 0, problems: "" });
+});
+
+test("A directory whose state cannot show that all erasures are applied is no source of documents", async () => {
+  const { dir, folder } = await makeBackup();
+  expect((await backUp(dir, folder, openDocumentSource(dir, "chain", undefined, false))).problems).toContain(
+    "erasures",
+  );
+});
+
+test("A check finds a damaged file of the backup, a restore leaves it out, and a full run repairs it", async () => {
+  const { dir, folder, sample } = await makeBackup();
+  const restored = makeFolder();
+  writeFileSync(join(folder, sample.path), sample.parts[0]);
+  for (const target of [undefined, restored])
+    expect(await checkDocuments(folder, target, () => undefined)).toMatchObject({
+      damaged: [join(folder, sample.path)],
+    });
+  expect(findCopies(restored, sample)).toEqual([]);
+  expect(await backUp(dir, folder)).toMatchObject({ files: 0 });
+  await resetDocumentCursor(folder);
+  expect(await backUp(dir, folder)).toMatchObject({ files: 1 });
+  expect(await checkDocuments(folder, restored, () => undefined)).toMatchObject({ files: 1, damaged: [] });
+  expect(findCopies(restored, sample)).toEqual([sample.path]);
+});

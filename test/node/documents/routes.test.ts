@@ -1,0 +1,145 @@
+import { expect, onTestFinished, test } from "vitest";
+import { utf8 } from "../../../base/bytes.ts";
+import { signingDigest } from "../../../chain/block/signing.ts";
+import { generateNodeKey } from "../../../src/directory/keys.ts";
+import { makeHttpApp } from "../../../src/http/server.ts";
+import { DocumentService } from "../../../src/node/documents/documentService.ts";
+import { SILENT } from "../../../src/system/logging.ts";
+import { FakeNode, NOW } from "../../http/fakeNode.ts";
+import { findCopies, hold, makeFolder, makeSample, openStore } from "./fixture.ts";
+
+const [SELF, CHAIN] = ["1".repeat(64), "2".repeat(64)];
+const ORIGIN = "https://app.example.org";
+/** The node holds for north and west. It has not agreed to south, and east has not named it. */
+const KEYS = Object.fromEntries(["north", "west", "south", "east", "nobody"].map((name) => [name, generateNodeKey()]));
+
+function sign(who: string, scope: string, { node = SELF, expires = NOW + 1_000 } = {}): string {
+  const signature = KEYS[who].sign(signingDigest("documentAccess", CHAIN, utf8(`${node} ${scope} ${expires}`)));
+  return `${KEYS[who].publicKey}.${expires}.${Buffer.from(signature).toString("base64url")}`;
+}
+
+async function serveDocument(token?: string) {
+  const dir = makeFolder();
+  const store = openStore(dir);
+  const sample = await hold(store, makeSample(undefined, "n".repeat(40)));
+  const record = {
+    files: [sample.file],
+    recipients: ["north", "south", "east"].map((organisation) => ({ organisation, file: 0 })),
+  };
+  const state = {
+    findRecord: (id: string) => (id === sample.id ? record : undefined),
+    findOrganisation: (key: string) =>
+      Object.keys(KEYS).find((name) => name !== "nobody" && KEYS[name].publicKey === key),
+    listNodes: (name: string) => (name === "east" ? [] : [SELF]),
+    listChanges: (name: string, after: number) =>
+      name === "north" && after === 0 ? [{ change: 1, id: sample.id }] : [],
+    readLastChange: () => 1,
+  };
+  const view = {
+    isCurrent: true,
+    isDrained: true,
+    hasQuorum: true,
+    holdsFor: ["north", "west"],
+    readState: () => state as never,
+  };
+  const service = new DocumentService(store, {
+    self: SELF,
+    chainId: CHAIN,
+    organisations: ["north", "west", "east"],
+    view: () => view,
+    now: () => NOW,
+    linearizable: async () => (view.hasQuorum ? "readable" : "noLeader"),
+    findCopies: async () => [],
+  });
+  const app = await makeHttpApp(Object.assign(new FakeNode(), { documents: () => service }), {
+    token,
+    origins: [ORIGIN],
+    log: SILENT,
+  });
+  onTestFinished(() => app.close());
+  const ask = (path: string, account: string, payload?: object) => {
+    const headers = {
+      "cairn-account": account,
+      origin: ORIGIN,
+      ...(Buffer.isBuffer(payload) && { "content-type": "application/octet-stream" }),
+    };
+    return app.inject({ method: payload ? "POST" : "GET", url: `/v1/documents${path}`, headers, payload });
+  };
+  return { ...sample, dir, app, ask, record, view, service, fileUrl: `/${sample.id}/files/${sample.file.root}` };
+}
+
+test("A node serves a document only for a fresh signature of a recipient's account, made for this node and document", async () => {
+  const { ask, id, fileUrl, data, parts } = await serveDocument();
+  const { rawPayload, headers } = await ask(fileUrl, sign("north", id));
+  expect([rawPayload.equals(data), headers["cache-control"]]).toEqual([true, "no-store"]);
+  expect((await ask(`${fileUrl}?from=2`, sign("north", id))).rawPayload).toEqual(parts[1]);
+  expect((await ask("", sign("north", "list"))).json()).toMatchObject({
+    documents: [{ id, state: "held" }],
+    next: null,
+  });
+  expect((await ask("?state=missing", sign("north", "list"))).json().documents).toEqual([]);
+  for (const [account, code] of [
+    ["", "ACCOUNT_REQUIRED"],
+    [sign("north", "list"), "ACCOUNT_REQUIRED"],
+    [sign("north", id, { node: CHAIN }), "ACCOUNT_REQUIRED"],
+    [sign("north", id, { expires: NOW - 1 }), "ACCOUNT_REQUIRED"],
+    [sign("north", id, { expires: NOW + 300_001 }), "ACCOUNT_REQUIRED"],
+    [sign("nobody", id), "ACCOUNT_REQUIRED"],
+    [sign("west", id), "NOT_A_RECIPIENT"],
+    [sign("south", id), "NOT_A_HOLDER"],
+  ])
+    for (const path of [fileUrl, `/${id}`]) expect((await ask(path, account)).body).toContain(`"${code}"`);
+});
+
+test("A node that is no holder names only the step that is lacking", async () => {
+  const { ask } = await serveDocument();
+  const listSteps = async (who: string) =>
+    (await ask("", sign(who, "list"))).body.match(/documents\.organisations|setDocumentNodes/g);
+  expect([await listSteps("south"), await listSteps("east")]).toEqual([
+    ["documents.organisations"],
+    ["setDocumentNodes"],
+  ]);
+});
+
+test.each(["isCurrent", "hasQuorum"])("A node that may lack an erasure serves nothing: %s is false", async (flag) => {
+  const { ask, id, fileUrl, view } = await serveDocument();
+  view[flag] = false;
+  expect((await ask(fileUrl, sign("north", id))).body).toContain("DOCUMENTS_BEHIND");
+});
+
+test("An erasure ends an open download before the file is deleted", async () => {
+  const { service, id, file, record } = await serveDocument();
+  const { parts } = await service.download(sign("north", id), id, file.root, 1);
+  Object.assign(record, { files: [], erased: true });
+  await expect(Array.fromAsync(parts)).rejects.toMatchObject({ code: "DOCUMENT_ERASED" });
+});
+
+test("A listed page uploads, but only under its own new id or that of a document that it receives", async () => {
+  const { ask, id, dir } = await serveDocument();
+  const path = `/uploads/${"a".repeat(32)}`;
+  for (const [target, status] of [
+    [id, 403],
+    [`west-end-${CHAIN}`, 400],
+    ["../../west", 400],
+    [`west-${CHAIN}`, 200],
+  ]) {
+    const sample = makeSample(100);
+    expect((await ask(`${path}/parts/1`, sign("west", "upload"), sample.data)).statusCode).toBe(200);
+    expect((await ask(path, sign("north", "upload"), sample.file)).body).toContain("upload is unknown");
+    expect((await ask(path, sign("west", "upload"), { ...sample.file, id: target })).statusCode).toBe(status);
+    expect(findCopies(dir, sample).filter((each) => each.includes("uploads"))).toHaveLength(Number(status === 200));
+  }
+});
+
+test("The routes for backups need a token even on a node without tokens, and refuse pages", async () => {
+  for (const [token, origin, status] of [
+    [undefined, undefined, 401],
+    ["secret", undefined, 200],
+    ["secret", ORIGIN, 403],
+  ] as const) {
+    const { app, id, file } = await serveDocument(token);
+    const headers = { authorization: "Bearer secret", ...(origin && { origin }) };
+    for (const path of ["", `/${id}/${file.root}`])
+      expect((await app.inject({ url: `/v1/documents/backup${path}`, headers })).statusCode).toBe(status);
+  }
+});

@@ -1,0 +1,184 @@
+import { cpSync, readdirSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { PART_BYTES } from "../../../chain/documents/records.ts";
+import { FILE_OVERHEAD_BYTES } from "../../../consensus/replica/documents/types.ts";
+import type { DocumentStore } from "../../../src/storage/documents/documentStore.ts";
+import { pruneDocuments } from "../../../src/storage/documents/pruneDocuments.ts";
+import { apply, findCopies, hold, makeFolder, makeSample, openStore, type Sample, upload } from "./fixture.ts";
+
+const DAY_MS = 86_400_000;
+const findState = (store: DocumentStore, { id, file }: Sample) => store.findState(id, file.root);
+const refusal = (code: string) => expect.objectContaining({ code });
+
+async function fetchFile(store: DocumentStore, { file, list, parts }: Sample): Promise<void> {
+  for (const [piece, data] of [...[list, ...parts].entries()].reverse())
+    await store.run({ kind: "write", file, piece, data });
+  await store.run({ kind: "finish", file });
+}
+
+test("A store without documents writes nothing", async () => {
+  const dir = makeFolder();
+  const store = openStore(dir);
+  await store.run({ kind: "apply", organisation: "north", cursor: 0, files: [], erased: [] });
+  expect([readdirSync(dir), store.readCursors().get("north")]).toEqual([[], 0]);
+});
+
+test("An upload is held once a record names it, in either order and across a restart", async () => {
+  const [dir, early, late] = [makeFolder(), makeSample(), makeSample(100)];
+  const before = openStore(dir);
+  await upload(before, early);
+  await expect(before.readPiece(early.file, 1)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
+  await before.close();
+  const store = openStore(dir);
+  await apply(store, [early, late]);
+  expect([findState(store, early), store.listPayers(), store.listDue("north", 0, 9)]).toEqual([
+    "held",
+    ["north"],
+    [{ ...late.file, tries: 0 }],
+  ]);
+  await upload(store, late);
+  await store.finishUpload("repeated", late.file);
+  expect([await store.readPiece(early.file, 2), await store.readPiece(late.file, 1)]).toEqual([
+    early.parts[1],
+    late.data,
+  ]);
+  expect([store.listPayers(), store.countBytes("north")]).toEqual([[], PART_BYTES + 200 + 2 * FILE_OVERHEAD_BYTES]);
+  expect(findCopies(dir, early)).toEqual([early.path]);
+});
+
+test("An upload that does not match its root is refused, and leaves nothing", async () => {
+  const [dir, sample] = [makeFolder(), makeSample()];
+  const store = openStore(dir);
+  for (const parts of [[], [sample.parts[0]], [sample.parts[0], Buffer.alloc(100)], [...sample.parts, Buffer.alloc(1)]])
+    await expect(upload(store, { ...sample, parts })).rejects.toEqual(refusal("UPLOAD_INVALID"));
+  expect(findCopies(dir, sample)).toEqual([]);
+});
+
+test("Each organisation's waiting uploads stay within the quota, and the disk keeps its reserve", async () => {
+  const [dir, first] = [makeFolder(), makeSample(600)];
+  const store = openStore(dir, { quotaBytes: 1_000 });
+  await upload(store, first);
+  await expect(upload(store, makeSample(600))).rejects.toEqual(refusal("DOCUMENT_QUOTA"));
+  await upload(store, makeSample(600), "south");
+  await apply(store, [first]);
+  await upload(store, makeSample(600));
+  await expect(upload(openStore(makeFolder(), { hasRoom: () => false }), first)).rejects.toThrow("nearly full");
+});
+
+test("An upload outlasts a week of approvals, and expires only on a current node", async () => {
+  const [dir, finished, begun] = [makeFolder(), makeSample(), makeSample()];
+  const store = openStore(dir);
+  const held = await hold(store);
+  await upload(store, finished);
+  await store.uploadPart("north", "begun", 1, begun.parts[0]);
+  const countAfter = async (days: number, isCurrent: boolean) => {
+    await store.expireUploads(Date.now() + days * DAY_MS, isCurrent);
+    return [begun, finished, held].map((sample) => findCopies(dir, sample).length);
+  };
+  expect(await countAfter(0, true)).toEqual([1, 1, 1]);
+  expect(await countAfter(7.9, true)).toEqual([0, 1, 1]);
+  expect(await countAfter(8.1, false)).toEqual([0, 1, 1]);
+  expect(await countAfter(8.1, true)).toEqual([0, 0, 1]);
+});
+
+test("An erasure deletes held, partial and uploaded files, and nothing brings them back", async () => {
+  const [dir, partial, uploaded] = [makeFolder(), makeSample(), makeSample()];
+  const store = openStore(dir);
+  const all = [await hold(store), partial, uploaded];
+  await apply(store, [partial]);
+  await store.run({ kind: "write", file: partial.file, piece: 1, data: partial.parts[0] });
+  await upload(store, uploaded);
+  expect(all.flatMap((sample) => findCopies(dir, sample))).toHaveLength(3);
+  await apply(store, [], all);
+  expect(all.flatMap((sample) => findCopies(dir, sample))).toEqual([]);
+  await apply(store, all);
+  await fetchFile(store, partial);
+  await expect(upload(store, uploaded)).rejects.toEqual(refusal("DOCUMENT_ERASED"));
+  expect([all.flatMap((sample) => findCopies(dir, sample)), store.countBytes("north"), store.listPayers()]).toEqual([
+    [],
+    0,
+    [],
+  ]);
+});
+
+test("A record that copies a root neither gets that file nor harms it", async () => {
+  const store = openStore(makeFolder());
+  const original = await hold(store);
+  const { id } = makeSample(1, "west");
+  const copy = { ...original, id, file: { ...original.file, id } };
+  await apply(store, [copy]);
+  for (const file of [copy.file, { ...original.file, bytes: 5 }])
+    await expect(store.readPiece(file, 1)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
+  await apply(store, [], [copy]);
+  expect(await store.readPiece(original.file, 2)).toEqual(original.parts[1]);
+});
+
+test("A lost list is computed again, and a damaged file is fetched again", async () => {
+  const dir = makeFolder();
+  const store = openStore(dir);
+  const sample = await hold(store);
+  rmSync(join(dir, `${sample.path}.list`));
+  expect(await store.readPiece(sample.file, 0)).toEqual(sample.list);
+  writeFileSync(join(dir, sample.path), Buffer.concat([sample.parts[0], Buffer.alloc(100)]));
+  await expect(store.readPiece(sample.file, 2)).rejects.toEqual(refusal("DOCUMENT_MISSING"));
+  await store.run({ kind: "defer", file: sample.file, state: "missing", dueAt: 50 });
+  expect([findState(store, sample), store.listDue("north", 49, 9)]).toEqual(["missing", []]);
+  store.index.makeDue(sample.id);
+  expect(store.listDue("north", 0, 9)).toMatchObject([{ tries: 1 }]);
+  await fetchFile(store, sample);
+  expect([findState(store, sample), findCopies(dir, sample)]).toEqual(["held", [sample.path]]);
+});
+
+test.each<[string, (file: string) => void, string?]>([
+  ["absent", (file) => rmSync(file)],
+  ["cut off", (file) => truncateSync(file, 5_000)],
+  ["of another chain", () => undefined, "other"],
+])("An index that is %s is built again from the feed and the files", async (_, spoil, chainId = "chain") => {
+  const dir = makeFolder();
+  const before = openStore(dir);
+  const sample = await hold(before);
+  await before.close();
+  spoil(join(dir, "documents", "index.db"));
+  const store = openStore(dir, { chainId });
+  expect([...store.readCursors()]).toEqual([["north", 0]]);
+  await apply(store, [sample]);
+  expect(findState(store, sample)).toBe("held");
+});
+
+test("A fetched file stays held when the index loses its last writes", async () => {
+  const [dir, sample] = [makeFolder(), makeSample()];
+  const index = join(dir, "documents", "index.db");
+  const first = openStore(dir);
+  await apply(first, [sample]);
+  await first.close();
+  cpSync(index, join(dir, "older"));
+  const second = openStore(dir);
+  await fetchFile(second, sample);
+  await second.close();
+  cpSync(join(dir, "older"), index);
+  const store = openStore(dir);
+  expect(findState(store, sample)).toBe("fetching");
+  await store.run({ kind: "defer", file: sample.file, state: "missing", dueAt: 1 });
+  expect(findState(store, sample)).toBe("held");
+});
+
+test("Pruning deletes only when confirmed, and only what no present organisation receives", async () => {
+  const [dir, uploaded] = [makeFolder(), makeSample()];
+  const store = openStore(dir);
+  const [shared, foreign] = [await hold(store), await hold(store, makeSample(100), "south")];
+  await upload(store, uploaded, "south");
+  await store.close();
+  const findRecord = (id: string) =>
+    ({
+      recipients: (id === shared.id ? ["south", "north"] : ["south"]).map((organisation) => ({ organisation })),
+    }) as never;
+  for (const isConfirmed of [false, true]) {
+    const pruned = await pruneDocuments(join(dir, "documents"), { findRecord }, ["north"], isConfirmed);
+    expect(pruned).toEqual({ organisations: ["south"], documents: 1, bytes: 100, unknown: 0 });
+    expect([shared, foreign, uploaded].map((each) => findCopies(dir, each).length)).toEqual(
+      isConfirmed ? [1, 0, 0] : [1, 1, 1],
+    );
+  }
+  expect([...openStore(dir).readCursors()]).toEqual([["north", 0]]);
+});
