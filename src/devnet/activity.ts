@@ -18,7 +18,7 @@ export type Activity =
     };
 
 /** Yields each transaction as it becomes irreversible, after the errors logged so far. Ends when the node stops. */
-export async function* activityOf(url: string, logFile: string, signal: AbortSignal): AsyncGenerator<Activity> {
+export async function* activityOf(url: string, logFile: string, signal: AbortSignal, skipsLogged: boolean): AsyncGenerator<Activity> {
   const client = new CairnClient(url);
   const names = new Map<string, string | undefined>();
   /** The node is asked once for each author of a block. */
@@ -31,6 +31,7 @@ export async function* activityOf(url: string, logFile: string, signal: AbortSig
   };
   const log = openSync(logFile, "r");
   try {
+    if (skipsLogged) readFileSync(log, "utf8");
     for await (const { transactions = [], receipts } of client.stream({ signal })) {
       names.clear();
       const written = readFileSync(log, "utf8"); // what was added since the last time

@@ -17,7 +17,8 @@ export function cairnArguments(args: readonly string[]): string[] {
   const isSource = import.meta.url.endsWith(".ts");
   // Built, this file is dist/src/devnet/nodeProcess.js.
   const script = new URL(isSource ? "../cli/run.ts" : "../../../bin/cairn.js", import.meta.url);
-  return [...HEAP_FLAGS, fileURLToPath(script), ...args];
+  // Under these flags V8 refuses the compiled code of Node.js, so each thread takes twice as long to start.
+  return [...(args[0] === "start" ? HEAP_FLAGS : []), fileURLToPath(script), ...args];
 }
 
 /** Opens a new log, and keeps the one before. Throws a Failure. */
@@ -46,28 +47,29 @@ export interface NodeProcessOptions {
   readonly onLine?: (line: string) => void;
   /** Flags of Node.js. */
   readonly nodeFlags?: readonly string[];
-  /** More flags of `cairn start`. */
-  readonly flags?: readonly string[];
+  /** The command that runs the node. Default: `cairn start`. */
+  readonly command?: readonly string[];
 }
 
 export class NodeProcess {
   readonly node: NetworkNode;
   readonly logFile: string;
   readonly #child: ChildProcess;
-  readonly #serving = Promise.withResolvers<boolean>();
+  #serving = Promise.withResolvers<boolean>();
   readonly #exited = Promise.withResolvers<string>();
   /** URL where the node serves; undefined until it does. */
   url: string | undefined;
   /** How the process ended; undefined while it runs. */
   ending: string | undefined;
 
-  constructor(node: NetworkNode, { env, onLine, nodeFlags = [], flags = [] }: NodeProcessOptions) {
+  constructor(node: NetworkNode, { env, onLine, nodeFlags = [], command }: NodeProcessOptions) {
     this.node = node;
     this.logFile = `${node.dir}.log`;
     const log = openLog(this.logFile);
     // The closing of the channel tells the node that this process is gone, even if it was killed.
-    const child = spawn(process.execPath, [...nodeFlags, ...cairnArguments(["start", node.dir, "--with-parent", ...flags])], {
+    const child = spawn(process.execPath, [...nodeFlags, ...cairnArguments(command ?? ["start", node.dir, "--with-parent"])], {
       stdio: ["ignore", "pipe", log, "ipc"],
+      serialization: "advanced",
       env,
     });
     closeSync(log);
@@ -86,6 +88,17 @@ export class NodeProcess {
   /** Resolves with true when the node serves, with false when it ended before. */
   get serving(): Promise<boolean> {
     return this.#serving.promise;
+  }
+
+  /** The process, for messages. */
+  get channel(): ChildProcess {
+    return this.#child;
+  }
+
+  /** Makes {@link serving} wait for the next node of the same process. */
+  expectRestart(): void {
+    this.#serving = Promise.withResolvers();
+    if (this.ending !== undefined) this.#serving.resolve(false);
   }
 
   /** Whether the process has ended with status 0. */

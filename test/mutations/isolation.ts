@@ -25,6 +25,22 @@ export const ISOLATION: readonly MutationSpec[] = [
   },
   {
     tag: "isolation",
+    name: "a remembered call ignores a changed value",
+    file: "src/application/isolation/callMemo.ts",
+    find: "equalBytes(answer, recorded.answer)",
+    replace: "true",
+    tests: ["test/application/isolation/callMemo.test.ts"],
+  },
+  {
+    tag: "isolation",
+    name: "the packer keeps the bundle of a changed package",
+    file: "src/application/packing/packProcess.ts",
+    find: "installation.hasChanged()",
+    replace: "false",
+    tests: ["test/application/isolation/packer.test.ts"],
+  },
+  {
+    tag: "isolation",
     name: "a variable outlives its transaction",
     file: `${FOLDER}/machine.ts`,
     find: "    engine.reset();\n",

@@ -57,7 +57,11 @@ export function resultOf(answer: string): string {
   if (answer.startsWith("+")) return answer.slice(1);
   const { name, message, stack, code } = readAnswer("error", answer.slice(1));
   const isFailure = name === "TransactionFailed" && code !== undefined;
+  // The error gets the stack of the application. Taking that of the host would only cost time.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
   const error = isFailure ? new TransactionFailed(code, message) : Object.assign(new Error(message), { name, code });
+  Error.stackTraceLimit = stackTraceLimit;
   error.stack = `${name}: ${message}\n${stack}`.trimEnd();
   throw error;
 }

@@ -17,6 +17,7 @@ import { decodeJson, PLAIN_SUCCESS, readOperations } from "../json.ts";
 import { findLoss } from "../parseJson.ts";
 import { guardEarlierFile } from "../upgrading/earlierFiles.ts";
 import { hostOf, type Reach } from "./border.ts";
+import type { CallMemo, Meter } from "./callMemo.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { modulesOf } from "./guestModules.ts";
 import { cacheResult, type IsolatedCode, machineOf } from "./loadMachine.ts";
@@ -36,6 +37,8 @@ export interface IsolationOptions {
   readonly onError?: (error: Error) => void;
   /** Whether it runs in {@link FOUNDER_ROOM}. No block may be executed so. */
   readonly isFounding?: boolean;
+  /** Answers repeated calls, in tests and in `cairn dev`. */
+  readonly memo?: CallMemo | undefined;
 }
 
 /** A line of `console`, or the place at which the engine has stopped a call. */
@@ -222,8 +225,14 @@ class Isolated implements Isolate {
     const machine = this.#options.isFounding === true ? this.#forFounding() : machineOf(this.#isolated);
     // A description is kept, so it must not depend on the steps that a trial has left.
     const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialEnd - this.#usedSteps));
+    const texts = [kind, input, JSON.stringify(facts)] as const;
+    const { memo } = this.#options;
     try {
-      return this.#callIn(machine, [kind, input, JSON.stringify(facts)], this.#hostOf(machine, reach), allowed);
+      return this.#callIn(machine, () =>
+        memo === undefined
+          ? machine.call(texts, allowed, this.#hostOf(machine, reach))
+          : memo.call(machine, texts, allowed, (meter) => this.#hostOf(meter, reach)),
+      );
     } finally {
       machine.reset();
     }
@@ -235,7 +244,7 @@ class Isolated implements Isolate {
     return (this.#foundingMachine ??= Machine.load(modulesOf(entry, modules), host, FOUNDER_ROOM));
   }
 
-  #hostOf(machine: Machine, reach: Reach): Host {
+  #hostOf(machine: Meter, reach: Reach): Host {
     return hostOf(
       reach,
       (steps) => machine.charge(steps),
@@ -244,10 +253,10 @@ class Isolated implements Isolate {
     );
   }
 
-  #callIn(machine: Machine, texts: Parameters<Machine["call"]>[0], host: Host, steps: number): string {
+  #callIn(machine: Machine, call: () => string): string {
     let answer: string | undefined;
     try {
-      answer = machine.call(texts, steps, host);
+      answer = call();
       this.#usedSteps += machine.usedSteps;
       return resultOf(answer);
     } catch (error) {
@@ -325,7 +334,7 @@ class Isolated implements Isolate {
     let steps = 0;
     return {
       next: () => {
-        const isDone = this.#callIn(machine, texts, host, CALL_STEPS_MAX) === "true";
+        const isDone = this.#callIn(machine, () => machine.call(texts, CALL_STEPS_MAX, host)) === "true";
         steps += machine.usedSteps;
         if (steps > MIGRATION_STEPS_MAX) throw tooManySteps(MIGRATION_STEPS_MAX);
         return { done: isDone, value: undefined };

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { placedText } from "../faultMessages.ts";
-import { isolatedApplication } from "../isolation/isolatedApplication.ts";
+import { isolatedApplication, type IsolationOptions } from "../isolation/isolatedApplication.ts";
 import { Stopped } from "../isolation/stops.ts";
-import { type PackFailure, packIsolated, type PackRequest } from "../packing/packIsolated.ts";
+import { type PackFailure, packIsolated, type PackRequest, type PackResult } from "../packing/packIsolated.ts";
 import { findProjectFolder } from "../packing/sourceFiles.ts";
 import { loadForTest } from "../trusted/loadTrusted.ts";
 import { withStepLimit } from "../trusted/sandbox.ts";
@@ -21,16 +21,22 @@ export interface Reports {
 
 const ERROR_CLASSES = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
 
+interface SourceOptions extends Pick<IsolationOptions, "isFounding" | "memo"> {
+  /** The result of the request, if the caller has it already. */
+  readonly made?: PackResult | undefined;
+}
+
 export function loadIsolatedSource(
   request: PackRequest,
   { warn, stopped }: Reports = { warn: (text) => process.emitWarning(text) },
+  { made = packIsolated(request), ...options }: SourceOptions = {},
 ): Result<Application, PackFailure> {
-  const made = packIsolated(request);
   if (!made.ok) return made;
   const { packed, exported } = made.value;
   const folder = findProjectFolder(request.file);
   let isRepeated = false;
   const isolated = isolatedApplication(packed, {
+    ...options,
     print: (line) => (isRepeated ? undefined : console.log(line)),
     tracesStops: true,
     onError: (error) => {
@@ -39,7 +45,7 @@ export function loadIsolatedSource(
     },
   });
   if (isolated.unfit !== undefined) return err({ code: "notIsolated", message: isolated.unfit });
-  if (!isDebuggedOrCovered()) return ok(isolated);
+  if (!isDebuggedOrCovered() || options.isFounding === true) return ok(isolated);
   const exports = loadForTest(request.file);
   isRepeated = exports.ok;
   if (exports.ok) return ok(repeatInNode(isolated, withStepLimit(exports.value[exported] as Application), warn));
@@ -48,7 +54,7 @@ export function loadIsolatedSource(
 }
 
 /** Whether the user has started this process for a debugger or for coverage. Nothing else lets isolated code run in Node.js. */
-function isDebuggedOrCovered(): boolean {
+export function isDebuggedOrCovered(): boolean {
   return inspector.url() !== undefined || Boolean(process.env["NODE_V8_COVERAGE"]);
 }
 

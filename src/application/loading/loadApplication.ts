@@ -5,10 +5,11 @@ import { join, resolve } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { messageOf } from "../../system/systemError.ts";
+import { CallMemo } from "../isolation/callMemo.ts";
 import { isolatedApplication } from "../isolation/isolatedApplication.ts";
 import { printerFor } from "../isolation/printer.ts";
-import { explainFailure } from "../packing/packIsolated.ts";
-import { noteHashes } from "../packing/sourceFiles.ts";
+import { explainFailure, type PackAnswer } from "../packing/packIsolated.ts";
+import { forgetFiles, noteHashes } from "../packing/sourceFiles.ts";
 import { loadTrustedPacked, loadTrustedSource } from "../trusted/loadTrusted.ts";
 import { APPLICATION_NAMES, applicationByName } from "./applicationByName.ts";
 import { loadIsolatedSource, type Reports } from "./isolatedSource.ts";
@@ -24,6 +25,21 @@ const isolatedSources = new Map<string, Application>();
 /** Makes {@link loadApplication} run all source files as isolated code, in this process. */
 export function isolateAllSources(given: Reports): void {
   reports = given;
+}
+
+/** A source file that another process has packed. */
+export interface PackedSource extends PackAnswer {
+  readonly file: string;
+}
+
+let packedSource: PackedSource | undefined;
+
+/** Forgets the isolated source files that were loaded, and makes {@link loadApplication} take this one as it is. */
+export function replaceSource(source: PackedSource): void {
+  packedSource = source;
+  isolatedSources.clear();
+  forgetFiles(() => true);
+  noteHashes(source.hashes);
 }
 
 /**
@@ -58,7 +74,8 @@ export function resolveSource(name: string, from: string): Result<string, string
 function loadIsolated(file: string): Result<Application, string> {
   const known = isolatedSources.get(file);
   if (known !== undefined) return ok(known);
-  const loaded = loadIsolatedSource({ file }, reports);
+  const made = packedSource?.file === file ? packedSource.result : undefined;
+  const loaded = loadIsolatedSource({ file }, reports, { made, memo: made && new CallMemo() });
   if (!loaded.ok) {
     const why = explainFailure(loaded.error, "--trusted of cairn dev or cairn pack");
     const remedy = "If the chain began with trusted code, bring that packed file here with cairn code fetch";

@@ -11,6 +11,7 @@ import { type Packed, type PackedModule, plainText } from "../loading/packedFile
 import type { OldFormUse } from "../oldForm.ts";
 import { LIBRARY } from "./guestLibrary.ts";
 import { placeless } from "./placeless.ts";
+import { reuseResult } from "./reuse.ts";
 import { findProjectFolder, type ImportingFile, isInProject, isOfNode, readModuleType } from "./sourceFiles.ts";
 import { readLossyText } from "../../system/textFile.ts";
 
@@ -73,7 +74,8 @@ export async function bundleApplication(
   if (commonJs !== undefined)
     throw new BundleError(`${commonJs.path}: an application's own files are ES modules or JSON`);
   try {
-    const { modules, packages } = await bundlePackages(entries, folder, isOwn, options);
+    const inputs = ["packages", folder, [...entries], [...entries.keys()].map(options.listMembers), options];
+    const { modules, packages } = await reuseResult(inputs, () => bundlePackages(entries, folder, isOwn, options));
     const paths = new Map([...entries.keys()].map((file) => [file, entryOf("", file)]));
     return { entry: pathOf(entry), modules: [...own, ...modules], paths, packages, outside: [...new Set(outside)] };
   } catch (error) {

@@ -7,6 +7,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { type AnyNode, getLineInfo, parse } from "acorn";
 import { withoutTypes } from "../../system/typeScript.ts";
 import { plainText } from "../loading/packedFile.ts";
+import { reuseResult } from "./reuse.ts";
 import { placeSyntaxError, refuseBuiltIn, whyUnsupported } from "./sourceErrors.ts";
 import {
   findProjectFolder,
@@ -48,17 +49,20 @@ export function findImports(entry: string): Imports {
 
 function readScript(file: string): string {
   const text = plainText(readLossyText(file));
-  return file.endsWith("ts") ? withoutTypes(text) : text;
+  return file.endsWith("ts") ? reuseResult(["script", text], () => withoutTypes(text)) : text;
 }
 
+/** Gives the statements that import. */
 function parseOwnFile(file: string): readonly AnyNode[] {
   try {
     if (file.endsWith(".json")) JSON.parse(readScript(file));
     if (!/\.m?[jt]s$/.test(file)) return [];
     const text = readScript(file);
-    const program = parse(text, { ecmaVersion: "latest", sourceType: "module" });
-    refuseUnsupported(program, text);
-    return program.body;
+    return reuseResult(["imports", text], () => {
+      const program = parse(text, { ecmaVersion: "latest", sourceType: "module" });
+      refuseUnsupported(program, text);
+      return program.body.filter((statement) => "source" in statement && statement.source);
+    });
   } catch (error) {
     throw placeSyntaxError(file, error);
   }

@@ -9,6 +9,7 @@ import { pathOfPackage } from "../isolation/guestModules.ts";
 import { releaseOf } from "./sourceFiles.ts";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
 import { placeless } from "./placeless.ts";
+import { reuseResult } from "./reuse.ts";
 
 /** A file of this package, by its path from `src/application` without the extension. */
 function fileOf(path: string): string {
@@ -92,13 +93,16 @@ async function addLibrary({ entry, modules }: Program, server: Part, start: read
   const parts = [...PARTS.filter(({ usedBy }) => modules.some(({ text }) => usedBy?.test(text) ?? true)), server];
   const lines = [...parts.flatMap(({ name, isGlobal }) => (isGlobal ? `import "${name}";` : [])), ...start];
   const main = { path: MAIN, imports: { application: entry }, text: lines.join("\n") };
-  return { entry: MAIN, modules: [...modules.map(asJavaScript), main, ...(await bundled(parts))] };
+  return {
+    entry: MAIN,
+    modules: [...modules.map(asJavaScript), main, ...(await reuseResult(["library", parts], () => bundled(parts)))],
+  };
 }
 
 /** Types become spaces, so errors name the lines of the source. */
 function asJavaScript(module: PackedModule): PackedModule {
   const { path, text } = module;
-  if (path.endsWith("ts")) return { ...module, text: withoutTypes(text) };
+  if (path.endsWith("ts")) return { ...module, text: reuseResult(["script", text], () => withoutTypes(text)) };
   if (!path.endsWith(".json")) return module;
   // In a literal, that key would set the prototype.
   return {

@@ -33,12 +33,24 @@ export interface PackAnswer {
 const PROGRAM = import.meta.url.endsWith(".ts") ? "packProcess.ts" : "../../../command/packProcess.mjs";
 
 /** The work is done in another process, because the bundler is asynchronous, and no environment variable may change the hash. */
-export function packIsolated(request: PackRequest): PackResult {
-  const program = fileURLToPath(new URL(PROGRAM, import.meta.url));
-  const args = ["--experimental-import-meta-resolve", program, JSON.stringify(request)];
+export function describePackProcess(): { readonly args: readonly string[]; readonly env: NodeJS.ProcessEnv } {
   const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
-  const { status, signal, output, error } = spawnSync(process.execPath, args, {
+  return {
+    // Pauses do not matter there, so the garbage collector takes the way with the least CPU time.
+    args: [
+      "--no-memory-reducer",
+      "--single-threaded-gc",
+      "--experimental-import-meta-resolve",
+      fileURLToPath(new URL(PROGRAM, import.meta.url)),
+    ],
     env: { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE },
+  };
+}
+
+export function packIsolated(request: PackRequest): PackResult {
+  const { args, env } = describePackProcess();
+  const { status, signal, output, error } = spawnSync(process.execPath, [...args, JSON.stringify(request)], {
+    env,
     stdio: ["ignore", "ignore", "pipe", "pipe"],
     maxBuffer: 8 * PACKED_MAX_BYTES,
   });

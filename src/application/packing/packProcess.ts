@@ -1,4 +1,8 @@
-/** The process in which `packIsolated.ts` packs source files. It writes its answer to descriptor 3. */
+/**
+ * The process that packs source files. `packIsolated.ts` gives one request as an argument, and reads the answer from
+ * descriptor 3. `packer.ts` exchanges messages.
+ */
+import { on } from "node:events";
 import { writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { serialize } from "node:v8";
@@ -13,8 +17,9 @@ import { type Examination, examineBundle } from "./examination.ts";
 import { findImports } from "./findImports.ts";
 import { isolate } from "./guestLibrary.ts";
 import type { PackAnswer, PackRequest, PackResult } from "./packIsolated.ts";
+import { Installation, keepResults } from "./reuse.ts";
 import { explainImportError, NOT_AN_APPLICATION } from "./sourceErrors.ts";
-import { codeOfApplications, findProjectFolder } from "./sourceFiles.ts";
+import { codeOfApplications, findProjectFolder, forgetFiles, isInProject, takeNotedFiles } from "./sourceFiles.ts";
 
 /** Most times that an application is loaded to find the members of its packages. */
 const ROUNDS_MAX = 3;
@@ -66,14 +71,34 @@ function refuseUnloadable(why: string): PackResult {
   return err({ code: "notIsolated", message: `the isolated application cannot be loaded: ${printable(why)}` });
 }
 
-const request = JSON.parse(process.argv[2] as string) as PackRequest;
-const result = await pack(request).catch((error: unknown): PackResult =>
-  error instanceof Stopped
-    ? refuseUnloadable(error.message)
-    : err({
-        code: error instanceof BundleError ? "notBundled" : "invalid",
-        message: explainImportError(error, findProjectFolder(request.file)),
-      }),
-);
-writeFileSync(3, serialize({ result, hashes: codeOfApplications() } satisfies PackAnswer));
+async function answerRequest(request: PackRequest): Promise<PackAnswer> {
+  const result = await pack(request).catch((error: unknown): PackResult =>
+    error instanceof Stopped
+      ? refuseUnloadable(error.message)
+      : err({
+          code: error instanceof BundleError ? "notBundled" : "invalid",
+          message: explainImportError(error, findProjectFolder(request.file)),
+        }),
+  );
+  return { result, hashes: codeOfApplications() };
+}
+
+/** Answers until the installed packages change. */
+async function answerMessages(): Promise<void> {
+  const installation = new Installation();
+  for await (const [request] of on(process, "message", { close: ["disconnect"] }) as AsyncIterable<[PackRequest]>) {
+    if (installation.hasChanged()) return;
+    const [since, folder] = [Date.now(), findProjectFolder(request.file)];
+    const isOwn = (file: string): boolean => isInProject(file, folder);
+    forgetFiles(isOwn);
+    const answer = await answerRequest(request);
+    installation.add(takeNotedFiles(), isOwn, since);
+    process.send?.(answer);
+  }
+}
+
+keepResults();
+const [, , given] = process.argv;
+if (given === undefined) await answerMessages();
+else writeFileSync(3, serialize(await answerRequest(JSON.parse(given) as PackRequest)));
 process.exit(0);

@@ -6,6 +6,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { sha256Hex } from "../../../base/hash.ts";
 import { plainText } from "../loading/packedFile.ts";
 import { readLossyText } from "../../system/textFile.ts";
+import { reuseResult } from "./reuse.ts";
 
 const PACKAGE = "cairn-ledger";
 /** Folders of this package. Their files are not applications, but its examples and tests can be. */
@@ -34,9 +35,25 @@ export function noteHashes(hashes: Iterable<readonly [file: string, hash: string
   for (const [file, hash] of hashes) files.set(file, hash);
 }
 
+/** Removes files from {@link codeOfApplications}. */
+export function forgetFiles(isForgotten: (file: string) => boolean): void {
+  for (const file of files.keys()) if (isForgotten(file)) files.delete(file);
+}
+
+const notedUrls = new Set<string>();
+
+/** Lists all files that {@link noteFile} has got since the last call, with those of installed packages. */
+export function takeNotedFiles(): string[] {
+  const noted = [...notedUrls].map((url) => fileURLToPath(url));
+  notedUrls.clear();
+  return noted;
+}
+
 /** Adds the file of a URL to {@link filesOfApplications}. */
 export function noteFile(url: string): void {
-  if (!url.startsWith("file:") || url.includes("/node_modules/") || isOfProgram(url)) return;
+  if (!url.startsWith("file:")) return;
+  notedUrls.add(url);
+  if (url.includes("/node_modules/") || isOfProgram(url)) return;
   const file = fileURLToPath(url);
   files.set(file, existsSync(file) ? sha256Hex(readFileSync(file)) : "");
 }
@@ -74,6 +91,10 @@ export function readModuleType(file: string): unknown {
 
 /** The package to which a file belongs, such as `zod@4.1.0`, and its folder; undefined if no package.json names one. */
 export function releaseOf(file: string): { readonly release: string; readonly folder: string } | undefined {
+  return reuseResult(["release", dirname(file)], () => findRelease(file));
+}
+
+function findRelease(file: string): ReturnType<typeof releaseOf> {
   for (let folder = dirname(file); folder !== dirname(folder); folder = dirname(folder)) {
     const manifest = join(folder, "package.json");
     if (!existsSync(manifest)) continue;

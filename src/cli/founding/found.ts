@@ -23,11 +23,11 @@ import { chooseFirstApplication } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import { genesisFacts, genesisText } from "./genesisSummary.ts";
 import { type ChosenApplication, genesisApplication } from "../../directory/chosenApplication.ts";
-import { firstStateBeside } from "../../directory/firstStateFile.ts";
+import { firstStateBeside, fitsGenesis } from "../../directory/firstStateFile.ts";
 import { isolatedApplication } from "../../application/isolation/isolatedApplication.ts";
 import { printerFor } from "../../application/isolation/printer.ts";
 import { MODES } from "../../system/ownership.ts";
-import { fitsGenesis, type InitialState, readInitialState, withFirstValue, writeStateFile } from "./initialState.ts";
+import { type InitialState, readInitialState, withFirstValue, writeStateFile } from "./initialState.ts";
 import { organisationsOf, requireValidKeys, withOrganisations } from "./organisations.ts";
 
 interface FoundFlags {

@@ -6,14 +6,13 @@ import type { Application } from "../../../chain/execution/application.ts";
 import type { StateFile } from "../../../chain/genesis.ts";
 import { Stopped } from "../../application/isolation/stops.ts";
 import { NOT_JSON, parseJson } from "../../application/parseJson.ts";
+import { IN_GENESIS_MAX_BYTES } from "../../directory/firstStateFile.ts";
 import { FoundingState } from "../../snapshot/foundingState.ts";
 import { type JsonPiece, jsonLines, jsonMembers } from "../../system/jsonPieces.ts";
 import { messageOf, systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
 import { jsonFault, readText, TooLarge } from "../../system/textFile.ts";
 import { CliError, EXIT } from "../error.ts";
 
-/** Longest initial state in a genesis, as JSON without white space. Whoever verifies a proof needs the whole genesis. */
-const IN_GENESIS_MAX_BYTES = 1024 * 1024;
 /** Longest file that an application gets as one value. */
 const WHOLE_MAX_BYTES = 256 * 1024 * 1024;
 /** Longest line or key-value pair, in characters. The longest value of `kv` fits, however it is spelled. */
@@ -101,10 +100,6 @@ export function withFirstValue(state: InitialState, change: (value: unknown) => 
     }
   }
   return { ...state, pieces: () => changed(state.pieces()) };
-}
-
-export function fitsGenesis(value: unknown): boolean {
-  return Buffer.byteLength(JSON.stringify(value) ?? "") <= IN_GENESIS_MAX_BYTES;
 }
 
 /** Lets the application write the state, and keeps the result in a file. Throws CliError. */

@@ -13,6 +13,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--run <command>", "also start this program, without a shell; it gets CAIRN_URL and CAIRN_GENESIS")
     .option("--trusted", "give the results of trusted code, and not those of isolated code")
     .addOption(new Option("--replay").hideHelp())
+    .addOption(new Option("--serve").hideHelp())
     .addHelpText(...examples("cairn dev --application ./src/application.ts", "cairn dev --run vite"))
     .action(runs(() => import("./dev.ts"), "devCommand"));
   program

@@ -5,56 +5,45 @@
  * seed of the project.
  */
 import { waitingIn } from "../../application/requestSteps.ts";
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { join, relative, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { RULES_VERSION } from "../../../chain/versions.ts";
-import { isolateAllSources } from "../../application/loading/loadApplication.ts";
-import { filesOfApplications } from "../../application/packing/sourceFiles.ts";
+import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
+import { isDebuggedOrCovered } from "../../application/loading/isolatedSource.ts";
+import { resolveSource } from "../../application/loading/loadApplication.ts";
+import { isPackedFile } from "../../application/loading/packedFile.ts";
+import { askChild, Packer } from "../../application/packing/packer.ts";
 import { type Activity, activityOf } from "../../devnet/activity.ts";
 import { Changes } from "../../devnet/changes.ts";
 import { Companion } from "../../devnet/companion.ts";
 import { cairnArguments, NodeProcess, refuseRunning } from "../../devnet/nodeProcess.ts";
-import { freeBasePort } from "../../devnet/ports.ts";
-import { genesisApplication } from "../../directory/chosenApplication.ts";
 import { NODE_FILES } from "../../directory/directory.ts";
-import { writeSourceKind } from "../../directory/findApplication.ts";
 import { readGenesisFile } from "../../directory/genesisFile.ts";
-import { DEFAULT_BASE_PORT } from "../../directory/network.ts";
-import { DEV_CHAIN_NAME, readClockFile } from "../../node/devClock.ts";
-import { printable, timeText, withoutCiphertext } from "../../system/shownText.ts";
+import { readClockFile } from "../../node/devClock.ts";
+import { hideSecrets, printable, timeText, withoutCiphertext } from "../../system/shownText.ts";
 import { listenToSignals } from "../../system/signals.ts";
-import { messageOf } from "../../system/systemError.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { wholeNumber } from "../input.ts";
-import { makeNetwork, readPlan } from "../setup/init.ts";
-import { forGenesis, withNames } from "../setup/keyNames.ts";
-import { chosenApplication, environmentForPages, findManifest, readProject } from "../setup/project.ts";
+import { withNames } from "../setup/keyNames.ts";
+import { environmentForPages, findManifest, locateApplication, readProject } from "../setup/project.ts";
 import { colour, outliveOutput, print, printError, stopWithReaders } from "../terminal.ts";
+import { type Code, type DevFlags, LOADED, type Prepared, prepareHere, serveHere } from "./devChain.ts";
 import { printReady } from "./ready.ts";
-
-export interface DevFlags {
-  readonly application?: string;
-  readonly dir: string;
-  readonly basePort?: string;
-  /** Port for a debugger on this machine; true: the usual one. */
-  readonly inspect?: string | true;
-  /** Command that runs beside the node, such as the server of a web page. */
-  readonly run?: string;
-  readonly trusted?: boolean;
-  /** Set by this program itself: make the chain, or make it anew with the changed code, and end. */
-  readonly replay?: boolean;
-}
 
 /** Where debuggers look for Node.js. */
 const DEBUGGER_PORT = 9_229;
+/** Edits after which the node gets a new process and a new log, so that neither grows for ever. */
+const EDITS_MAX = 30;
+/** By default V8 collects all garbage twice more after each edit, and spends CPU on keeping its pauses short. */
+const COLLECTOR_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
 
 export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
   const dir = join(flags.dir, "node0");
   refuseSharedChain(dir);
   if (flags.replay) return prepareHere(dir, flags);
+  if (flags.serve) return serveHere(dir, flags);
   if (existsSync(dir)) refuseRunning(dir);
   outliveOutput();
   process.env["CAIRN_APPLICATION_TWICE"] ??= "true"; // for the node that this process starts
@@ -69,38 +58,33 @@ export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
     if (fault !== undefined) printError(`cairn: ${fault}`);
     ending.resolve("end");
   });
-  let running: Running | undefined;
-  const stopNode = async (): Promise<void> => {
-    await running?.stop();
-    running = undefined;
-  };
+  const node = new DevNode(dir, flags, changes, (url) => companion.start(url));
   try {
     let isEnding = false;
     void ending.promise.then(() => (isEnding = true));
     while (!isEnding) {
-      const next = Promise.race([ending.promise, changes.next()]);
+      const next = Promise.race([ending.promise, changes.next()]).then(() => undefined);
       // The application may never return, so nothing is awaited beyond the next change or the end.
       const outdated = new AbortController();
       void next.then(() => outdated.abort());
       const { signal } = outdated;
-      const prepared = await prepare(flags, changes, stopNode, signal);
-      if (prepared !== undefined && !signal.aborted)
-        running = await startNode(dir, flags, { ...prepared, next }, changes, (url) => companion.start(url));
-      else if (running !== undefined && !signal.aborted)
+      const isUpdated = await node.update({ startedAt: Date.now(), next, signal });
+      const { child } = node;
+      if (!isUpdated && child !== undefined && !signal.aborted)
         printError("cairn: the node keeps running the code from before this change");
-      const how = running && (await Promise.race([next.then(() => undefined), running.ended]));
+      const how = child && (await Promise.race([next, child.exited]));
       if (how !== undefined) {
-        printError(how);
-        await stopNode();
+        printError(`${child?.logTail()}\ncairn: the node has ended: ${how}`);
+        await node.stop();
       }
-      if (running === undefined && !signal.aborted) {
+      if (node.child === undefined && !signal.aborted) {
         printError("cairn: waiting until you change a file of the application, or package.json");
         await next;
       }
       if (!isEnding) print(colour("dim", `${changes.last} changed`));
     }
   } finally {
-    await stopNode();
+    await node.close();
     changes.close();
     await companion.stop();
     stopListening();
@@ -116,149 +100,172 @@ function refuseSharedChain(dir: string): void {
   throw new CliError(EXIT.usage, `${why}; choose another --dir, or run this node with cairn start`);
 }
 
-const loadReplay = () => import("../../../tools/network/replayChain.ts");
-
-const LOADED = "loaded";
-
-/** The message from the process that makes the chain to the one that runs the node. */
-interface Prepared {
-  readonly files: readonly string[];
-  readonly isEmpty: boolean;
+/** The work on one state of the files. */
+interface Round {
+  readonly startedAt: number;
+  /** The next change or the end resolves this, and aborts the signal. */
+  readonly next: Promise<undefined>;
+  readonly signal: AbortSignal;
 }
 
-async function prepareHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
-  let isEmpty = true;
-  const kind = flags.trusted === true ? "trusted" : "isolated";
-  // The node tells of faults when it executes the blocks again.
-  if (kind === "isolated") isolateAllSources({ warn: () => undefined });
+/** The node, through all changes of its code. */
+class DevNode {
+  readonly #dir: string;
+  readonly #flags: DevFlags;
+  readonly #changes: Changes;
+  readonly #onReady: (url: string) => void;
+  readonly #packer = new Packer();
+  #running: { readonly child: NodeProcess; readonly env: NodeJS.ProcessEnv; edits: number } | undefined;
+  /** Ends the seed, and the report of transactions. */
+  #clients = new AbortController();
+
+  constructor(dir: string, flags: DevFlags, changes: Changes, onReady: (url: string) => void) {
+    this.#dir = dir;
+    this.#flags = flags;
+    this.#changes = changes;
+    this.#onReady = onReady;
+  }
+
+  get child(): NodeProcess | undefined {
+    return this.#running?.child;
+  }
+
+  /** Runs the present code, or says why it cannot. @returns whether it runs */
+  async update(round: Round): Promise<boolean> {
+    const source = await Promise.race([this.#pack(), round.next]);
+    if (round.signal.aborted) return false;
+    const kept = source && this.#keepProcess();
+    const code = { source };
+    const isEmpty = await (kept ? this.#replayInNode(kept, code, round) : this.#replayInNewProcess(code, round));
+    if (isEmpty === undefined) return false;
+    const child = kept ?? this.#startProcess(code);
+    const serves = await Promise.race([child.serving, round.next]);
+    if (serves !== true) {
+      if (serves === false) printError(child.logTail());
+      await this.stop();
+      return false;
+    }
+    const { signal } = (this.#clients = new AbortController());
+    const url = child.url as string;
+    const { aheadMs = 0 } = readClockFile(this.#dir) ?? {};
+    if (aheadMs > 0) print(`the clock shows ${timeText(Date.now() + aheadMs)}`);
+    printReady(url);
+    this.#onReady(url);
+    void printActivity(activityOf(url, child.logFile, signal, kept !== undefined));
+    if (isEmpty) runSeed(url, this.#flags, this.#changes, signal);
+    return true;
+  }
+
+  async stop(): Promise<void> {
+    const { child } = this;
+    this.#clients.abort();
+    await child?.stop();
+    if (this.child === child) this.#running = undefined;
+  }
+
+  async close(): Promise<void> {
+    this.#packer.close();
+    await this.stop();
+  }
+
+  async #pack(): Promise<Code["source"]> {
+    const file = this.#flags.trusted === true ? undefined : findSource(this.#flags);
+    if (file === undefined) return undefined;
+    const answer = await this.#packer.pack({ file });
+    return answer && { file, ...answer };
+  }
+
+  /** Gives the node's process if it can take other code. For a debugger, Node.js loads the code too, and keeps it for ever. */
+  #keepProcess(): NodeProcess | undefined {
+    const running = this.#running;
+    if (running === undefined || this.#flags.inspect !== undefined || isDebuggedOrCovered()) return undefined;
+    const { child, env } = running;
+    if (!child.channel.connected || !existsSync(child.logFile) || ++running.edits > EDITS_MAX) return undefined;
+    try {
+      return isDeepStrictEqual(env, environmentForPages()) ? child : undefined;
+    } catch {
+      return undefined; // The next child says what is wrong with package.json.
+    }
+  }
+
+  #startProcess(code: Code): NodeProcess {
+    const [dir, flags, env] = [this.#dir, this.#flags, environmentForPages()];
+    const node = { name: "node0", dir, role: "producer", key: "", address: "", url: "" } as const;
+    const child = new NodeProcess(node, {
+      env,
+      onLine: (line) => print(printable(line)),
+      nodeFlags: [...COLLECTOR_FLAGS, ...debuggerFlags(flags)],
+      command: flags.trusted ? ["start", dir, "--with-parent", "--dev-clock"] : makeChildCommand("--serve", flags),
+    });
+    child.channel.send(code, () => undefined);
+    this.#running = { child, env, edits: 0 };
+    return child;
+  }
+
+  async #replayInNewProcess(code: Code, round: Round): Promise<Prepared["isEmpty"]> {
+    const child = spawn(process.execPath, cairnArguments(makeChildCommand("--replay", this.#flags)), {
+      stdio: ["inherit", "inherit", "inherit", "ipc"],
+      serialization: "advanced",
+    });
+    void round.next.then(() => child.kill("SIGKILL"));
+    let stopping: Promise<void> | undefined;
+    const [prepared] = await Promise.all([
+      this.#sendCode(child, code, round, () => (stopping = this.stop())),
+      once(child, "close"),
+    ]);
+    await stopping;
+    return round.signal.aborted ? undefined : prepared?.isEmpty;
+  }
+
+  async #replayInNode(child: NodeProcess, code: Code, round: Round): Promise<Prepared["isEmpty"]> {
+    const prepared = await this.#sendCode(child.channel, code, round, () => {
+      this.#clients.abort();
+      child.expectRestart();
+    });
+    if (prepared === undefined) {
+      if (!round.signal.aborted) printError(child.logTail());
+      child.signal("SIGKILL");
+    }
+    if (prepared === undefined || (prepared.isEmpty === undefined && this.#clients.signal.aborted)) await this.stop();
+    return prepared?.isEmpty;
+  }
+
+  /** Has a child make the chain with this code. Gives undefined if the child or the round ends first. */
+  async #sendCode(
+    child: ChildProcess,
+    code: Code,
+    round: Round,
+    onLoaded: () => unknown,
+  ): Promise<Prepared | undefined> {
+    const ask = (message: Code | "replace") =>
+      Promise.race([askChild<Prepared | typeof LOADED>(child, message), round.next]);
+    let answer = await ask(code);
+    while (answer === LOADED) {
+      await onLoaded();
+      answer = await ask("replace");
+    }
+    if (answer !== undefined) this.#changes.watch(answer.files, round.startedAt);
+    for (const line of answer?.fault?.split("\n") ?? []) printError(`cairn: ${hideSecrets(line)}`);
+    return answer;
+  }
+}
+
+/** Finds the source file of the application. If there should be one and there is none, a child says so. */
+function findSource({ application }: DevFlags): string | undefined {
   try {
-    // Reading the application loads it, so faulty code leaves the node running.
-    void chosenApplication(flags.application)?.application;
-    await nodeStopped();
-    (await loadReplay()).undoKilledReplay(dir);
-    if (existsSync(dir)) {
-      writeSourceKind(dir, kind);
-      isEmpty = (await replayHere(dir, flags)) === 0;
-    } else await makeNode(flags);
-    // The directory is a new one, also after a replay.
-    writeSourceKind(dir, kind);
-    return EXIT.ok;
-  } finally {
-    process.send?.({ files: filesOfApplications(), isEmpty } satisfies Prepared);
-  }
-}
-
-/** Tells the process that runs the node that the code loads, and waits until it has stopped the node. */
-async function nodeStopped(): Promise<void> {
-  if (process.send?.(LOADED) !== undefined) await once(process, "message");
-}
-
-async function makeNode(flags: DevFlags): Promise<void> {
-  const application = chosenApplication(flags.application);
-  if (application?.packed !== undefined)
-    throw new CliError(EXIT.usage, "cairn dev runs source files; run a packed application with cairn devnet");
-  const basePort = flags.basePort ?? String(DEFAULT_BASE_PORT);
-  const plan = readPlan({ engine: "raft", producers: "1", followers: "0", basePort }, DEV_CHAIN_NAME);
-  const free = await freeBasePort(1, plan.basePort, flags.basePort !== undefined);
-  makeNetwork(flags.dir, {
-    ...plan,
-    basePort: free,
-    application: forGenesis(application, "development"),
-    rules: RULES_VERSION,
-  });
-}
-
-/** @returns the number of transactions */
-async function replayHere(dir: string, flags: DevFlags): Promise<number> {
-  const { replayChain } = await loadReplay();
-  const { submitted, calls, versions } = await replayChain(dir).catch((error: unknown) => {
-    throw new CliError(EXIT.no, `the chain is unchanged: ${messageOf(error)}; undo the change, or delete ${flags.dir}`);
-  });
-  print(`replayed ${submitted.count} transactions, ${submitted.failed} of them failed`);
-  if (calls.count > 0) print(`ran ${calls.count} scheduled calls, ${calls.failed} of them failed`);
-  const [inForce, newest] = versions;
-  if (inForce < newest) {
-    print(`version ${inForce} is in force; without ${flags.dir} the chain begins with version ${newest}`);
-    print(`to rehearse the upgrade on this chain: cairn producers propose ${dir} --upgrade`);
-  }
-  const began = orThrow(readGenesisFile(join(dir, NODE_FILES.genesis))).application;
-  const { name, initialState } = genesisApplication(forGenesis(chosenApplication(flags.application), "development"));
-  if (name !== began.name || !isDeepStrictEqual(initialState, began.initialState))
-    print(
-      `it keeps the application and the initialState with which it began; to use the new ones, delete ${flags.dir}`,
-    );
-  return submitted.count;
-}
-
-interface Running {
-  /** Resolves with words for the author when the node has ended. */
-  readonly ended: Promise<string>;
-  readonly stop: () => Promise<void>;
-}
-
-/** @returns undefined if the node does not start; says why */
-async function startNode(
-  dir: string,
-  flags: DevFlags,
-  { isEmpty, next }: Prepared & { readonly next: Promise<unknown> },
-  changes: Changes,
-  onReady: (url: string) => void,
-): Promise<Running | undefined> {
-  const node = { name: "node0", dir, role: "producer", key: "", address: "", url: "" } as const;
-  const child = new NodeProcess(node, {
-    env: environmentForPages(),
-    onLine: (line) => print(printable(line)),
-    nodeFlags: debuggerFlags(flags),
-    flags: ["--dev-clock", ...(flags.trusted === true ? [] : ["--engine-results"])],
-  });
-  const serves = await Promise.race([child.serving, next]);
-  if (serves !== true) {
-    if (serves === false) printError(child.logTail());
-    await child.stop();
+    const named = locateApplication(application);
+    if (named === undefined || APPLICATION_NAMES.includes(named.name)) return undefined;
+    const file = orThrow(resolveSource(named.name, named.folder));
+    return existsSync(file) && !isPackedFile(file) ? file : undefined;
+  } catch {
     return undefined;
   }
-  const stop = new AbortController();
-  const url = child.url as string;
-  const { aheadMs = 0 } = readClockFile(dir) ?? {};
-  if (aheadMs > 0) print(`the clock shows ${timeText(Date.now() + aheadMs)}`);
-  printReady(url);
-  onReady(url);
-  void printActivity(url, child.logFile, stop.signal);
-  if (isEmpty) runSeed(url, flags, changes, stop.signal);
-  return {
-    ended: child.exited.then((how) => `${child.logTail()}\ncairn: the node has ended: ${how}`),
-    stop: async () => {
-      stop.abort();
-      await child.stop();
-    },
-  };
 }
 
-/** Makes the chain in another process, since this one would keep the code that it has once loaded. */
-async function prepare(
-  { application, dir, basePort, trusted }: DevFlags,
-  changes: Changes,
-  stopNode: () => Promise<void>,
-  signal: AbortSignal,
-): Promise<Prepared | undefined> {
+function makeChildCommand(task: "--replay" | "--serve", { application, dir, basePort, trusted }: DevFlags): string[] {
   const given = Object.entries({ application, dir, "base-port": basePort });
   const flags = given.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]));
-  const startedAt = Date.now();
-  const child = spawn(
-    process.execPath,
-    cairnArguments(["dev", "--replay", ...flags, ...(trusted ? ["--trusted"] : [])]),
-    {
-      stdio: ["inherit", "inherit", "inherit", "ipc"],
-    },
-  );
-  signal.addEventListener("abort", () => child.kill("SIGKILL"));
-  let prepared: Prepared | undefined;
-  child.on("message", (message) => {
-    if (message === LOADED) return void stopNode().then(() => child.send("stopped", () => undefined));
-    prepared = message as Prepared;
-    changes.watch(prepared.files, startedAt);
-  });
-  return new Promise((resolve) => child.on("close", (status) => resolve(status === 0 ? prepared : undefined)));
+  return ["dev", task, ...flags, ...(trusted ? ["--trusted"] : [])];
 }
 
 function debuggerFlags({ inspect }: DevFlags): readonly string[] {
@@ -288,8 +295,8 @@ function runSeed(url: string, { dir }: DevFlags, changes: Changes, signal: Abort
   });
 }
 
-async function printActivity(url: string, logFile: string, signal: AbortSignal): Promise<void> {
-  for await (const activity of activityOf(url, logFile, signal)) print(activityText(activity));
+async function printActivity(activities: AsyncIterable<Activity>): Promise<void> {
+  for await (const activity of activities) print(activityText(activity));
 }
 
 function activityText(activity: Activity): string {

@@ -83,3 +83,18 @@ it("A simulation fails if an operation draws a random number", async () => {
   const options = { seeds: 1, durationMs: 300, diagram: null, next: () => ({ it: {} }) };
   expect(() => simulate(drawing, options)).toThrow("Math.random() differs among nodes");
 });
+
+it("testChain takes an initial state beyond the memory of a call, and one in lines", async () => {
+  const source = sourceWith("")
+    .replace("sha256", "collection")
+    .replace(
+      '"odd", {})',
+      `"odd", { rows: collection() })
+    .genesis(any, (texts, { rows }) => texts.forEach((text) => rows.set(text.trim(), text.length)))`,
+    );
+  const odd = await imported({ "main.js": source });
+  const countRows = (initialState: unknown): number =>
+    [...(testChain(odd, { initialState }).state as unknown as { rows: Map<string, number> }).rows.keys()].length;
+  expect(countRows(Array.from({ length: 2_000 }, (_, at) => String(at).padEnd(10_000)))).toBe(2_000);
+  expect(countRows([["a"], ["b", "c"]].values())).toBe(3);
+}, 300_000);

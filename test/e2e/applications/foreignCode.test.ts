@@ -125,6 +125,12 @@ test("cairn dev, its replay, the trial of an upgrade and commands on its directo
   write("application.ts", 'import "reader";');
   write("node_modules/reader/index.js", `${leaveTrace("reader")} require("node:fs");`);
   await awaitOutput(/requires node:fs[^]*--trusted[^]*keeps running/);
+  await cairn(`call add {} --url http://127.0.0.1:${port + 5}`);
+  // Code with another name loads, but cannot replay the chain.
+  write("application.ts", FIRST.replace('"odd"', '"even"'));
+  await awaitOutput(/the chain is unchanged[^]*waiting until/);
+  write("application.ts", NEXT);
+  await awaitOutput(/waiting until[^]*replayed [^]*ready http/);
   expect(takeTrace()).toBe("");
 }, 300_000);
 

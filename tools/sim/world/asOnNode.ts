@@ -7,6 +7,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
 import { definitionSites, type Site } from "../../../src/application/callSites.ts";
 import { ApplicationFailed } from "../../../src/application/define.ts";
+import { CallMemo } from "../../../src/application/isolation/callMemo.ts";
 import { loadIsolatedSource } from "../../../src/application/loading/isolatedSource.ts";
 import { explainFailure } from "../../../src/application/packing/packIsolated.ts";
 import { isOfProgram } from "../../../src/application/packing/sourceFiles.ts";
@@ -39,6 +40,18 @@ export function asOnNode(application: Defined, { trusted = false }: RunOptions):
   return sandboxed;
 }
 
+/** Applications in the founder's room, by those that {@link asOnNode} gives. */
+const founders = new WeakMap<Application, Application>();
+
+/** Returns the application as `cairn found` runs it for a value that does not fit into the genesis. */
+export function asOnFounder(application: Defined, options: RunOptions): Application {
+  const [onNode, site] = [asOnNode(application, options), moduleOf(application)];
+  if (options.trusted === true || site === undefined || isTest(site)) return onNode;
+  const founder = founders.get(onNode) ?? loadIsolatedCopy(application, site, true) ?? onNode;
+  founders.set(onNode, founder);
+  return founder;
+}
+
 /** A test cannot be evaluated once more, so an application that it defines or changes itself has no copy. */
 function isTest({ file }: Site): boolean {
   return (
@@ -59,8 +72,13 @@ function warnOfNode({ name }: Application): void {
 }
 
 /** Gives undefined if the module does not export the application. */
-function loadIsolatedCopy({ name, version }: Defined, { file, line }: Site): Application | undefined {
-  const loaded = loadIsolatedSource({ file, wanted: { name, version, line } });
+function loadIsolatedCopy(
+  { name, version }: Defined,
+  { file, line }: Site,
+  isFounding = false,
+): Application | undefined {
+  const options = isFounding ? { isFounding } : { memo: new CallMemo() };
+  const loaded = loadIsolatedSource({ file, wanted: { name, version, line } }, undefined, options);
   if (loaded.ok) return loaded.value;
   if (loaded.error.code === "notExported") return undefined;
   throw new Error(`a node cannot load the application: ${explainFailure(loaded.error, "the option trusted: true")}`);

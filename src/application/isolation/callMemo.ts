@@ -1,0 +1,105 @@
+/**
+ * Spares tests and `cairn dev` the calls that they repeat. A call's result and steps depend only on its input and on the
+ * answers of the host. So the host is asked the recorded questions, and the runtime runs only if an answer differs.
+ */
+import { equalBytes } from "../../../base/bytes.ts";
+import type { Host, Machine } from "./machine.ts";
+import { tooManySteps } from "./stops.ts";
+
+/** Size of all recordings at which they are forgotten, and size beyond which a call is not recorded. */
+const MEMO_MAX_BYTES = 64 * 1024 * 1024;
+const CALL_MAX_BYTES = 1024 * 1024;
+/** Memory of a recording or an exchange, besides its texts. */
+const OVERHEAD_BYTES = 200;
+
+/** The part of a machine that a host uses. */
+export type Meter = Pick<Machine, "charge" | "stepsSoFar">;
+type Texts = Parameters<Machine["call"]>[0];
+type Answer = ReturnType<Host>;
+
+/** One call of the host. */
+interface Exchange {
+  readonly question: Parameters<Host>;
+  readonly stepsBefore: number;
+  readonly stepsAfter: number;
+  readonly answer: Answer;
+  readonly thrown?: { readonly error: unknown };
+}
+
+interface Recording {
+  readonly exchanges: readonly Exchange[];
+  readonly result: string;
+  readonly usedSteps: number;
+}
+
+/** The calls of one packed file. */
+export class CallMemo {
+  readonly #recordings = new Map<string, Recording>();
+  #bytes = 0;
+
+  /** Does what {@link Machine.call} does on a machine that is reset. The host sees the same calls, each of them once. */
+  call(machine: Machine, texts: Texts, steps: number, makeHost: (meter: Meter) => Host): string {
+    const key = `${steps} ${texts[0]} ${texts[2]}\n${texts[1]}`;
+    const ask = meterHost(makeHost, steps);
+    const known = this.#recordings.get(key);
+    const exchanges: Exchange[] = [];
+    const isRepeated = (recorded: Exchange): boolean => {
+      const exchange = ask(recorded.question, recorded.stepsBefore);
+      exchanges.push(exchange);
+      return isSame(exchange, recorded);
+    };
+    if (known?.exchanges.every(isRepeated) === true) {
+      machine.usedSteps = known.usedSteps;
+      return known.result;
+    }
+    let [count, bytes] = [0, OVERHEAD_BYTES + key.length];
+    const result = machine.call(texts, steps, (...question) => {
+      const exchange = exchanges[count] ?? ask(question, machine.stepsSoFar);
+      const { stepsBefore, stepsAfter, answer, thrown } = exchange;
+      machine.charge(stepsAfter - stepsBefore);
+      if (thrown !== undefined) throw thrown.error;
+      bytes += OVERHEAD_BYTES + question[1].length + question[2].length + (answer?.length ?? 0);
+      if (bytes <= CALL_MAX_BYTES) exchanges[count] = exchange;
+      count++;
+      return answer;
+    });
+    if (bytes <= CALL_MAX_BYTES)
+      this.#keep(key, { exchanges, result, usedSteps: machine.usedSteps }, bytes + result.length);
+    return result;
+  }
+
+  #keep(key: string, recording: Recording, bytes: number): void {
+    if ((this.#bytes += bytes) > MEMO_MAX_BYTES) {
+      this.#recordings.clear();
+      this.#bytes = bytes;
+    }
+    this.#recordings.set(key, recording);
+  }
+}
+
+/** Makes a host that counts its steps without a machine. */
+function meterHost(makeHost: (meter: Meter) => Host, stepsMax: number) {
+  const meter = {
+    stepsSoFar: 0,
+    charge: (steps: number): void => {
+      if ((meter.stepsSoFar += steps) > stepsMax) throw tooManySteps(stepsMax);
+    },
+  };
+  const host = makeHost(meter);
+  return (question: Parameters<Host>, stepsBefore: number): Exchange => {
+    meter.stepsSoFar = stepsBefore;
+    try {
+      const answer = host(...question);
+      return { question, stepsBefore, stepsAfter: meter.stepsSoFar, answer };
+    } catch (error) {
+      return { question, stepsBefore, stepsAfter: meter.stepsSoFar, answer: undefined, thrown: { error } };
+    }
+  };
+}
+
+function isSame({ answer, stepsAfter, thrown }: Exchange, recorded: Exchange): boolean {
+  if (thrown !== undefined || stepsAfter !== recorded.stepsAfter) return false;
+  return typeof answer === "object" && typeof recorded.answer === "object"
+    ? equalBytes(answer, recorded.answer)
+    : answer === recorded.answer;
+}

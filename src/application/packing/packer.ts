@@ -1,0 +1,49 @@
+/** Packs an application after each edit. Its process stays, with the bundles of the packages and with what V8 has compiled. */
+import { type ChildProcess, type Serializable, spawn } from "node:child_process";
+import { describePackProcess, type PackAnswer, type PackRequest } from "./packIsolated.ts";
+
+export class Packer {
+  #child: ChildProcess | undefined;
+  #isBusy = false;
+
+  /** Gives up an earlier request that still runs. @returns undefined if it is given up, or if no process answers */
+  async pack(request: PackRequest): Promise<PackAnswer | undefined> {
+    if (this.#isBusy) this.close();
+    this.#isBusy = true;
+    const kept = this.#child;
+    let child = kept ?? this.#start();
+    let answer = await askChild<PackAnswer>(child, request);
+    // The process ends without an answer if the installed packages have changed.
+    if (answer === undefined && kept !== undefined && this.#child === kept)
+      answer = await askChild<PackAnswer>((child = this.#start()), request);
+    if (this.#child === child) this.#isBusy = false;
+    return answer;
+  }
+
+  close(): void {
+    this.#child?.kill("SIGKILL");
+    this.#child = undefined;
+  }
+
+  #start(): ChildProcess {
+    const { args, env } = describePackProcess();
+    return (this.#child = spawn(process.execPath, args, {
+      env,
+      stdio: ["ignore", "ignore", "ignore", "ipc"],
+      serialization: "advanced",
+    }).on("error", () => undefined));
+  }
+}
+
+/** Sends a message, and gives the next one of the child. Gives undefined if the child ends first. */
+export function askChild<T>(child: ChildProcess, request: Serializable): Promise<T | undefined> {
+  return new Promise((resolve) => {
+    const onAnswer = (answer?: T): void => {
+      child.off("message", onAnswer).off("disconnect", onAnswer);
+      resolve(answer);
+    };
+    if (!child.connected) return onAnswer();
+    child.on("message", onAnswer).on("disconnect", onAnswer);
+    child.send(request, (error) => error && onAnswer());
+  });
+}

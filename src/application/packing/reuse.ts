@@ -1,0 +1,91 @@
+/**
+ * Lets one process pack an application again and again. Node.js remembers where imports lead, and this module remembers
+ * bundles. Both hold only while the installed packages stay as they are, so the process is replaced when they change.
+ */
+import { type Dirent, readdirSync, realpathSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+/** Most results, after which all are forgotten. An application has up to five bundles, and each edit adds the text of a file. */
+const RESULTS_MAX = 1_000;
+
+let results: Map<string, unknown> | undefined;
+
+/** Turns {@link reuseResult} on. A process that packs more than once watches the {@link Installation}. */
+export function keepResults(): void {
+  results = new Map();
+}
+
+/** @param inputs the name of the work, and all that it depends on besides the files of packages */
+export function reuseResult<T>(inputs: readonly unknown[], work: () => T): T {
+  if (results === undefined) return work();
+  const key = JSON.stringify(inputs);
+  if (results.has(key)) return results.get(key) as T;
+  const result = work();
+  if (results.size === RESULTS_MAX) results.clear();
+  results.set(key, result);
+  if (result instanceof Promise) result.catch(() => results?.delete(key));
+  return result;
+}
+
+/** The files of packages that were bundled, and whatever decides where imports lead. */
+export class Installation {
+  readonly #files = new Map<string, string>();
+  readonly #folders = new Map<string, string>();
+
+  /** @param since time before the files were read, ms. One that was written later counts as changed. */
+  add(files: Iterable<string>, isOwn: (file: string) => boolean, since: number): void {
+    for (const file of files) {
+      if (!isOwn(file) && !this.#files.has(file)) this.#files.set(file, stampFile(file, since));
+      for (let folder = dirname(file); !this.#folders.has(folder); folder = dirname(folder))
+        this.#folders.set(folder, stampFolder(folder, since));
+    }
+  }
+
+  hasChanged(): boolean {
+    return (
+      [...this.#files].some(([file, stamp]) => stampFile(file) !== stamp) ||
+      [...this.#folders].some(([folder, stamp]) => stampFolder(folder) !== stamp)
+    );
+  }
+}
+
+/** npm may give all files one time of modification, so this takes the time of the inode's last change. */
+function stampFile(file: string, since = Number.POSITIVE_INFINITY): string {
+  try {
+    const stats = statSync(file, { throwIfNoEntry: false });
+    if (stats === undefined) return "";
+    return Math.floor(stats.ctimeMs) > since ? "unread" : `${stats.ino} ${stats.ctimeMs} ${stats.size}`;
+  } catch {
+    return "";
+  }
+}
+
+/** Covers the folder's links, its package.json, and those of the packages that are installed in it. */
+function stampFolder(folder: string, since?: number): string {
+  const links = listEntries(folder).flatMap((each) => (each.isSymbolicLink() ? followLink(locateEntry(each)) : []));
+  const packages = listEntries(join(folder, "node_modules"))
+    .flatMap((each) => (each.name.startsWith("@") ? listEntries(locateEntry(each)) : each))
+    .map(locateEntry);
+  return [...links, ...[folder, ...packages].map((each) => stampFile(join(each, "package.json"), since))].join();
+}
+
+/** Leaves out hidden entries, in which editors and build tools keep their temporary files. */
+function listEntries(folder: string): Dirent[] {
+  try {
+    return readdirSync(folder, { withFileTypes: true }).filter(({ name }) => !name.startsWith("."));
+  } catch {
+    return [];
+  }
+}
+
+function locateEntry({ parentPath, name }: Dirent): string {
+  return join(parentPath, name);
+}
+
+function followLink(link: string): string {
+  try {
+    return realpathSync.native(link);
+  } catch {
+    return "";
+  }
+}

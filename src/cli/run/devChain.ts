@@ -1,0 +1,178 @@
+/**
+ * The child processes of `cairn dev`. One makes the chain and ends, and the other runs the node. Isolated code leaves nothing
+ * behind in a process, so after an edit of such code the node's process does both, which spares two starts.
+ */
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { RULES_VERSION } from "../../../chain/versions.ts";
+import { isolateAllSources, type PackedSource, replaceSource } from "../../application/loading/loadApplication.ts";
+import { filesOfApplications } from "../../application/packing/sourceFiles.ts";
+import { freeBasePort } from "../../devnet/ports.ts";
+import { genesisApplication } from "../../directory/chosenApplication.ts";
+import { NODE_FILES } from "../../directory/directory.ts";
+import { writeSourceKind } from "../../directory/findApplication.ts";
+import { readGenesisFile } from "../../directory/genesisFile.ts";
+import { DEFAULT_BASE_PORT } from "../../directory/network.ts";
+import { DEV_CHAIN_NAME } from "../../node/devClock.ts";
+import { messageOf } from "../../system/systemError.ts";
+import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { makeNetwork, readPlan } from "../setup/init.ts";
+import { forGenesis } from "../setup/keyNames.ts";
+import { chosenApplication } from "../setup/project.ts";
+import { print } from "../terminal.ts";
+
+export interface DevFlags {
+  readonly application?: string;
+  readonly dir: string;
+  readonly basePort?: string;
+  /** Port for a debugger on this machine; true: the usual one. */
+  readonly inspect?: string | true;
+  /** Command that runs beside the node, such as the server of a web page. */
+  readonly run?: string;
+  readonly trusted?: boolean;
+  /** Set by this program itself: make the chain, or make it anew with the changed code, and end. */
+  readonly replay?: boolean;
+  /** Set by this program itself: run the node, and replay its chain with each code that arrives. */
+  readonly serve?: boolean;
+}
+
+const loadReplay = () => import("../../../tools/network/replayChain.ts");
+
+/** The first message to a child, and the message of each edit. Without a source, the child reads the files itself. */
+export interface Code {
+  readonly source: PackedSource | undefined;
+}
+
+/** A child sends this when the code loads, and then waits for the word that it may replace the chain. */
+export const LOADED = "loaded";
+
+/** The last message of a child about a code. */
+export interface Prepared {
+  readonly files: readonly string[];
+  /** Undefined if the chain was not made. */
+  readonly isEmpty: boolean | undefined;
+  /** The reason for that, from a child whose standard error is the node's log. */
+  readonly fault?: string;
+}
+
+async function receiveCode(): Promise<void> {
+  if (process.send === undefined) return;
+  const [{ source }] = (await once(process, "message")) as [Code];
+  if (source !== undefined) replaceSource(source);
+}
+
+function reportPrepared(outcome: Omit<Prepared, "files">): void {
+  process.send?.({ files: filesOfApplications(), ...outcome } satisfies Prepared);
+}
+
+export async function prepareHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
+  let isEmpty: boolean | undefined;
+  // The node tells of faults when it executes the blocks again.
+  if (flags.trusted !== true) isolateAllSources({ warn: () => undefined });
+  await receiveCode();
+  try {
+    await loadCode(flags);
+    isEmpty = await makeChain(dir, flags);
+    return EXIT.ok;
+  } finally {
+    reportPrepared({ isEmpty });
+  }
+}
+
+export function serveHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
+  // A timer that libp2p leaves behind would hold the process.
+  return serveEachCode(dir, flags).finally(() => setImmediate(() => process.exit()));
+}
+
+async function serveEachCode(dir: string, flags: DevFlags): Promise<ExitStatus> {
+  const { listenToOperator, runNode } = await import("./start.ts");
+  await receiveCode();
+  const operator = listenToOperator(true);
+  while (process.connected) {
+    let isEdited = false;
+    const edited = awaitEdit(flags).then(() => ((isEdited = true), "edit"));
+    await runNode(dir, { devClock: true, engineResults: true }, operator, edited);
+    if (!isEdited) break;
+    try {
+      reportPrepared({ isEmpty: await makeChain(dir, flags) });
+    } catch (error) {
+      reportPrepared({ isEmpty: undefined, fault: messageOf(error) });
+      // The parent ends this process when it has read the message.
+      process.channel?.ref();
+      await operator.ending;
+      return EXIT.no;
+    }
+  }
+  return EXIT.ok;
+}
+
+/** Resolves when code has arrived that loads. */
+async function awaitEdit(flags: DevFlags): Promise<void> {
+  for (;;) {
+    await receiveCode();
+    try {
+      return await loadCode(flags);
+    } catch (error) {
+      reportPrepared({ isEmpty: undefined, fault: messageOf(error) });
+    }
+  }
+}
+
+/** Throws before the node is stopped, so faulty code leaves it running. */
+async function loadCode(flags: DevFlags): Promise<void> {
+  void chosenApplication(flags.application)?.application;
+  if (process.send?.(LOADED) !== undefined) await once(process, "message");
+}
+
+/** @returns whether the chain has no transactions */
+async function makeChain(dir: string, flags: DevFlags): Promise<boolean> {
+  const kind = flags.trusted === true ? "trusted" : "isolated";
+  let isEmpty = true;
+  (await loadReplay()).undoKilledReplay(dir);
+  if (existsSync(dir)) {
+    writeSourceKind(dir, kind);
+    isEmpty = (await replayHere(dir, flags)) === 0;
+  } else await makeNode(flags);
+  // The directory is a new one, also after a replay.
+  writeSourceKind(dir, kind);
+  return isEmpty;
+}
+
+async function makeNode(flags: DevFlags): Promise<void> {
+  const application = chosenApplication(flags.application);
+  if (application?.packed !== undefined)
+    throw new CliError(EXIT.usage, "cairn dev runs source files; run a packed application with cairn devnet");
+  const basePort = flags.basePort ?? String(DEFAULT_BASE_PORT);
+  const plan = readPlan({ engine: "raft", producers: "1", followers: "0", basePort }, DEV_CHAIN_NAME);
+  const free = await freeBasePort(1, plan.basePort, flags.basePort !== undefined);
+  makeNetwork(flags.dir, {
+    ...plan,
+    basePort: free,
+    application: forGenesis(application, "development"),
+    rules: RULES_VERSION,
+  });
+}
+
+/** @returns the number of transactions */
+async function replayHere(dir: string, flags: DevFlags): Promise<number> {
+  const { replayChain } = await loadReplay();
+  const { submitted, calls, versions } = await replayChain(dir).catch((error: unknown) => {
+    throw new CliError(EXIT.no, `the chain is unchanged: ${messageOf(error)}; undo the change, or delete ${flags.dir}`);
+  });
+  print(`replayed ${submitted.count} transactions, ${submitted.failed} of them failed`);
+  if (calls.count > 0) print(`ran ${calls.count} scheduled calls, ${calls.failed} of them failed`);
+  const [inForce, newest] = versions;
+  if (inForce < newest) {
+    print(`version ${inForce} is in force; without ${flags.dir} the chain begins with version ${newest}`);
+    print(`to rehearse the upgrade on this chain: cairn producers propose ${dir} --upgrade`);
+  }
+  const began = orThrow(readGenesisFile(join(dir, NODE_FILES.genesis))).application;
+  const { name, initialState } = genesisApplication(forGenesis(chosenApplication(flags.application), "development"));
+  if (name !== began.name || !isDeepStrictEqual(initialState, began.initialState))
+    print(
+      `it keeps the application and the initialState with which it began; to use the new ones, delete ${flags.dir}`,
+    );
+  return submitted.count;
+}
