@@ -100,9 +100,13 @@ describe.each(ENGINE_NAMES)("Under %s, while votes arrive and blocks do not,", (
   });
 });
 
-it.each([2, 3])("%i BFT producers go on after blocks were held up until every leader had stopped", (producers) => {
+it.each([
+  [2, [0, 1]],
+  [3, [0, 1, 2]],
+  [3, [1, 2]],
+])("%i BFT producers go on after blocks for %j were held up until every leader had stopped", (producers, deaf) => {
   const cluster = Cluster.open(producers, { engine: "bft", settings: HASTY });
-  for (const index of cluster.up) cluster.simulation.network.clog(index);
+  for (const index of deaf) cluster.simulation.network.clog(index);
   for (const index of cluster.up) cluster.write(index, "meanwhile");
   cluster.until("45 views pass", () => cluster.status(0).engine.view >= 45, LONG_MS);
   cluster.heal();
