@@ -115,7 +115,9 @@ export class Flooder {
       case "badlySigned":
         return encodeWork(countWork(1));
       case "calls":
-        return encodeOrder({ schedule: this.#plan.calls.map((call) => ({ ...call, key: `${call.key}/${this.counts.offered}` })) });
+        return encodeOrder({
+          schedule: this.#plan.calls.map((call) => ({ ...call, key: `${call.key}/${this.counts.offered}` })),
+        });
       case "proposals":
         return this.#makeProposal();
     }
