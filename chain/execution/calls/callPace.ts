@@ -4,6 +4,7 @@
  */
 import { STEPS_A_MS } from "../isolation.ts";
 import type { Tier } from "./lanes.ts";
+import { SCHEDULE_LIMITS } from "./limits.ts";
 
 export type PacedTier = Exclude<Tier, "priority">;
 
@@ -60,16 +61,27 @@ export function advancePace(before: CallPace, work: BlockWork): CallPace {
   const owedSteps = Math.max(0, (tier === undefined ? before.owedSteps : pacedSteps + 1) - work.otherSteps);
   const doneAt = time + Math.max(REST_MIN_MS, Math.ceil(pacedSteps / STEPS_A_MS));
   const last = tier === undefined ? before.last : { height, tier, doneAt };
-  const busyUntil = work.hasSubmitted ? time + BUSY_MS : before.busyUntil;
+  const stallMs = measureStall(before, work);
+  const busyUntil = work.hasSubmitted || stallMs > 0 ? time + BUSY_MS : before.busyUntil;
   const load =
     before.load * Math.max(0, 1 - (time - work.parentTime) / LOAD_MS) + work.otherSteps / STEPS_A_MS / LOAD_MS;
   if (time >= busyUntil) return { ...before, load, owedSteps, last };
   const advance = (each: PacedTier, share: number): number => {
-    const from = Math.max(before.usedUntil[each], time - BURST_MS);
+    const from = Math.max(before.usedUntil[each] + stallMs, time - BURST_MS);
     return Math.min(from + steps[each] / (share * STEPS_A_MS), time + AHEAD_MAX_MS);
   };
   const parties = advance("parties", PARTIES_SHARE / (1 + Math.min(1, load / HIGH_LOAD)));
   return { usedUntil: { chain: advance("chain", CHAIN_SHARE), parties }, busyUntil, load, owedSteps, last };
+}
+
+/**
+ * Time for which an overlong piece in the parent has held up a busy chain of slow nodes, ms. If that counted as time for others,
+ * each block would have such a piece.
+ */
+function measureStall({ last, busyUntil }: CallPace, { height, time, parentTime }: BlockWork): number {
+  if (last?.height !== height - 1 || busyUntil <= parentTime) return 0;
+  const isOverlong = (last.doneAt - parentTime) * STEPS_A_MS > PACED_BLOCK_STEPS + SCHEDULE_LIMITS.stepsMax;
+  return isOverlong && time > last.doneAt + BUSY_MS ? time - parentTime : 0;
 }
 
 /** Time from which the next call of a tier may run, ms. */

@@ -285,3 +285,17 @@ it("New failures push out the oldest of their party, then those of others, and n
 it.each([{ party: CHAIN_PARTY }, { kind: "urgent" }])("A transaction cannot schedule a call with %j", (terms) => {
   expect(openChain().submit((scheduler) => add(scheduler, "a", "flexible", 0, terms))).toBe("INVALID_SCHEDULE");
 });
+
+it.each([
+  ["begins with the next block if it has held up a busy chain", 20e6, true, 3_000, false],
+  ["is over if it has the usual size", 10e6, true, 3_000, true],
+  ["is over if the chain was idle", 20e6, false, 3_000, true],
+  ["is over if the next block comes in time", 20e6, true, 1_200, true],
+])("The pause after a piece %s", (_, steps, isBusy, afterMs, runs) => {
+  const chain = openChain(() => steps);
+  chain.addAll(["a0", "a1"], "background");
+  if (isBusy) chain.submit(() => "ok", MIDNIGHT - 1);
+  chain.run(MIDNIGHT, 1);
+  const isChosen = (ms: number) => chain.makeBlock(MIDNIGHT + ms, (block) => block.nextCall({}) !== undefined);
+  expect([isChosen(afterMs), isChosen(afterMs + 1_000)]).toEqual([runs, true]);
+});
