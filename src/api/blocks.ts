@@ -188,11 +188,20 @@ export const blockRoute = route({
   errors: ["AMBIGUOUS_ID", "BLOCK_NOT_FOUND", "BLOCKS_GONE"],
 });
 
+const eventId = z
+  .string()
+  .regex(/^(?:\d{1,15}(?:@[0-9a-f]{16})?)?$/, "must be the id of an event: a height, and perhaps @ and a chain")
+  .optional();
+
 const streamQuery = z.strictObject({
   from: wholeNumber(0, Number.MAX_SAFE_INTEGER).optional().meta({
     description:
       "the first block to send; the stream waits for a block above the head (default: the next irreversible block)",
     example: "2",
+  }),
+  after: eventId.meta({
+    description: "as Last-Event-ID, which a new EventSource cannot send; overrides from",
+    example: "1",
   }),
   topic: z.string().min(1).optional().meta({
     description: "kv: a key prefix; other applications: the name of an event. Other transactions are left out",
@@ -214,14 +223,11 @@ export const streamRoute = route({
     "Last-Event-ID is exclusive. With a topic, events have only the matching transactions, and a block " +
     "without any sends no event; an id without data then reports the progress. Each event is followed by an " +
     "id without data that also names the chain, so a client that resumes with it gets an error from a node " +
-    "of another chain. A node that may lack newer blocks sends the field stale after its last one.",
+    "of another chain. On a recovered chain, the event has that id, too, and a plain height is refused. " +
+    "A node that may lack newer blocks sends the field stale after its last one.",
   query: streamQuery,
   headers: z.object({
-    "last-event-id": z
-      .string()
-      .regex(/^(?:\d{1,15}(?:@[0-9a-f]{16})?)?$/, "must be the id of an event: a height, and perhaps @ and a chain")
-      .optional()
-      .meta({ description: "resumes after this event; overrides from", example: "1" }),
+    "last-event-id": eventId.meta({ description: "resumes after this event; overrides from and after", example: "1" }),
   }),
   answer: z
     .string()
