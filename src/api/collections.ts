@@ -3,7 +3,19 @@ import { z } from "zod";
 import { KV_LIMIT } from "../directory/limits.ts";
 import { producersWith, PROVEN_PAGE, provenWith } from "./proofs.ts";
 import { route } from "./route.ts";
-import { addedLater, type AnswerOf, at, cursor, flag, height, job, time, wholeNumber, withProof } from "./schemas.ts";
+import {
+  addedLater,
+  type AnswerOf,
+  at,
+  cursor,
+  flag,
+  height,
+  job,
+  time,
+  timeParameter,
+  wholeNumber,
+  withProof,
+} from "./schemas.ts";
 
 export type CollectionAnswer = AnswerOf<typeof collectionSchema>;
 export type ChangesAnswer = AnswerOf<typeof changesSchema>;
@@ -45,6 +57,11 @@ const collectionSchema = z.object({
       key: z.unknown().describe("a string, a number, a boolean or an array"),
       value: z.unknown(),
       indexed: z.unknown().optional().describe("with index: the value of the entry in that index"),
+      version: z.number().int().optional().describe("with height or time: number of the version that was in force"),
+      unconverted: z
+        .string()
+        .optional()
+        .describe("with height or time: why the value is as it is stored, and not in the present form"),
       oldForm: z
         .literal(true)
         .optional()
@@ -74,6 +91,13 @@ const collectionQuery = z.strictObject({
     description: 'JSON of a whole value such as "ann" or 7, or of the first elements of an array, such as ["ann",2]',
     example: '"ann"',
   }),
+  height: wholeNumber(0, Number.MAX_SAFE_INTEGER)
+    .optional()
+    .meta({ description: "lists a versioned collection as it was after this block", example: "2" }),
+  time: timeParameter.optional().meta({
+    description: "lists a versioned collection as it was at this time: ms, or ISO 8601",
+    example: "2026-03-17T12:00:00Z",
+  }),
   reverse: flag.default(false).meta({ description: "lists in descending order", example: "false" }),
   cursor,
   limit: wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" }),
@@ -90,14 +114,15 @@ export const collectionRoute = route({
   summary: "Entries of a collection in the order of their keys, or of an index",
   description:
     "A page has fewer than limit entries if they exceed 8 MiB together. next is the cursor of the next " +
-    "request. A list with index, value or reverse has no proof. " +
+    "request. A list with index, value, reverse, height or time has no proof. With height or time, all pages " +
+    "are of one state, and a page before the last may be short or empty. " +
     PROVEN_PAGE,
   notForKv: true,
   params: z.object({ name: z.string().meta({ description: "of the collection", example: "list" }) }),
   query: collectionQuery,
   answer: collectionSchema,
   example: { entries: [{ key: "a", value: { title: "It leaks" } }], height: 2, next: null },
-  errors: ["UNKNOWN_COLLECTION", "NO_PROOF"],
+  errors: ["UNKNOWN_COLLECTION", "NO_PROOF", "NO_HISTORY", "BEFORE_HISTORY", "BEHIND"],
 });
 
 const operationsSchema = z.object({

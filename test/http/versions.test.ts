@@ -2,6 +2,10 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fromBinaryString } from "../../base/bytes.ts";
 import { application, collection, type Key } from "../../src/application/index.ts";
+import { deferralKey } from "../../src/application/history/pendingVersions.ts";
+import { sinceKey } from "../../src/application/history/versions.ts";
+import { VERSION_KEY } from "../../src/application/indexes.ts";
+import { encodeKey } from "../../src/application/key.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import { contextOf } from "../fixtures/naiveChain.ts";
 import { appOf, FakeNode, testGenesis } from "./fakeNode.ts";
@@ -95,6 +99,69 @@ describe("The history of an entry", () => {
     const node = nodeWith(...Array.from("abcdefghi", (letter) => [["assets", "a", letter.repeat(1024 * 1024)]]));
     const { versions, next } = await get(HISTORY, node);
     expect([versions.length, next]).toEqual([8, 2]);
+  });
+});
+
+describe("A collection as it was", () => {
+  const LIST = "/v1/collections/assets?";
+  const keys = Array.from({ length: 40 }, (_, key) => key);
+  const blocks = [
+    keys.map((key) => ["assets", key, "old"]),
+    keys.map((key) => ["assets", key, key % 2 ? null : "new"]),
+  ];
+  const commit = (node: FakeNode, count: number): FakeNode => {
+    for (let i = 0; i < count; i++) node.add();
+    node.finalize();
+    return node;
+  };
+  const put = (node: FakeNode, key: string, text: string) =>
+    node.state.set(key, { key: fromBinaryString(key), value: fromBinaryString(text) });
+  async function list(query: string, node: FakeNode, cursor?: string): Promise<unknown[]> {
+    const { entries, next } = await get(`${LIST}${query}${cursor === undefined ? "" : `&cursor=${cursor}`}`, node);
+    return next === null ? entries : [...entries, ...(await list(query, node, next))];
+  }
+  const old = keys.map((key) => ({ key, value: "old", version: 1 }));
+
+  test("An earlier state has the entries that were deleted since, and none that were deleted or not yet made", async () => {
+    const node = commit(nodeWith(...blocks), 2);
+    expect(await list("time=1999&limit=17", node)).toEqual(old);
+    expect(await list("height=2", node)).toEqual(
+      keys.filter((key) => key % 2 === 0).map((key) => ({ key, value: "new", version: 2 })),
+    );
+    expect(await list("time=999", node)).toEqual([]);
+    expect(await list("height=1&value=7", node)).toEqual([old[7]]);
+  });
+
+  test("All pages are of one state and one version of the application, also for a time in the future", async () => {
+    const query = "time=9000&limit=10";
+    const { entries, next } = await get(LIST + query, commit(nodeWith(...blocks.slice(0, 1)), 1));
+    const later = commit(nodeWith(...blocks), 2);
+    expect([...entries, ...(await list(query, later, next))]).toEqual(old);
+    put(later, VERSION_KEY, "2");
+    Object.assign(later, { ask: () => ({ ok: false, error: { code: "UNKNOWN_QUERY", message: "" } }) });
+    expect((await get(`${LIST}${query}&cursor=${next}`, later)).error.message).toContain("upgraded");
+  });
+
+  test("The application is asked for an entry whose first version a migration has yet to write", async () => {
+    const node = commit(nodeWith([["assets", "a", 1]]), 1);
+    put(node, deferralKey("assets"), "{}");
+    put(node, `assets\0${encodeKey("b")}`, "2");
+    Object.assign(node, {
+      ask: () => ({ ok: true, value: { versions: [{ number: 1, value: 1, converted: { value: 100 } }], count: 1 } }),
+    });
+    expect(await list("height=1", node)).toEqual(["a", "b"].map((key) => ({ key, value: 100, version: 1 })));
+  });
+
+  test.each([
+    ["assets?height=9", "BEHIND"],
+    ["assets?time=1&proof=true", "INVALID_REQUEST"],
+    ["assets?time=1&cursor=AA", "INVALID_REQUEST"],
+    ["authorNames?time=1", "NO_HISTORY"],
+    ["cars?time=1", "BEFORE_HISTORY"],
+  ])("The list %s is refused", async (path, code) => {
+    const node = nodeWith();
+    put(node, sinceKey("cars"), '{"height":0,"time":5}');
+    expect(await get(`/v1/collections/${path}`, node)).toMatchObject({ error: { code } });
   });
 });
 

@@ -8,6 +8,30 @@ const TIME_SHARE = { tag: "web", file: "src/http/guards/timeShare.ts", tests: ["
 export const WEB: readonly MutationSpec[] = [
   {
     tag: "web",
+    name: "a damaged stored transaction is sent",
+    file: "src/client/submit/transactions.ts",
+    find: " && prepared.id === stored.id",
+    replace: "",
+    tests: ["test/client/submission.test.ts"],
+  },
+  {
+    tag: "web",
+    name: "a recovered chain takes a plain height for one of its own",
+    file: "src/http/eventStreams.ts",
+    find: "from !== last + 1",
+    replace: "false",
+    tests: ["test/http/stream.test.ts"],
+  },
+  {
+    tag: "history",
+    name: "the pages of an earlier state have different heights",
+    file: "src/http/history/pastEntries.ts",
+    find: "fixed ?? newest",
+    replace: "query.height ?? newest",
+    tests: ["test/http/versions.test.ts"],
+  },
+  {
+    tag: "web",
     name: "every origin gets CORS headers",
     file: "src/http/guards/origins.ts",
     find: " || !origins.has(origin)",

@@ -1,18 +1,77 @@
-/** Adds to stored versions their values in the present form, which only the application can compute. */
+/** Reads stored versions, and adds their values in the present form, which only the application can compute. */
 import type { FastifyReply } from "fastify";
+import { TransactionFailed } from "../../../chain/execution/application.ts";
+import { deferralKey } from "../../application/history/pendingVersions.ts";
 import { HISTORY_QUERY, type VersionPage } from "../../application/history/versionedCollection.ts";
-import type { VersionRange, Versions } from "../../application/history/versions.ts";
+import {
+  type Since,
+  sinceOf,
+  type Version,
+  type VersionRange,
+  type Versions,
+} from "../../application/history/versions.ts";
+import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
 import { decodeKey } from "../../application/key.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
 import type { HttpContext } from "../context.ts";
-import { HttpError } from "../errors.ts";
-import { working } from "../guards/budget.ts";
+import { HttpError, httpError } from "../errors.ts";
 import { refusalOf } from "../json/queryJson.ts";
 import { runCall } from "../routes/queryRoutes.ts";
-import type { At } from "../routes/stateList.ts";
+import { type At, heightOf, viewState } from "../routes/stateList.ts";
+
+/** Returns the start of a history, and the newest height that it can have. Throws HttpError if it is missing or lacks `height`. */
+export function requireHistory(
+  api: HttpContext["api"],
+  name: string,
+  height: number | undefined,
+  at: At,
+): { readonly since: Since; readonly newest: number } {
+  const versioned = api.describe()?.versioned ?? [];
+  const since = versioned.includes(name) ? sinceOf(viewState(api, at), name) : undefined;
+  if (since === undefined) {
+    const others = versioned.filter((each) => each !== name).join(", ") || "none";
+    throw httpError("NO_HISTORY", `${name} keeps no history; collections that do: ${others}`);
+  }
+  const newest = heightOf(api, at) + (api.genesis.continues?.applicationHeight ?? 0);
+  if ((height ?? 0) > newest) throw httpError("BEHIND", `height: this node has the state up to block ${newest}`);
+  return { since, newest };
+}
+
+/** Reads a page of versions. It has a height if the application was asked, which may have seen a later state. */
+export async function readVersions(
+  context: HttpContext,
+  reply: FastifyReply,
+  versions: Versions,
+  range: VersionRange & { readonly limit: number; readonly at: At },
+): Promise<VersionPage & { readonly height?: number }> {
+  const state = viewState(context.api, range.at);
+  const present = numberAt(state, VERSION_KEY);
+  const [stored, count] = [readStored(versions, range), versions.count()];
+  const mayDiffer =
+    state.get(deferralKey(versions.collection)) ||
+    stored.some(({ applicationVersion = 1 }) => applicationVersion < present);
+  if (!mayDiffer) return { versions: stored, count };
+  const marked = { versions: markOldForms(stored, versions, present), count };
+  return (await askVersions(context, reply, versions, range)) ?? marked;
+}
+
+/** Throws HttpError for a moment before the history. */
+export function readStored(versions: Versions, range: VersionRange): readonly Version[] {
+  const stored: Version[] = [];
+  let length = 0;
+  try {
+    for (const each of versions.newestFirst(range)) {
+      stored.push(each);
+      if ((length += JSON.stringify(each).length) >= LIST_BYTES) break;
+    }
+  } catch (error) {
+    throw error instanceof TransactionFailed ? httpError("BEFORE_HISTORY", error.message) : error;
+  }
+  return stored;
+}
 
 /** Asks the application for a page, in as many queries as that takes. Gives undefined if its library lacks the query. */
-export async function askVersions(
+async function askVersions(
   context: HttpContext,
   reply: FastifyReply,
   { collection, key }: Versions,
@@ -22,7 +81,7 @@ export async function askVersions(
   let first: { count: number; height: number } | undefined;
   for (let { before } = range, length = 0; ;) {
     const input = { ...range, collection, key: decodeKey(key), before, limit: range.limit - versions.length };
-    const { json, height } = await working(reply.raw, runCall(context, reply, { name: HISTORY_QUERY, input }, at));
+    const { json, height } = await runCall(context, reply, { name: HISTORY_QUERY, input }, at);
     if (!json.ok && json.error.code === "UNKNOWN_QUERY") return undefined;
     if (!json.ok) throw new HttpError({ statusCode: 400, ...refusalOf(json.error) });
     const page = JSON.parse(json.value as string) as VersionPage;
@@ -38,11 +97,7 @@ const PACK_AGAIN =
   "the chain's code cannot convert it; pack the application again with this release, and propose the file";
 
 /** Marks the values before the last upgrade that has changed the entry, or that has found it deleted. */
-export function markOldForms(
-  page: VersionPage["versions"],
-  versions: Versions,
-  present: number,
-): VersionPage["versions"] {
+function markOldForms(page: VersionPage["versions"], versions: Versions, present: number): VersionPage["versions"] {
   const last = findLastOldForm(versions, present);
   return page.map((each) => (each.number > last || each.deleted ? each : { ...each, unconverted: PACK_AGAIN }));
 }

@@ -2,27 +2,20 @@
 import type { FastifyInstance, FastifyReply } from "fastify";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
-import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
 import { entryHistoryRoute, transactionChangesRoute } from "../../api/versions.ts";
 import { authorNameKey, nameIn } from "../../application/authorNames.ts";
-import { deferralKey } from "../../application/history/pendingVersions.ts";
-import {
-  sinceOf,
-  transactionPrefix,
-  type Version,
-  type VersionRange,
-  Versions,
-} from "../../application/history/versions.ts";
-import { numberAt, VERSION_KEY } from "../../application/indexes.ts";
+import { transactionPrefix, type Version, Versions } from "../../application/history/versions.ts";
 import { decodeKey, encodeKey } from "../../application/key.ts";
 import { LIST_BYTES } from "../../directory/limits.ts";
 import type { HttpContext } from "../context.ts";
-import { httpError, JSON_TYPE } from "../errors.ts";
+import { JSON_TYPE } from "../errors.ts";
+import { working } from "../guards/budget.ts";
 import { keyBytes } from "../json/receiptText.ts";
 import { encodedKeyOf } from "../routes/applicationRoutes.ts";
 import { heightOf, viewState } from "../routes/stateList.ts";
 import { serve } from "../serve.ts";
-import { askVersions, markOldForms } from "./versionForms.ts";
+import { readVersions, requireHistory } from "./versionForms.ts";
 
 export function addVersionRoutes(app: FastifyInstance, context: HttpContext): void {
   const { api } = context;
@@ -34,31 +27,18 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
   };
 
   serve(app, entryHistoryRoute, async ({ params: { name }, query: { key, at, ...range } }, reply) => {
-    const [state, height] = [viewState(api, at), heightOf(api, at)];
-    const versioned = api.describe()?.versioned ?? [];
-    const since = versioned.includes(name) ? sinceOf(state, name) : undefined;
-    if (since === undefined) {
-      const others = versioned.filter((each) => each !== name).join(", ") || "none";
-      throw httpError("NO_HISTORY", `${name} keeps no history; collections that do: ${others}`);
-    }
-    const newest = height + (api.genesis.continues?.applicationHeight ?? 0);
-    if ((range.height ?? 0) > newest)
-      throw httpError("BEHIND", `height: this node has the state up to block ${newest}`);
+    const state = viewState(api, at);
+    const { since } = requireHistory(api, name, range.height, at);
+    const height = heightOf(api, at);
     const versions = new Versions(state, name, encodedKeyOf(key));
-    const present = numberAt(state, VERSION_KEY);
-    const stored = readStored(versions, range);
-    let found = { versions: stored, count: versions.count(), height };
-    if (state.get(deferralKey(name)) || stored.some(({ applicationVersion = 1 }) => applicationVersion < present)) {
-      const marked = { ...found, versions: markOldForms(stored, versions, present) };
-      found = (await askVersions(context, reply, versions, { ...range, at })) ?? marked;
-    }
+    const found = await working(reply.raw, readVersions(context, reply, versions, { ...range, at }));
     const page = pageOf(found.versions, range.limit, (version) => named(version, state));
     const next = page.last !== undefined && page.last.number > 1 ? page.last.number : null;
     return send(reply, "versions", page, {
       count: found.count,
       next,
       ...(since.time && { since }),
-      height: found.height,
+      height: found.height ?? height,
     });
   });
 
@@ -78,20 +58,6 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
     const rest = { next: next === undefined ? null : toBase64Url(fromBinaryString(next)), height: heightOf(api, at) };
     return send(reply, "changes", page, rest);
   });
-}
-
-function readStored(versions: Versions, range: VersionRange): readonly Version[] {
-  const stored: Version[] = [];
-  let length = 0;
-  try {
-    for (const each of versions.newestFirst(range)) {
-      stored.push(each);
-      if ((length += JSON.stringify(each).length) >= LIST_BYTES) break;
-    }
-  } catch (error) {
-    throw error instanceof TransactionFailed ? httpError("BEFORE_HISTORY", error.message) : error;
-  }
-  return stored;
 }
 
 interface Page<T> {

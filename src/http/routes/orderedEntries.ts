@@ -56,7 +56,7 @@ export function orderedEntries(
       ? { key: decodeKey(key), value, indexed: decodeKey(indexed), oldForm: hasOldForm(place) }
       : undefined;
   };
-  let [start, end] = rangeOf(begin, query);
+  let [start, end] = selectRange(begin, query);
   const entries: ListedEntry[] = [];
   let [rows, bytes, last] = [0, 0, ""];
   while (start < end) {
@@ -75,7 +75,8 @@ export function orderedEntries(
   return { entries, bytes, next: null };
 }
 
-function rangeOf(begin: string, { value, prefix, cursor, reverse }: Query): [start: string, end: string] {
+/** Finds the keys under `begin` that a request selects. */
+export function selectRange(begin: string, { value, prefix, cursor, reverse }: Query): [start: string, end: string] {
   if (value !== undefined && prefix !== "") throw httpError("INVALID_REQUEST", "give either value or prefix");
   const start = begin + (value === undefined ? (prefix === "" ? "" : startOfText(prefix)) : encodedValue(value));
   // The byte after a prefix is always below 0xff.
