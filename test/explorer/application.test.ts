@@ -19,7 +19,7 @@ test("CSV has a column for each element of the key and each field, and keeps val
   ]);
 });
 
-const FORMULAS = ["=1+1", "+1", "-1", "@A1", " =1", "\t=1", "＝1"];
+const FORMULAS = ["=1+1", "+1", "-1+1", "@A1", " =1", "\t=1", "＝1"];
 const CONVERTED = ["007", "1e5", "1-2", "12345678901234567890", "TRUE", "'a", "March 1", "SEPT2", "dec-26"];
 
 test.each([...FORMULAS, ...CONVERTED])(
@@ -36,6 +36,21 @@ test.each([...FORMULAS, ...CONVERTED])(
 test("CSV has no formula for a spreadsheet that splits at semicolons, and leaves plain amounts and names alone", () => {
   expect(csvOf([{ key: "May", value: "Market 1" }])).toContain('"May","Market 1"');
   expect(csvOf([{ key: "1200", value: "a;=1\n @b" }])).toContain(`"1200","a;'=1\n' @b"`);
+});
+
+test("Amounts in text are numbers in CSV, with either decimal mark and within an object, but not as keys", () => {
+  const entries = [
+    {
+      key: "1.10",
+      value: { a: "19.99", b: "-30", c: "+0.50", d: "123456789012345", e: 1.5, f: { net: "2.5" }, g: "a,=1" },
+    },
+  ];
+  expect(csvOf(entries)).toContain(
+    `"f.net"\r\n"'1.10",19.99,-30,0.50,123456789012345,1.5,"{""net"":""2.5""}","a,=1",2.5\r\n`,
+  );
+  expect(csvOf(entries, [], ",")).toContain(
+    `"'1.10";19,99;-30;0,50;123456789012345;1,5;"{""net"":""2.5""}";"a,'=1";2,5\r\n`,
+  );
 });
 
 test("Values that are maps with many names get one column", () => {

@@ -6,6 +6,7 @@ import {
   countText,
   details,
   element,
+  fullTime,
   jsonLinks,
   link,
   row,
@@ -17,13 +18,13 @@ import {
 } from "../dom.ts";
 import { stateProof } from "../stateProof.ts";
 import { verifyEntries } from "../verify.ts";
-import { type Column, columnsOf, csvOf, type Entry } from "./columns.ts";
-import { formTo, labelled, orError, paged, select, tabs } from "./controls.ts";
+import { type Column, columnsOf, csvOf, type DecimalMark, type Entry } from "./columns.ts";
+import { formTo, labelled, makeTimeFields, orError, paged, select, tabs } from "./controls.ts";
 import { askCollections, makeOldFormNotice } from "./state.ts";
 import { entryAddress, keyParts, shortValue } from "./values.ts";
 
 /** The part of a collection that the address names. */
-type Selection = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse", string | undefined>>>;
+type Selection = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;
 type Query = QueryAt<`/v1/collections/${string}`>;
 
 /** Most entries of a CSV file, which the browser builds in memory, and the entries of one request. */
@@ -31,16 +32,22 @@ const CSV_MAX = 100_000;
 const PAGE_MAX = 1_000;
 const MIXED_FORMS = "a migration is changing the form of the entries: try again when the overview shows none";
 
-export async function collectionsView(name: string, { index, is, prefix, reverse }: Selection): Promise<View> {
-  const { application, shown: all, keyNames = {}, indexes = {} } = await askCollections();
+export async function collectionsView(name: string, { index, is, prefix, reverse, time }: Selection): Promise<View> {
+  const { application, shown: all, keyNames = {}, indexes = {}, versioned = [] } = await askCollections();
   const shown = name === "" ? all[0] : name;
   const title = element("h2", "", `Data of ${application}`);
   if (shown === undefined)
     return { title: "Data", content: [title, element("p", "faint", "This application has no collections.")] };
   const own = (byName: Readonly<Record<string, readonly string[]>>) =>
     (Object.hasOwn(byName, shown) && byName[shown]) || [];
-  const collection = { name: shown, keyNames: own(keyNames), indexes: own(indexes) };
-  const selection = { index, is, prefix, reverse };
+  // Indexes have no history.
+  const collection = {
+    name: shown,
+    keyNames: own(keyNames),
+    indexes: time === undefined ? own(indexes) : [],
+    isVersioned: versioned.includes(shown),
+  };
+  const selection = { index, is, prefix, reverse, time };
   const [list, statistics] = await Promise.all([orError(entries(collection, selection)), operations()]);
   const menu = tabs(all, shown, (each) => addressOf("collections", each));
   return { title: shown, content: [title, menu, filterForm(collection, selection), ...list, ...statistics] };
@@ -50,11 +57,12 @@ interface Collection {
   readonly name: string;
   readonly keyNames: readonly string[];
   readonly indexes: readonly string[];
+  readonly isVersioned: boolean;
 }
 
 function filterForm(
-  { name, keyNames, indexes }: Collection,
-  { index = "", is, prefix, reverse = "" }: Selection,
+  { name, keyNames, indexes, isVersioned }: Collection,
+  { index = "", is, prefix, reverse = "", time }: Selection,
 ): HTMLElement {
   const by = select([["", keyNames[0] ?? "key"], ...indexes.map((each) => [each, each] as const)], index);
   const match = select(
@@ -74,51 +82,90 @@ function filterForm(
     reverse,
   );
   const fields = [labelled("By", by), labelled("Match", match), labelled("Value", typed), labelled("Order", order)];
-  return formTo("fields", [...fields, element("button", "", "Show")], () =>
-    addressOf("collections", name, { index: by.value, [match.value]: typed.value, reverse: order.value }),
-  );
+  const past = makeTimeFields(time);
+  return formTo("fields", [...fields, ...(isVersioned ? past.fields : []), element("button", "", "Show")], () => {
+    if (by.value !== "" && past.readTime() !== "")
+      throw new Error(`Indexes have no history: choose ${keyNames[0] ?? "key"} under By, or clear the day.`);
+    return addressOf("collections", name, {
+      index: by.value,
+      [match.value]: typed.value,
+      reverse: order.value,
+      time: past.readTime(),
+    });
+  });
 }
 
 /** Keys have types, and what the reader types has none. The first entry tells whether 117 is a number or a text. */
-async function queryOf(path: `/v1/collections/${string}`, { index, is, prefix, reverse }: Selection): Promise<Query> {
+async function queryOf(
+  path: `/v1/collections/${string}`,
+  { index, is, prefix, reverse, time }: Selection,
+): Promise<Query> {
   const typed = is ?? prefix;
   if (typed === undefined) return { index, reverse };
   if (is?.startsWith("[") === true) return { index, reverse, value: is };
-  const [first] = (await ask(requestOf(path, { index, limit: 1 }))).entries;
+  const [first] = (await askEntries(path, { index, time, limit: 1 })).entries;
   const isText = first === undefined || typeof keyParts(first.indexed ?? first.key)[0] === "string";
   if (!isText) return { index, reverse, value: typed };
   return is === undefined ? { index, reverse, prefix } : { index, reverse, value: JSON.stringify(is) };
 }
 
+/** Passes over empty pages, which an earlier state has where all keys are newer. */
+async function askEntries(path: `/v1/collections/${string}`, query: Query) {
+  let page = await ask(requestOf(path, query));
+  while (page.entries.length === 0 && page.next !== null)
+    page = await ask(requestOf(path, { ...query, cursor: page.next }));
+  return page;
+}
+
 async function entries(collection: Collection, selection: Selection): Promise<HTMLElement[]> {
   const path = `/v1/collections/${encodeURIComponent(collection.name)}` as const;
-  const query = await queryOf(path, selection);
+  const { time } = selection;
+  const query = { ...(await queryOf(path, selection)), time };
   const [frame, shown] = [element("div", "scrolls"), [] as Entry[]];
   frame.tabIndex = 0;
   let next: string | undefined;
   const foot = await paged(async () => {
-    const page = await ask(requestOf(path, { ...query, cursor: next }));
+    const page = await askEntries(path, { ...query, cursor: next });
     shown.push(...page.entries);
     next = page.next ?? undefined;
-    const [old, current] = [shown.filter(({ oldForm }) => oldForm), shown.filter(({ oldForm }) => !oldForm)];
+    const [old, current] = [shown.filter(hasOldForm), shown.filter((entry) => !hasOldForm(entry))];
+    const why = old[0]?.unconverted;
+    const notice =
+      why === undefined ? makeOldFormNotice() : element("p", "past", `The following has an earlier form: ${why}`);
     frame.replaceChildren(
       ...(current.length > 0 || old.length === 0 ? [tableOf(collection, selection, current)] : []),
-      ...(old.length > 0 ? [makeOldFormNotice(), tableOf(collection, selection, old)] : []),
+      ...(old.length > 0 ? [notice, tableOf(collection, selection, old)] : []),
     );
     const count = countText(shown.length, "entry", "entries");
     return {
-      note: `${next === undefined ? "" : "the first "}${count}, at block ${page.height}`,
+      note: `${next === undefined ? "" : "the first "}${count}${time === undefined ? `, at block ${page.height}` : ""}`,
       isAll: next === undefined,
     };
   });
   foot.append(...csvButton(collection, path, query));
   const { index, reverse, value, prefix = "" } = query;
   const source = jsonLinks(requestOf(path, query));
+  if (time !== undefined) {
+    const present = link(
+      addressOf("collections", collection.name, { ...selection, time: "" }),
+      "Show the present entries",
+    );
+    return [
+      element("p", "past", "The entries on ", fullTime(Number(time) || Date.parse(time)), ". ", present),
+      frame,
+      foot,
+      source,
+    ];
+  }
   if ((index ?? reverse ?? value) !== undefined) return [frame, foot, source];
   const limit = (): number => Math.min(Math.max(shown.length, 1), PAGE_MAX);
   const proof = () => ask(requestOf(path, { prefix, limit: limit(), proof: "true" }));
   const verify = (url: string) => verifyEntries(url, collection.name, String(prefix), shown, next === undefined);
   return [frame, foot, stateProof(collection.name, verify, proof), source];
+}
+
+function hasOldForm({ oldForm, unconverted }: Entry): boolean {
+  return (oldForm ?? unconverted) !== undefined;
 }
 
 function tableOf(collection: Collection, selection: Selection, shown: readonly Entry[]): HTMLElement {
@@ -129,7 +176,11 @@ function tableOf(collection: Collection, selection: Selection, shown: readonly E
       ...columns.map(({ name, isKey, of }, at) => {
         const value = of(entry);
         const cell = shortValue(value, name);
-        if (isKey) return link(entryAddress(collection.name, entry.key), isHash(value) ? shortId(value) : cell);
+        if (isKey)
+          return link(
+            entryAddress(collection.name, entry.key, { time: selection.time ?? "" }),
+            isHash(value) ? shortId(value) : cell,
+          );
         return isNumber[at] === true ? { number: cell } : cell;
       }),
     ),
@@ -150,7 +201,7 @@ function isNumeric(value: unknown): boolean {
   return (
     (value ?? undefined) === undefined ||
     typeof value === "number" ||
-    (typeof value === "string" && /^-?\d{1,30}$/.test(value))
+    (typeof value === "string" && /^-?\d{1,30}(?:\.\d{1,40})?$/.test(value))
   );
 }
 
@@ -170,27 +221,40 @@ function headOf({ name, isKey }: Column, isFirst: boolean, collection: Collectio
 function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${string}`, query: Query): HTMLElement[] {
   const [button, told] = [element("button", "quiet", "Save as CSV"), element("span", "faint")];
   told.setAttribute("role", "status");
+  const mark = select(
+    [
+      [".", "decimal point"],
+      [",", "decimal comma"],
+    ],
+    (1.5).toLocaleString().charAt(1),
+  );
+  mark.setAttribute("aria-label", "Numbers in the file");
+  const time =
+    query.time === undefined ? undefined : new Date(Number(query.time) || Date.parse(String(query.time))).toISOString();
   const save = async (): Promise<string> => {
     const [all, heights] = [[] as Entry[], [] as number[]];
     const version = await askServingVersion();
     for (let cursor: string | null = ""; cursor !== null;) {
       if (all.length >= CSV_MAX)
         throw new Error(
-          `more than ${CSV_MAX.toLocaleString()} entries match: use a filter, or copy them to SQL with cairn follow`,
+          `more than ${CSV_MAX.toLocaleString()} entries match: use a filter, or ${time === undefined ? "copy them to SQL with cairn follow" : "export them with entriesAsOf of the client"}`,
         );
       const request: typeof path = requestOf(path, { ...query, cursor, limit: PAGE_MAX });
       const page = await ask(request);
       if (page.entries.some(({ oldForm }) => oldForm)) throw new Error(MIXED_FORMS);
+      const why = page.entries.find(hasOldForm)?.unconverted;
+      if (why !== undefined) throw new Error(`some entries have an earlier form: ${why}`);
       all.push(...page.entries);
       heights.push(page.height);
       cursor = page.next;
       told.textContent = `reading: ${countText(all.length, "entry", "entries")}`;
     }
     if (version !== (await askServingVersion())) throw new Error(MIXED_FORMS);
-    saveText(`${name}.csv`, csvOf(all, keyNames), "text/csv");
+    const file = time === undefined ? name : `${name}-${time.replaceAll(":", "")}`;
+    saveText(`${file}.csv`, csvOf(all, keyNames, mark.value as DecimalMark), "text/csv");
     const [first, last] = [heights[0], heights.at(-1)];
     const when = first === last ? `at block ${first}` : `read while the chain went from block ${first} to ${last}`;
-    return `saved ${countText(all.length, "entry", "entries")}, ${when}`;
+    return `saved ${countText(all.length, "entry", "entries")}, ${time === undefined ? when : `as of ${time}`}`;
   };
   button.addEventListener("click", () => {
     button.disabled = true;
@@ -199,7 +263,7 @@ function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${stri
       .then((text) => (told.textContent = text))
       .finally(() => (button.disabled = false));
   });
-  return [button, told];
+  return [button, mark, told];
 }
 
 async function askServingVersion(): Promise<number | undefined> {

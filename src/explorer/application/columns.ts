@@ -5,6 +5,7 @@ import { fieldOf, keyParts } from "./values.ts";
 export interface Entry {
   readonly key: unknown;
   readonly value: unknown;
+  readonly unconverted?: string | undefined;
   readonly oldForm?: true | undefined;
 }
 
@@ -33,11 +34,38 @@ export function columnsOf(entries: readonly Entry[], keyNames: readonly string[]
   return [...keys, ...fields];
 }
 
+/** The decimal mark of a spreadsheet. With a comma, semicolons separate the cells. */
+export type DecimalMark = "." | ",";
+
 /** Writes CSV (RFC 4180). Its byte order mark makes Excel read it as UTF-8. */
-export function csvOf(entries: readonly Entry[], keyNames?: readonly string[]): string {
-  const columns = columnsOf(entries, keyNames);
-  const rows = [columns.map(({ name }) => name), ...entries.map((entry) => columns.map(({ of }) => of(entry)))];
-  return `\ufeff${rows.map((cells) => `${cells.map(csvCell).join(",")}\r\n`).join("")}`;
+export function csvOf(entries: readonly Entry[], keyNames?: readonly string[], mark: DecimalMark = "."): string {
+  const outer = columnsOf(entries, keyNames);
+  const columns = [...outer, ...outer.flatMap((column) => findNestedAmounts(entries, column))];
+  const rows = [
+    columns.map(({ name }) => writeCell(name, true, mark)),
+    ...entries.map((entry) => columns.map(({ of, isKey }) => writeCell(of(entry), isKey, mark))),
+  ];
+  return `\ufeff${rows.map((cells) => `${cells.join(mark === "." ? "," : ";")}\r\n`).join("")}`;
+}
+
+/** Makes columns such as `total.amount`, since a spreadsheet cannot add up what is within JSON. */
+function findNestedAmounts(entries: readonly Entry[], { name, of }: Column): Column[] {
+  const objects = entries.map(of).filter(isObject);
+  const names = new Set(objects.flatMap((each) => Object.keys(each).filter((field) => isAmount(each[field]))));
+  if (names.size > FIELDS_MAX) return [];
+  return [...names].map((field) => ({
+    name: `${name}.${field}`,
+    isKey: false,
+    of: (entry) => fieldOf(of(entry), field),
+  }));
+}
+
+/** Applications keep exact amounts as text. A spreadsheet keeps 15 digits, and `007` or `+4930123` is no amount. */
+function isAmount(value: unknown): value is number | string {
+  return (
+    typeof value === "number" ||
+    (typeof value === "string" && /^(?:-|\+(?=\d{1,15}\.))?(?:0|[1-9]\d{0,14})(?:\.\d{1,40})?$/.test(value))
+  );
 }
 
 /** Starts of a text that a spreadsheet would run as a formula, or turn into a date, a rounded number or a boolean. */
@@ -48,13 +76,15 @@ const MONTH_FIRST =
 /** Whole numbers that a spreadsheet keeps digit for digit. */
 const KEPT_NUMBER = /^(?:0|[1-9]\d{0,10})$/;
 /** Places at which a spreadsheet with another separator would begin a formula. */
-const FORMULA_WITHIN = /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g;
+const FORMULA_WITHIN = { ".": /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, ",": /([,\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g };
 
-/** An apostrophe keeps text as text. */
-function csvCell(value: unknown): string {
+/** An apostrophe keeps text as text. @param isName true for keys and headings, among which `1.10` is not `1.1` */
+function writeCell(value: unknown, isName: boolean, decimal: DecimalMark): string {
   if (value === undefined || value === null) return "";
-  if (typeof value === "number" || typeof value === "boolean") return String(value);
+  if (typeof value === "boolean") return String(value);
+  if (typeof value === "number" || (!isName && isAmount(value)))
+    return String(value).replace(/^\+/, "").replace(".", decimal);
   const text = typeof value === "string" ? value : JSON.stringify(value);
   const mark = (INTERPRETED.test(text) && !KEPT_NUMBER.test(text)) || MONTH_FIRST.test(text) ? "'" : "";
-  return `"${mark}${text.replace(FORMULA_WITHIN, "$1'").replaceAll('"', '""')}"`;
+  return `"${mark}${text.replace(FORMULA_WITHIN[decimal], "$1'").replaceAll('"', '""')}"`;
 }

@@ -36,6 +36,27 @@ export function formTo(classes: string, children: readonly Child[], addressOf: (
   return form;
 }
 
+/** Makes the inputs for a day and a time. `readTime` gives ISO 8601, or an empty text if no day is chosen. */
+export function makeTimeFields(
+  time = "",
+  required = false,
+): { readonly fields: HTMLElement[]; readonly readTime: () => string } {
+  const day = Object.assign(element("input", ""), { type: "date", required });
+  const clock = Object.assign(element("input", ""), { type: "time" });
+  const chosen = new Date(Number(time) || Date.parse(time));
+  if (!Number.isNaN(chosen.getTime())) {
+    // The inputs have no time zone, and show the reader's clock.
+    const local = new Date(chosen.getTime() - 60_000 * chosen.getTimezoneOffset()).toISOString();
+    [day.value, clock.value] = [local.slice(0, 10), local.slice(11, 16)];
+  }
+  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  return {
+    fields: [labelled("As it was on", day), labelled(`Time in ${zone} (optional)`, clock)],
+    // A minute on the clock includes the versions that the history lists with it.
+    readTime: () => day.value && new Date(`${day.value}T${clock.value || "23:59"}:59.999`).toISOString(),
+  };
+}
+
 export function tabs(names: readonly string[], current: string, addressOf: (name: string) => string): HTMLElement {
   const links = names.map((name) => {
     const tab = link(addressOf(name), name);

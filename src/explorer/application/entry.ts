@@ -21,7 +21,7 @@ import { listSigners } from "../operations.ts";
 import { stateProof } from "../stateProof.ts";
 import { verifyEntry } from "../verify.ts";
 import { accountLink, authorLink } from "./authors.ts";
-import { formTo, labelled, orError, paged } from "./controls.ts";
+import { formTo, makeTimeFields, orError, paged } from "./controls.ts";
 import { askCollections, entryRequest, makeOldFormNotice } from "./state.ts";
 import { differenceOf, entryAddress, fullValue, keyParts, keyText } from "./values.ts";
 
@@ -126,22 +126,11 @@ function noteOldForm({ converted, unconverted, applicationVersion = 1 }: Version
   return [element("span", "faint", ` (in the form of version ${applicationVersion} of the application)`)];
 }
 
-function timeForm(collection: string, key: unknown, { time = "" }: Moment): HTMLElement {
-  const day = Object.assign(element("input", ""), { type: "date", required: true });
-  const clock = Object.assign(element("input", ""), { type: "time" });
-  const chosen = new Date(Number(time) || Date.parse(time));
-  if (!Number.isNaN(chosen.getTime())) {
-    // The inputs have no time zone, and show the reader's clock.
-    const local = new Date(chosen.getTime() - 60_000 * chosen.getTimezoneOffset()).toISOString();
-    [day.value, clock.value] = [local.slice(0, 10), local.slice(11, 16)];
-  }
-  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const fields = [labelled("As it was on", day), labelled(`Time in ${zone} (optional)`, clock)];
-  return formTo("fields", [...fields, element("button", "quiet", "Show")], () => {
-    // A minute on the clock includes the versions that the history lists with it.
-    const end = new Date(`${day.value}T${clock.value || "23:59"}:59.999`);
-    return entryAddress(collection, key, { time: end.toISOString() });
-  });
+function timeForm(collection: string, key: unknown, { time }: Moment): HTMLElement {
+  const { fields, readTime } = makeTimeFields(time, true);
+  return formTo("fields", [...fields, element("button", "quiet", "Show")], () =>
+    entryAddress(collection, key, { time: readTime() }),
+  );
 }
 
 /** Says who wrote a version by which operation. */

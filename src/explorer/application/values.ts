@@ -101,6 +101,7 @@ export function differenceOf(before: unknown, after: unknown): HTMLElement {
   const lines = changes.slice(0, FIELDS_SHOWN).map(({ name, ...field }) => {
     const old: Child[] = field.before === undefined ? [] : [element("del", "", shortValue(field.before, name))];
     const now: Child[] = field.after === undefined ? [] : [element("ins", "", shortValue(field.after, name))];
+    if (now.length === 0 && after !== undefined) now.push(element("em", "", "removed"));
     const arrow = old.length > 0 && now.length > 0 ? [" → "] : [];
     return element("div", "", element("bdi", "faint", name === "" ? "" : `${name} `), ...old, ...arrow, ...now);
   });

@@ -23,6 +23,9 @@ const lots = application("lots", {
     .index("owner", ({ owner }) => owner)
     .index("size", ({ size }) => size)
     .versioned(),
+  receipts: collection<{ payer: string; amount: number; note: string }, [string, number]>()
+    .index("payer", ({ payer }) => payer)
+    .index("amount", ({ amount }) => amount),
 })
   .use(accounts({ organisations }))
   .operation("give", lot, allow("admin"), ({ lot: key, ...value }, state) => {
@@ -35,6 +38,10 @@ const lots = application("lots", {
     approvedBy([{ organisation: "north" }, { organisation: "bank" }]),
     () => undefined,
   )
+  .operation("fill", z.object({ shop: z.string(), from: z.int() }), allow("admin"), ({ shop, from }, { receipts }) => {
+    for (let n = from; n < from + 550; n++)
+      receipts.set([shop, n], { payer: `P-${n}`, amount: n + 0.5, note: `memo${n}` });
+  })
   .query("ownerOf", z.object({ lot: z.string() }), (input, state) => state.lots.get(input.lot)?.owner);
 
 describe.skipIf(CHROMIUM === undefined)(
@@ -63,6 +70,8 @@ describe.skipIf(CHROMIUM === undefined)(
       const { id, result } = await as(bob).pledge({ lot: "rye" });
       await as(dee).decline({ request: result.request });
       declined = id;
+      await as(dee).fill({ shop: "east", from: 70_000 });
+      await as(dee).fill({ shop: "west", from: 80_000 });
     }, 60_000);
     afterAll(() => Promise.all([browser.close(), node.stop()]));
 
@@ -161,6 +170,31 @@ describe.skipIf(CHROMIUM === undefined)(
     it("A search finds an entry by a word inside it", async () => {
       await open("#/find/IMG");
       await shown("table:not(.found) td").toEqual(["lots", `rye owner: ${MARKUP}, size: 3`]);
+    });
+
+    it("A search finds a late entry of a large collection by its key, a part of it or an index, and by a word on request", async () => {
+      for (const [text, n] of Object.entries({ "west, 80540": 80540, "P-80541": 80541, "80542.5": 80542 })) {
+        await open(`#/find/${encodeURIComponent(text)}`);
+        await shown("h2").toEqual([`west, ${n}`]);
+      }
+      await open("#/find/80543");
+      await shown("table:not(.found) a").toEqual(["west, 80543"]);
+      await open("#/find/memo80544");
+      await shown("h2").toEqual(["Search: memo80544"]);
+      await click("Search the other entries");
+      await shown("table:not(.found) a").toEqual(["west, 80544"]);
+    });
+
+    it("A table shows a collection as it was, and saves that as CSV", async () => {
+      const [newest] = (await node.client.for("lots").history("lots", "wheat")).versions;
+      await open(`#/collections/lots?reverse=true&time=${(newest?.time ?? 0) - 1}`);
+      await shown(".entries td:nth-child(2)").toEqual(["north", MARKUP, "north"]);
+      await page.getByLabel("Numbers in the file").selectOption("decimal comma");
+      const [download] = await Promise.all([page.waitForEvent("download"), click("Save as CSV")]);
+      expect(readFileSync(await download.path(), "utf8")).toContain('"size"\r\n"wheat";"north";20\r\n');
+      await page.getByLabel("As it was on").fill("2020-12-31");
+      await click("Show");
+      await shown(".foot").toEqual([expect.stringContaining("0 entries")]);
     });
 
     it("Forms run a query, and an operation as a dry run that changes nothing", async () => {

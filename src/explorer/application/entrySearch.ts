@@ -1,0 +1,87 @@
+/** Search in the collections of an application. Keys and indexes are ordered, so their size does not matter. Words need a scan. */
+import { toBase64Url } from "../../../base/base64url.ts";
+import { fromBinaryString } from "../../../base/bytes.ts";
+import type { QueryAt } from "../../api/paths.ts";
+import { collectionPrefix } from "../../application/collection.ts";
+import { encodeKey, type Key, startOfText } from "../../application/key.ts";
+import { isText, parseJson } from "../../client/shape.ts";
+import { requestOf } from "../address.ts";
+import { ask } from "../answers.ts";
+import { hasWholeWords } from "../transactions.ts";
+import type { Entry } from "./columns.ts";
+import { keyParts } from "./values.ts";
+
+type Query = QueryAt<`/v1/collections/${string}`>;
+
+/** Number of hits of one kind. */
+export const HITS_MAX = 5;
+const SCAN_PAGE = 1_000;
+/** Most first elements of keys behind which a text is looked up, such as the members of a consortium. */
+const GROUPS_MAX = 25;
+/** Most readings of a text whose elements can be numbers or strings. */
+const READINGS_MAX = 8;
+
+function askPage(collection: string, query: Query) {
+  return ask(requestOf(`/v1/collections/${encodeURIComponent(collection)}`, query));
+}
+
+function isPart(value: unknown): boolean {
+  return isText(value) || Number.isFinite(value) || typeof value === "boolean";
+}
+
+/** Lists the keys that a text can mean, each as its elements: `north, 7` can be `["north",7]` and `["north","7"]`. */
+function listReadings(text: string): unknown[][] {
+  const json = parseJson(text);
+  if (Array.isArray(json) && json.length > 0 && json.every(isPart)) return [json];
+  let readings: unknown[][] = [[]];
+  for (const part of text.split(",")) {
+    const meanings = [parseJson(part), part.trim()].filter(isPart);
+    readings = readings.flatMap((each) => meanings.map((meaning) => [...each, meaning])).slice(0, READINGS_MAX);
+  }
+  return readings;
+}
+
+/** Finds entries whose key, or whose value in an index, is a text or begins with it. `filter` lists all, if there are more. */
+export function lookUpEntries(collection: string, index: string | undefined, text: string) {
+  const values = listReadings(text).filter(([first]) => first !== text);
+  const filters: { prefix?: string; is?: string }[] = [
+    { prefix: text },
+    ...values.map((each) => ({ is: JSON.stringify(each) })),
+  ];
+  return Promise.all(
+    filters.map(async (filter) => {
+      const { entries, next } = await askPage(collection, {
+        index,
+        prefix: filter.prefix,
+        value: filter.is,
+        limit: HITS_MAX,
+      });
+      return { entries, filter: next === null ? undefined : { index, ...filter } };
+    }),
+  );
+}
+
+/** Finds `7` in the keys `["north",7]` and `north/7` by a skip scan, which jumps from one first element to the next. */
+export async function lookUpInGroups(collection: string, text: string): Promise<Entry[]> {
+  const found: Entry[] = [];
+  let cursor: string | undefined;
+  for (let groups = 0; groups < GROUPS_MAX && found.length <= HITS_MAX; groups++) {
+    const key = (await askPage(collection, { cursor, limit: 1 })).entries[0]?.key;
+    const folder = isText(key) ? key.slice(0, key.search(/[/:]/) + 1) : "";
+    if (folder === "" && !Array.isArray(key)) break;
+    const [first] = keyParts(key);
+    for (const parts of folder === "" ? listReadings(text).map((each) => [first, ...each]) : [[folder + text]])
+      found.push(...(await askPage(collection, { value: JSON.stringify(parts), limit: HITS_MAX })).entries);
+    // The page comes from the node that it asks, so it may know that a cursor is a key of the state.
+    const group = folder === "" ? encodeKey(first as Key) : startOfText(folder);
+    cursor = toBase64Url(fromBinaryString(`${collectionPrefix(collection)}${group}\xff`));
+  }
+  return found;
+}
+
+/** Finds the entries of one page that have words anywhere in their keys or values. */
+export async function scanEntries(collection: string, words: string, cursor?: string) {
+  const { entries, next } = await askPage(collection, { cursor, limit: SCAN_PAGE });
+  const found = entries.filter(({ key, value }) => hasWholeWords(JSON.stringify([key, value]), words));
+  return { found, next, count: entries.length };
+}
