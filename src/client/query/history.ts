@@ -1,11 +1,11 @@
-/** The history of an entry in a collection that is `versioned()`. */
+/** The history of an entry, and the earlier entries, of a collection that is `versioned()`. */
 import type { Conversion } from "../../application/history/forms.ts";
 import { applyConversion } from "../../application/history/typedVersion.ts";
 import type { Version } from "../../application/history/versions.ts";
 import type { Key } from "../../application/key.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import { type Begun, read, type ReadResult } from "../request/reads.ts";
-import { isHeight, isObject } from "../shape.ts";
+import { isHeight, isObject, isText } from "../shape.ts";
 import type { EntryHistory, HistoryOptions } from "../typedApplication.ts";
 
 /** Asks one node after another until an answer is recent enough. Throws ClientError. */
@@ -26,8 +26,42 @@ export function askHistory(
     });
     return { kind: "value", value: { ...body, versions } as never };
   };
-  const query = Object.entries({ key: JSON.stringify(key), before, height, time, limit, at })
+  const query = encodeQuery({ key: JSON.stringify(key), before, height, time, limit, at });
+  return read(`/v1/collections/${encodeURIComponent(collection)}/history?${query}`, options, caller, take);
+}
+
+export type PastOptions = Omit<HistoryOptions, "before" | "limit">;
+
+export interface PastPage {
+  readonly entries: readonly { readonly key: Key; readonly value: unknown; readonly unconverted?: string }[];
+  readonly next: string | null;
+}
+
+/** The most entries that a node gives at once. */
+const PAGE_ENTRIES = 1_000;
+
+/** Reads a page of a collection as it was. Throws ClientError. */
+export function askPastEntries(
+  collection: string,
+  cursor: string | undefined,
+  options: PastOptions & Begun,
+  caller: Caller,
+): Promise<PastPage> {
+  const { height, time, at, minHeight = caller.writtenHeight } = options;
+  const query = encodeQuery({ height, time, at, cursor, limit: PAGE_ENTRIES });
+  return read<PastPage>(`/v1/collections/${encodeURIComponent(collection)}?${query}`, options, caller, (body) => {
+    const { entries, next, height: newest } = isObject(body) ? body : {};
+    const goesOn = isText(next) && next !== cursor;
+    if (!Array.isArray(entries) || !entries.every(isObject) || !isHeight(newest) || !(goesOn || next === null))
+      return { kind: "invalid" };
+    return newest < minHeight
+      ? { kind: "behind", height: newest, minHeight }
+      : { kind: "value", value: body as PastPage };
+  });
+}
+
+function encodeQuery(parameters: Readonly<Record<string, string | number | undefined>>): string {
+  return Object.entries(parameters)
     .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
     .join("&");
-  return read(`/v1/collections/${encodeURIComponent(collection)}/history?${query}`, options, caller, take);
 }

@@ -23,5 +23,5 @@ test("Key-value reads accept bytes as key, prefix and bound", async () => {
   await nodes.run(nodes.client().kvGet(bytes));
   await nodes.run(nodes.client().kvRange(bytes, { after: bytes }));
   expect(nodes.asked.map(({ url }) => url).join(" ")).toMatch(/\/v1\/kv\/AP8\?.*prefix=AP8&after=AP8/);
-  expect(() => nodes.client().kvGet(5 as never)).toThrow("a key is a string, a Uint8Array or");
+  await expect(nodes.client().kvGet(5 as never)).rejects.toThrow("a key is a string, a Uint8Array or");
 });

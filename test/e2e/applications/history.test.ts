@@ -102,6 +102,9 @@ test.each([
       (nodes[0].api.block(String((migration?.height ?? 0) - 1))?.block.header.time ?? 0) + 1,
     );
     expect(await app.asOf("assets", "lamp", { time: (migration?.time ?? 0) - 1 })).toEqual(migration?.value);
+    expect(await Array.fromAsync(app.entriesAsOf("assets", { time: (migration?.time ?? 0) - 1 }))).toEqual([
+      ["lamp", migration?.value],
+    ]);
     expect(await cairn(`query ownerAt {"id":"lamp","time":${migration?.time}} --url ${nodes[0].url}`)).toContain(me);
     expect(await nodes[0].client.get(`/v1/transactions/${last.id}/changes`)).toMatchObject({
       changes: [{ key: "lamp", before: migration?.value, after: { owner: "bob" }, applicationVersion: 2 }],

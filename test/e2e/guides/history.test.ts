@@ -14,6 +14,8 @@ test("A reader gives a lamp away, asks who owned it before, and proves that vers
   await guide.follow("Declare a history");
   programmer.write("assets/lamp.ts", sampleOf("history", "Read versions"));
   await guide.follow("Read versions");
+  programmer.write("assets/export.ts", sampleOf("history", "Export a collection as of a date"));
+  await guide.follow("Export a collection as of a date");
   programmer.write("assets/prove.ts", sampleOf("history", "Prove a version"));
   await guide.follow("Prove a version");
 });

@@ -49,9 +49,9 @@ test("The requests of the HTTP reference succeed", async () => {
 });
 
 test("The samples of the client write, read, and embed a node", async () => {
-  const headings = ["Use the TypeScript client", "Retry safely", "Compare-and-set"];
+  const headings = ["Use the TypeScript client", "Retry safely", "Submit again after a crash", "Compare-and-set"];
   programmer.write("hello.mjs", headings.map((each) => sampleOf("client", each)).join(""));
-  expect(await client.follow("Use the TypeScript client")).toMatch(/^irreversible \d+\nhello\ntrue\ntrue\n$/);
+  expect(await client.follow("Use the TypeScript client")).toMatch(/^irreversible \d+\nhello\ntrue\ntrue\ntrue\n$/);
   await terminal.stop("devnet");
   await terminal.type("mv devnet/node0 node");
   programmer.write("embed.mjs", sampleOf("client", "Embed a node in your program"));

@@ -1,0 +1,96 @@
+/**
+ * Checks of arguments that no node sees. Unchecked, a wrong one would throw in a timer or in a request that calls share, or make a
+ * stream skip its elements. All functions throw ClientError INVALID_ARGUMENT.
+ */
+import { fromBase64Url } from "../../base/base64url.ts";
+import { ClientError } from "./errors.ts";
+import { isId, isObject, isText } from "./shape.ts";
+
+type Rule = readonly [expected: string, accepts: (value: unknown) => boolean];
+
+const isFunction = (value: unknown): boolean => typeof value === "function";
+const isNumber = (value: unknown): boolean => typeof value === "number" && !Number.isNaN(value);
+const isRecord = (value: unknown): value is object => Object.prototype.toString.call(value) === "[object Object]";
+const isComparable = (value: unknown): boolean =>
+  value === null || isText(value) || typeof value === "boolean" || Number.isFinite(value);
+
+const NUMBER: Rule = ["a number", isNumber];
+/** Databases give large whole numbers as text or as bigint. */
+const NUMERIC: Rule = [
+  "a number",
+  (value) => (isComparable(value) || typeof value === "bigint" ? isNumber(Number(value)) : isNumber(value)),
+];
+const FUNCTION: Rule = ["a function", isFunction];
+const TEXT: Rule = ["a string", (value) => isText(value) && value.isWellFormed()];
+
+const CALL_RULES: Readonly<Record<string, Rule>> = {
+  timeoutMs: NUMBER,
+  giveUpMs: NUMBER,
+  maxBytes: NUMERIC,
+  minHeight: NUMERIC,
+  refreshMs: ["a number", (value) => Number.isNaN(value) || NUMERIC[1](value)],
+  expiresInMs: ["a whole number", (value) => Number.isInteger(value) && Math.abs(value as number) < 1e12],
+  wait: [
+    "accepted, included or irreversible",
+    (value) => ["accepted", "included", "irreversible"].includes(value as string),
+  ],
+  signal: ["an AbortSignal", (value) => value === null || (isObject(value) && isFunction(value["addEventListener"]))],
+  signer: [
+    "a signer, such as await newSigner()",
+    (value) => isObject(value) && isId(value["publicKey"]) && isFunction(value["sign"]),
+  ],
+  platform: ["an object without undefined members", (value) => !Object.values(value ?? {}).includes(undefined)],
+  onError: FUNCTION,
+  onStale: FUNCTION,
+  onWarning: FUNCTION,
+};
+
+const STREAM_RULES: Readonly<Record<string, Rule>> = {
+  ...CALL_RULES,
+  name: ["the name of one event", (value) => isText(value) && /^\w+$/.test(value)],
+  where: [
+    "an object of strings, numbers and booleans",
+    (value) => isRecord(value) && Object.values(value).every(isComparable),
+  ],
+  topic: ["base64url", (value) => isText(value) && fromBase64Url(value) !== undefined],
+  chainId: TEXT,
+  onCursor: ["a function", (value) => value === null || isFunction(value)],
+};
+
+export function refuseArgument(name: string, expected: string): never {
+  throw new ClientError("INVALID_ARGUMENT", `${name}: must be ${expected}`);
+}
+
+/** Returns the options. Those that are no object count as none, because `ids.map(app.query.get)` passes a number. */
+export function checkOptions<T extends object>(options: T, rules = CALL_RULES): T {
+  if (!isObject(options)) return {} as T;
+  for (const name in options) {
+    const rule = Object.hasOwn(rules, name) ? rules[name] : undefined;
+    if (options[name] !== undefined && rule?.[1](options[name]) === false) refuseArgument(name, rule[0]);
+  }
+  // The platform's own functions take null for no signal.
+  return options["signal"] === null ? { ...options, signal: undefined } : options;
+}
+
+/** A stream without a start begins at the newest block, so a start in the wrong place must not pass for none. */
+export function checkStreamOptions<T extends { readonly after?: unknown; readonly from?: unknown }>(options: T): T {
+  const start = "{ from: height } or { after: cursor }";
+  if (!isRecord(options)) refuseArgument("the options of a stream", `an object, such as ${start}`);
+  const unknown = Object.keys(options).find(
+    (name) => !(name in STREAM_RULES) && !["after", "from", "needsReceipts"].includes(name),
+  );
+  if (unknown !== undefined && options.after === undefined && options.from === undefined)
+    throw new ClientError("INVALID_ARGUMENT", `${unknown}: a stream has no such option; its start is ${start}`);
+  return checkOptions(options, STREAM_RULES);
+}
+
+/** Opens a stream at once. If that throws, the error comes with the first read, as all errors of streams do. */
+export function deferErrors<T>(open: () => AsyncGenerator<T, void, undefined>): AsyncGenerator<T, void, undefined> {
+  try {
+    return open();
+  } catch (error) {
+    return (async function* () {
+      yield await Promise.reject<T>(error);
+    })();
+  }
+}
