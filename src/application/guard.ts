@@ -26,7 +26,8 @@ export interface OperationContext extends Omit<
    * @param key names the call, such as `close/${id}`. It replaces a waiting or failed call with the same key
    * @param at milliseconds since the epoch. A time that has passed means the next block
    * @param options `steps` is the most that the call may take, a million by default. A `deadline` runs before every
-   *   transaction of that time or later, or else `schedule` fails with `TOO_MANY_SCHEDULED`
+   *   transaction of that time or later, or else `schedule` fails with `TOO_MANY_SCHEDULED`. By default a call is a deadline
+   *   if there is room, and with `false` it never is
    */
   readonly schedule: (
     key: string,

@@ -36,10 +36,15 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   if (!isOwnKey(context, key)) refuse("a scheduled call: keys that begin with cairn/ are reserved; choose another");
   if (steps !== undefined && !Number.isFinite(steps)) refuse("a scheduled call: its steps must be a number");
   if (operation === undefined) refuse(`a scheduled call: there is no operation ${name}`);
-  if (operation.guard?.source === REPEATING) requireRepeatable(call, rules);
+  const repeats = operation.guard?.source === REPEATING;
+  if (repeats) requireRepeatable(call, rules);
   const payload = `{"${name}":${stringifyInput(name, operation.schema, input)}}`;
-  const kind = rules < PIECE_RULES ? undefined : deadline ? "deadline" : "flexible";
-  const refusal = scheduler.schedule(key, at, payload, { steps, party, kind });
+  const hasKinds = rules >= PIECE_RULES;
+  const kind = !hasKinds || (deadline === undefined && !repeats) ? undefined : deadline ? "deadline" : "flexible";
+  let refusal = scheduler.schedule(key, at, payload, { steps, party, kind });
+  // Code that was written for rules 6 relies on the priority of a call without the option, so only a lack of room ends that.
+  if (hasKinds && kind === undefined && refusal?.code === "TOO_MANY_SCHEDULED")
+    refusal = scheduler.schedule(key, at, payload, { steps, party, kind: "flexible" });
   if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
 }
 

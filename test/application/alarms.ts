@@ -45,9 +45,10 @@ export const alarms = application("alarms", {
   })
   .operation("repeat", z.object({ id }), onlyScheduled, (input, _, context) => {
     context.call("ring", input);
-    context.schedule(input.id, context.time, "repeat", input);
+    context.schedule(input.id, context.time, "repeat", input, { deadline: false });
   })
   .operation("split", z.object({ id }), onlyScheduled, (input, _, { schedule, time }) => {
-    for (const half of [`${input.id}0`, `${input.id}1`]) schedule(half, time, "split", { id: half });
+    for (const half of [`${input.id}0`, `${input.id}1`])
+      schedule(half, time, "split", { id: half }, { deadline: false });
   })
   .operation("count", z.object({ n: z.number() }), () => undefined);
