@@ -101,7 +101,9 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
         ? `Its transactions may fail from version ${SANDBOX_RULES} of the rules on`
         : trials.some(({ trial }) => trial?.stalls)
           ? "The migration would wait for corrected code"
-          : "The chain would skip this version permanently";
+          : trials.some(({ trial }) => trial?.corrupts)
+            ? "It could give the stored entries wrong values"
+            : "The chain would skip this version permanently";
       return { ...unsafe(faults, `${harm}. Fix it first,`), refusedJson: { status: "trial failed", trials } };
     }
     case "MIGRATION_BLOCKS": {

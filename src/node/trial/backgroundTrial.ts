@@ -13,7 +13,6 @@ import {
   type Pass,
   readMigration,
 } from "../../application/upgrading/progress.ts";
-import { saveRecord } from "../../application/upgrading/walks.ts";
 import type { StateCopy, Survey } from "./stateCopy.ts";
 import type { TrialChain } from "./trialChain.ts";
 
@@ -131,11 +130,7 @@ export class BackgroundRun {
     } else if (sweep?.start !== undefined && used >= 1) this.#copy.hideStored(sweep.prefix);
     else return;
     walk.isSampled = true;
-    const { state } = this.#copy;
-    state.beginBlock(Number.MAX_SAFE_INTEGER);
-    saveRecord(state, record);
-    state.commitTransaction();
-    state.endBlock();
+    this.#copy.replaceMigration(record);
   }
 
   /** @param share part of the pass that should be behind the cursor */

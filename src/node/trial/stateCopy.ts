@@ -2,6 +2,8 @@
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import { State } from "../../../chain/state/state.ts";
+import type { MigrationRecord } from "../../application/upgrading/progress.ts";
+import { saveRecord } from "../../application/upgrading/walks.ts";
 import { type StateReader, stateReader } from "../../storage/derived/stateDatabase.ts";
 
 /** Number of stored keys from one landmark to the next. */
@@ -47,6 +49,14 @@ export class StateCopy {
   /** Hides the keys with a prefix, except those that the trial has written. */
   hideStored(prefix: string): void {
     this.#hidden.push(prefix);
+  }
+
+  /** Writes the record of the migration between two blocks. */
+  replaceMigration(record: MigrationRecord): void {
+    this.state.beginBlock(Number.MAX_SAFE_INTEGER);
+    saveRecord(this.state, record);
+    this.state.commitTransaction();
+    this.state.endBlock();
   }
 
   /** Surveys the keys with a prefix that follow `prefix + after`. Its landmarks lack the prefix. */

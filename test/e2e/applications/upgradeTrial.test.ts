@@ -75,5 +75,10 @@ test(
 
     expect(await propose("fixed.cairn --force")).toMatch(/in the background\n.*\nloans +510 +\d+ +node0[^]*status 0$/);
     await vi.waitFor(() => expect(api.status().migration).toBeUndefined(), 60_000);
+
+    await pack("again", `.nextVersion({}, { loans: (sum) => 100 * sum }, { version: 3 })`);
+    expect(await propose("again.cairn")).toMatch(
+      /form of version 2, which this code leaves out[^]*wrong values[^]*status 1$/,
+    );
   },
 );

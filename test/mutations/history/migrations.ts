@@ -6,6 +6,14 @@ const tests = ["test/application/upgrading/background.test.ts"];
 export const MIGRATIONS: readonly MutationSpec[] = [
   {
     tag: "migrations",
+    name: "the trial accepts an edited conversion",
+    file: "src/node/trial/storedForm.ts",
+    find: "Buffer.compare(value, other) === 0",
+    replace: "true",
+    tests: ["test/node/code/backgroundTrial.test.ts"],
+  },
+  {
+    tag: "migrations",
     name: "a write behind the cursor leaves its old rows",
     file: "src/application/upgrading/building.ts",
     find: "if (removed) this.add(key, removed, -1);",

@@ -11,6 +11,7 @@ import { application, collection } from "../../../src/application/index.ts";
 import { readMigration, readStateVersion } from "../../../src/application/upgrading/progress.ts";
 import { BackgroundRun } from "../../../src/node/trial/backgroundTrial.ts";
 import { StateCopy } from "../../../src/node/trial/stateCopy.ts";
+import { findChangedConversion, findMissingVersion } from "../../../src/node/trial/storedForm.ts";
 import { TrialChain } from "../../../src/node/trial/trialChain.ts";
 import { z } from "zod";
 
@@ -77,7 +78,7 @@ function begin(tried: Application, stored: StateView = founded) {
     const run = new BackgroundRun(copy, chain, { ms: Number.POSITIVE_INFINITY, bytes });
     return { failure: run.run(), ...run.summarize() };
   };
-  return { state: copy.state, chain, finish };
+  return { state: copy.state, copy, chain, finish };
 }
 
 test("A sample leads through all phases in little memory, and the report claims no more than was converted", () => {
@@ -121,4 +122,23 @@ test("A version that follows an unfinished migration sees only converted entries
   expect(failure).toBeUndefined();
   expect(collections[0]?.tried).toBeLessThan(ENTRIES / 2);
   expect(readStateVersion(trial.state)).toBe(3);
+});
+
+test("While entries are rewritten, the trial finds an edited conversion and a version that is left out", () => {
+  const second = defineSecond();
+  const { state, chain } = begin(second);
+  const sibling = first.nextVersion({}, {}, { version: 3 });
+  expect(findMissingVersion(sibling, state, RULES_VERSION)).toBeUndefined();
+  while (readMigration(state)?.phase === "building") chain.runCall();
+  expect(findMissingVersion(sibling, state, RULES_VERSION)).toContain("the form of version 2");
+  expect(findMissingVersion(second.nextVersion(), state, RULES_VERSION)).toBeUndefined();
+
+  const compare = (proposed: Application) =>
+    findChangedConversion(begin(second, state).copy, [() => begin(second, state), () => begin(proposed, state)]);
+  const edited = first.nextVersion(
+    { parcels: collection<{ grams: number }, number>() },
+    { parcels: ({ kilos }) => ({ grams: 1_000 * Math.min(kilos, 0.8 * ENTRIES) }) },
+  );
+  expect(compare(edited)).toMatch(/converts entry \d+ of parcels differently/);
+  expect(compare(defineSecond().nextVersion())).toBeUndefined();
 });
