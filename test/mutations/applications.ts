@@ -50,6 +50,22 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   },
   {
     tag: "jobs",
+    name: "a job skips an entry that moves behind its cursor",
+    file: "src/application/indexes.ts",
+    find: "after && this.#hasJobs &&",
+    replace: "false &&",
+    tests: ["test/application/jobs/jobs.test.ts"],
+  },
+  {
+    tag: "jobs",
+    name: "a call without the option is never a deadline",
+    file: "src/application/scheduling.ts",
+    find: "(deadline === undefined && !repeats)",
+    replace: "false",
+    tests: ["test/application/scheduling.test.ts"],
+  },
+  {
+    tag: "jobs",
     name: "a job visits an entry again that has moved in its index",
     file: "src/application/jobs/runJob.ts",
     find: "if (access.get(key) !== undefined) return false;",

@@ -3,6 +3,7 @@
  *
  *     \0job/r NAME ID                the record of a job
  *     \0job/s NAME ID HEIGHT KEY     an entry that the job which began at this height has seen in an index
+ *     \0job/w INDEX                  the number of jobs in a whole index, and where its moved entries are listed
  */
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { Application, ApplicationRefusal, StateView } from "../../../chain/execution/application.ts";
@@ -39,13 +40,22 @@ export interface JobRecord extends JobName {
   source?: string;
   /** The collection whose entries the job notes, if it goes through a whole index. */
   noted?: string | undefined;
+  /** Prefix of the rows of that index. */
+  watched?: string;
+  /** Encoded key of the last moved entry that was read. It is absent until the cursor has passed the range. */
+  movedCursor?: string | undefined;
+}
+
+/** The name of a set of entries that a job has noted. */
+export interface Notes extends JobName {
+  readonly height: number;
 }
 
 export function recordKey({ name, id }: JobName): string {
   return RECORDS + encodeParts([name, id]);
 }
 
-export function notesPrefix({ name, id, height }: JobName & { readonly height: number }): string {
+export function notesPrefix({ name, id, height }: Notes): string {
   return `\0job/s${encodeParts([name, id, height])}`;
 }
 

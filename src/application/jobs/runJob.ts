@@ -1,9 +1,10 @@
 /**
  * Runs a piece of a job. The cursor is stored with the piece's other changes, so a failure can neither skip nor repeat an
- * entry. In the order of an index an entry can move, or have several places. There the job notes which entries it has seen.
+ * entry. In the order of an index an entry can move, or have several places. There the job notes which entries it has seen,
+ * and ends with those that have moved.
  */
 import { type ApplicationRefusal, type StateAccess, TransactionFailed } from "../../../chain/execution/application.ts";
-import { type Range, StoredEntries } from "../collection.ts";
+import { type IndexedEntries, type Range, StoredEntries } from "../collection.ts";
 import { written } from "../indexes.ts";
 import { findNonJson, type NamedValue, RECEIPT_MAX_BYTES } from "../json.ts";
 import { decodeKey, type Key } from "../key.ts";
@@ -11,6 +12,7 @@ import type { Parts } from "../parts.ts";
 import { makeContext, refuse, requireDone, type Scope } from "../running/operations.ts";
 import { validate } from "../schema.ts";
 import { convertTotal, findJob } from "./definition.ts";
+import { beginWatch, readMovedKeys } from "./movedEntries.ts";
 import { Piece } from "./pieces.ts";
 import {
   describePiece,
@@ -21,7 +23,7 @@ import {
   readRecord,
   SWEEP_OPERATION,
 } from "./progress.ts";
-import { describeSweep, endJob, type JobScope, writeRecord } from "./storedJob.ts";
+import { describeSweep, endJob, type JobScope, leaveIndex, writeRecord } from "./storedJob.ts";
 
 /** Characters of events after which a piece ends. A character has at most three bytes. */
 const EVENTS_LENGTH = RECEIPT_MAX_BYTES / 4;
@@ -85,26 +87,27 @@ function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRec
   piece.reserve();
   const { job, input, entries, range, source, noted, collection } = openJob(parts, scope.state, record);
   // Another version may have given the index another order. The notes keep the job from repeating an entry.
-  if (noted && (record.version !== version || record.source !== source)) record.cursor = undefined;
+  if (noted && (record.version !== version || record.source !== source)) record.movedCursor = record.cursor = undefined;
+  if (noted && record.watched !== entries.begin) {
+    leaveIndex(access, scope, record);
+    beginWatch(access, record, entries.begin, scope.context.height);
+  }
   scope.job = Object.assign(record, { total: convertTotal(job, record), version, source, noted });
   const context = Object.assign(makeContext(scope), { id, input, total: record.total });
-  const notes = notesPrefix(record);
-  const rest = readRest(entries, range, record);
+  const rest = noted ? readUnseen(access, entries as WholeIndex, range, record) : readRest(entries, range, record);
   let eventsLength = 0;
   while (eventsLength < EVENTS_LENGTH && piece.reserve()) {
-    const entry = record.entries >= (range.limit ?? Number.POSITIVE_INFINITY) ? undefined : rest.next().value;
-    if (entry === undefined) {
+    const turn = record.entries >= (range.limit ?? Number.POSITIVE_INFINITY) ? undefined : rest.next().value;
+    if (turn === undefined) {
       piece.admit(() => "the end");
       writeRecord(access, record);
       endJob(access, scope, record);
       requireDone(name, job.done?.(record.total, scope.state, context));
       return { entries: record.entries, isDone: true };
     }
-    const [key] = entry;
-    const own = noted ? entries.findEntryKey(key) : undefined;
-    piece.admit(() => `${collection} ${JSON.stringify(own === undefined ? key : decodeKey(own))}`);
-    record.cursor = typeof key === "object" ? [...key] : key;
-    if (own !== undefined && !noteOnce(access, notes + own)) continue;
+    const { entry, own } = turn;
+    piece.admit(() => `${collection} ${JSON.stringify(own === undefined ? entry?.[0] : decodeKey(own))}`);
+    if (entry === undefined) continue;
     const emitted = events.length;
     const total = requireDone(name, job.each(entry, scope.state, context));
     if (total !== undefined && job.total !== undefined) context.total = record.total = total;
@@ -116,12 +119,49 @@ function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRec
   return { entries: record.entries, isDone: false };
 }
 
-/** Reads the entries after the cursor. The first comes alone, because a budget may have room for only one. */
-function* readRest(entries: StoredEntries<unknown, Key>, range: Range<Key>, record: JobRecord) {
+type WholeIndex = IndexedEntries<unknown, Key>;
+
+/** An entry that a piece has read. */
+interface Turn {
+  /** Undefined if it needs no visit. */
+  readonly entry: [Key, unknown] | undefined;
+  /** The entry's encoded key in the collection, if the job goes through a whole index. */
+  readonly own?: string;
+}
+
+/** Reads the entries after the cursor, and moves it. The first comes alone, because a budget may have room for only one. */
+function* readRest(
+  entries: StoredEntries<unknown, Key>,
+  range: Range<Key>,
+  record: JobRecord,
+): Generator<Turn & { entry: [Key, unknown] }, undefined> {
   const bound = range.reverse === true ? "before" : "after";
   for (const limit of [1, undefined])
-    yield* entries.entries({ ...range, [bound]: record.cursor ?? range[bound], limit });
-  return undefined;
+    for (const entry of entries.entries({ ...range, [bound]: record.cursor ?? range[bound], limit })) {
+      const key = entry[0];
+      record.cursor = typeof key === "object" ? [...key] : key;
+      yield { entry };
+    }
+}
+
+/** Reads the rest of a range in a whole index, and then the entries that have moved. */
+function* readUnseen(
+  access: StateAccess,
+  index: WholeIndex,
+  range: Range<Key>,
+  record: JobRecord,
+): Generator<Turn, undefined> {
+  const notes = notesPrefix(record);
+  if (record.movedCursor === undefined)
+    for (const { entry } of readRest(index, range, record)) {
+      const own = index.findEntryKey(entry[0]);
+      yield { entry: noteOnce(access, notes + own) ? entry : undefined, own };
+    }
+  for (const own of readMovedKeys(access, record)) {
+    const entry = access.get(notes + own) === undefined ? index.findEntry(own, range) : undefined;
+    if (entry !== undefined) noteOnce(access, notes + own);
+    yield { entry, own };
+  }
 }
 
 /** @returns whether the note is new */

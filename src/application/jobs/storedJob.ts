@@ -7,12 +7,14 @@ import { findNonJson } from "../json.ts";
 import { refuse } from "../running/operations.ts";
 import { stringifyInput } from "../scheduling.ts";
 import { convertTotal, type DefinedJob } from "./definition.ts";
+import { endWatch } from "./movedEntries.ts";
 import { type PieceCall, schedulePiece } from "./pieces.ts";
 import {
   describePiece,
   ID_MAX_BYTES,
   isJobName,
   type JobRecord,
+  type Notes,
   readRecord,
   readStatus,
   recordKey,
@@ -111,9 +113,20 @@ export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): 
   if (scope.job === record) scope.job = undefined;
   state.delete(recordKey(record));
   scheduler.cancel(describePiece(record).key);
-  if (record.noted !== undefined) schedulePiece(scheduler, { ...describeSweep(record), party: scope.principal?.party });
+  if (record.noted !== undefined) scheduleSweep(scope, record);
+  leaveIndex(state, scope, record);
 }
 
-export function describeSweep({ name, id, height }: JobRecord): PieceCall {
+/** Ends a job's watch of its index, if it has one. */
+export function leaveIndex(state: StateAccess, scope: JobScope, { watched }: JobRecord): void {
+  const list = watched && endWatch(state, watched);
+  if (list) scheduleSweep(scope, list);
+}
+
+function scheduleSweep({ context, principal }: JobScope, notes: Notes): void {
+  schedulePiece(context.scheduler as Scheduler, { ...describeSweep(notes), party: principal?.party });
+}
+
+export function describeSweep({ name, id, height }: Notes): PieceCall {
   return { key: `cairn/sweep/${name}/${id}/${height}`, name: SWEEP_OPERATION, input: { name, id, height } };
 }

@@ -6,8 +6,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import type { StateAccess } from "../../../chain/execution/application.ts";
 import { findFailedCall } from "../../../chain/execution/failedCalls.ts";
 import { requireRoomForVersions } from "../history/versionedCollection.ts";
-import { addToNumber, countKey, type Indexed, indexPrefix, written } from "../indexes.ts";
-import { encodeKey, type Key } from "../key.ts";
+import { addToNumber, countKey, encodeValues, type Indexed, indexPrefix, written } from "../indexes.ts";
 import { parseValue } from "../shortcuts.ts";
 import { type ChangedIndex, type Changes, type CollectionChange, convertValue, decodeEntryKey } from "./changes.ts";
 import { isAhead, MIGRATION_CALL, type MigrationRecord, type Pass } from "./progress.ts";
@@ -198,13 +197,6 @@ class Builder {
     }
     saveRecord(this.#state, record);
   }
-}
-
-function encodeValues(found: Indexed): readonly string[] {
-  if (found === undefined || found === null) return [];
-  if (typeof found !== "object" || !(found instanceof Set)) return [encodeKey(found as Key)];
-  // A set may have equal lists.
-  return [...new Set(Array.from(found as ReadonlySet<Key>, (each) => encodeKey(each)))];
 }
 
 function countValues(found: Indexed): number {

@@ -90,6 +90,32 @@ it("A job that is cancelled and started again begins anew, with its new range", 
   expect(chain.as().stop({ job }).result).toBe(false);
 });
 
+it.each([false, true])(
+  "Jobs visit an entry that moves behind their cursors within their range, trusted: %s",
+  (trusted) => {
+    const next = ledger.nextVersion().job("byRank", range, {
+      over: (_, { items }) => items.by("rank"),
+      range: () => ({ from: [-10] }),
+      total: { sum: 0 },
+      each: ([[rank, key], value], state, context) => done(rank + visit(key, value, state, context), state, context),
+    });
+    const chain = open(0, trusted).upgrade(next);
+    const move = (key: number, rank: number) => chain.as().put({ key, item: { rank, reads: 900 } });
+    for (let key = 0; key < 6; key++) move(key, 100 * key);
+    for (const id of "ab") chain.as().start({ job: "byRank", id });
+    chain.runPieces(2);
+    for (const key of [0, 1, 2]) move(key, -10);
+    move(3, -11);
+    chain.as().remove({ key: 1 });
+    chain.as().stop({ job: "byRank", id: "a" });
+    move(4, -10);
+    while (!chain.state.visits.has(4)) expect(chain.runPieces(1)).toBe(true);
+    move(2, 700);
+    chain.runPieces();
+    expect(chain.state.sums.get("b")).toEqual([0, 500 + 5, -10 + 4, 700 + 2]);
+  },
+);
+
 it("A node lists a job and checks it against a version, and nothing of it stays in the state", () => {
   const state = new State({ get: () => undefined, range: () => [] }, 0);
   const chain = new TestChain(ledger, { state, height: 0, blockTime: 5, transactionBytes: 999, trusted: true }, 5);
@@ -104,6 +130,7 @@ it("A node lists a job and checks it against a version, and nothing of it stays 
   const payload = JSON.stringify(chain.scheduled[0]?.operation);
   expect(checkWaitingCall(next, state, payload, 1, 0)).toBeUndefined();
   expect(checkWaitingCall(next, state, payload, 2, 0)?.message).toContain("it began with other entries");
+  chain.as().put({ key: 3, item: { rank: -1 } });
   chain.as().stop({ job: "byRank", id: "b" });
   chain.runPieces();
   expect(state.range("\0job/", "\0job0", 9)).toEqual([]);
@@ -221,7 +248,7 @@ describe("testChain with a migration in the background", () => {
 });
 
 it.each(Array.from({ length: 15 }, (_, seed) => seed))(
-  "Among random writes, failures and upgrades, a job repeats no entry and skips none that stays in place: seed %i",
+  "Among random writes, failures and upgrades, a job repeats no entry and skips none that stays in its range: seed %i",
   (seed) => {
     const dice = new Dice(seed);
     const job = (["byKey", "byRank", "even"] as const)[seed % 3] ?? "byKey";
@@ -240,7 +267,7 @@ it.each(Array.from({ length: 15 }, (_, seed) => seed))(
       }
       const [key, isRemoved] = [dice.below(100), dice.chance(0.3)];
       chain.submit(isRemoved ? { remove: { key } } : { put: { key, item: draw() } });
-      if (isRemoved || job === "byRank") owed.delete(key);
+      if (isRemoved) owed.delete(key);
       if (dice.chance(0.1)) chain = chain.upgrade((application = application.nextVersion()));
     }
     const { visits, sums } = chain.state;

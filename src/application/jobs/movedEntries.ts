@@ -1,0 +1,50 @@
+/**
+ * An entry can move in an index from ahead of a job's cursor to behind it. So while jobs go through a whole index, writes list
+ * the entries that lose a place there. Each job ends with that list, whose order no write changes. All jobs of an index share
+ * one list, so their number adds nothing to the cost of a write.
+ */
+import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { type IndexWatch, watchKey, written } from "../indexes.ts";
+import { parseValue } from "../shortcuts.ts";
+import { type JobRecord, type Notes, notesPrefix } from "./progress.ts";
+
+interface SharedWatch extends IndexWatch {
+  readonly jobs: number;
+  /** The list is stored and swept like the notes of a job. */
+  readonly notes: Notes;
+}
+
+function readWatch(state: StateView, index: string): SharedWatch | undefined {
+  const stored = state.get(watchKey(index));
+  return stored && parseValue<SharedWatch>(stored);
+}
+
+function countJobs(state: StateAccess, index: string, watch: SharedWatch, more: 1 | -1): void {
+  const jobs = watch.jobs + more;
+  if (jobs === 0) state.delete(watchKey(index));
+  else state.put(watchKey(index), written.utf8(JSON.stringify({ ...watch, jobs })));
+}
+
+/** @param index the prefix of its rows @param height that of the running piece */
+export function beginWatch(state: StateAccess, record: JobRecord, index: string, height: number): void {
+  const notes = { name: `${record.name}.moved`, id: record.id, height };
+  countJobs(state, index, readWatch(state, index) ?? { jobs: 0, notes, list: notesPrefix(notes) }, 1);
+  record.watched = index;
+}
+
+/** @returns the list, if it has entries and no other job needs it */
+export function endWatch(state: StateAccess, index: string): Notes | undefined {
+  const watch = readWatch(state, index) as SharedWatch;
+  countJobs(state, index, watch, -1);
+  return watch.jobs === 1 && state.range(watch.list, `${watch.list}\xff`, 1).length > 0 ? watch.notes : undefined;
+}
+
+/** Gives the encoded keys of the listed entries, and moves the record's cursor. It goes backwards, so appends cannot outrun it. */
+export function* readMovedKeys(state: StateView, record: JobRecord): Generator<string, void, undefined> {
+  const { list } = readWatch(state, record.watched as string) as SharedWatch;
+  for (;;) {
+    const [row] = state.range(list, list + (record.movedCursor ?? "\xff"), 1, true);
+    if (row === undefined) return;
+    yield (record.movedCursor = row.key.slice(list.length));
+  }
+}
