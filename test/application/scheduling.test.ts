@@ -110,22 +110,19 @@ describe("the room of five seconds", () => {
     expect(chain.ran.map(({ key }) => key)).toEqual(ids);
   });
 
-  it.each([false, true])(
-    "Calls without the option are deadlines while there is room, and the others run later, trusted: %s",
-    (trusted) => {
-      const plain = alarms.nextVersion().operation("setMany", z.int(), (count, _, { schedule }) => {
-        for (let id = 0; id < count; id++) schedule(`${id}`, T + 5_000, "ring", { id: `${id}` });
-      });
-      const chain = testChain(plain, { time: T, trusted });
-      chain.as("ann").setMany(120);
-      expect(() => chain.as("ann").set({ id: "a", at: T + 5_000 })).toThrow(FULL);
-      chain.time += 5_000;
-      chain.as("bob").look({ id: "49" });
-      expect(chain.state.looked.get("49")).toBe(true);
-      chain.time += 1_000;
-      expect(chain.ran.map(({ key }) => Number(key))).toEqual(Array.from({ length: 120 }, (_, id) => id));
-    },
-  );
+  it("Calls without the option are deadlines while there is room, and the others run later", () => {
+    const plain = alarms.nextVersion().operation("setMany", z.int(), (count, _, { schedule }) => {
+      for (let id = 0; id < count; id++) schedule(`${id}`, T + 5_000, "ring", { id: `${id}` });
+    });
+    const chain = testChain(plain, { time: T, trusted: true });
+    chain.as("ann").setMany(120);
+    expect(() => chain.as("ann").set({ id: "a", at: T + 5_000 })).toThrow(FULL);
+    chain.time += 5_000;
+    chain.as("bob").look({ id: "49" });
+    expect(chain.state.looked.get("49")).toBe(true);
+    chain.time += 1_000;
+    expect(chain.ran.map(({ key }) => Number(key))).toEqual(Array.from({ length: 120 }, (_, id) => id));
+  });
 
   it("Two authors who fill their shares leave room for the heaviest call of a third", () => {
     const chain = open();

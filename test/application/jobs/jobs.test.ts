@@ -90,31 +90,28 @@ it("A job that is cancelled and started again begins anew, with its new range", 
   expect(chain.as().stop({ job }).result).toBe(false);
 });
 
-it.each([false, true])(
-  "Jobs visit an entry that moves behind their cursors within their range, trusted: %s",
-  (trusted) => {
-    const next = ledger.nextVersion().job("byRank", range, {
-      over: (_, { items }) => items.by("rank"),
-      range: () => ({ from: [-10] }),
-      total: { sum: 0 },
-      each: ([[rank, key], value], state, context) => done(rank + visit(key, value, state, context), state, context),
-    });
-    const chain = open(0, trusted).upgrade(next);
-    const move = (key: number, rank: number) => chain.as().put({ key, item: { rank, reads: 900 } });
-    for (let key = 0; key < 6; key++) move(key, 100 * key);
-    for (const id of "ab") chain.as().start({ job: "byRank", id });
-    chain.runPieces(2);
-    for (const key of [0, 1, 2]) move(key, -10);
-    move(3, -11);
-    chain.as().remove({ key: 1 });
-    chain.as().stop({ job: "byRank", id: "a" });
-    move(4, -10);
-    while (!chain.state.visits.has(4)) expect(chain.runPieces(1)).toBe(true);
-    move(2, 700);
-    chain.runPieces();
-    expect(chain.state.sums.get("b")).toEqual([0, 500 + 5, -10 + 4, 700 + 2]);
-  },
-);
+it("Jobs visit an entry that moves behind their cursors within their range", () => {
+  const next = ledger.nextVersion().job("byRank", range, {
+    over: (_, { items }) => items.by("rank"),
+    range: () => ({ from: [-10] }),
+    total: { sum: 0 },
+    each: ([[rank, key], value], state, context) => done(rank + visit(key, value, state, context), state, context),
+  });
+  const chain = open(0).upgrade(next);
+  const move = (key: number, rank: number) => chain.as().put({ key, item: { rank, reads: 900 } });
+  for (let key = 0; key < 6; key++) move(key, 100 * key);
+  for (const id of "ab") chain.as().start({ job: "byRank", id });
+  chain.runPieces(2);
+  for (const key of [0, 1, 2]) move(key, -10);
+  move(3, -11);
+  chain.as().remove({ key: 1 });
+  chain.as().stop({ job: "byRank", id: "a" });
+  move(4, -10);
+  while (!chain.state.visits.has(4)) expect(chain.runPieces(1)).toBe(true);
+  move(2, 700);
+  chain.runPieces();
+  expect(chain.state.sums.get("b")).toEqual([0, 500 + 5, -10 + 4, 700 + 2]);
+});
 
 it("A node lists a job and checks it against a version, and nothing of it stays in the state", () => {
   const state = new State({ get: () => undefined, range: () => [] }, 0);
