@@ -51,7 +51,7 @@ test("One signature approves a hundred requests, and those that fail leave no en
   expect(chain.scheduled).toHaveLength(96);
   expect([...chain.state.invoices.history("0")]).toEqual([]);
   expect([...chain.state.invoices.history("last")]).toMatchObject([{ number: 1, value: "99" }]);
-  expect(listInbox(chain).sort()).toEqual([requests[0], requests[50]].sort());
+  expect(new Set(listInbox(chain))).toEqual(new Set([requests[0], requests[50]]));
 });
 
 test("Approvals for which a receipt has no room are skipped, and succeed when they are sent again", () => {
