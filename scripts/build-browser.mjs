@@ -19,6 +19,7 @@ const ENTRIES = {
   client: "src/client/index.ts",
   light: "src/client/light/index.ts",
   sealed: "src/client/sealed/index.ts",
+  documents: "src/client/documents/index.ts",
   explorer: "src/explorer/main.ts",
 };
 const PAGE = ["index.html", "icon.svg", "icon-attention.svg", "icon-failing.svg"];

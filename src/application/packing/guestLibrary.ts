@@ -51,6 +51,11 @@ const PARTS: readonly Part[] = [
   { name: "cairn-ledger/application", path: "index" },
   { name: "cairn-ledger/accounts/v1", path: "../accounts/v1/index", usedBy: /["']cairn-ledger\/accounts\/v1["']/ },
   { name: "cairn-ledger/accounts/v2", path: "../accounts/v2/index", usedBy: /["']cairn-ledger\/accounts\/v2["']/ },
+  {
+    name: "cairn-ledger/documents/v1",
+    path: "../accounts/documents/index",
+    usedBy: /["']cairn-ledger\/documents\/v1["']/,
+  },
 ];
 
 /** A project may import the library by the path of its file. A second copy of it would not work. */

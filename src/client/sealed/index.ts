@@ -4,7 +4,7 @@
  *
  * The encryption is that of the age format. This entry is separate, so that other pages do not load its code.
  */
-import { armor, Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stanza } from "age-encryption";
+import { armor, type Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stanza } from "age-encryption";
 import { utf8 } from "../../../base/bytes.ts";
 import { KEYS_STANZA, tagKey } from "../../accounts/v2/encryptionKeys.ts";
 import { type Disclosure, hashOf, isDisclosureOf, isSealed, type Sealed } from "../../accounts/v2/sealedFormat.ts";
@@ -12,6 +12,7 @@ import { findLost } from "../../application/lostInJson.ts";
 import { type Schema, validate } from "../../application/schema.ts";
 import { newSalt } from "../salt.ts";
 import { isObject, isText, parseJson } from "../shape.ts";
+import { IDENTITY_FORM, readIdentities } from "./identities.ts";
 
 export { type Disclosure, isDisclosureOf, type Sealed } from "../../accounts/v2/sealedFormat.ts";
 
@@ -126,7 +127,9 @@ export async function unseal<T>(
   schema?: Schema<unknown, T>,
 ): Promise<Disclosure<T>> {
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "this is no sealed value");
-  const content = parseJson(await decrypted(sealed, decrypterOf([identities].flat())));
+  const decrypter = readIdentities([identities].flat());
+  if (decrypter === undefined) throw new SealError("INVALID_ARGUMENT", IDENTITY_FORM);
+  const content = parseJson(await decrypted(sealed, decrypter));
   const { value, salt } = isObject(content) ? content : {};
   if (!isText(salt) || value === undefined || findLost(value) !== undefined || !isDisclosureOf(sealed, { value, salt }))
     throw broken(`its content is not what ${sealed.by} has committed to`);
@@ -136,22 +139,6 @@ export async function unseal<T>(
   if (!isDisclosureOf(sealed, { value: read.value, salt }))
     throw broken("the schema changes its content, for instance by dropping a field");
   return { value: value as T, salt };
-}
-
-function decrypterOf(identities: readonly string[]): Decrypter {
-  // A key file in UTF-16 that was read as UTF-8 has a zero beside each character.
-  const keysIn = (text: string): string[] =>
-    text.replaceAll("\0", "").match(/AGE-SECRET-KEY-(?:PQ-)?1[0-9A-Z]+/g) ?? [""];
-  const decrypter = new Decrypter();
-  try {
-    for (const key of identities.flatMap(keysIn)) decrypter.addIdentity(key);
-  } catch {
-    throw new SealError(
-      "INVALID_ARGUMENT",
-      "an identity is a secret key of age, which begins with AGE-SECRET-KEY- and ends with a checksum; copy it whole",
-    );
-  }
-  return decrypter;
 }
 
 async function decrypted({ age, to }: Sealed, decrypter: Decrypter): Promise<string> {

@@ -38,9 +38,11 @@ describe("exports of package.json", () => {
       "./client",
       "./client/light",
       "./client/sealed",
+      "./client/documents",
       "./application",
       "./accounts/v1",
       "./accounts/v2",
+      "./documents/v1",
       "./testing",
       "./package.json",
     ]);

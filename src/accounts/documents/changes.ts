@@ -1,0 +1,145 @@
+/** Attaches, shares and erases documents in the state. Nodes read these collections by their names. */
+import {
+  type DocumentGrant,
+  type DocumentRecord,
+  type DocumentReference,
+  isDocumentId,
+  RECIPIENTS_MAX,
+  RENEWALS_MAX,
+} from "../../../chain/documents/records.ts";
+import { collection, type CollectionPart, event, type EventPart, fail, type StateOf } from "../../application/index.ts";
+import type { View } from "../v2/state.ts";
+import { isDocument, isGrant } from "./shapes.ts";
+
+export const FAILURES = [
+  "DOCUMENT_ERASED",
+  "DOCUMENT_EXISTS",
+  "NO_DOCUMENT",
+  "NO_ORGANISATION",
+  "NOT_A_RECIPIENT",
+  "TOO_MANY_GRANTS",
+  "WRONG_DOCUMENT",
+] as const;
+/** The codes with which the functions and operations of documents fail. */
+export type DocumentFailure = (typeof FAILURES)[number];
+
+type Change = "attached" | "shared" | "renewed" | "erased";
+
+/** The collections and the event that `documents` adds. Read them freely, and never write or migrate them. */
+export type DocumentParts = {
+  readonly documentRecords: CollectionPart<DocumentRecord, string>;
+  /** The feed that nodes follow. It has one row for each document and recipient, at the document's last change. */
+  readonly documentChanges: CollectionPart<{ readonly id: string }, readonly [organisation: string, change: number]>;
+  readonly documentCounters: CollectionPart<{ readonly last: number }, string>;
+  readonly documentNodes: CollectionPart<{ readonly nodes: readonly string[] }, string>;
+  readonly documentChanged: EventPart<{ readonly id: string; readonly what: Change }>;
+};
+
+export const PARTS: DocumentParts = {
+  documentRecords: collection({ key: "id" }),
+  documentChanges: collection({ key: ["organisation", "change"] }),
+  documentCounters: collection({ key: "name" }),
+  documentNodes: collection({ key: "organisation" }),
+  documentChanged: event(),
+};
+
+type State = StateOf<DocumentParts> & Pick<View, "organisations">;
+
+function refuse(code: DocumentFailure, message: string): never {
+  return fail(code, message);
+}
+
+/**
+ * Records an uploaded document, so that its recipients' nodes fetch it. Fails unless it was made under these terms.
+ * @param terms `by` is usually the caller's organisation. The document may have further recipients than `to`
+ */
+export function attachDocument(
+  state: State,
+  reference: DocumentReference,
+  terms: { readonly by: string; readonly about: string; readonly to?: readonly string[] },
+): void {
+  if (!isDocument(reference))
+    refuse("WRONG_DOCUMENT", "this is no reference to a document; make it with attach of a DocumentClient");
+  const { id, by, about, to, hash, size, body, key } = reference;
+  if (by !== terms.by || about !== terms.about)
+    refuse("WRONG_DOCUMENT", `the document must be attached by ${terms.by}, about ${JSON.stringify(terms.about)}`);
+  const missing = (terms.to ?? []).filter((name) => !to.includes(name));
+  if (missing.length > 0) refuse("WRONG_DOCUMENT", `the document must also be for ${missing.join(", ")}`);
+  requireOrganisations(state, to);
+  const before = state.documentRecords.get(id);
+  if (before?.erased) refuse("DOCUMENT_ERASED", "this document was erased");
+  if (before !== undefined) refuse("DOCUMENT_EXISTS", "this document is attached already");
+  const files = [body, key].map(({ root, bytes }) => ({ root, bytes, by }));
+  const recipients = to.map((organisation) => ({ organisation, file: 1 }));
+  writeRecord(state, id, { by, about, hash, size, files, recipients, change: 0 }, "attached");
+}
+
+/**
+ * Adds recipients to the document that a grant names. Your operation decides who may share which document.
+ * @param terms `by` must be a recipient, and the grant must add exactly the organisations of `to`
+ */
+export function shareDocument(
+  state: State,
+  grant: DocumentGrant,
+  terms: { readonly by: string; readonly to: readonly string[] },
+): void {
+  if (!isGrant(grant)) refuse("WRONG_DOCUMENT", "this is no grant; make it with grant of a DocumentClient");
+  const { document: id, by, to, key, audience } = grant;
+  const record = requireRecord(state, id, terms.by);
+  if (record.erased) refuse("DOCUMENT_ERASED", "this document was erased");
+  if (by !== terms.by || to.length !== new Set(terms.to).size || to.some((name) => !terms.to.includes(name)))
+    refuse("WRONG_DOCUMENT", `the grant must be made by ${terms.by}, and add ${terms.to.join(", ") || "nobody"}`);
+  const known = to.find((name) => isRecipient(record, name));
+  if (known !== undefined) refuse("WRONG_DOCUMENT", `${known} is a recipient already`);
+  if (record.files.some(({ root }) => root === key.root)) refuse("WRONG_DOCUMENT", "this grant was used before");
+  requireOrganisations(state, to);
+  if (record.recipients.length + to.length > RECIPIENTS_MAX)
+    refuse("TOO_MANY_GRANTS", `a document has at most ${RECIPIENTS_MAX} recipients`);
+  if (to.length === 0 && countRenewals(record, by) >= RENEWALS_MAX)
+    refuse("TOO_MANY_GRANTS", `${by} has renewed ${id} ${RENEWALS_MAX} times; ask another recipient`);
+  const files = [...record.files, { root: key.root, bytes: key.bytes, by, audience }];
+  const recipients = [...record.recipients, ...to.map((organisation) => ({ organisation, file: files.length - 1 }))];
+  writeRecord(state, id, { ...record, files, recipients }, to.length === 0 ? "renewed" : "shared");
+}
+
+/**
+ * Makes every holder delete a document, for all recipients. A second erasure does nothing. Your operation decides who may
+ * erase which document.
+ * @param terms `by` must be a recipient, and may have been removed from the chain since
+ */
+export function eraseDocument(state: State, id: string, terms: { readonly by: string }): void {
+  const record = requireRecord(state, id, terms.by);
+  if (!record.erased) writeRecord(state, id, { ...record, files: [], erased: true }, "erased");
+}
+
+/** Counts the key files of an organisation that have added no recipient. */
+function countRenewals({ files, recipients }: DocumentRecord, name: string): number {
+  return files.filter(({ by }, at) => at > 0 && by === name && !recipients.some(({ file }) => file === at)).length;
+}
+
+function isRecipient({ recipients }: DocumentRecord, name: string): boolean {
+  return recipients.some(({ organisation }) => organisation === name);
+}
+
+function requireRecord(state: State, id: string, by: string): DocumentRecord {
+  const record = isDocumentId(id) ? state.documentRecords.get(id) : undefined;
+  if (record === undefined) refuse("NO_DOCUMENT", "no operation has attached a document with this id");
+  if (!isRecipient(record, by)) refuse("NOT_A_RECIPIENT", `${by} is not a recipient of this document`);
+  return record;
+}
+
+function requireOrganisations({ organisations }: State, names: readonly string[]): void {
+  for (const name of names) if (!organisations.has(name)) refuse("NO_ORGANISATION", `there is no organisation ${name}`);
+}
+
+/** Stores a record, and moves it to the end of each recipient's feed. @param record has its previous `change`, or 0 */
+function writeRecord(state: State, id: string, record: DocumentRecord, what: Change): void {
+  const change = (state.documentCounters.get("change")?.last ?? 0) + 1;
+  state.documentCounters.set("change", { last: change });
+  for (const { organisation } of record.recipients) {
+    if (record.change > 0) state.documentChanges.delete([organisation, record.change]);
+    state.documentChanges.set([organisation, change], { id });
+  }
+  state.documentRecords.set(id, { ...record, change });
+  state.documentChanged({ id, what });
+}

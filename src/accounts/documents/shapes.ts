@@ -1,0 +1,75 @@
+/** The forms of references and grants, which the client makes and operations check. */
+import {
+  BODY_MAX_BYTES,
+  CONTENT_MAX_BYTES,
+  type DocumentGrant,
+  type DocumentReference,
+  type FileReference,
+  KEY_FILE_MAX_BYTES,
+  RECIPIENTS_MAX,
+} from "../../../chain/documents/records.ts";
+import { object, type Shape, shape, text } from "../v1/shapes.ts";
+
+/** The plaintext of a body begins with so many bytes, which hold the salt, the name and the type. */
+export const HEADER_BYTES = 1_024;
+export const ABOUT_MAX = 200;
+
+export function distinctList<T>(each: Shape<T>, most: number): Shape<readonly T[]> {
+  return shape({ type: "array", items: each.json, maxItems: most, uniqueItems: true }, (value) => {
+    if (!Array.isArray(value) || value.length > most || new Set(value).size < value.length)
+      return { message: `must be an array of at most ${most} different elements`, path: [] };
+    for (const [at, element] of value.entries()) {
+      const issue = each.issueOf(element);
+      if (issue !== undefined) return { ...issue, path: [String(at), ...issue.path] };
+    }
+    return undefined;
+  });
+}
+
+function integer(minimum: number, maximum: number): Shape<number> {
+  return shape({ type: "integer", minimum, maximum }, (value) =>
+    typeof value === "number" && Number.isInteger(value) && value >= minimum && value <= maximum
+      ? undefined
+      : { message: `must be a whole number from ${minimum} to ${maximum}`, path: [] },
+  );
+}
+
+export const hex = text(/^[0-9a-f]{64}$/, "64 lower-case hex digits");
+export const documentId = text(/^[a-z0-9][a-z0-9-]{0,39}-[0-9a-f]{64}$/, "the id of a document, ORGANISATION-HASH");
+const by = text(/^[a-z0-9][a-z0-9-]{0,39}$/, "the name of an organisation");
+const to = distinctList(by, RECIPIENTS_MAX);
+const key = object<FileReference>({ root: hex, bytes: integer(1, KEY_FILE_MAX_BYTES) });
+
+const referenceShape = object<DocumentReference>({
+  id: documentId,
+  by,
+  about: text(new RegExp(`^[^]{0,${ABOUT_MAX}}$`), `at most ${ABOUT_MAX} characters`),
+  to,
+  hash: hex,
+  size: integer(0, CONTENT_MAX_BYTES),
+  body: object<FileReference>({ root: hex, bytes: integer(1, BODY_MAX_BYTES) }),
+  key,
+});
+
+const audience = text(/^[0-9a-f]{16}$/, "16 lower-case hex digits");
+export const grantShape = object<DocumentGrant>({ document: documentId, by, to, key, audience });
+
+/** Whether a value has the form of a reference, and no other fields: `z.custom<DocumentReference>(isDocument)`. */
+export function isDocument(value: unknown): value is DocumentReference {
+  if (referenceShape.issueOf(value) !== undefined) return false;
+  const reference = value as DocumentReference;
+  // An operation that limits `size` thereby limits what nodes store.
+  const overhead = reference.body.bytes - reference.size - HEADER_BYTES;
+  return (
+    reference.id === `${reference.by}-${reference.hash}` &&
+    reference.to.includes(reference.by) &&
+    reference.body.root !== reference.key.root &&
+    overhead >= 0 &&
+    overhead <= reference.size / 4_096 + 1_024
+  );
+}
+
+/** Whether a value has the form of a grant, and no other fields: `z.custom<DocumentGrant>(isGrant)`. */
+export function isGrant(value: unknown): value is DocumentGrant {
+  return grantShape.issueOf(value) === undefined;
+}

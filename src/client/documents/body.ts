@@ -1,0 +1,131 @@
+/** The body of a document is an age file of a header and the content, for an identity that opens nothing else. */
+import { hmac } from "@noble/hashes/hmac.js";
+import { sha256 } from "@noble/hashes/sha2.js";
+import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
+import { fromUtf8, hexBytes, toHex, utf8 } from "../../../base/bytes.ts";
+import { CONTENT_MAX_BYTES, type DocumentRecord } from "../../../chain/documents/records.ts";
+import { HEADER_BYTES } from "../../accounts/documents/shapes.ts";
+import { isText, objectWith, orAbsent, parseJson } from "../shape.ts";
+import { DocumentError, makeBrokenError } from "./errors.ts";
+import { type Chunks, makeStream, readStream } from "./streams.ts";
+
+export interface Header {
+  readonly salt: string;
+  readonly name?: string | undefined;
+  readonly type?: string | undefined;
+}
+
+/** The header of age for one recipient is shorter. The bound keeps a sender from making a reader try thousands of keys. */
+const AGE_HEADER_BYTES = 1_024;
+/** So many bytes of an age file reach beyond its first chunk, which has 64 KiB. */
+const AGE_START_BYTES = 70_000;
+
+export function isSalt(value: unknown): value is string {
+  return isText(value) && /^[0-9a-f]{32}$/.test(value);
+}
+
+const isHeader = objectWith<Header>({ salt: isSalt, name: orAbsent(isText), type: orAbsent(isText) });
+
+/** The salted hash covers the sender and the subject, so a copy under another name or for another purpose does not match. */
+export class ContentHash {
+  size = 0;
+  readonly #hmac: ReturnType<typeof hmac.create>;
+
+  constructor(salt: string, { by, about }: Pick<DocumentRecord, "by" | "about">) {
+    this.#hmac = hmac.create(sha256, hexBytes(salt)).update(utf8(`${JSON.stringify(["document", by, about])}\n`));
+  }
+
+  add(chunk: Uint8Array): void {
+    this.size += chunk.length;
+    this.#hmac.update(chunk);
+  }
+
+  finish(): string {
+    return toHex(this.#hmac.digest());
+  }
+
+  matches({ hash, size }: DocumentRecord): boolean {
+    return this.size === size && this.finish() === hash;
+  }
+}
+
+/** Encodes a value as one line of JSON, padded with spaces to a multiple of `bytes`. */
+export function padJson(value: unknown, bytes: number): Uint8Array {
+  const json = utf8(JSON.stringify(value));
+  const padded = new Uint8Array(Math.ceil((json.length + 1) / bytes) * bytes).fill(0x20).fill(0x0a, -1);
+  padded.set(json);
+  return padded;
+}
+
+export function requireSize(bytes: number): void {
+  if (bytes > CONTENT_MAX_BYTES) throw new DocumentError("INVALID_ARGUMENT", "a document has at most 1 GiB; split it");
+}
+
+/** @param hash is complete when the stream has ended */
+export async function encryptBody(
+  content: Chunks,
+  header: Header,
+  identity: string,
+  hash: ContentHash,
+): Promise<ReadableStream<Uint8Array>> {
+  const start = padJson(header, HEADER_BYTES);
+  if (!isHeader(header) || start.length > HEADER_BYTES)
+    throw new DocumentError("INVALID_ARGUMENT", "name and type must be texts of at most 950 bytes together");
+  const readPlaintext = async function* (): Chunks {
+    yield start;
+    for await (const chunk of content) {
+      hash.add(chunk);
+      requireSize(hash.size);
+      // A source may fill its buffer again while the chunk waits for encryption.
+      yield new Uint8Array(chunk);
+    }
+  };
+  const encrypter = new Encrypter();
+  encrypter.addRecipient(await identityToRecipient(identity));
+  return encrypter.encrypt(makeStream(readPlaintext()));
+}
+
+/** Decrypts the header in the first part of a body; undefined if the identity does not open it, or it is malformed. */
+export async function readHeader(firstPart: Uint8Array, identity: string): Promise<Header | undefined> {
+  try {
+    const decrypter = makeDecrypter(identity);
+    await decrypter.decryptHeader(firstPart.subarray(0, AGE_HEADER_BYTES));
+    // The stream of a longer body stays open, because age would reject a file that ends early.
+    const start = new ReadableStream<Uint8Array>({
+      start(controller) {
+        controller.enqueue(firstPart.subarray(0, AGE_START_BYTES));
+        if (firstPart.length <= AGE_START_BYTES) controller.close();
+      },
+    });
+    for await (const chunk of readStream(await decrypter.decrypt(start))) {
+      const header = parseJson(fromUtf8(chunk.subarray(0, HEADER_BYTES)) ?? "");
+      return chunk.length >= HEADER_BYTES && isHeader(header) ? header : undefined;
+    }
+  } catch {
+    // The caller tries the next key file.
+  }
+  return undefined;
+}
+
+/** Yields the content, and throws at its end unless it is the one that the record names. */
+export async function* decryptBody(body: Chunks, identity: string, salt: string, record: DocumentRecord): Chunks {
+  const hash = new ContentHash(salt, record);
+  let skipped = 0;
+  try {
+    for await (const chunk of readStream(await makeDecrypter(identity).decrypt(makeStream(body)))) {
+      const content = chunk.subarray(HEADER_BYTES - skipped);
+      skipped += chunk.length - content.length;
+      hash.add(content);
+      yield content;
+    }
+  } catch (error) {
+    throw error instanceof DocumentError ? error : makeBrokenError("its age file is damaged");
+  }
+  if (!hash.matches(record)) throw makeBrokenError(`its content is not what ${record.by} has committed to`);
+}
+
+function makeDecrypter(identity: string): Decrypter {
+  const decrypter = new Decrypter();
+  decrypter.addIdentity(identity);
+  return decrypter;
+}

@@ -1,0 +1,402 @@
+/** Attaches, opens and shares the documents of one account's organisation. */
+import { type Decrypter, generateX25519Identity } from "age-encryption";
+import { concatBytes, fromUtf8 } from "../../../base/bytes.ts";
+import {
+  type DocumentGrant,
+  type DocumentRecord,
+  type DocumentReference,
+  type FileReference,
+  isDocumentId,
+  RECIPIENTS_MAX,
+} from "../../../chain/documents/records.ts";
+import { ABOUT_MAX } from "../../accounts/documents/shapes.ts";
+import { findLost } from "../../application/lostInJson.ts";
+import { type Schema, validate } from "../../application/schema.ts";
+import type { CairnClient } from "../client.ts";
+import { newSalt } from "../salt.ts";
+import { IDENTITY_FORM, readIdentities } from "../sealed/identities.ts";
+import type { EncryptionKeys } from "../sealed/index.ts";
+import { isHeight, isId, isListOf, isText, listOf, objectWith, orAbsent, orNull, parseJson } from "../shape.ts";
+import type { Signer } from "../submit/signer.ts";
+import { ContentHash, decryptBody, encryptBody, type Header, padJson, readHeader, requireSize } from "./body.ts";
+import { DocumentError, makeBrokenError, throwIfAborted } from "./errors.ts";
+import { type Holder, Holders } from "./holders.ts";
+import { chooseKeys, hashAudience, makeKeyFile, openKeyFile } from "./keyFiles.ts";
+import { type DocumentProof, makeProof } from "./proof.ts";
+import { type Chunks, type DocumentContent, makeStream, readContent, readStream } from "./streams.ts";
+import { downloadFile, downloadFirstPart, uploadFile } from "./transfers.ts";
+
+export interface DocumentClientOptions {
+  /** The key of an account. Its organisation sends and receives the documents. */
+  readonly signer: Signer;
+  /** The organisation's secret keys, with those that they have replaced, as for `unseal`. Attaching needs none. */
+  readonly identities?: string | readonly string[] | undefined;
+  /** Encryption keys that you have checked yourself. Default: the client's nodes are trusted for them. */
+  readonly keys?: EncryptionKeys | undefined;
+}
+
+interface Abortable {
+  readonly signal?: AbortSignal | undefined;
+}
+
+interface Transfer extends Abortable {
+  /** Reports bytes of content. The total of an attached stream is undefined until its end. */
+  readonly onProgress?:
+    ((progress: { readonly bytes: number; readonly total: number | undefined }) => void) | undefined;
+}
+
+export interface AttachOptions extends Transfer {
+  /** The purpose of the document, as the operation demands it. Everybody can read this text, for ever. */
+  readonly about: string;
+  /** The recipients besides your organisation. */
+  readonly to?: readonly string[] | undefined;
+  /** The file name, which is encrypted. Default: that of a `File`. */
+  readonly name?: string | undefined;
+  /** The media type, which is encrypted. Default: that of a `Blob`. */
+  readonly type?: string | undefined;
+}
+
+export interface OpenOptions extends Transfer {
+  /** Longest wait for the delivery to your node, ms. Default: 30 seconds, and longer while the node is fetching. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/** The sender chooses `name` and `type`, so never use the name as a path, nor render the type in your page's origin. */
+export interface OpenedDocument {
+  readonly name: string | undefined;
+  readonly type: string | undefined;
+  readonly size: number;
+  /** Use the content only once this stream has ended without an error. */
+  readonly stream: ReadableStream<Uint8Array>;
+}
+
+/** What a node of your organisation knows and holds of a document. */
+export interface DocumentStatus {
+  readonly id: string;
+  readonly record: DocumentRecord;
+  readonly state: "held" | "fetching" | "missing" | "overQuota" | "erased";
+  /** Positions in `record.files`. */
+  readonly heldFiles: readonly number[];
+  /** The nodes that confirm a copy on their disk, if they were asked. */
+  readonly copies?: readonly { readonly organisation: string; readonly node: string }[];
+}
+
+type Named = string | Pick<DocumentReference, "id">;
+
+interface Unlocked {
+  readonly id: string;
+  readonly record: DocumentRecord;
+  readonly identity: string;
+  readonly header: Header;
+  readonly firstPart: Uint8Array;
+}
+
+const DELIVERY_MS = 30_000;
+const COPY_MS = 300_000;
+const JSON_MAX_BYTES = 16 * 2 ** 20;
+/** JSON is padded to a multiple of this length, so that the public size does not tell the length of a name. */
+const JSON_PADDING_BYTES = 256;
+
+const isRecord = objectWith<DocumentRecord>({
+  by: isText,
+  about: isText,
+  hash: isId,
+  size: isHeight,
+  files: listOf(objectWith<DocumentRecord["files"][number]>({ root: isId, bytes: isHeight })),
+  recipients: listOf(objectWith<DocumentRecord["recipients"][number]>({ organisation: isText })),
+});
+const isCopy = objectWith<{ organisation: string; node: string }>({ organisation: isText, node: isId });
+const isStatus = objectWith<DocumentStatus>({
+  id: isDocumentId,
+  record: isRecord,
+  state: isText,
+  heldFiles: listOf(isHeight),
+  copies: orAbsent(listOf(isCopy)),
+});
+const isPage = objectWith<{ documents: readonly DocumentStatus[]; next: number | null }>({
+  documents: listOf(isStatus),
+  next: orNull(isHeight),
+});
+const isKeys = listOf(objectWith<EncryptionKeys[number]>({ name: isText }));
+
+/**
+ * Client of the private documents of an organisation. It encrypts and decrypts them, so nodes see only ciphertext. Its
+ * errors are instances of {@link DocumentError}.
+ * @example
+ * import { CairnClient, type Signer } from "cairn-ledger/client";
+ * import { DocumentClient } from "cairn-ledger/client/documents";
+ * import type letters from "./letters.ts"; // the example of `documents`
+ *
+ * export async function send(content: Blob, signer: Signer): Promise<void> {
+ *   const client = new CairnClient("http://127.0.0.1:26601");
+ *   const documents = new DocumentClient(client, { signer });
+ *   const file = await documents.attach(content, { about: "letter", to: ["south"] });
+ *   await client.for<typeof letters>("letters", { signer }).submit.send({ file });
+ *   await documents.waitForCopy(file);
+ * }
+ */
+export class DocumentClient {
+  readonly #client: CairnClient;
+  readonly #holders: Holders;
+  readonly #keys: EncryptionKeys | undefined;
+  readonly #decrypter: Decrypter | undefined;
+
+  /** @param client has the URLs of your organisation's nodes, which are trusted to name a document's recipients */
+  constructor(client: CairnClient, { signer, identities = [], keys }: DocumentClientOptions) {
+    this.#client = client;
+    this.#holders = new Holders(client.caller, signer);
+    this.#keys = keys;
+    if (identities.length > 0) this.#decrypter = readIdentities([identities].flat()) ?? refuseArgument(IDENTITY_FORM);
+  }
+
+  /** Encrypts a file and uploads it to your node. Nobody else gets it until an operation attaches the reference. */
+  async attach(content: DocumentContent, options: AttachOptions): Promise<DocumentReference> {
+    const blob: Partial<File> = content instanceof Blob ? content : {};
+    const { about, name = blob.name, type = blob.type || undefined, signal, onProgress } = options;
+    if (!isText(about) || about.length > ABOUT_MAX)
+      refuseArgument(`about must be a text of at most ${ABOUT_MAX} characters`);
+    const total = content instanceof Uint8Array ? content.length : blob.size;
+    requireSize(total ?? 0);
+    const by = await this.#holders.findOrganisation(signal);
+    const to = joinRecipients([by], options.to);
+    const keys = await chooseKeys(await this.#listKeys(signal), to);
+    const holder = await this.#holders.choose(signal);
+    const [salt, identity] = [newSalt(), await generateX25519Identity()];
+    const hash = new ContentHash(salt, { by, about });
+    const encrypted = await encryptBody(readContent(content), { salt, name, type }, identity, hash);
+    const { id, ...body } = await uploadFile(this.#holders, readStream(encrypted, signal), {
+      holder,
+      signal,
+      findId: () => `${by}-${hash.finish()}`,
+      onSent: (bytes) => onProgress?.({ bytes: Math.min(bytes, hash.size), total }),
+    });
+    const key = await this.#uploadKey(id, await makeKeyFile(id, identity, keys), holder, signal);
+    onProgress?.({ bytes: hash.size, total: hash.size });
+    return { id, by, about, to, hash: id.slice(by.length + 1), size: hash.size, body, key };
+  }
+
+  /** Attaches a JSON value of up to 16 MiB. */
+  async attachJson(value: unknown, options: AttachOptions): Promise<DocumentReference> {
+    if (value === undefined || findLost(value) !== undefined)
+      refuseArgument("JSON cannot keep this value; use text for it");
+    const json = padJson(value, JSON_PADDING_BYTES);
+    if (json.length > JSON_MAX_BYTES) refuseArgument("the JSON has more than 16 MiB; use attach for it");
+    return this.attach(json, { type: "application/json", ...options });
+  }
+
+  /** Waits until your node has a document, and decrypts it as the stream is read. */
+  async open(document: Named, options: OpenOptions = {}): Promise<OpenedDocument> {
+    const unlocked = await this.#unlock(document, options);
+    const { header, record } = unlocked;
+    return {
+      name: header.name,
+      type: header.type,
+      size: record.size,
+      stream: makeStream(this.#read(unlocked, options)),
+    };
+  }
+
+  /** Opens a JSON value. Without a schema, the type is only what the sender should have put in. */
+  async openJson<T = unknown>(document: Named, schema?: Schema<unknown, T>, options: OpenOptions = {}): Promise<T> {
+    const unlocked = await this.#unlock(document, options);
+    if (unlocked.record.size > JSON_MAX_BYTES) throw makeBrokenError("it is too large for a JSON value");
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of this.#read(unlocked, options)) chunks.push(chunk);
+    const value = parseJson(fromUtf8(concatBytes(...chunks)) ?? "");
+    if (value === undefined) throw makeBrokenError("its content is not JSON");
+    const read = schema === undefined ? { value } : validate(schema, value);
+    if ("problem" in read) throw makeBrokenError("its content does not fit the schema");
+    return read.value as T;
+  }
+
+  /** Asks your node about a document. With `copies`, it asks the other holders, which takes up to 3 seconds. */
+  async status(
+    document: Named,
+    { copies = false, signal }: Abortable & { readonly copies?: boolean } = {},
+  ): Promise<DocumentStatus> {
+    const id: unknown = isText(document) ? document : document?.id;
+    if (!isDocumentId(id)) refuseArgument("the id of a document is ORGANISATION-HASH, as its reference has it");
+    // The id has the hash, so no node can pass off other content.
+    const isAnswer = (value: unknown): value is DocumentStatus =>
+      isStatus(value) && value.id === id && `${value.record.by}-${value.record.hash}` === id;
+    return this.#holders.ask({ path: `/${id}?copies=${copies}`, scope: id, signal }, isAnswer);
+  }
+
+  /** Lists your organisation's documents in the order of their last change. One that changes meanwhile comes again. */
+  async *list({
+    state,
+    signal,
+  }: Abortable & { readonly state?: DocumentStatus["state"] | undefined } = {}): AsyncGenerator<
+    DocumentStatus,
+    void,
+    undefined
+  > {
+    for (let after: number | null = 0; after !== null;) {
+      const path: string = `?after=${after}${state === undefined ? "" : `&state=${state}`}`;
+      const { documents, next } = await this.#holders.ask({ path, scope: "list", signal }, isPage);
+      yield* documents;
+      after = next;
+    }
+  }
+
+  /**
+   * Waits until a node of each organisation in `at` confirms a copy on its disk. An operation must have attached the document.
+   * @param options by default, any other recipient than your organisation will do, and the wait takes at most 5 minutes
+   */
+  async waitForCopy(
+    document: Named,
+    options: Abortable & { readonly at?: readonly string[] | undefined; readonly timeoutMs?: number | undefined } = {},
+  ): Promise<void> {
+    const { at, timeoutMs = COPY_MS, signal } = options;
+    const own = await this.#holders.findOrganisation(signal);
+    for await (const [{ record, copies = [] }, waitedMs] of this.#poll(document, { copies: true, signal })) {
+      const recipients = listRecipients(record);
+      const wanted = at ?? recipients.filter((name) => name !== own);
+      if (wanted.length === 0 || wanted.some((name) => !recipients.includes(name)))
+        throw new DocumentError(
+          "NOT_A_RECIPIENT",
+          `the document is only for ${recipients.join(", ")}, so nobody else gets a copy`,
+        );
+      const lacking = wanted.filter((name) => !copies.some(({ organisation }) => organisation === name));
+      if (lacking.length < (at === undefined ? wanted.length : 1)) return;
+      if (waitedMs < timeoutMs) continue;
+      const remedy = "keep your original, and ask whether they have named a node that runs and has room";
+      throw new DocumentError("TIMEOUT", `no node of ${lacking.join(", ")} has confirmed a copy; ${remedy}`);
+    }
+  }
+
+  /**
+   * Encrypts a document's key for the present keys of its recipients and of `to`, and uploads it. Give the result to an
+   * operation that calls `shareDocument` or, without `to`, to `renewDocumentKeys`.
+   */
+  async grant(
+    document: Named,
+    options: Omit<OpenOptions, "onProgress"> & { readonly to?: readonly string[] | undefined } = {},
+  ): Promise<DocumentGrant> {
+    const { signal } = options;
+    const to = joinRecipients([], options.to);
+    const { id, record, identity } = await this.#unlock(document, options);
+    const keys = await chooseKeys(await this.#listKeys(signal), to, joinRecipients(listRecipients(record), to));
+    const key = await this.#uploadKey(
+      id,
+      await makeKeyFile(id, identity, keys),
+      await this.#holders.choose(signal),
+      signal,
+    );
+    return { document: id, by: await this.#holders.findOrganisation(signal), to, key, audience: hashAudience(keys) };
+  }
+
+  /** Checks a document's content, and makes the proof with which an outsider calls {@link verifyDocument}. */
+  async prove(document: Named, options: OpenOptions = {}): Promise<DocumentProof> {
+    const unlocked = await this.#unlock(document, options);
+    await makeStream(this.#read(unlocked, options)).pipeTo(new WritableStream());
+    return makeProof(this.#client, unlocked.id, unlocked.header.salt, options.signal);
+  }
+
+  /** @internal Lists the documents shared with an organisation, unless our newest grant is for the present keys. */
+  async *listUnrenewed(organisation: string, signal?: AbortSignal): AsyncGenerator<DocumentStatus, void, undefined> {
+    const [own, keys] = [await this.#holders.findOrganisation(signal), await this.#listKeys(signal)];
+    await chooseKeys(keys, [organisation]);
+    for await (const status of this.list({ signal })) {
+      const recipients = listRecipients(status.record);
+      if (status.state === "erased" || !recipients.includes(organisation)) continue;
+      const audience = status.record.files.findLast(({ by }) => by === own)?.audience;
+      if (audience === undefined || audience !== hashAudience(await chooseKeys(keys, [], recipients))) yield status;
+    }
+  }
+
+  async #listKeys(signal: AbortSignal | undefined): Promise<EncryptionKeys> {
+    return this.#keys ?? this.#holders.query("listOrganisations", {}, isKeys, signal);
+  }
+
+  async #uploadKey(
+    id: string,
+    file: Uint8Array,
+    holder: Holder,
+    signal: AbortSignal | undefined,
+  ): Promise<FileReference> {
+    const { root, bytes } = await uploadFile(this.#holders, readContent(file), { holder, signal, findId: () => id });
+    return { root, bytes };
+  }
+
+  /** Yields the status of a live document without end, from one holder after another, with the time since the call. */
+  async *#poll(
+    document: Named,
+    options: Abortable & { readonly copies?: boolean },
+  ): AsyncGenerator<[DocumentStatus, number], never, undefined> {
+    const { platform } = this.#client.caller;
+    const start = platform.now();
+    for (let pauseMs = 50; ; pauseMs = Math.min(2 * pauseMs, 1_000)) {
+      const status = await this.status(document, options);
+      if (status.state === "erased")
+        throw new DocumentError("DOCUMENT_ERASED", "an operation has erased this document");
+      yield [status, platform.now() - start];
+      if (status.state === "missing" || status.state === "overQuota") this.#holders.passOver();
+      await platform.sleep(pauseMs, options.signal);
+    }
+  }
+
+  /** Tries each key file as it arrives, so that a useless grant hides no good one. */
+  async #unlock(document: Named, { timeoutMs, signal }: OpenOptions): Promise<Unlocked> {
+    const decrypter =
+      this.#decrypter ?? refuseArgument("this needs the option identities, your organisation's secret keys");
+    const statuses = this.#poll(document, { signal });
+    const tried = new Set([0]);
+    let firstPart: Uint8Array | undefined;
+    for (;;) {
+      const [{ id, record, state, heldFiles }, waitedMs] = (await statuses.next()).value;
+      for (const [at, file] of heldFiles.includes(0) ? record.files.entries() : []) {
+        if (tried.has(at) || !heldFiles.includes(at)) continue;
+        tried.add(at);
+        const identity = await openKeyFile(id, await downloadFirstPart(this.#holders, id, file, signal), decrypter);
+        if (identity === undefined) continue;
+        firstPart ??= await downloadFirstPart(this.#holders, id, record.files[0] as FileReference, signal);
+        const header = await readHeader(firstPart, identity);
+        if (header !== undefined) return { id, record, identity, header, firstPart };
+      }
+      const hasTime = waitedMs < (timeoutMs ?? (state === "fetching" ? Infinity : DELIVERY_MS));
+      if (hasTime && tried.size < record.files.length) continue;
+      if (state !== "held")
+        throw new DocumentError("DOCUMENT_MISSING", `your node lacks the document: ${UNDELIVERED[state]}`);
+      if (firstPart !== undefined) throw makeBrokenError("its key does not open it");
+      const remedy =
+        "after a change of keys, give the earlier identities too, or ask a recipient to run cairn documents renew";
+      throw new DocumentError("WRONG_IDENTITY", `no identity opens this document; ${remedy}`);
+    }
+  }
+
+  async *#read({ id, record, identity, header, firstPart }: Unlocked, { signal, onProgress }: Transfer): Chunks {
+    const rest = downloadFile(this.#holders, id, record.files[0] as FileReference, signal, 2);
+    const readBody = async function* (): Chunks {
+      yield firstPart;
+      yield* rest;
+    };
+    let bytes = 0;
+    for await (const chunk of decryptBody(readBody(), identity, header.salt, record)) {
+      throwIfAborted(signal);
+      bytes += chunk.length;
+      onProgress?.({ bytes, total: record.size });
+      yield chunk;
+    }
+  }
+}
+
+const UNDELIVERED: Readonly<Record<string, string>> = {
+  fetching: "it is still fetching it; try again later",
+  missing: "no holder has delivered it; ask the sender whether its node runs",
+  overQuota: "the sender's quota or the disk is full; raise documents.quotaBytes, or make room",
+};
+
+function listRecipients({ recipients }: DocumentRecord): string[] {
+  return recipients.map(({ organisation }) => organisation);
+}
+
+function joinRecipients(present: readonly string[], added: readonly string[] = []): string[] {
+  if (!isListOf(added, isText)) refuseArgument("to must be an array of names of organisations");
+  const all = [...new Set([...present, ...added])];
+  return all.length <= RECIPIENTS_MAX ? all : refuseArgument(`a document has at most ${RECIPIENTS_MAX} recipients`);
+}
+
+function refuseArgument(message: string): never {
+  throw new DocumentError("INVALID_ARGUMENT", message);
+}

@@ -1,0 +1,43 @@
+/** Refusals of a node that keep their code. Any other becomes REFUSED. */
+export const NODE_CODES = [
+  "ACCOUNT_REQUIRED",
+  "DOCUMENT_ERASED",
+  "DOCUMENT_MISSING",
+  "DOCUMENT_QUOTA",
+  "DOCUMENTS_BEHIND",
+  "NO_DOCUMENT",
+  "NOT_A_HOLDER",
+  "NOT_A_RECIPIENT",
+  "UPLOAD_INVALID",
+] as const;
+
+export type DocumentErrorCode =
+  | (typeof NODE_CODES)[number]
+  | "ABORTED"
+  | "DOCUMENT_BROKEN"
+  | "INVALID_ARGUMENT"
+  | "NO_ENCRYPTION_KEY"
+  | "NOT_PROVEN"
+  | "REFUSED"
+  | "TIMEOUT"
+  | "UNREACHABLE"
+  | "WRONG_IDENTITY";
+
+/** The error of `DocumentClient` and `verifyDocument`. Its message never contains content, a salt or a secret key. */
+export class DocumentError extends Error {
+  override readonly name = "DocumentError";
+  readonly code: DocumentErrorCode;
+
+  constructor(code: DocumentErrorCode, message: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+export function makeBrokenError(why: string): DocumentError {
+  return new DocumentError("DOCUMENT_BROKEN", `the document is not valid: ${why}; do not agree to it`);
+}
+
+export function throwIfAborted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted) throw new DocumentError("ABORTED", "the call was aborted");
+}

@@ -1,0 +1,212 @@
+/** Finds the nodes that hold an account's documents, and sends them signed requests. */
+import { toBase64Url } from "../../../base/base64url.ts";
+import { utf8 } from "../../../base/bytes.ts";
+import { signingDigest } from "../../../chain/block/signing.ts";
+import { askQuery } from "../query/query.ts";
+import { shortMessage } from "../errors.ts";
+import { boundedText, type Caller, REDIRECT } from "../request/httpRequest.ts";
+import type { NodeEntry } from "../request/nodes.ts";
+import { backoffMs } from "../request/platform.ts";
+import { TimeLimit } from "../request/timeLimit.ts";
+import { type Guard, isHeight, isId, isObject, isText, listOf, objectWith, orNull, parseJson } from "../shape.ts";
+import { readRefusal } from "../submit/outcome.ts";
+import type { Signer } from "../submit/signer.ts";
+import { DocumentError, NODE_CODES, throwIfAborted } from "./errors.ts";
+
+/** A request is repeated for this long after its first failure. */
+const RETRY_MS = 30_000;
+const ANSWER_MS = 60_000;
+const DISCOVERY_MS = 5_000;
+/** Nodes accept a signature for five minutes, and the rest allows for a drifting clock. */
+const SIGNATURE_MS = 240_000;
+const ANSWER_MAX_BYTES = 16 * 2 ** 20;
+
+type Signal = AbortSignal | undefined;
+
+interface NodeAnswer {
+  readonly node: string;
+  readonly chainId: string;
+  readonly time: number;
+  readonly organisations: readonly string[];
+}
+
+export interface Holder extends NodeAnswer {
+  readonly entry: NodeEntry;
+  readonly aheadMs: number;
+}
+
+export interface HolderRequest {
+  /** The path behind `/v1/documents`. */
+  readonly path: string;
+  readonly scope: string;
+  readonly body?: Uint8Array | string;
+  readonly signal: Signal;
+}
+
+const isNodeAnswer = objectWith<NodeAnswer>({
+  node: isId,
+  chainId: isId,
+  time: isHeight,
+  organisations: listOf(isText),
+});
+const isAccount = orNull(objectWith<{ organisation: string }>({ organisation: isText }));
+
+export class Holders {
+  readonly caller: Caller;
+  readonly #signer: Signer;
+  /** A key stays with its first organisation for ever. */
+  #organisation: string | undefined;
+  #holder: Holder | undefined;
+  /** Position of the node that is asked first. */
+  #first = 0;
+
+  constructor(caller: Caller, signer: Signer) {
+    this.caller = caller;
+    this.#signer = signer;
+  }
+
+  async query<T>(name: string, input: object, isResult: Guard<T>, signal: Signal): Promise<T> {
+    const query = { name, input: JSON.stringify(input) };
+    const { result } = await askQuery(query, { linearizable: true, signal }, this.caller).catch((error: unknown) => {
+      throwIfAborted(signal);
+      throw new DocumentError(
+        isObject(error) && error["code"] === "REFUSED" ? "REFUSED" : "UNREACHABLE",
+        shortMessage(error),
+      );
+    });
+    if (isResult(result)) return result;
+    throw new DocumentError("REFUSED", `the application's query ${name} is not that of cairn-ledger/accounts/v2`);
+  }
+
+  async findOrganisation(signal: Signal): Promise<string> {
+    const key = this.#signer.publicKey;
+    this.#organisation ??= (await this.query("accountOfKey", { key }, isAccount, signal))?.organisation;
+    if (this.#organisation !== undefined) return this.#organisation;
+    throw new DocumentError("ACCOUNT_REQUIRED", `the key ${key} signs for no account`);
+  }
+
+  /** Finds a holder that answers at present. */
+  choose(signal: Signal): Promise<Holder> {
+    this.#holder = undefined;
+    return this.retry((holder) => Promise.resolve(holder), signal);
+  }
+
+  /** Repeats work that a holder cannot do at present. @param only the holder to stay with; default: one after another */
+  async retry<T>(work: (holder: Holder) => Promise<T>, signal: Signal, only?: Holder): Promise<T> {
+    const { platform, nodes } = this.caller;
+    const organisation = await this.findOrganisation(signal);
+    for (let attempt = 0, deadline: number | undefined; ; attempt++) {
+      let holder = only ?? this.#holder;
+      try {
+        throwIfAborted(signal);
+        holder ??= this.#holder = await this.#discover(organisation, signal);
+        return await work(holder);
+      } catch (error) {
+        throwIfAborted(signal);
+        const code = error instanceof DocumentError ? error.code : undefined;
+        // Since it was found, the node may have got another key or clock, or may have lost a file or its role.
+        const mayBeOutdated = code === "NOT_A_HOLDER" || code === "ACCOUNT_REQUIRED" || code === "DOCUMENT_MISSING";
+        if (!mayBeOutdated && code !== "UNREACHABLE" && code !== "DOCUMENTS_BEHIND") throw error;
+        if (holder !== undefined) this.passOver(holder);
+        deadline ??= platform.now() + RETRY_MS;
+        if (mayBeOutdated ? attempt >= nodes.all.length : platform.now() >= deadline) throw error;
+        await platform.sleep(backoffMs(attempt, platform), signal);
+      }
+    }
+  }
+
+  /** Makes the next request go to another holder, if there is one. */
+  passOver(holder = this.#holder): void {
+    if (holder !== undefined) this.#first = this.caller.nodes.all.indexOf(holder.entry) + 1;
+    this.#holder = undefined;
+  }
+
+  ask<T>(request: HolderRequest, isAnswer: Guard<T>, only?: Holder): Promise<T> {
+    const work = async (holder: Holder): Promise<T> => {
+      const connection = new AbortController();
+      try {
+        const response = await this.send(holder, request, connection.signal);
+        const text = await this.receive(holder, boundedText(response, ANSWER_MAX_BYTES), request.signal);
+        const answer = parseJson(text ?? "");
+        if (isAnswer(answer)) return answer;
+        throw readFailure(holder.entry, response.status, "");
+      } finally {
+        connection.abort();
+      }
+    };
+    return this.retry(work, request.signal, only);
+  }
+
+  /** Sends a request once, and throws unless it succeeds. @param connection must abort when the response is of no more use */
+  async send(holder: Holder, { path, scope, body, signal }: HolderRequest, connection: AbortSignal): Promise<Response> {
+    const { entry, node, chainId, aheadMs } = holder;
+    const { platform } = this.caller;
+    const expires = Math.floor(platform.now() + aheadMs + SIGNATURE_MS);
+    const signature = await this.#signer.sign(
+      signingDigest("documentAccess", chainId, utf8(`${node} ${scope} ${expires}`)),
+    );
+    const headers = {
+      "cairn-account": `${this.#signer.publicKey}.${expires}.${toBase64Url(signature)}`,
+      ...(entry.token !== undefined && { authorization: `Bearer ${entry.token}` }),
+      ...(body !== undefined && { "content-type": isText(body) ? "application/json" : "application/octet-stream" }),
+    };
+    const post = body !== undefined && { method: "POST", body: body as NonNullable<RequestInit["body"]> };
+    const sent = platform.fetch(`${entry.url}/v1/documents${path}`, {
+      ...post,
+      headers,
+      redirect: REDIRECT,
+      signal: connection,
+    });
+    const response = await this.receive(holder, sent, signal);
+    if (response.ok) return response;
+    throw readFailure(
+      entry,
+      response.status,
+      (await this.receive(holder, boundedText(response, ANSWER_MAX_BYTES), signal)) ?? "",
+    );
+  }
+
+  /** Waits a limited time for data from a holder. */
+  async receive<T>({ entry }: Holder, data: Promise<T>, signal: Signal): Promise<T> {
+    const limit = new TimeLimit(ANSWER_MS, signal, this.caller.platform);
+    try {
+      return await limit.hold(data);
+    } catch (error) {
+      throw new DocumentError("UNREACHABLE", `cannot reach ${entry.url}: ${shortMessage(error)}`);
+    } finally {
+      limit.end();
+    }
+  }
+
+  /** If no node holds for the organisation, returns the first one, whose refusal says how to make it a holder. */
+  async #discover(organisation: string, signal: Signal): Promise<Holder> {
+    const { nodes, platform } = this.caller;
+    const request = { path: "/v1/documents/node", timeoutMs: DISCOVERY_MS, maxBytes: ANSWER_MAX_BYTES, signal };
+    const others = new Map<NodeEntry, Holder>();
+    const failures: DocumentError[] = [];
+    for (const entry of [...nodes.all.slice(this.#first), ...nodes.all.slice(0, this.#first)]) {
+      const answer = await this.caller.exchange(entry, request);
+      const json = answer.kind === "answer" && parseJson(answer.text);
+      if (answer.kind === "lost") failures.push(new DocumentError("UNREACHABLE", answer.message));
+      else if (!isNodeAnswer(json)) failures.push(readFailure(entry, answer.status, answer.text));
+      else {
+        const holder = { ...json, entry, aheadMs: json.time - platform.now() };
+        if (json.organisations.includes(organisation)) return holder;
+        others.set(entry, holder);
+      }
+    }
+    const passing = failures.find(({ code }) => code === "UNREACHABLE");
+    const [other] = nodes.all.flatMap((entry) => others.get(entry) ?? []);
+    if (other !== undefined && passing === undefined) return other;
+    const { code, message } = passing ?? (failures[0] as DocumentError);
+    throw new DocumentError(code, `found no node that holds the documents of ${organisation}: ${message}`);
+  }
+}
+
+function readFailure({ url }: NodeEntry, status: number, text: string): DocumentError {
+  const json = parseJson(text);
+  const refusal = readRefusal(isObject(json) ? json["error"] : undefined);
+  const isPassing = status >= 500 || status === 429 || status === 408;
+  const code = NODE_CODES.find((each) => each === refusal?.code) ?? (isPassing ? "UNREACHABLE" : "REFUSED");
+  return new DocumentError(code, `${url}: ${refusal?.message ?? `it does not answer as a Cairn node (${status})`}`);
+}

@@ -1,0 +1,53 @@
+/**
+ * A key file is the identity of a body, encrypted for organisations. Its first line names the document. Otherwise a relay
+ * could attach the files that it has seen as a document of its own, and a recipient's next grant would give it the identity.
+ */
+import { type Decrypter, Encrypter } from "age-encryption";
+import { utf8 } from "../../../base/bytes.ts";
+import { sha256Hex } from "../../../base/hash.ts";
+import type { EncryptionKeys } from "../sealed/index.ts";
+import { DocumentError } from "./errors.ts";
+
+/** @param optional organisations that are left out if they have no valid key, so that none of them can block a grant */
+export async function chooseKeys(
+  all: EncryptionKeys,
+  required: readonly string[],
+  optional: readonly string[] = [],
+): Promise<string[]> {
+  const keys: string[] = [];
+  for (const name of new Set([...required, ...optional])) {
+    const key = all.find((each) => each.name === name)?.encryptionKey ?? "";
+    // Only an encryption shows a key of low order.
+    if (await encrypt("", [key]).catch(() => undefined)) keys.push(key);
+    else if (required.includes(name)) {
+      const remedy = "its administrators publish one with setEncryptionKey";
+      throw new DocumentError(
+        "NO_ENCRYPTION_KEY",
+        `there is no valid encryption key of the organisation ${name}; ${remedy}`,
+      );
+    }
+  }
+  return keys;
+}
+
+export function hashAudience(keys: readonly string[]): string {
+  return sha256Hex(utf8(keys.toSorted().join(","))).slice(0, 16);
+}
+
+export function makeKeyFile(id: string, identity: string, keys: readonly string[]): Promise<Uint8Array> {
+  return encrypt(`# ${id}\n${identity}\n`, keys);
+}
+
+/** @returns undefined if the decrypter does not open the file, and an empty text if it has no identity for this document */
+export async function openKeyFile(id: string, file: Uint8Array, decrypter: Decrypter): Promise<string | undefined> {
+  const text = await decrypter.decrypt(file, "text").catch(() => undefined);
+  if (text === undefined) return undefined;
+  const [comment, identity = ""] = text.split("\n");
+  return comment === `# ${id}` ? identity : "";
+}
+
+async function encrypt(text: string, keys: readonly string[]): Promise<Uint8Array> {
+  const encrypter = new Encrypter();
+  for (const key of keys) encrypter.addRecipient(key);
+  return encrypter.encrypt(text);
+}

@@ -1,0 +1,97 @@
+/** Uploads and downloads the encrypted files of documents in parts, so that a failure repeats little. */
+import { toHex } from "../../../base/bytes.ts";
+import { sha256, sha256Of } from "../../../base/hash.ts";
+import { countParts } from "../../../chain/documents/pieces.ts";
+import { type FileReference, PART_BYTES } from "../../../chain/documents/records.ts";
+import { isObject } from "../shape.ts";
+import { DocumentError } from "./errors.ts";
+import type { Holder, Holders } from "./holders.ts";
+import { type Chunks, cutParts, readStream } from "./streams.ts";
+
+const PARTS_IN_FLIGHT = 4;
+
+interface Upload {
+  readonly holder: Holder;
+  /** It is called after the last part, because the id of a new document depends on all its content. */
+  readonly findId: () => string;
+  readonly signal: AbortSignal | undefined;
+  readonly onSent?: (bytes: number) => void;
+}
+
+export async function uploadFile(
+  holders: Holders,
+  file: Chunks,
+  { holder, findId, signal, onSent }: Upload,
+): Promise<FileReference & { id: string }> {
+  const name = toHex(holders.caller.platform.randomBytes(16));
+  const ended = new AbortController();
+  const request = { scope: "upload", signal: signal ? AbortSignal.any([signal, ended.signal]) : ended.signal };
+  const post = (path: string, body: Uint8Array | string): Promise<unknown> =>
+    holders.ask({ ...request, path: `/uploads/${name}${path}`, body }, isObject, holder);
+  const hashes: Uint8Array[] = [];
+  const inFlight: Promise<void>[] = [];
+  let bytes = 0;
+  try {
+    for await (const part of cutParts(file, PART_BYTES)) {
+      hashes.push(sha256(part));
+      const sent = post(`/parts/${hashes.length}`, part).then(() => {
+        bytes += part.length;
+        onSent?.(bytes);
+      });
+      // A failure is thrown when it is this part's turn to be awaited.
+      sent.catch(() => undefined);
+      if (inFlight.push(sent) === PARTS_IN_FLIGHT) await inFlight.shift();
+    }
+    await Promise.all(inFlight);
+    const uploaded = { id: findId(), root: toHex(sha256Of(hashes)), bytes };
+    await post("", JSON.stringify(uploaded));
+    return uploaded;
+  } finally {
+    ended.abort();
+  }
+}
+
+/** Yields the parts of a file. After a failure it continues with the same part, at the next holder. */
+export async function* downloadFile(
+  holders: Holders,
+  id: string,
+  file: FileReference,
+  signal: AbortSignal | undefined,
+  from = 1,
+): Chunks {
+  let connection = new AbortController();
+  let source: { readonly holder: Holder; readonly parts: Chunks } | undefined;
+  const connect = async (holder: Holder, part: number): Promise<Chunks> => {
+    const request = { path: `/${id}/files/${file.root}?from=${part}`, scope: id, signal };
+    const { body } = await holders.send(holder, request, connection.signal);
+    return cutParts(readStream(body ?? new Blob([]).stream()), PART_BYTES);
+  };
+  const readPart = async (holder: Holder, part: number): Promise<Uint8Array> => {
+    try {
+      source ??= { holder, parts: await connect(holder, part) };
+      const { value } = await holders.receive(source.holder, source.parts.next(), signal);
+      if (value?.length === Math.min(PART_BYTES, file.bytes - (part - 1) * PART_BYTES)) return value;
+      throw new DocumentError("UNREACHABLE", `${source.holder.entry.url} has sent a file of another length`);
+    } catch (error) {
+      connection.abort();
+      [connection, source] = [new AbortController(), undefined];
+      throw error;
+    }
+  };
+  try {
+    for (let part = from; part <= countParts(file.bytes); part++)
+      yield await holders.retry((holder) => readPart(holder, part), signal);
+  } finally {
+    connection.abort();
+  }
+}
+
+export async function downloadFirstPart(
+  holders: Holders,
+  id: string,
+  file: FileReference,
+  signal: AbortSignal | undefined,
+): Promise<Uint8Array> {
+  for await (const part of downloadFile(holders, id, file, signal)) return part;
+  return new Uint8Array();
+}

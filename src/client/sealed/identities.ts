@@ -1,0 +1,19 @@
+/** Reads the secret keys of an organisation, which open its sealed values and its documents. */
+import { Decrypter } from "age-encryption";
+
+export const IDENTITY_FORM =
+  "an identity is a secret key of age, which begins with AGE-SECRET-KEY- and ends with a checksum; copy it whole";
+
+/** @param identities keys, or texts of key files @returns undefined if one of them is not valid */
+export function readIdentities(identities: readonly string[]): Decrypter | undefined {
+  // A key file in UTF-16 that was read as UTF-8 has a zero beside each character.
+  const findKeys = (text: string): string[] =>
+    text.replaceAll("\0", "").match(/AGE-SECRET-KEY-(?:PQ-)?1[0-9A-Z]+/g) ?? [""];
+  const decrypter = new Decrypter();
+  try {
+    for (const key of identities.flatMap(findKeys)) decrypter.addIdentity(key);
+    return decrypter;
+  } catch {
+    return undefined;
+  }
+}
