@@ -17,6 +17,7 @@ import { STORAGE } from "./storage.ts";
 import { HISTORY } from "./history/backfill.ts";
 import { MIGRATIONS } from "./history/migrations.ts";
 import { BACKUPS } from "./backup.ts";
+import { DOCUMENT_PROTOCOL } from "./documents/protocol.ts";
 import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
@@ -39,6 +40,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CODE,
   ...SYNC,
   ...NETWORK,
+  ...DOCUMENT_PROTOCOL,
   ...STORAGE,
   ...BACKUPS,
   ...HISTORY,

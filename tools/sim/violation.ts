@@ -28,6 +28,7 @@ export type OracleName =
   | "routes"
   | "admission"
   | "gossip"
+  | "documents"
   | "liveness"
   | "exception";
 

@@ -68,7 +68,7 @@ function listChanges(view: StateView, name: string, after: number, limit: number
   });
 }
 
-function toStateKey(collection: string, key: Key): string {
+export function toStateKey(collection: string, key: Key): string {
   return collectionPrefix(collection) + encodeKey(key);
 }
 

@@ -10,6 +10,7 @@ const FEATURES: Readonly<Record<string, (run: SweepRun) => boolean>> = {
   ...Object.fromEntries(SWITCHES.map(({ name, flag }) => [flag, (run: SweepRun) => run[name] === true])),
   byzantine: ({ byzantine = 0 }) => byzantine > 0,
   sparse: ({ topology = "mesh" }) => topology !== "mesh",
+  documents: (run) => drawnOptions(run).documents === true,
   gossip: (run) => drawnOptions(run).gossip === true,
   recovered: ({ seed }) => drawPast(seed) !== undefined,
   "older-rules": (run) => drawnOptions(run).rules !== RULES_VERSION,

@@ -73,6 +73,7 @@ export function drawWorld(options: SimulationOptions, dice: Dice): DrawnWorld {
         ? drawSyncLimits(Dice.stream(seed, "sync limits"), scarce || prunes !== false)
         : syncLimits,
     hasGossip: options.gossip === true,
+    hasDocuments: options.documents === true && (tested ?? options.application) === undefined,
     floods: options.floods === true,
     maxPeers: options.maxPeers,
     scarcity,

@@ -23,6 +23,7 @@ export interface DrawnWorld {
   readonly floods: boolean;
   /** True when nodes exchange reports, proposals and code. */
   readonly hasGossip: boolean;
+  readonly hasDocuments: boolean;
   /** Largest number of links of a node. Undefined: any number. */
   readonly maxPeers: number | undefined;
   /** Limits of storage when no node has to keep all blocks. Undefined: nodes keep them. */

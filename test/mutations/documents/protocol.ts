@@ -1,0 +1,77 @@
+/** Deliberate faults in the protocol of private documents (docs/design/network.md, "Documents"). */
+import type { MutationSpec } from "../runner.ts";
+
+const SCENARIOS = { tag: "documents", tests: ["test/sim/scenarios/network/documents.test.ts"] };
+const HOLDER = { ...SCENARIOS, file: "consensus/replica/documents/holder.ts" };
+const FETCHER = { ...SCENARIOS, file: "consensus/replica/documents/fetcher.ts" };
+const EXCHANGE = { ...SCENARIOS, file: "consensus/replica/documents/exchange.ts" };
+
+export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
+  {
+    ...HOLDER,
+    name: "any node may ask for a document in a recipient's name",
+    find: " || !this.readState().listNodes(organisation).includes(asker)",
+    replace: "",
+  },
+  {
+    ...HOLDER,
+    name: "any organisation may ask for a document",
+    find: "each.organisation === organisation",
+    replace: "true",
+  },
+  {
+    ...EXCHANGE,
+    name: "a request for a document needs no valid signature",
+    find: "!start.verify({ key: query.asker, digest, signature })",
+    replace: "false",
+  },
+  {
+    ...HOLDER,
+    name: "a node holds documents without its operator's consent",
+    find: 'this.start.organisations.includes("*")',
+    replace: "true",
+  },
+  {
+    ...HOLDER,
+    name: "a node erases nothing after it has stopped holding",
+    find: ", ...this.start.index.readCursors().keys()",
+    replace: "",
+  },
+  {
+    ...HOLDER,
+    name: "a node that has stopped holding deletes live documents",
+    find: "if (record?.erased === true) erased.push(id);",
+    replace: "if (this.findEntitlement(id) === undefined) erased.push(id);",
+  },
+  {
+    ...HOLDER,
+    name: "a restored node serves documents before it has caught up",
+    find: 'this.#phase !== "caughtUp" || ',
+    replace: "",
+  },
+  {
+    ...FETCHER,
+    name: "a piece of an erased document is stored",
+    find: "if (!this.#isWanted(transfer)) return this.#defer(transfer);",
+    replace: "",
+  },
+  {
+    ...FETCHER,
+    name: "a piece of a document is not verified",
+    find: "isPiece(file, number, data, transfer.list)",
+    replace: "true",
+  },
+  {
+    ...FETCHER,
+    name: "a request for a document always takes the same path",
+    find: "round % ROUNDS.atFirst > 0",
+    replace: "false",
+  },
+  {
+    ...FETCHER,
+    name: "no quota binds a sender of documents",
+    find: "this.#holder.holdsFor.includes(file.payer)",
+    replace: "true",
+  },
+  { ...HOLDER, name: "a node confirms a copy without the body", find: "isHeld(0) && ", replace: "" },
+];

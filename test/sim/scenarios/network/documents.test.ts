@@ -1,0 +1,229 @@
+/** Private documents in whole replicas. Nodes 0 to 3 hold for north, south, east and west, and node 4 for north. */
+import { expect, test } from "vitest";
+import { PART_BYTES } from "../../../../chain/documents/records.ts";
+import { OPEN_REQUESTS } from "../../../../consensus/replica/documents/exchange.ts";
+import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
+import { readDocumentFrame } from "../../../../tools/sim/documents/oracle.ts";
+import { DocumentParties } from "../../../../tools/sim/documents/parties.ts";
+import { DocumentEdit } from "../../../../tools/sim/documents/state.ts";
+import { Cluster } from "../../../../tools/sim/scenarios/cluster.ts";
+
+const LARGE = 2 * PART_BYTES + 1;
+const linking = (pairs: string) => (a: number, b: number) => pairs.includes(`${a}${b}`) || pairs.includes(`${b}${a}`);
+
+function open(options = {}, prepare = (_cluster: Cluster): unknown => undefined) {
+  const cluster = Cluster.closed(4, { engine: "bft", ...options });
+  const { simulation } = cluster;
+  const parties = new DocumentParties(simulation);
+  prepare(cluster);
+  cluster.startAll();
+  cluster.advance(3_000);
+  const commit = <T>(change: (edit: DocumentEdit) => T): T => {
+    const edit = new DocumentEdit(cluster.node(0).replica.ledger);
+    const result = change(edit);
+    const id = simulation.workload.propose(cluster.node(0), edit.encode());
+    cluster.until("the edit is committed", () => cluster.height(0) >= cluster.placeOf(id)?.height, 20_000);
+    return result;
+  };
+  commit((edit) => parties.nameNodes(edit));
+  const listStates = (index: number, id: string): string[] =>
+    cluster
+      .node(0)
+      .replica.documents.readState()
+      .findRecord(id)
+      .files.map(({ root }) => cluster.node(index).documentFiles.findState(id, root));
+  return {
+    cluster,
+    parties,
+    commit,
+    listStates,
+    attach: (to: string[], size = 100) => commit((edit) => parties.attach(edit, cluster.node(0), "north", to, size)),
+    listHolders: (id: string) => cluster.others().filter((index) => cluster.node(index).documentFiles?.hasBytes(id)),
+    /** No client asks meanwhile, so the nodes act by themselves. */
+    settle: (ms = 2_000) => {
+      cluster.advance(ms);
+      const violation = parties.oracle.findUnsettled(simulation.nodes);
+      if (violation !== undefined) throw violation;
+    },
+    findCopies: (id: string) => {
+      const found = [];
+      simulation.listeners.push({
+        stepped: (_node, _input, effects) => found.push(...effects.filter(({ kind }) => kind === "documentCopies")),
+      });
+      cluster.node(0).step({ kind: "findDocumentCopies", request: 1, id });
+      cluster.until("the search ends", () => found.length > 0, 3_000);
+      return found[0].copies.map(({ organisation }) => organisation);
+    },
+  };
+}
+
+/** Replaces the frames about documents that a node sends. */
+function tamper(cluster: Cluster, index: number, change): void {
+  cluster.intercept(index, (lane, parts) => {
+    const message = readDocumentFrame(lane, parts[0]);
+    return message === undefined ? [parts] : change(message).map((each) => [encodeGossip(each).frame]);
+  });
+}
+
+test("A document crosses relays that keep nothing, reaches a follower and a later recipient, and is erased everywhere", () => {
+  const { cluster, parties, attach, commit, settle, listHolders, findCopies } = open({
+    followers: 1,
+    wired: linking("01 12 23 24"),
+  });
+  const id = attach(["west"], LARGE);
+  settle();
+  expect(listHolders(id)).toEqual([0, 3, 4]);
+  expect(findCopies(id)).toContain("west");
+  commit((edit) => parties.share(edit, cluster.node(4), id, "north", "south"));
+  settle(10_000);
+  expect(listHolders(id)).toEqual([0, 1, 3, 4]);
+  commit((edit) => edit.erase(id));
+  settle();
+  expect(listHolders(id)).toEqual([]);
+});
+
+test.each(["drops", "garbles", "lacks the feature"])("A document passes a relay that %s", (fault) => {
+  for (const relay of [1, 3]) {
+    const { attach, settle, listHolders } = open({ wired: linking("01 12 23 30") }, (cluster) => {
+      if (fault === "lacks the feature") cluster.node(relay).documentFiles = undefined;
+      else
+        tamper(cluster, relay, (sent) =>
+          fault === "drops" ? [] : [{ ...sent, data: sent.data?.map((byte) => ~byte) }],
+        );
+    });
+    const id = attach(["east"]);
+    settle(fault === "drops" ? 60_000 : 5_000);
+    expect(listHolders(id)).toEqual([0, 2]);
+  }
+});
+
+test("A node that has lost its disk fetches its documents, although the author gives wrong pieces", () => {
+  const { cluster, attach, settle, listStates } = open();
+  const id = attach(["south", "east"], LARGE);
+  settle();
+  cluster.simulation.corrupt(cluster.node(0));
+  cluster.node(0).documentFiles.misconduct = "wrongPieces";
+  cluster.crash(1);
+  cluster.loseDisk(1);
+  cluster.start(1);
+  settle(10_000);
+  expect(listStates(1, id)).toEqual(["held", "held"]);
+  expect(cluster.status(1).faults.refusedMessage).toBeGreaterThan(0);
+});
+
+test("A holder refuses non-parties, removed organisations, and requests that are old or forged", () => {
+  const { cluster, parties, attach, commit, settle } = open();
+  const id = attach(["south", "east"]);
+  commit((edit) => edit.removeOrganisation("east"));
+  settle();
+  cluster.simulation.corrupt(cluster.node(3));
+  const isServed = (from: number, query): boolean => {
+    const { served } = parties.oracle.counts;
+    parties.request(cluster.node(from), 0, { id, organisation: "south", ...query });
+    cluster.advance(600);
+    return parties.oracle.counts.served > served;
+  };
+  expect(isServed(1, {})).toBe(true);
+  expect(isServed(3, {})).toBe(false);
+  expect(isServed(3, { organisation: "west" })).toBe(false);
+  expect(isServed(3, { asker: cluster.node(1).key })).toBe(false);
+  expect(isServed(2, { organisation: "east" })).toBe(false);
+  expect(isServed(1, { time: cluster.node(1).timeMs - 61_000 })).toBe(false);
+});
+
+test("A node stores nothing without both its listing and its consent, but keeps and erases what it has", () => {
+  const { cluster, attach, commit, settle, listHolders } = open();
+  const earlier = attach(["south"]);
+  settle();
+  commit((edit) => edit.setNodes("south", [cluster.node(3).key]));
+  const later = attach(["south"]);
+  settle();
+  expect([listHolders(earlier), listHolders(later)]).toEqual([[0, 1], [0]]);
+  commit((edit) => edit.erase(earlier));
+  settle();
+  expect(listHolders(earlier)).toEqual([]);
+});
+
+test("A node that is restored from before an erasure serves nothing while it is behind, and then erases", () => {
+  const { cluster, parties, attach, commit, settle, listHolders } = open({ followers: 1, backsUp: true });
+  const id = attach(["south"]);
+  settle(10_000);
+  cluster.simulation.restart(4);
+  commit((edit) => edit.erase(id));
+  settle();
+  cluster.crash(4);
+  cluster.damageDisk(4, "backup");
+  for (const index of cluster.others(4)) cluster.intercept(index, (lane, parts, to) => (to === 4 ? [] : [parts]));
+  cluster.start(4);
+  cluster.advance(2_000);
+  parties.request(cluster.node(1), 4, { id, organisation: "south" });
+  cluster.advance(1_000);
+  expect(listHolders(id)).toEqual([4]);
+  for (const index of cluster.others(4)) cluster.node(index).hostile = undefined;
+  cluster.simulation.restart(4);
+  settle(5_000);
+  expect(listHolders(id)).toEqual([]);
+});
+
+test("A piece that arrives after the erasure is not stored", () => {
+  const { cluster, attach, commit, settle, listHolders } = open();
+  const delayed = [];
+  tamper(cluster, 0, (answer) => (answer.data?.length > 0 && delayed.push(answer) ? [] : [answer]));
+  const id = attach(["south"]);
+  cluster.until("both files are on their way", () => delayed.length === 2, 3_000);
+  commit((edit) => edit.erase(id));
+  cluster.advance(1_000);
+  for (const answer of delayed) cluster.node(0).say(1, "bulk", [encodeGossip(answer).frame]);
+  settle();
+  expect(listHolders(id)).toEqual([]);
+});
+
+test("A sender fills only its own quota, also by sharing, and a file beyond it is no copy", () => {
+  const { cluster, parties, attach, commit, settle, listStates, findCopies } = open(
+    {},
+    (closed) => (closed.node(1).documentFiles.quotaBytes = 30_000),
+  );
+  const [large, shared] = [attach(["south"], 30_000), attach(["east"])];
+  commit((edit) => parties.share(edit, cluster.node(2), shared, "east", "south"));
+  settle();
+  expect(listStates(1, large)).toEqual(["overQuota", "held"]);
+  expect(listStates(1, shared)).toEqual(["held", "held", "held"]);
+  expect(findCopies(large)).toEqual(["north"]);
+  expect(findCopies(shared)).toEqual(["north", "east", "south"]);
+});
+
+test("A relay cannot confirm a copy of a document that was never delivered, which is missing", () => {
+  const { cluster, parties, commit, settle, listStates, findCopies } = open({ wired: linking("01 12 23") });
+  const id = commit((edit) => parties.attach(edit, undefined, "north", ["east"], 100));
+  settle(8_000);
+  expect(listStates(2, id)).toEqual(["missing", "missing"]);
+  tamper(cluster, 1, (sent) => [{ ...sent, data: sent.data?.map(() => 1) }]);
+  expect(findCopies(id)).toEqual([]);
+});
+
+test("A member that floods a relay and announces documents without answering delays no other document", () => {
+  const { cluster, parties, attach, commit, listStates } = open({ wired: linking("01 12 13") });
+  tamper(cluster, 3, () => []);
+  commit((edit) => Array.from({ length: 20 }, () => parties.attach(edit, undefined, "west", ["east"], 100)));
+  cluster.advance(500);
+  const before = cluster.status(1).sizes.documentRequests;
+  for (let i = 0; i < 100; i++)
+    parties.request(cluster.node(0), 1, { id: "", organisation: "", holder: cluster.node(3).key });
+  const id = attach(["east"]);
+  cluster.advance(1_500);
+  expect(cluster.status(1).sizes.documentRequests).toBe(before + OPEN_REQUESTS.perMember);
+  expect(listStates(2, id)).toEqual(["held", "held"]);
+});
+
+test("A node that holds for nobody reads no state and takes no step for documents", () => {
+  const countSteps = (hasFolders: boolean): number => {
+    const cluster = Cluster.closed(1);
+    const start = { organisations: [], index: { readCursors: () => new Map() }, readState: expect.unreachable };
+    if (hasFolders) cluster.node(0).documentFiles = { open: () => start, makeBackup: () => {} };
+    cluster.startAll();
+    cluster.commit(cluster.elect());
+    cluster.advance(5_000);
+    return cluster.simulation.oracles.steps;
+  };
+  expect(countSteps(true)).toBe(countSteps(false));
+});

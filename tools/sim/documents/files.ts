@@ -1,0 +1,169 @@
+/** The documents on a simulated node's disk. Files are durable once they are held, but a crash can set the index back. */
+import { concatBytes, EMPTY_BYTES } from "../../../base/bytes.ts";
+import { sha256 } from "../../../base/hash.ts";
+import { countParts } from "../../../chain/documents/pieces.ts";
+import { PART_BYTES } from "../../../chain/documents/records.ts";
+import {
+  type DocumentIndex,
+  type DocumentInput,
+  type DocumentsStart,
+  type DocumentTask,
+  FILE_OVERHEAD_BYTES,
+  type FileState,
+  type StoredFile,
+} from "../../../consensus/replica/documents/types.ts";
+import type { Dice } from "../world/dice.ts";
+import { readKvDocuments } from "./state.ts";
+
+type Row = StoredFile & { readonly state: FileState; readonly tries: number; readonly dueAt: number };
+
+/** Share of the tasks after which the index is synced. */
+const SYNCED_SHARE = 0.2;
+
+export function toFileKey({ id, root }: Pick<StoredFile, "id" | "root">): string {
+  return `${id}/${root}`;
+}
+
+export function cutPiece(content: Uint8Array, piece: number): Uint8Array {
+  if (piece > 0) return content.subarray((piece - 1) * PART_BYTES, piece * PART_BYTES);
+  return concatBytes(...Array.from({ length: countParts(content.length) }, (_, i) => sha256(cutPiece(content, i + 1))));
+}
+
+export class DocumentFiles implements DocumentIndex {
+  organisations: readonly string[];
+  quotaBytes = Number.POSITIVE_INFINITY;
+  held = new Map<string, Uint8Array>();
+  readonly uploads = new Map<string, Uint8Array>();
+  /** Share of the tasks that fail. */
+  failingShare = 0;
+  /** What a Byzantine node does when it is asked for a piece. */
+  misconduct: "wrongPieces" | "silence" | undefined;
+  readonly #dice: Dice;
+  readonly #partial = new Map<string, Uint8Array>();
+  #rows = new Map<string, Row>();
+  #cursors = new Map<string, number>();
+  #synced = { rows: new Map<string, Row>(), cursors: new Map<string, number>() };
+  #backup = { held: new Map<string, Uint8Array>(), followed: [] as string[] };
+  #tasks: { readonly request: number; readonly task: DocumentTask }[] = [];
+
+  constructor(dice: Dice, organisations: readonly string[]) {
+    this.#dice = dice;
+    this.organisations = organisations;
+  }
+
+  /** Recovers from the end of the last process. */
+  open(): DocumentsStart {
+    this.#tasks = [];
+    this.#partial.clear();
+    this.#rows = new Map(this.#synced.rows);
+    this.#cursors = new Map([...this.#cursors.keys()].map((name) => [name, this.#synced.cursors.get(name) ?? 0]));
+    this.makeDue();
+    return { organisations: this.organisations, quotaBytes: this.quotaBytes, readState: readKvDocuments, index: this };
+  }
+
+  makeBackup(): void {
+    this.#backup = { held: new Map(this.held), followed: [...this.#cursors.keys()] };
+  }
+
+  /** Replaces the folder by an empty one, or by its backup, which has no index. */
+  replace(by: "nothing" | "backup"): void {
+    this.held = new Map(by === "backup" ? this.#backup.held : []);
+    this.#cursors = new Map(by === "backup" ? this.#backup.followed.map((name) => [name, 0]) : []);
+    this.#synced = { rows: new Map(), cursors: new Map() };
+    this.uploads.clear();
+  }
+
+  makeDue(): void {
+    for (const [key, row] of this.#rows) this.#rows.set(key, { ...row, dueAt: 0 });
+  }
+
+  /** Whether any bytes of a document are here. */
+  hasBytes(id: string): boolean {
+    return [...this.held.keys(), ...this.#partial.keys()].some((key) => key.startsWith(id));
+  }
+
+  readCursors(): ReadonlyMap<string, number> {
+    return this.#cursors;
+  }
+
+  findRow(id: string, root: string): Row | undefined {
+    return this.#rows.get(toFileKey({ id, root }));
+  }
+
+  findState(id: string, root: string): FileState | undefined {
+    return this.findRow(id, root)?.state;
+  }
+
+  listPayers(): string[] {
+    return [...new Set([...this.#rows.values()].filter(({ state }) => state !== "held").map(({ payer }) => payer))];
+  }
+
+  listDue(payer: string, time: number, limit: number): Row[] {
+    const due = [...this.#rows.values()].filter(
+      (row) => row.payer === payer && row.state !== "held" && row.dueAt <= time,
+    );
+    return due.sort((a, b) => a.dueAt - b.dueAt).slice(0, limit);
+  }
+
+  countBytes(payer: string): number {
+    const held = [...this.#rows.values()].filter((row) => row.payer === payer && row.state === "held");
+    return held.reduce((sum, { bytes }) => sum + bytes + FILE_OVERHEAD_BYTES, 0);
+  }
+
+  hasRoom(): boolean {
+    return true;
+  }
+
+  /** @returns the time after which {@link runNext} is due, microseconds */
+  enqueue(request: number, task: DocumentTask): number {
+    this.#tasks.push({ request, task });
+    return this.#dice.heavyTailed(5_000, 500_000);
+  }
+
+  /** Runs the oldest task. @returns its answer, unless the node withholds it */
+  runNext(): DocumentInput | undefined {
+    const { request, task } = this.#tasks.shift() as { request: number; task: DocumentTask };
+    if (task.kind === "read" && this.misconduct === "silence") return undefined;
+    const data = this.#dice.chance(this.failingShare) ? undefined : this.#run(task);
+    if (this.#dice.chance(SYNCED_SHARE)) this.#synced = { rows: new Map(this.#rows), cursors: new Map(this.#cursors) };
+    return { kind: "documentTaskDone", request, ok: data !== undefined, ...(data && { data }) };
+  }
+
+  /** @returns undefined if the task fails */
+  #run(task: DocumentTask): Uint8Array | undefined {
+    if (task.kind === "read") {
+      if (this.misconduct === "wrongPieces") return cutPiece(new Uint8Array(task.file.bytes), task.piece);
+      const content = this.held.get(toFileKey({ ...task.file, id: task.id }));
+      return content && cutPiece(content, task.piece);
+    }
+    if (task.kind === "apply") {
+      for (const map of [this.held, this.uploads, this.#partial, this.#rows])
+        for (const key of map.keys()) if (task.erased.some((id) => key.startsWith(id))) map.delete(key);
+      for (const file of task.files)
+        if (!this.#rows.has(toFileKey(file))) this.#setRow({ ...file, state: "fetching", tries: 0, dueAt: 0 });
+      this.#cursors.set(task.organisation, task.cursor);
+      return EMPTY_BYTES;
+    }
+    const key = toFileKey(task.file);
+    const content = this.#partial.get(key) ?? new Uint8Array(task.file.bytes);
+    const row = this.#rows.get(key);
+    this.#partial.delete(key);
+    if (task.kind === "write") {
+      if (task.piece > 0) content.set(task.data, (task.piece - 1) * PART_BYTES);
+      this.#partial.set(key, content);
+    } else if (task.kind === "finish") {
+      this.held.set(key, content);
+      this.#setRow({ ...task.file, state: "held", tries: 0, dueAt: 0 });
+    } else if (row !== undefined) this.#setRow({ ...row, state: task.state, tries: row.tries + 1, dueAt: task.dueAt });
+    return EMPTY_BYTES;
+  }
+
+  /** Adopts the file if it is on the disk or among the uploads. */
+  #setRow(row: Row): void {
+    const key = toFileKey(row);
+    const content = this.held.get(key) ?? this.uploads.get(key);
+    if (content !== undefined) this.held.set(key, content);
+    this.uploads.delete(key);
+    this.#rows.set(key, content === undefined ? row : { ...row, state: "held" });
+  }
+}

@@ -1,0 +1,211 @@
+/** Oracle 13: documents reach their recipients' nodes and no others, and an erased one never returns. */
+import { equalBytes, toHex } from "../../../base/bytes.ts";
+import type { DocumentState } from "../../../chain/documents/records.ts";
+import {
+  decodeDocumentMessage,
+  type DocumentMessage,
+  type DocumentQuery,
+  hashQuery,
+} from "../../../consensus/replica/documents/messages.ts";
+import {
+  type DocumentCopy,
+  type DocumentTask,
+  FILE_OVERHEAD_BYTES,
+  type StoredFile,
+} from "../../../consensus/replica/documents/types.ts";
+import { featureOf } from "../../../consensus/replica/gossip/messages.ts";
+import type { Effect, Input } from "../../../consensus/replica/types.ts";
+import type { Lane } from "../../../net/types.ts";
+import type { Listener } from "../oracles/oracles.ts";
+import type { Simulation } from "../simulation.ts";
+import { RuleBroken } from "../violation.ts";
+import type { SimulatedNode } from "../world/simulatedNode.ts";
+import { cutPiece, toFileKey } from "./files.ts";
+import { readIrreversible } from "./state.ts";
+
+/** What the oracle knows of a node since its start. */
+interface Life {
+  height: number;
+  readonly erasedBefore: ReadonlySet<string>;
+  /** Organisations for which the node has held. No quota binds them. */
+  readonly own: Set<string>;
+  readonly fetched: Map<string, StoredFile>;
+}
+
+export function readDocumentFrame(lane: Lane, frame: Uint8Array | undefined): DocumentMessage | undefined {
+  return frame && featureOf(lane, frame) === "documents/1" ? decodeDocumentMessage(frame.subarray(1)) : undefined;
+}
+
+export class DocumentOracle implements Listener {
+  /** All documents that were submitted, and the contents of their files. */
+  readonly ids: string[] = [];
+  readonly contents = new Map<string, Uint8Array>();
+  /** Numbers of judged events, which show that a run has tested something. */
+  readonly counts = { served: 0, fetched: 0, erased: 0, copies: 0 };
+  readonly #simulation: Simulation;
+  readonly #erased = new Set<string>();
+  readonly #lives = new Map<SimulatedNode, Life>();
+  readonly #queries = new Map<string, DocumentQuery & { readonly isSigned: boolean }>();
+  readonly #searches = new Map<number, string>();
+  /** Triples of node, organisation and document whose files were durable when that node confirmed them. */
+  readonly #confirmed = new Set<string>();
+  #lastChange = 0;
+
+  constructor(simulation: Simulation) {
+    this.#simulation = simulation;
+  }
+
+  started(node: SimulatedNode): void {
+    this.#lives.set(node, { height: -1, erasedBefore: new Set(this.#erased), own: new Set(), fetched: new Map() });
+  }
+
+  stepped(node: SimulatedNode, input: Input, effects: readonly Effect[]): void {
+    const life = this.#lives.get(node);
+    if (life === undefined || !this.#isJudged(node)) return;
+    if (input.kind === "received") this.#noteRequest(node, readDocumentFrame(input.lane, input.frame));
+    if (input.kind === "findDocumentCopies") {
+      this.#searches.set(input.request, input.id);
+      this.#noteDurable(node, input.id);
+    }
+    // The effects of a step that commits a block may rest on the state before it, which is gone.
+    const isStateKnown = life.height === node.replica.ledger.irreversible.height;
+    if (!isStateKnown) this.#onCommit(node, life);
+    for (const effect of effects) {
+      if (effect.kind === "documentCopies") this.#judgeCopies(node, effect.request, effect.copies);
+      else if (effect.kind === "documentTask" && isStateKnown) this.#judgeTask(node, life, effect.task);
+      else if (effect.kind === "send") {
+        const answer = readDocumentFrame(effect.lane, effect.parts[0]);
+        if (answer?.kind !== "documentAnswer" || answer.data.length === 0) continue;
+        const query = this.#queries.get(answer.request);
+        if (query?.holder !== node.key) continue;
+        this.#noteDurable(node, query.id);
+        if (isStateKnown) this.#judgeAnswer(node, life, query);
+      }
+    }
+  }
+
+  /** Finds a file that one of these nodes still has to fetch or to erase. They must agree on the chain. */
+  findUnsettled(all: readonly SimulatedNode[]): RuleBroken | undefined {
+    const nodes = all.filter((node) => node.isUp && node.hostile === undefined && this.#isJudged(node));
+    for (const node of nodes) {
+      const state = readIrreversible(node.replica.ledger);
+      for (const id of this.ids) {
+        if (this.#erased.has(id) && node.documentFiles?.hasBytes(id) === true)
+          return makeViolation("every holder deletes an erased document", id, node);
+        if (!mayHold(node, state, id)) continue;
+        const sources = nodes.filter(({ key }) => listNaming(state, id, key).length > 0);
+        const lacking = state.findRecord(id)?.files.find(({ root }) => isOwed(node, sources, id, root));
+        if (lacking !== undefined)
+          return makeViolation("a holder gets every file that an honest holder has", `${id}/${lacking.root}`, node);
+      }
+    }
+    return undefined;
+  }
+
+  #isJudged(node: SimulatedNode): boolean {
+    const { byzantineNodes, hasTooManyByzantine } = this.#simulation;
+    return node.documentFiles !== undefined && !byzantineNodes.includes(node) && !hasTooManyByzantine;
+  }
+
+  #onCommit(node: SimulatedNode, life: Life): void {
+    life.height = node.replica.ledger.irreversible.height;
+    const state = readIrreversible(node.replica.ledger);
+    for (const name of node.documentFiles?.organisations ?? [])
+      if (!life.own.has(name) && state.listNodes(name).includes(node.key)) life.own.add(name);
+    if (state.readLastChange() <= this.#lastChange) return;
+    this.#lastChange = state.readLastChange();
+    for (const id of this.ids) if (state.findRecord(id)?.erased === true) this.#erased.add(id);
+  }
+
+  #noteRequest(node: SimulatedNode, message: DocumentMessage | undefined): void {
+    if (message?.kind !== "documentRequest" || message.query.holder !== node.key) return;
+    const { query, signature } = message;
+    const digest = hashQuery(this.#simulation.genesis.chainId, query);
+    const isSigned = this.#simulation.keys.verify({ key: query.asker, digest, signature });
+    if (isSigned || !this.#queries.has(toHex(digest))) this.#queries.set(toHex(digest), { ...query, isSigned });
+  }
+
+  #noteDurable({ key, replica, documentFiles }: SimulatedNode, id: string): void {
+    const { files = [], recipients = [], erased } = readIrreversible(replica.ledger).findRecord(id) ?? {};
+    const isHeld = (index: number): boolean => documentFiles?.held.has(`${id}/${files[index]?.root}`) === true;
+    for (const { organisation, file } of recipients)
+      if (erased ?? (isHeld(0) && isHeld(file))) this.#confirmed.add(key + organisation + id);
+  }
+
+  #judgeCopies(asker: SimulatedNode, request: number, copies: readonly DocumentCopy[]): void {
+    const id = this.#searches.get(request) ?? "";
+    for (const { node, organisation } of copies) {
+      this.counts.copies++;
+      const holder = this.#simulation.node(this.#simulation.indexOf(node));
+      if (this.#isJudged(holder) && !this.#confirmed.has(node + organisation + id))
+        throw makeViolation("a confirmed copy is durable", `${id} at node ${holder.index}`, asker);
+    }
+  }
+
+  #judgeAnswer(node: SimulatedNode, life: Life, { id, asker, isSigned }: DocumentQuery & { isSigned: boolean }): void {
+    const state = readIrreversible(node.replica.ledger);
+    this.counts.served++;
+    assertLive(node, life, state, id);
+    if (!isSigned || listNaming(state, id, asker).length === 0)
+      throw makeViolation("only a recipient's node is served", `${id} for ${asker}`, node);
+  }
+
+  #judgeTask(node: SimulatedNode, life: Life, task: DocumentTask): void {
+    const state = readIrreversible(node.replica.ledger);
+    for (const id of task.kind === "apply" ? task.erased : []) {
+      this.counts.erased++;
+      if (state.findRecord(id)?.erased !== true) throw makeViolation("only an erasure deletes a file", id, node);
+    }
+    if (task.kind !== "write" && task.kind !== "finish") return;
+    const { id, payer } = task.file;
+    const key = toFileKey(task.file);
+    assertLive(node, life, state, id);
+    if (!mayHold(node, state, id)) throw makeViolation("only a recipient's node stores a file", key, node);
+    if (task.kind === "write") {
+      if (equalBytes(task.data, cutPiece(this.contents.get(key) as Uint8Array, task.piece))) return;
+      throw makeViolation("a node stores only the bytes that the chain names", key, node);
+    }
+    this.counts.fetched++;
+    const { held, quotaBytes = 0 } = node.documentFiles ?? {};
+    const isKept = (file: StoredFile): boolean => file === task.file || held?.has(toFileKey(file)) === true;
+    const paid = [...life.fetched.set(key, task.file).values()].filter((file) => file.payer === payer && isKept(file));
+    if (!life.own.has(payer) && paid.reduce((sum, { bytes }) => sum + bytes + FILE_OVERHEAD_BYTES, 0) > quotaBytes)
+      throw makeViolation("no organisation exceeds its quota", payer, node);
+  }
+}
+
+function assertLive(node: SimulatedNode, life: Life, state: DocumentState, id: string): void {
+  if (life.erasedBefore.has(id) || state.findRecord(id)?.erased === true)
+    throw makeViolation("an erased document is neither served nor stored", id, node);
+}
+
+/** Lists the recipients of a document that name a node. */
+function listNaming(state: DocumentState, id: string, node: string): string[] {
+  const names = state.findRecord(id)?.recipients.map(({ organisation }) => organisation) ?? [];
+  const present = state.listOrganisations();
+  return names.filter((name) => present.includes(name) && state.listNodes(name).includes(node));
+}
+
+function mayHold({ key, documentFiles }: SimulatedNode, state: DocumentState, id: string): boolean {
+  return listNaming(state, id, key).some((name) => documentFiles?.organisations.includes(name));
+}
+
+/** Whether a node lacks a whole file that a source has, and that fits its quota. */
+function isOwed(
+  { documentFiles }: SimulatedNode,
+  sources: readonly SimulatedNode[],
+  id: string,
+  root: string,
+): boolean {
+  const key = toFileKey({ id, root });
+  const copies = sources.flatMap((source) => source.documentFiles?.held.get(key) ?? []);
+  if (documentFiles === undefined || copies.length === 0) return false;
+  const [own, row] = [documentFiles.held.get(key), documentFiles.findRow(id, root)];
+  if (own !== undefined) return !copies.every((copy) => equalBytes(copy, own));
+  if (row?.state !== "overQuota") return true;
+  return documentFiles.countBytes(row.payer) + row.bytes + FILE_OVERHEAD_BYTES <= documentFiles.quotaBytes;
+}
+
+function makeViolation(rule: string, detail: string, node: SimulatedNode): RuleBroken {
+  return new RuleBroken("documents", rule, detail, [node.index]);
+}

@@ -1,0 +1,79 @@
+/**
+ * Documents in the state of the key-value application. The keys and values are those of `documents()`, so nodes use the
+ * reader of the product.
+ */
+import { fromBinaryString, utf8 } from "../../../base/bytes.ts";
+import type { DocumentRecord, DocumentState } from "../../../chain/documents/records.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
+import type { Ledger } from "../../../chain/ledger.ts";
+import { readDocumentState, toStateKey } from "../../../src/application/documents/documentState.ts";
+import type { Key } from "../../../src/application/key.ts";
+import { decodeKvValue, encodeKvPayload, kvVersionOf, type Operation } from "../../../src/kv/kvPayload.ts";
+
+export function readKvDocuments(view: StateView): DocumentState {
+  return readDocumentState({
+    get(key) {
+      const stored = view.get(key);
+      return stored && decodeKvValue(stored).value;
+    },
+    range: (...bounds) => view.range(...bounds).map(({ key, value }) => ({ key, value: decodeKvValue(value).value })),
+  });
+}
+
+export function readIrreversible(ledger: Ledger): DocumentState {
+  return readKvDocuments(ledger.viewAfter(ledger.irreversible.height));
+}
+
+/** A transaction that fails if another one has changed the documents since the state on which it builds. */
+export class DocumentEdit {
+  readonly state: DocumentState;
+  readonly #operations: Operation[] = [];
+  readonly #version: number;
+  #last: number;
+
+  constructor(ledger: Ledger) {
+    this.state = readIrreversible(ledger);
+    this.#last = this.state.readLastChange();
+    const counter = ledger.read(toStateKey("documentCounters", "change"), "irreversible");
+    this.#version = counter === undefined ? 0 : kvVersionOf(counter);
+  }
+
+  setNodes(organisation: string, nodes: readonly string[]): void {
+    this.#write("organisations", organisation, {});
+    this.#write("documentNodes", organisation, { nodes });
+  }
+
+  removeOrganisation(name: string): void {
+    this.#write("organisations", name, undefined);
+  }
+
+  /** One edit changes a record at most once. */
+  setRecord(id: string, record: Omit<DocumentRecord, "change">): void {
+    const before = this.state.findRecord(id);
+    const change = ++this.#last;
+    this.#write("documentRecords", id, { ...record, change });
+    for (const { organisation } of record.recipients) {
+      if (before !== undefined) this.#write("documentChanges", [organisation, before.change], undefined);
+      this.#write("documentChanges", [organisation, change], { id });
+    }
+  }
+
+  erase(id: string): void {
+    const record = this.state.findRecord(id);
+    if (record !== undefined) this.setRecord(id, { ...record, files: [], erased: true });
+  }
+
+  encode(): Uint8Array {
+    const key = fromBinaryString(toStateKey("documentCounters", "change"));
+    const value = utf8(JSON.stringify({ last: this.#last }));
+    return encodeKvPayload([
+      { kind: "compareAndSet", key, expectedVersion: this.#version, value },
+      ...this.#operations,
+    ]);
+  }
+
+  #write(collection: string, name: Key, value: object | undefined): void {
+    const key = fromBinaryString(toStateKey(collection, name));
+    this.#operations.push(value ? { kind: "put", key, value: utf8(JSON.stringify(value)) } : { kind: "delete", key });
+  }
+}
