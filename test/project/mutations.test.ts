@@ -124,6 +124,7 @@ const TAGS = [
   "sandbox",
   "health",
   "gossip",
+  "documents",
   "report",
   "proof",
   "disk",

@@ -227,3 +227,15 @@ test("A node that holds for nobody reads no state and takes no step for document
   };
   expect(countSteps(true)).toBe(countSteps(false));
 });
+
+test("Requests beyond the work account wait, but pause no lane and throttle no member", () => {
+  const { cluster, parties } = open();
+  const kinds = new Set<string>();
+  cluster.simulation.listeners.push({
+    stepped: (_node, _input, effects) => effects.map(({ kind }) => kinds.add(kind)),
+  });
+  for (let i = 0; i < 3_000; i++) parties.request(cluster.node(1), 0, { id: "", organisation: "" });
+  cluster.until("requests wait", () => cluster.node(0).replica.sizes.backlogBytes > 0, 1_000);
+  expect(cluster.status(0).peerWork.filter(({ isThrottled }) => isThrottled)).toEqual([]);
+  expect(kinds).not.toContain("pauseLane");
+});
