@@ -196,7 +196,7 @@ export class DocumentHolder implements DocumentsView {
   }
 }
 
-/** Whoever has brought a document to this node pays for the files that it had then, so sharing cannot spend the author's quota. */
+/** The organisation that brings a document here pays for the files that it has then, so sharing cannot spend the author's quota. */
 function listStoredFiles(id: string, { files, recipients }: DocumentRecord, followed: readonly string[]): StoredFile[] {
   const first = recipients.find(({ organisation }) => followed.includes(organisation));
   const sharer = first && files[first.file]?.by;
