@@ -86,7 +86,7 @@ export class OpenProposals {
     return byTurns(this.#live()).flatMap(({ difference }) => difference.code?.to ?? []);
   }
 
-  /** Those of {@link codes} whose proposals have most of the approvals that they need. */
+  /** Lists the hashes of the code whose proposals have most of the approvals that they need. */
   listExpectedCodes(): string[] {
     const likely = this.#live().filter(({ approvedBy, missing }) => approvedBy.length > missing);
     return likely.flatMap(({ difference }) => difference.code?.to ?? []);

@@ -38,7 +38,7 @@ export interface CodeHost {
   decided(): string | undefined;
   /** Hashes of the code that open and approved proposals name. */
   proposed(): readonly string[];
-  /** Those of them that are likely to come into force. */
+  /** Hashes of the proposed code that is likely to come into force. */
   expected(): readonly string[];
   /** Producer sets that vote on the next block. */
   sets(): ProducerSets;
