@@ -142,6 +142,16 @@ export class Machine {
     return machine;
   }
 
+  /** Evaluates more modules on top of an image. The steps differ from those of {@link load}, so no block may be executed so. */
+  static loadOnto(image: Image, modules: Modules, host: Host): Machine {
+    const machine = Machine.#beginWith(image, CHAIN_ROOM);
+    machine.#modules = modules;
+    machine.#limited(LOAD_STEPS_MAX, host, () => machine.#evaluate(modules, machine.#engine.qjs_get_global()));
+    machine.#modules = undefined;
+    machine.#takeImage();
+    return machine;
+  }
+
   static #beginWith({ memory, stackPointer, places }: Image, room: Room): Machine {
     const machine = new Machine(room);
     machine.#places = places;
@@ -249,6 +259,11 @@ export class Machine {
       engine.qjs_set_prop_string(host, this.#write(name).at, hostFunction);
     }
     engine.qjs_set_prop_string(global, this.#write("cairnHost").at, host);
+    this.#evaluate(modules, global);
+  }
+
+  #evaluate(modules: Modules, global: Address): void {
+    const engine = this.#engine;
     const source = this.#write(modules.text(modules.entry));
     const evaluated = engine.qjs_eval(source.at, source.length, this.#write(modules.entry).at, EVALUATE_MODULE);
     if (engine.qjs_is_exception(evaluated)) throw this.#notLoaded(engine.qjs_get_exception());

@@ -8,6 +8,7 @@ import { Stopped } from "../isolation/stops.ts";
 import type { OldFormUse } from "../oldForm.ts";
 import type { Bundle } from "./bundle.ts";
 import { isolateForExamination } from "./guestLibrary.ts";
+import { loadWithParsedPackages } from "./parsedPackages.ts";
 
 /** Most attempts of inherited operations in one search, and most searches, each of which leaves out one more stopped attempt. */
 const ATTEMPTS_MAX = 100_000;
@@ -43,7 +44,7 @@ const HOST = hostOf({}, () => undefined);
 /** Throws Stopped. @param packages paths of the modules whose members are listed */
 export async function examineBundle(bundle: Bundle, packages: readonly string[]): Promise<Examination> {
   const { entry, modules } = await isolateForExamination(bundle, packages);
-  const machine = Machine.load(modulesOf(entry, modules), HOST);
+  const machine = loadWithParsedPackages({ entry, modules }) ?? Machine.load(modulesOf(entry, modules), HOST);
   const answer = exportsSchema.parse(JSON.parse(machine.call(["exports", "", ""], CALL_STEPS_MAX, HOST)));
   return { ...answer, findOldForm: (exported) => searchOldForm(machine, exported) };
 }

@@ -17,6 +17,7 @@ import { type Examination, examineBundle } from "./examination.ts";
 import { findImports } from "./findImports.ts";
 import { isolate } from "./guestLibrary.ts";
 import type { PackAnswer, PackRequest, PackResult } from "./packIsolated.ts";
+import { keepParsedPackages } from "./parsedPackages.ts";
 import { Installation, keepResults } from "./reuse.ts";
 import { explainImportError, NOT_AN_APPLICATION } from "./sourceErrors.ts";
 import { codeOfApplications, findProjectFolder, forgetFiles, isInProject, takeNotedFiles } from "./sourceFiles.ts";
@@ -86,6 +87,7 @@ async function answerRequest(request: PackRequest): Promise<PackAnswer> {
 /** Answers until the installed packages change. */
 async function answerMessages(): Promise<void> {
   const installation = new Installation();
+  keepParsedPackages();
   for await (const [request] of on(process, "message", { close: ["disconnect"] }) as AsyncIterable<[PackRequest]>) {
     if (installation.hasChanged()) return;
     const [since, folder] = [Date.now(), findProjectFolder(request.file)];

@@ -36,7 +36,7 @@ import { printReady } from "./ready.ts";
 const DEBUGGER_PORT = 9_229;
 /** Edits after which the node gets a new process and a new log, so that neither grows for ever. */
 const EDITS_MAX = 30;
-/** By default V8 collects all garbage twice more after each edit, and spends CPU on keeping its pauses short. */
+/** V8 would otherwise collect all garbage again after each edit, and spend CPU time on keeping its pauses short. */
 const COLLECTOR_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
 
 export async function devCommand(flags: DevFlags): Promise<ExitStatus> {

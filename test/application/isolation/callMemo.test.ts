@@ -19,7 +19,7 @@ const packed = await packSource(sourceOfBodies(BODIES));
 function traceCalls(memo: CallMemo | undefined): unknown[] {
   const [trace, state] = [[] as unknown[], newState()];
   const application = isolatedApplication(packed, { memo, print: (line) => trace.push(line) });
-  const [get, put] = [state.get.bind(state), state.put];
+  const [get, put] = [state.get.bind(state), state.put.bind(state)];
   let reads = 0;
   state.put = (key, value) => (trace.push(key, String(value)), put(key, value));
   state.get = (key) => {

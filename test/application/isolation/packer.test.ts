@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Packer } from "../../../src/application/packing/packer.ts";
 import { packIsolated, type PackResult } from "../../../src/application/packing/packIsolated.ts";
+import { keepParsedPackages, loadWithParsedPackages } from "../../../src/application/packing/parsedPackages.ts";
 import { Installation } from "../../../src/application/packing/reuse.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { HEAD } from "./guests.ts";
@@ -30,9 +31,25 @@ test("The packer follows edits of the application and of its packages, and gives
   expect(await Promise.all([pack(), pack()])).toEqual([undefined, expect.stringContaining("old one")]);
   edit('import { two } from "two"; new TextEncoder()');
   expect(await pack()).toBe(readText(packIsolated({ file })));
+  edit('import { two } from "two"; new TextEncoder(); Math.random()');
+  expect(await pack()).toMatch(/Math\.random\(\) differs.*a\.js:3/);
+  edit('import { two } from "two"');
   write(root, "node_modules/two/index.js", 'exports.two = "new two";');
   expect(await pack()).toContain("new two");
 }, 300_000);
+
+test("Parsed packages run anew for each program, in the order of its imports", () => {
+  const makeModule = (path: string, text: string) => ({ path, imports: {}, text });
+  const packages = ["a", "b"].map((name) =>
+    makeModule(`node_modules/${name}.js`, `(globalThis.ran ??= []).push("${name}");`),
+  );
+  keepParsedPackages();
+  const orders = ['import "b"; import "a";', 'import "a";'].map((imports) => {
+    const modules = [...packages, makeModule("main", `${imports} globalThis.cairnGuest = () => ran.join();`)];
+    return loadWithParsedPackages({ entry: "main", modules })?.call(["", "", ""], 1e6, () => undefined);
+  });
+  expect(orders).toEqual(["b,a", "a"]);
+});
 
 test.for([
   ["src/a.ts", false],
