@@ -77,6 +77,28 @@ const SEALS = {
   SEAL_BROKEN: "The content is damaged, differs from the hash, or does not fit the schema.",
 };
 
+const DOCUMENT_OPERATIONS = {
+  WRONG_DOCUMENT:
+    "A reference or grant is malformed, or has another sender, purpose or recipients than the operation demands.",
+  DOCUMENT_EXISTS: "The document is attached already.",
+  DOCUMENT_ERASED: "An erased document can be neither attached nor shared.",
+  NO_DOCUMENT: "No operation has attached a document with this id.",
+  NOT_A_RECIPIENT: "Only a recipient can share, renew or erase a document.",
+  TOO_MANY_GRANTS: "A document has at most 32 recipients, and each of them can renew its keys 8 times.",
+};
+
+const DOCUMENT_CLIENT = {
+  DOCUMENT_BROKEN: "The content is damaged, differs from the reference, or does not fit the schema.",
+  WRONG_IDENTITY: "None of the identities opens the document. Give the earlier keys, or have a recipient renew it.",
+  NO_ENCRYPTION_KEY: SEALS.NO_ENCRYPTION_KEY,
+  NOT_PROVEN: "The file and the proof do not show a document of this chain, or no node gives a proof.",
+  TIMEOUT: "No copy was confirmed in time. Keep the original.",
+  UNREACHABLE: "No node that holds the organisation's documents answers.",
+  REFUSED: "A node refuses the request, for instance for lack of a token.",
+  ABORTED: "The signal has aborted the call.",
+  INVALID_ARGUMENT: "The content, an id, an identity or an option is not valid.",
+};
+
 const STALLED = "[What to do](../guides/monitoring.md#the-chain-is-stalled).";
 const BEHIND = "[What to do](../guides/monitoring.md#a-node-is-behind).";
 const MIGRATION = "[What to do](../guides/monitoring.md#a-migration-runs-or-has-failed).";
@@ -347,6 +369,13 @@ export const CODES: readonly Section[] = [
   { title: "The TypeScript client", where: "The `code` of a `ClientError`.", codes: CLIENT },
   { title: "The light client", where: "The `code` of a `LightError`.", codes: LIGHT },
   { title: "Sealed values", where: "The `code` of a `SealError`.", codes: SEALS },
+  { title: "Operations on documents", where: "Failures of `cairn-ledger/documents/v1`.", codes: DOCUMENT_OPERATIONS },
+  {
+    title: "The client of documents",
+    where:
+      "The `code` of a `DocumentError`. It can also be an HTTP code of the routes of documents, such as `NOT_A_HOLDER`.",
+    codes: DOCUMENT_CLIENT,
+  },
   {
     title: "An embedded node",
     where:

@@ -4,6 +4,7 @@ import { VERSION } from "../node/release.ts";
 import { hideSecrets } from "../system/shownText.ts";
 import * as backup from "./backup/commands.ts";
 import * as code from "./code/commands.ts";
+import * as documents from "./documents/commands.ts";
 import * as followers from "./followers/commands.ts";
 import * as founding from "./founding/commands.ts";
 import * as inspect from "./inspect/commands.ts";
@@ -22,6 +23,7 @@ import { colour } from "./terminal.ts";
 const FOLDERS = [
   backup,
   code,
+  documents,
   followers,
   founding,
   inspect,
@@ -69,7 +71,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   "Run and monitor a node:": "start wait doctor config peers routes blocks",
   "Govern a chain:": "producers followers code",
   "Write an application:": "new dev clock call query console pack",
-  "Read, prove and copy:": "tx inspect audit follow",
+  "Read, prove and copy:": "tx documents inspect audit follow",
   "Back up and recover:": "backup snapshot import recover",
   "Other commands:": "sim bench completion help",
 };

@@ -10,7 +10,7 @@ const SOURCES = [
   "src/{application,accounts,kv,http}/**/*.ts",
   "chain/execution/{execution,executionBudget,failure}.ts",
   "consensus/replica/requests/*.ts",
-  "src/client/{errors,light/errors,light/question,sealed/index}.ts",
+  "src/client/{errors,documents/errors,light/errors,light/question,sealed/index}.ts",
   "src/node/{nodeApi,pendingSubmissions}.ts",
 ];
 const CODE =

@@ -150,6 +150,8 @@ test("Every command runs", limit, async () => {
   await cairn("snapshot create net/node0 --out state.snapshot");
   await cairn(`snapshot verify state.snapshot ${genesis}`);
   await cairn(`snapshot restore state.snapshot restored ${genesis}`);
+  await cairn("documents prune net/node0");
+  expect(await cairn(`documents verify put.json proof.json ${genesis} || test $? = 1`)).toContain("not proven");
   await cairn("backup create net/node0 backup");
   await cairn(`backup verify backup ${genesis}`);
   await cairn(`backup restore backup whole ${genesis}`);
@@ -175,6 +177,12 @@ test("Every command runs", limit, async () => {
   expect(await cairn("console list.ts")).toContain("It leaks");
   // Node.js before 22.18 removes no types by itself.
   expect(await shell.run("NODE_OPTIONS=--no-experimental-strip-types cairn console list.ts")).toContain("It leaks");
+  // This application has no accounts, so these commands load their code and are refused.
+  const account = "--key writer 2>&1 || test $? -le 2";
+  for (const words of ["attach list.ts --about a", "list", "status a --wait-for a"])
+    expect(await cairn(`documents ${words} ${account}`)).toContain("REFUSED");
+  for (const words of ["open a --out a", "prove a --out a", "grant a --to a", "renew --for a"])
+    expect(await cairn(`documents ${words} --identity list.ts ${account}`)).toContain("secret key of age");
   await cairn("clock 1d");
   await dev.stop();
 

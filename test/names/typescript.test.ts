@@ -34,6 +34,8 @@ const MAIN = {
   "cairn-ledger/client/sealed": ["seal", "unseal"],
   "cairn-ledger/application": ["application", "collection", "onlyScheduled"],
   "cairn-ledger/accounts/v2": ["accounts", "allow", "approvedBy", "requireSealed"],
+  "cairn-ledger/client/documents": ["DocumentClient", "verifyDocument"],
+  "cairn-ledger/documents/v1": ["documents"],
   "cairn-ledger/testing": ["testChain", "simulate"],
 };
 

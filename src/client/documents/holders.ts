@@ -59,6 +59,8 @@ export class Holders {
   #holder: Holder | undefined;
   /** Position of the node that is asked first. */
   #first = 0;
+  /** The newest header is used again, because a hardware key may need a touch for each signature. */
+  #access: { holder: Holder; scope: string; time: number; header: Promise<string> } | undefined;
 
   constructor(caller: Caller, signer: Signer) {
     this.caller = caller;
@@ -139,14 +141,10 @@ export class Holders {
 
   /** Sends a request once, and throws unless it succeeds. @param connection must abort when the response is of no more use */
   async send(holder: Holder, { path, scope, body, signal }: HolderRequest, connection: AbortSignal): Promise<Response> {
-    const { entry, node, chainId, aheadMs } = holder;
+    const { entry } = holder;
     const { platform } = this.caller;
-    const expires = Math.floor(platform.now() + aheadMs + SIGNATURE_MS);
-    const signature = await this.#signer.sign(
-      signingDigest("documentAccess", chainId, utf8(`${node} ${scope} ${expires}`)),
-    );
     const headers = {
-      "cairn-account": `${this.#signer.publicKey}.${expires}.${toBase64Url(signature)}`,
+      "cairn-account": await this.#signAccess(holder, scope),
       ...(entry.token !== undefined && { authorization: `Bearer ${entry.token}` }),
       ...(body !== undefined && { "content-type": isText(body) ? "application/json" : "application/octet-stream" }),
     };
@@ -176,6 +174,20 @@ export class Holders {
     } finally {
       limit.end();
     }
+  }
+
+  #signAccess(holder: Holder, scope: string): Promise<string> {
+    const time = Math.floor(this.caller.platform.now() + holder.aheadMs);
+    const last = this.#access;
+    if (last?.holder === holder && last.scope === scope && time < last.time + SIGNATURE_MS / 2) return last.header;
+    const expires = time + SIGNATURE_MS;
+    const digest = signingDigest("documentAccess", holder.chainId, utf8(`${holder.node} ${scope} ${expires}`));
+    const header = Promise.resolve(this.#signer.sign(digest)).then(
+      (signature) => `${this.#signer.publicKey}.${expires}.${toBase64Url(signature)}`,
+    );
+    this.#access = { holder, scope, time, header };
+    header.catch(() => (this.#access = undefined));
+    return header;
   }
 
   /** If no node holds for the organisation, returns the first one, whose refusal says how to make it a holder. */

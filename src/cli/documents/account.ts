@@ -1,0 +1,43 @@
+/** Makes the client of documents that the flags of a command name. */
+import { DocumentClient, DocumentError, type DocumentErrorCode } from "../../client/documents/index.ts";
+import type { CairnClient, Signer } from "../../client/index.ts";
+import { FILE_MAX_BYTES } from "../../system/textFile.ts";
+import { type ClientFlags, clientOf, cliErrorOf } from "../client.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { readInput } from "../input.ts";
+import { type SignerFlags, signerOfFlags } from "../setup/keyNames.ts";
+
+export interface AccountFlags extends ClientFlags, SignerFlags {}
+
+export interface IdentityFlags extends AccountFlags {
+  readonly identity: readonly string[];
+}
+
+const STATUS: Partial<Record<DocumentErrorCode, ExitStatus>> = {
+  INVALID_ARGUMENT: EXIT.usage,
+  UNREACHABLE: EXIT.unreachable,
+  DOCUMENTS_BEHIND: EXIT.unreachable,
+};
+
+/** Throws CliError for the errors of both clients. */
+export async function withDocuments<T>(
+  flags: Partial<IdentityFlags>,
+  work: (documents: DocumentClient, client: CairnClient, signer: Signer) => Promise<T>,
+): Promise<T> {
+  const client = clientOf(flags);
+  const signer = signerOfFlags(flags, process.env["CAIRN_KEY"]);
+  if (signer === undefined) throw new CliError(EXIT.usage, "give the key of your account with --key, or in CAIRN_KEY");
+  const files = await Promise.all((flags.identity ?? []).map((file) => readInput(file, FILE_MAX_BYTES)));
+  try {
+    const documents = new DocumentClient(client, {
+      signer,
+      identities: files.map((bytes) => Buffer.from(bytes).toString()),
+    });
+    // A wrong URL or token fails here, with the advice that other commands give.
+    await client.genesis({ initialState: false });
+    return await work(documents, client, signer);
+  } catch (error) {
+    if (!(error instanceof DocumentError)) throw cliErrorOf(error);
+    throw new CliError(STATUS[error.code] ?? EXIT.no, `${error.code}: ${error.message}`);
+  }
+}

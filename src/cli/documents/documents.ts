@@ -1,0 +1,96 @@
+/** `cairn documents attach`, `open`, `status` and `list`. */
+import { stat } from "node:fs/promises";
+import { basename } from "node:path";
+import { requireSize } from "../../client/documents/body.ts";
+import type { DocumentRecord, DocumentStatus, OpenOptions } from "../../client/documents/index.ts";
+import { printable } from "../../system/shownText.ts";
+import { shareText, type ShowProgress, withProgress } from "../backup/progressLine.ts";
+import { EXIT, type ExitStatus } from "../error.ts";
+import { durationMs } from "../input.ts";
+import { fields, print, printError, printJson, printResult } from "../terminal.ts";
+import { type AccountFlags, type IdentityFlags, withDocuments } from "./account.ts";
+import { readDocumentFile, writePrivateFile } from "./files.ts";
+
+export function attachCommand(
+  file: string,
+  flags: AccountFlags & { readonly about: string; readonly to?: readonly string[]; readonly type?: string },
+): Promise<ExitStatus> {
+  const { about, to, type } = flags;
+  return withDocuments(flags, async (documents) => {
+    const name = file === "-" ? undefined : basename(file);
+    const size = name === undefined ? 0 : ((await stat(file).catch(() => undefined))?.size ?? 0);
+    requireSize(size);
+    printJson(
+      await withProgress((show) =>
+        documents.attach(readDocumentFile(file), { about, to, name, type, onProgress: showTransfer(show, size) }),
+      ),
+    );
+    return EXIT.ok;
+  });
+}
+
+export function openCommand(
+  id: string,
+  flags: IdentityFlags & { readonly out: string; readonly timeout?: string },
+): Promise<ExitStatus> {
+  const timeoutMs = flags.timeout === undefined ? undefined : durationMs("--timeout", flags.timeout, {});
+  return withDocuments(flags, async (documents) => {
+    const opened = await withProgress((show) =>
+      writePrivateFile(flags.out, async (sink) => {
+        show(() => "waiting for the document");
+        const { stream, ...facts } = await documents.open(id, { timeoutMs, onProgress: showTransfer(show) });
+        for await (const chunk of stream) await sink(chunk);
+        return { id, file: flags.out, ...facts };
+      }),
+    );
+    const named = opened.name === undefined ? "" : `; the sender calls it ${printable(opened.name)}`;
+    return printResult(flags, opened, ({ file, size }) => `wrote ${file}, ${size} bytes${named}`);
+  });
+}
+
+export function statusCommand(
+  id: string,
+  flags: AccountFlags & { readonly waitFor?: readonly string[]; readonly timeout: string },
+): Promise<ExitStatus> {
+  const [at, timeoutMs] = [flags.waitFor, durationMs("--timeout", flags.timeout, {})];
+  return withDocuments(flags, async (documents) => {
+    if (at !== undefined)
+      await withProgress((show) => {
+        show(() => `waiting for a copy at ${at.join(", ")}`);
+        return documents.waitForCopy(id, { at, timeoutMs });
+      });
+    return printResult(flags, await documents.status(id, { copies: true }), ({ record, state, copies = [] }) => {
+      const holders = [...new Set(copies.map(({ organisation }) => organisation))].sort();
+      return fields([["state", state], ...describeRecord(record), ["copies", holders.join(", ") || "none confirmed"]]);
+    });
+  });
+}
+
+export function listCommand(flags: AccountFlags & { readonly state?: DocumentStatus["state"] }): Promise<ExitStatus> {
+  return withDocuments(flags, async (documents) => {
+    let isEmpty = true;
+    for await (const status of documents.list({ state: flags.state })) {
+      const { id, state, record } = status;
+      print(flags.json ? JSON.stringify(status) : `${id}  ${state}  ${record.size} bytes  ${printable(record.about)}`);
+      isEmpty = false;
+    }
+    if (isEmpty && !flags.json)
+      printError(flags.state === undefined ? "your organisation has no documents" : `no document is ${flags.state}`);
+    return EXIT.ok;
+  });
+}
+
+export function describeRecord({ by, about, recipients, size }: DocumentRecord): [string, string][] {
+  return [
+    ["by", by],
+    ["about", printable(about)],
+    ["for", recipients.map(({ organisation }) => organisation).join(", ")],
+    ["size", `${size} bytes`],
+  ];
+}
+
+/** @param size of a stream; 0 if it is unknown */
+export function showTransfer(show: ShowProgress, size = 0): OpenOptions["onProgress"] {
+  return ({ bytes, total = size }) =>
+    show((seconds) => `${(bytes / 1e6).toFixed(1)} MB${total > 0 ? `, ${shareText(bytes, total, seconds)}` : ""}`);
+}

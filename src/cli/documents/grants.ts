@@ -1,0 +1,76 @@
+/** `cairn documents grant` and `renew`. */
+import { DocumentError, type DocumentGrant } from "../../client/documents/index.ts";
+import type { CairnClient, Signer } from "../../client/index.ts";
+import { chooseForm } from "../../client/submit/draft.ts";
+import type { CallOptions } from "../../client/submit/outbox.ts";
+import { withProgress } from "../backup/progressLine.ts";
+import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { printJson, printResult } from "../terminal.ts";
+import { type IdentityFlags, withDocuments } from "./account.ts";
+
+/** A transaction has about so many recipients in all its grants, since each of them costs two writes. */
+const BATCH_RECIPIENTS = 50;
+/** These errors concern one document, so the others can still be renewed. */
+const SKIPPED = new Set(["DOCUMENT_MISSING", "DOCUMENT_BROKEN", "WRONG_IDENTITY"]);
+
+export async function grantCommand(
+  id: string,
+  flags: IdentityFlags & { readonly to: readonly string[] },
+): Promise<ExitStatus> {
+  printJson(await withDocuments(flags, (documents) => documents.grant(id, { to: flags.to })));
+  return EXIT.ok;
+}
+
+export function renewCommand(flags: IdentityFlags & { readonly for: string }): Promise<ExitStatus> {
+  return withDocuments(flags, async (documents, client, signer) => {
+    const submit = await makeSubmitter(client, signer);
+    const result = { renewed: 0, failed: [] as { id: string; why: string }[] };
+    const batch: DocumentGrant[] = [];
+    const renew = async (grants: readonly DocumentGrant[]): Promise<void> => {
+      const why = grants.length === 0 ? undefined : await submit(grants);
+      if (why === undefined) result.renewed += grants.length;
+      else if (grants.length > 1) for (const grant of grants) await renew([grant]);
+      else result.failed.push(...grants.map(({ document: id }) => ({ id, why })));
+    };
+    await withProgress(async (show) => {
+      let recipients = 0;
+      for await (const { id, record } of documents.listUnrenewed(flags.for)) {
+        show(() => `renewed ${result.renewed} documents`);
+        try {
+          batch.push(await documents.grant(id, { timeoutMs: 0 }));
+        } catch (error) {
+          if (!(error instanceof DocumentError)) throw error;
+          if (SKIPPED.has(error.code)) result.failed.push({ id, why: error.message });
+          else if (error.code !== "DOCUMENT_ERASED") throw error;
+        }
+        if ((recipients += record.recipients.length) < BATCH_RECIPIENTS) continue;
+        recipients = 0;
+        await renew(batch.splice(0));
+      }
+      await renew(batch);
+    });
+    printResult(flags, result, ({ renewed, failed }) =>
+      [
+        ...failed.map(({ id, why }) => `not renewed: ${id}: ${why}`),
+        `documents renewed for ${flags.for}: ${renewed}`,
+      ].join("\n"),
+    );
+    return result.failed.length === 0 ? EXIT.ok : EXIT.no;
+  });
+}
+
+/** @returns a function that submits grants, and says why their execution has failed. It throws CliError 1 for a refusal */
+async function makeSubmitter(
+  client: CairnClient,
+  signer: Signer,
+): Promise<(grants: readonly DocumentGrant[]) => Promise<string | undefined>> {
+  const { application } = await client.genesis({ initialState: false });
+  const options: CallOptions = { drafting: { form: chooseForm(application.name), signer } };
+  return async (grants) => {
+    const outcome = await client.submit({ renewDocumentKeys: { grants } } as never, options);
+    if (outcome.status === "irreversible") return undefined;
+    const message = "message" in outcome ? outcome.message : `it has ${outcome.status}`;
+    if (outcome.status === "rejected") return message;
+    throw new CliError(EXIT.no, `renewDocumentKeys was not executed: ${message}`);
+  };
+}
