@@ -62,6 +62,9 @@ export const PIECE_RULES = 7;
 /** First rules by which trusted code reads the time of its block from the clock. */
 export const CLOCK_RULES = 7;
 
+/** First rules under which every node reads packed files that load with a deeper stack. */
+export const DEEP_LOADING_RULES = 7;
+
 /** Greatest version that producers can decide on. It prevents a jump to a version that no program will ever have. */
 export const VERSION_MAX = 1_000_000;
 

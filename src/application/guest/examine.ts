@@ -1,7 +1,9 @@
 /** Tells the packer what only running code can tell. `../packing/examination.ts` is the other side. No packed file has this. */
+import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../define.ts";
 import { findOldForm } from "../oldForm.ts";
-import { isOwnFrame, listCallers } from "./clock.ts";
+import { isPromise, type Schema } from "../schema.ts";
+import { clock, isOwnFrame, listCallers } from "./clock.ts";
 import { definitionStacks } from "./definitionStacks.ts";
 import { defineGlobals, host } from "./host.ts";
 
@@ -9,9 +11,17 @@ type Exports = Readonly<Record<string, unknown>>;
 type Loader = () => Promise<Exports>;
 
 /** Loads an application, and then lists the members of its CommonJS packages, to which it may have added some. */
-export async function examine(loadApplication: Loader, loadPackages: readonly Loader[]): Promise<void> {
+export async function examine(loadApplication: Loader, loadPackages: readonly Loader[], time: number): Promise<void> {
   Error.stackTraceLimit = 50;
   guardGlobals();
+  let hasReadClock = false;
+  clock.read = () => ((hasReadClock ||= listCallers().some(isOwnFrame)), time);
+  const variables: [name: string, value: unknown][] = [];
+  defineGlobals({
+    cairnVariables: (path: string, values: Exports): void => {
+      for (const [name, value] of Object.entries(values)) variables.push([`${name} in ${path}`, value]);
+    },
+  });
   let failure: string | undefined;
   const exports = await loadApplication().catch((error: unknown): Exports => {
     failure = `${String(error)}\n${(Object(error) as Error).stack ?? ""}`;
@@ -25,14 +35,48 @@ export async function examine(loadApplication: Loader, loadPackages: readonly Lo
         () => null,
       ),
     );
+  clock.read = () => 0;
+  const calls = {
+    exports: () => ({ failure, hasReadClock, members, applications: listApplications(exports) }),
+    oldForm: tryInherited,
+    asynchronous: listAsynchronous,
+    values: () => {
+      const schemas = Object.values(exports).map((each) => (Object(each) as Partial<Application>).describe?.());
+      const values = [...variables, ["a schema", schemas] as const];
+      return Object.fromEntries(values.map(([name, value]) => [name, stringifyData(value)]));
+    },
+  };
   defineGlobals({
-    cairnGuest: (kind: "exports" | "oldForm", exported: string): string =>
-      JSON.stringify(
-        kind === "exports"
-          ? { failure, members, applications: listApplications(exports) }
-          : tryInherited(exports[exported]),
-      ),
+    cairnGuest: (kind: keyof typeof calls, exported: string): string => JSON.stringify(calls[kind](exports[exported])),
   });
+}
+
+/** Leaves out instances of classes without `toJSON`, in which a package may note a time for itself. */
+function stringifyData(data: unknown): string | undefined {
+  try {
+    return JSON.stringify(data, (_, value: unknown) => {
+      if (typeof value !== "object" || value === null) return String(value);
+      if (Array.isArray(value) || value instanceof Map || value instanceof Set)
+        return [...(value as Iterable<unknown>)];
+      return Object.getPrototypeOf(value) === Object.prototype ? value : null;
+    });
+  } catch {
+    return undefined;
+  }
+}
+
+function listAsynchronous(application: unknown): string[] {
+  const { lineage } = application as { readonly lineage?: Lineage };
+  return (lineage?.calls ?? []).filter(({ schema }) => isAsynchronous(schema)).map(({ title }) => title);
+}
+
+function isAsynchronous({ "~standard": standard }: Schema): boolean {
+  try {
+    // Zod also answers with a promise if a function of the schema throws for these inputs.
+    return standard.vendor !== "zod" && [null, {}].every((input) => isPromise(standard.validate(input)));
+  } catch {
+    return false;
+  }
 }
 
 function listApplications(exports: Exports): object[] {

@@ -18,10 +18,10 @@ import { findLoss } from "../parseJson.ts";
 import { guardEarlierFile } from "../upgrading/earlierFiles.ts";
 import { hostOf, type Reach } from "./border.ts";
 import type { CallMemo, Meter } from "./callMemo.ts";
+import { loadProgram } from "./deepLoading.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
-import { modulesOf } from "./guestModules.ts";
 import { cacheResult, type IsolatedCode, machineOf } from "./loadMachine.ts";
-import { type Host, Machine } from "./machine.ts";
+import type { Host, Machine } from "./machine.ts";
 import { engineFault, Stopped, tooManySteps } from "./stops.ts";
 import { FOUNDER_ROOM } from "./meter.ts";
 
@@ -131,8 +131,8 @@ class Isolated implements Isolate {
   }
 
   get code(): IsolatedCode {
-    const { name, version, code, changesProducers, entry, modules } = this.#isolated;
-    return { name, version, code, changesProducers, entry, modules };
+    const { name, version, code, changesProducers, loadsDeeply, entry, modules } = this.#isolated;
+    return { name, version, code, changesProducers, loadsDeeply, entry, modules };
   }
 
   get tracesStops(): boolean {
@@ -239,9 +239,7 @@ class Isolated implements Isolate {
   }
 
   #forFounding(): Machine {
-    const { entry, modules } = this.#isolated;
-    const host = hostOf({}, () => undefined);
-    return (this.#foundingMachine ??= Machine.load(modulesOf(entry, modules), host, FOUNDER_ROOM));
+    return (this.#foundingMachine ??= loadProgram(this.#isolated, FOUNDER_ROOM));
   }
 
   #hostOf(machine: Meter, reach: Reach): Host {

@@ -3,19 +3,17 @@ import { join } from "node:path";
 import { CALL_STEPS_MAX, ENGINE_HASH } from "../../../chain/execution/isolation.ts";
 import { VERSION } from "../../node/release.ts";
 import { hostOf } from "./border.ts";
-import { type GuestModule, modulesOf } from "./guestModules.ts";
+import { loadProgram, type Program } from "./deepLoading.ts";
 import { ImageCache } from "./imageCache.ts";
 import { type Image, Machine } from "./machine.ts";
 import { Stopped } from "./stops.ts";
 
-export interface IsolatedCode {
+export interface IsolatedCode extends Program {
   readonly name: string;
   readonly version: number;
   readonly code: string;
   /** Whether its first line allows it to propose producers. */
   readonly changesProducers?: boolean | undefined;
-  readonly entry: string;
-  readonly modules: readonly GuestModule[];
 }
 
 /** Most machines that stay in memory. A node that replays many upgrades loads an earlier one again if it needs it. */
@@ -78,11 +76,11 @@ export function cacheResult<T>({ code }: IsolatedCode, name: string, work: () =>
 }
 
 /** Makes a new machine. Throws Stopped if the code cannot be loaded. */
-export function loadMachine({ code, entry, modules }: IsolatedCode, images: ImageCache | undefined): Machine {
+export function loadMachine({ code, ...program }: IsolatedCode, images: ImageCache | undefined): Machine {
   const image = images?.read(code) as Image | undefined;
   if (image !== undefined) return Machine.restore(image);
   const host = hostOf({}, () => undefined);
-  const machine = Machine.load(modulesOf(entry, modules), host);
+  const machine = loadProgram(program);
   try {
     machine.call(["warmUp", "", "[]"], CALL_STEPS_MAX, host);
     machine.keep();

@@ -126,18 +126,18 @@ export class Machine {
   }
 
   /** Evaluates the modules of an application. Throws Stopped if they throw or reach a limit. */
-  static load(modules: Modules, host: Host, room = CHAIN_ROOM): Machine {
+  static load(modules: Modules, host: Host, room = CHAIN_ROOM, stackFactor = 1): Machine {
     const machine = new Machine(room);
     machine.#modules = modules;
-    machine.#limited(LOAD_STEPS_MAX, host, () => machine.#start(modules));
+    machine.#limited(LOAD_STEPS_MAX, host, () => machine.#start(modules), stackFactor * STACK_MAX);
     machine.#modules = undefined;
     machine.keep();
     return machine;
   }
 
   /** Makes a machine that equals the one whose image this is. */
-  static restore(image: Image): Machine {
-    const machine = Machine.#beginWith(image, CHAIN_ROOM);
+  static restore(image: Image, room = CHAIN_ROOM): Machine {
+    const machine = Machine.#beginWith(image, room);
     machine.#takeImage();
     return machine;
   }
@@ -278,10 +278,10 @@ export class Machine {
     return engineFault(name === "" ? "it does not finish loading" : `${name}: ${message} ${place}`.trimEnd());
   }
 
-  #limited<T>(steps: number, host: Host | undefined, run: () => T): T {
+  #limited<T>(steps: number, host: Host | undefined, run: () => T, stack = STACK_MAX): T {
     const engine = this.#engine;
     engine.steps.value = this.#stepsMax = steps;
-    engine.stack.value = STACK_MAX;
+    engine.stack.value = stack;
     engine.limit.value = LIMIT.none;
     this.#host = host;
     try {

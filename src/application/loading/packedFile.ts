@@ -13,6 +13,7 @@
  *
  * Format 1 is trusted code. The application's own files are there as they were written, so a node rewrites them as it rewrites
  * unpacked files, and counts the same steps. Format 2 is isolated code: the engine runs its modules as they are (guestLibrary.ts).
+ * Format 3 is format 2 with a deeper stack while loading. Release 0.4.0 would find such code unfit, so it must not read the file.
  */
 import { isUtf8 } from "node:buffer";
 import { statSync } from "node:fs";
@@ -30,7 +31,7 @@ import { readBytes, readFirstLine } from "../../system/textFile.ts";
 /** Beginning of the lines that divide the file. */
 const MARK = "//// cairn ";
 const FIRST_LINE = `${MARK}packed `;
-const [TRUSTED_FORMAT, ISOLATED_FORMAT] = ["1 ", "2 "];
+const [TRUSTED_FORMAT, ISOLATED_FORMAT, DEEP_FORMAT] = ["1 ", "2 ", "3 "];
 export const PACKED_SUFFIX = ".cairn";
 
 export interface PackedModule {
@@ -48,6 +49,8 @@ export interface PackedContent {
   readonly isIsolated: boolean;
   /** Whether isolated code may propose producers, which needs no approvals. Trusted code always may. */
   readonly changesProducers?: true | undefined;
+  /** Whether isolated code needs a deeper stack while it loads. */
+  readonly loadsDeeply?: true | undefined;
   /** Path of the module that is evaluated. */
   readonly entry: string;
   readonly modules: readonly PackedModule[];
@@ -88,7 +91,8 @@ export function encodePacked(content: PackedContent): Result<Packed, string> {
   const sections = modules.map(
     ({ path, imports, text }) => `${MARK}file ${JSON.stringify(path)} ${JSON.stringify(imports)}\n${plainText(text)}`,
   );
-  const head = `${FIRST_LINE}${isIsolated ? ISOLATED_FORMAT : TRUSTED_FORMAT}${JSON.stringify({ name, version, changesProducers, entry })}\n`;
+  const format = content.loadsDeeply ? DEEP_FORMAT : isIsolated ? ISOLATED_FORMAT : TRUSTED_FORMAT;
+  const head = `${FIRST_LINE}${format}${JSON.stringify({ name, version, changesProducers, entry })}\n`;
   return decodePacked(Buffer.from(head + sections.join("")));
 }
 
@@ -116,14 +120,19 @@ export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
 }
 
 function isKnownFormat(head: string): boolean {
-  return head.startsWith(ISOLATED_FORMAT) || head.startsWith(TRUSTED_FORMAT);
+  return [TRUSTED_FORMAT, ISOLATED_FORMAT, DEEP_FORMAT].some((format) => head.startsWith(format));
 }
 
 /** Throws if the line is damaged. */
 function parseHead(head: string): PackedHead {
-  const isIsolated = head.startsWith(ISOLATED_FORMAT);
+  const isIsolated = !head.startsWith(TRUSTED_FORMAT);
+  const loadsDeeply = head.startsWith(DEEP_FORMAT);
   const json: unknown = JSON.parse(head.slice(TRUSTED_FORMAT.length));
-  return { ...(isIsolated ? isolatedHeadSchema : headSchema).parse(json), isIsolated };
+  return {
+    ...(isIsolated ? isolatedHeadSchema : headSchema).parse(json),
+    isIsolated,
+    ...(loadsDeeply && { loadsDeeply }),
+  };
 }
 
 /** Reads only the first line of a packed file. If that fails, {@link readPacked} tells why. */

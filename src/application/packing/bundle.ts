@@ -12,6 +12,7 @@ import type { OldFormUse } from "../oldForm.ts";
 import { LIBRARY } from "./guestLibrary.ts";
 import { placeless } from "./placeless.ts";
 import { reuseResult } from "./reuse.ts";
+import { sloppyMode } from "./sloppyMode.ts";
 import { findProjectFolder, type ImportingFile, isInProject, isOfNode, readModuleType } from "./sourceFiles.ts";
 import { readLossyText } from "../../system/textFile.ts";
 
@@ -118,7 +119,7 @@ async function bundlePackages(
     ...(isIsolated && { transform: { define: { "process.env": "({})" } } }),
     tsconfig: false,
     external: (specifier) => isBuiltin(specifier) || isOfNode(specifier),
-    plugins: [ofStubs, placeless(folder, isOwn, packages)],
+    plugins: [ofStubs, placeless(folder, isOwn, packages), isIsolated && sloppyMode],
     onLog: (_, { code, message }) => {
       if (code === "UNRESOLVED_IMPORT") throw new Error(message);
     },
@@ -127,6 +128,8 @@ async function bundlePackages(
     const { output } = await build.generate({
       format: "esm",
       minify: false,
+      // Modules that several entries share would otherwise run before all others.
+      strictExecutionOrder: entries.size > 1,
       keepNames: true, // a receipt may contain the name of an error's class
       comments: { legal: true, annotation: false, jsdoc: false },
       banner: ({ moduleIds }) =>

@@ -2,8 +2,8 @@
 import { z } from "zod";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { hostOf } from "../isolation/border.ts";
-import { modulesOf } from "../isolation/guestModules.ts";
-import { type Host, Machine } from "../isolation/machine.ts";
+import { loadProgram, type Program } from "../isolation/deepLoading.ts";
+import type { Host, Machine } from "../isolation/machine.ts";
 import { Stopped } from "../isolation/stops.ts";
 import type { OldFormUse } from "../oldForm.ts";
 import type { Bundle } from "./bundle.ts";
@@ -17,6 +17,8 @@ const SEARCHES_MAX = 25;
 const exportsSchema = z.object({
   /** The error with which the application has failed to load, and its stack. */
   failure: z.string().optional(),
+  /** Whether a package has read the clock for one of the application's own files. */
+  hasReadClock: z.boolean(),
   /** The members of each package; null if it has failed to load. */
   members: z.array(z.array(z.string()).nullable()),
   applications: z.array(
@@ -37,16 +39,46 @@ const oldFormSchema = z.array(
 export interface Examination extends z.output<typeof exportsSchema> {
   /** Gives undefined if the engine stops too many attempts. */
   readonly findOldForm: (exported: string) => OldFormUse[] | undefined;
+  readonly loadsDeeply: Program["loadsDeeply"];
+  /** Lists the operations, queries and jobs whose schemas always answer with a promise. */
+  readonly listAsynchronous: (exported: string) => readonly string[];
+  /** Gives the JSON of the reported variables, and of the descriptions of the applications, by their names. */
+  readonly readValues: () => Readonly<Record<string, string>>;
 }
 
 const HOST = hostOf({}, () => undefined);
 
-/** Throws Stopped. @param packages paths of the modules whose members are listed */
-export async function examineBundle(bundle: Bundle, packages: readonly string[]): Promise<Examination> {
-  const { entry, modules } = await isolateForExamination(bundle, packages);
-  const machine = loadWithParsedPackages({ entry, modules }) ?? Machine.load(modulesOf(entry, modules), HOST);
+/** Throws Stopped. @param packages paths of the modules whose members are listed @param time the time while loading */
+export async function examineBundle(bundle: Bundle, packages: readonly string[], time = 0): Promise<Examination> {
+  const { machine, loadsDeeply } = loadAtAnyDepth(await isolateForExamination(bundle, packages, time));
   const answer = exportsSchema.parse(JSON.parse(machine.call(["exports", "", ""], CALL_STEPS_MAX, HOST)));
-  return { ...answer, findOldForm: (exported) => searchOldForm(machine, exported) };
+  return {
+    ...answer,
+    findOldForm: (exported) => searchOldForm(machine, exported),
+    loadsDeeply,
+    listAsynchronous: (exported) => z.array(z.string()).parse(tryCall(machine, "asynchronous", exported) ?? []),
+    readValues: () => z.record(z.string(), z.string()).parse(tryCall(machine, "values", "") ?? {}),
+  };
+}
+
+function loadAtAnyDepth(program: Program): { readonly machine: Machine; readonly loadsDeeply?: true } {
+  try {
+    return { machine: loadWithParsedPackages(program) ?? loadProgram(program) };
+  } catch (error) {
+    if (!(error instanceof Stopped) || error.code !== "TOO_DEEP") throw error;
+    return { machine: loadProgram({ ...program, loadsDeeply: true }), loadsDeeply: true };
+  }
+}
+
+/** Gives undefined if the runtime stops the call. */
+function tryCall(machine: Machine, kind: string, input: string): unknown {
+  machine.reset();
+  try {
+    return JSON.parse(machine.call([kind, input, ""], CALL_STEPS_MAX, HOST));
+  } catch (error) {
+    if (!(error instanceof Stopped)) throw error;
+    return undefined;
+  }
 }
 
 function searchOldForm(machine: Machine, exported: string): OldFormUse[] | undefined {

@@ -85,11 +85,11 @@ function findZods(modules: readonly PackedModule[]): string[] {
 }
 
 /** Makes a program that answers questions about an application, and about the packages at these paths. No chain runs it. */
-export function isolateForExamination(program: Program, packages: readonly string[]): Promise<Program> {
+export function isolateForExamination(program: Program, packages: readonly string[], time: number): Promise<Program> {
   const loaders = packages.map((path) => `() => import(${JSON.stringify(`../../${path}`)})`);
   return addLibrary(program, EXAMINE, [
     `import { examine } from "${EXAMINE.name}";`,
-    `await examine(() => import("application"), [${loaders.join(", ")}]);`,
+    `await examine(() => import("application"), [${loaders.join(", ")}], ${time});`,
   ]);
 }
 

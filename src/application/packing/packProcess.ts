@@ -16,6 +16,7 @@ import { type Bundle, BundleError, bundleApplication } from "./bundle.ts";
 import { type Examination, examineBundle } from "./examination.ts";
 import { findImports } from "./findImports.ts";
 import { isolate } from "./guestLibrary.ts";
+import { findTimedValue } from "./loadingClock.ts";
 import type { PackAnswer, PackRequest, PackResult } from "./packIsolated.ts";
 import { keepParsedPackages } from "./parsedPackages.ts";
 import { Installation, keepResults } from "./reuse.ts";
@@ -25,16 +26,25 @@ import { codeOfApplications, findProjectFolder, forgetFiles, isInProject, takeNo
 /** Most times that an application is loaded to find the members of its packages. */
 const ROUNDS_MAX = 3;
 
+const ASYNCHRONOUS =
+  "its schema always answers with a promise, so every call would be refused. Use a synchronous schema, such as one of Zod or Valibot";
+const TIMED = "depends on the clock, which stands at 1970 while modules load. Compute it in the operation or query";
+
 async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackResult> {
   const { bundle, examination } = await bundleAndExamine(file);
-  const { failure, applications, findOldForm } = examination;
+  const { failure, applications, findOldForm, loadsDeeply } = examination;
   if (failure !== undefined) return refuseUnloadable(placedText(Object.assign(new Error(), { stack: failure })));
   const chosen = chooseExport(applications, bundle.entry, wanted);
   if (chosen === undefined) return err({ code: "notExported", message: NOT_AN_APPLICATION });
   const { name, version } = chosen;
   const exported = chosen.exported.includes("default") ? "default" : chosen.exported[0];
+  const [asynchronous] = examination.listAsynchronous(exported);
+  if (asynchronous !== undefined)
+    return err({ code: "invalid", message: `${printable(asynchronous)}: ${ASYNCHRONOUS}` });
+  const timed = findsOldForm === true && examination.hasReadClock ? await findTimedValue(bundle) : undefined;
+  if (timed !== undefined) return err({ code: "invalid", message: `${printable(timed)} ${TIMED}` });
   const { entry, modules, packages, outside } = bundle;
-  const packed = encodePacked(await isolate({ name, version, entry, modules }, exported));
+  const packed = encodePacked(await isolate({ name, version, entry, modules, loadsDeeply }, exported));
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
   // The caller loads the result next, which is faster here, where V8 has compiled the engine.

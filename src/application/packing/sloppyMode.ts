@@ -1,0 +1,48 @@
+/**
+ * Keeps CommonJS files without "use strict" in sloppy mode. A bundle is an ES module, and so all its functions are strict. Only
+ * code that is evaluated from text is not, so this turns the bundler's function for such a file into a template literal.
+ */
+import { tokenizer, tokTypes } from "acorn";
+import type { Plugin } from "rolldown";
+
+/** The bundler's text before the function of a CommonJS file. */
+const WRAPPER = /^var require_[\w$]+ = (?:\/\* @__PURE__ \*\/ )?__commonJS(?:Min)?\(/m;
+/** Names that the bundler makes for other modules, and for its helpers. */
+const GENERATED = /^(?:require_|init_|__)|_exports(?:\$\d+)?$/;
+
+export const sloppyMode: Plugin = {
+  name: "sloppy-mode",
+  renderChunk(code, { modules }) {
+    let changed = code;
+    let generated: readonly string[] | undefined;
+    for (const [id, module] of Object.entries(modules)) {
+      const text = module.code ?? "";
+      const wrapper = WRAPPER.exec(text);
+      if (wrapper === null || id.endsWith(".json") || isStrict(this.getModuleInfo(id)?.code ?? "")) continue;
+      const [start, end] = [wrapper.index + wrapper[0].length, text.lastIndexOf(");")];
+      const sloppy = writeSloppy(text.slice(start, end), (generated ??= listGeneratedNames(code)));
+      changed = changed.replace(text.slice(wrapper.index, end), () => wrapper[0] + sloppy);
+    }
+    return changed === code ? null : changed;
+  },
+};
+
+function isStrict(source: string): boolean {
+  for (const { type, start, end } of tokenizer(source, { ecmaVersion: "latest" })) {
+    if (type !== tokTypes.string && type !== tokTypes.semi) break;
+    if (source.slice(start + 1, end - 1) === "use strict") return true;
+  }
+  return false;
+}
+
+function listGeneratedNames(chunk: string): string[] {
+  const declarations = chunk.match(/^(?:(?:var|function) [\w$]+|import \{[^}\n]*\})/gm) ?? [];
+  return [...new Set(declarations.join(" ").match(/[\w$]+/g))].filter((name) => GENERATED.test(name));
+}
+
+function writeSloppy(closure: string, generated: readonly string[]): string {
+  const words = new Set(closure.match(/[\w$]+/g));
+  const names = generated.filter((name) => words.has(name)).join(", ");
+  const literal = `\`(${names}) => ${closure.replaceAll(/\\|`|\$\{/g, "\\$&")}\``;
+  return `(exports, module) => globalThis.eval(${literal})(${names})(exports, module)`;
+}
