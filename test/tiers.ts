@@ -24,6 +24,7 @@ export const TIERS = {
   /** Files, sockets, threads and child processes, from the sources. */
   io: [
     "application/isolation",
+    "application/packages",
     "backup",
     "cli",
     "client/light",

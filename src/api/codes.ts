@@ -29,7 +29,7 @@ const TRANSACTION = {
   NOT_JSON: "A result or an event has a value that JSON cannot represent.",
   RECEIPT_TOO_LARGE: "The result and the events together exceed 64 KiB.",
   ASYNCHRONOUS: "The operation or query has returned a promise.",
-  NOT_DETERMINISTIC: "The application has used something that differs among nodes, such as the clock.",
+  NOT_DETERMINISTIC: "The application has used something that differs among nodes, such as a random number.",
   TOO_MANY_STEPS: "The application has exceeded its limit of steps.",
   TOO_MUCH_MEMORY: "Isolated code has exceeded its limit of memory.",
   ENGINE_FAULT: "Isolated code cannot be loaded, has crashed its engine, or has given the node invalid data.",

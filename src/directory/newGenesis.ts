@@ -1,7 +1,7 @@
 /** The genesis of a new chain, as `found`, `init`, `testnet` and `devnet` write it. */
 import { err, type Result } from "../../base/result.ts";
 import type { EngineName, StateFile } from "../../chain/genesis.ts";
-import { ISOLATION_RULES } from "../../chain/versions.ts";
+import { DEEP_LOADING_RULES, ISOLATION_RULES } from "../../chain/versions.ts";
 import { type ChosenApplication, genesisApplication } from "./chosenApplication.ts";
 import {
   DEFAULT_LIMITS,
@@ -33,8 +33,9 @@ export interface ChainPlan {
 /** The genesis names all limits, so that other defaults of a later release do not change the chain. */
 export function newGenesis(plan: ChainPlan): Result<GenesisFile, GenesisError> {
   const { name, time, engine, producers, stateFile, rules } = plan;
-  if (plan.application?.packed?.isIsolated === true && (rules ?? 1) < ISOLATION_RULES) {
-    const why = `${plan.application.module} is isolated code, which needs version ${ISOLATION_RULES} of the rules`;
+  const needed = plan.application?.packed?.loadsDeeply ? DEEP_LOADING_RULES : ISOLATION_RULES;
+  if (plan.application?.packed?.isIsolated === true && (rules ?? 1) < needed) {
+    const why = `${plan.application.module} is isolated code, which needs version ${needed} of the rules`;
     const message = `${why}; leave --rules out, or pack the application with: cairn pack --trusted`;
     return err({ code: "GENESIS_INVALID", path: "rules", message });
   }

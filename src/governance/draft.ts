@@ -2,7 +2,13 @@
 import { type ChainLimits, ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { termsOf } from "../../chain/producers/terms.ts";
-import { EXPIRY_RULES, ISOLATION_RULES, NEWCOMER_RULES, TERMS_RULES } from "../../chain/versions.ts";
+import {
+  DEEP_LOADING_RULES,
+  EXPIRY_RULES,
+  ISOLATION_RULES,
+  NEWCOMER_RULES,
+  TERMS_RULES,
+} from "../../chain/versions.ts";
 import { nextAttempt } from "../application/faultMessages.ts";
 import type { NodeStatus, Producers } from "../client/answers.ts";
 import { Failure } from "../system/failure.ts";
@@ -136,14 +142,17 @@ function codeFields(
   wanted: Wanted,
 ): Pick<ProducerProposal, "code" | "applicationVersion" | "rulesVersion"> {
   if (wanted.application === undefined) return {};
-  const { code, version, isIsolated } = readPackedFile(wanted.application);
+  const { code, version, isIsolated, loadsDeeply } = readPackedFile(wanted.application);
   const refuse = (...lines: string[]): never => {
     throw new Failure("refused", `--application ${wanted.application}: ${lines.join("\n")}`);
   };
   const { versions: { rules, application } = { rules: 1, application: 1 }, skippedVersion = 0, terms } = now;
-  if (rules < TERMS_RULES)
+  const [needed, what] = loadsDeeply
+    ? [DEEP_LOADING_RULES, "code that nests so many calls while it loads"]
+    : [TERMS_RULES, "code"];
+  if (rules < needed)
     refuse(
-      `the chain has version ${rules} of the rules, and names code from version ${TERMS_RULES} on`,
+      `the chain has version ${rules} of the rules, and names ${what} from version ${needed} on`,
       "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade",
     );
   if (code === terms?.code) refuse("this code is in force already");

@@ -8,6 +8,30 @@ const SUBMISSIONS = ["test/consensus/replica/requests/submissions.test.ts"];
 
 export const ISOLATION: readonly MutationSpec[] = [
   {
+    tag: "isolation",
+    name: "an index may depend on the clock",
+    file: "src/application/running/timeless.ts",
+    find: "time = OTHER_TIME;",
+    replace: "time = 0;",
+    tests: ["test/application/isolation/clock.test.ts"],
+  },
+  {
+    tag: "isolation",
+    name: "trusted code has a clock in old blocks",
+    file: "src/application/trusted/clock.ts",
+    find: ">= CLOCK_RULES",
+    replace: ">= 1",
+    tests: ["test/application/isolation/clock.test.ts"],
+  },
+  {
+    tag: "isolation",
+    name: "shared modules of packages run first",
+    file: "src/application/packing/bundle.ts",
+    find: "entries.size > 1",
+    replace: "false",
+    tests: ["test/application/packages/packing.test.ts"],
+  },
+  {
     tag: "U6",
     name: "a block has no limit of steps",
     file: "chain/execution/execution.ts",

@@ -2,14 +2,3 @@
 
 /** While modules load, there is no block, and the time is 0. `serve.ts` replaces the function afterwards. */
 export const clock = { read: (): number => 0 };
-
-/** Lists the frames of the stack outside this library, the innermost first. */
-export function listCallers(): string[] {
-  const frames = (new Error().stack ?? "").split("\n");
-  return frames.filter((each) => each !== "" && !/\(native\)|node_modules\/cairn-ledger\//.test(each));
-}
-
-/** Packages in sloppy mode are evaluated from text, and their frames name no file. */
-export function isOwnFrame(frame: string | undefined): boolean {
-  return frame !== undefined && !/node_modules\/|<input>/.test(frame);
-}

@@ -3,7 +3,8 @@ import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../define.ts";
 import { findOldForm } from "../oldForm.ts";
 import { isPromise, type Schema } from "../schema.ts";
-import { clock, isOwnFrame, listCallers } from "./clock.ts";
+import { isOwnFrame, listCallers } from "./callers.ts";
+import { clock } from "./clock.ts";
 import { definitionStacks } from "./definitionStacks.ts";
 import { defineGlobals, host } from "./host.ts";
 

@@ -13,7 +13,8 @@ import { PIECE_RULES } from "../../../chain/versions.ts";
 import { DefinedApplication } from "../define.ts";
 import { PLAIN_SUCCESS } from "../json.ts";
 import { readFixedTime } from "../running/timeless.ts";
-import { clock, isOwnFrame, listCallers } from "./clock.ts";
+import { isOwnFrame, listCallers } from "./callers.ts";
+import { clock } from "./clock.ts";
 import type { Zod } from "./compiledSchemas.ts";
 import { defineGlobals, host } from "./host.ts";
 import { refusal, refuseCall } from "./refusals.ts";
@@ -209,7 +210,9 @@ function readTime(kind: string, facts: Facts): number {
 }
 
 function readGenesisTime(): number {
-  return isOwnFrame(listCallers()[0]) ? refuseCall("the genesis has no time; put one into the initial state") : 0;
+  return isOwnFrame(listCallers()[0])
+    ? refuseCall("no time is known while the initial state is written; put one into that state")
+    : 0;
 }
 
 function errorText(error: unknown): string {

@@ -44,5 +44,5 @@ function writeSloppy(closure: string, generated: readonly string[]): string {
   const words = new Set(closure.match(/[\w$]+/g));
   const names = generated.filter((name) => words.has(name)).join(", ");
   const literal = `\`(${names}) => ${closure.replaceAll(/\\|`|\$\{/g, "\\$&")}\``;
-  return `(exports, module) => globalThis.eval(${literal})(${names})(exports, module)`;
+  return `(...given) => globalThis.eval(${literal})(${names})(...given)`;
 }

@@ -32,10 +32,11 @@ export function readCallTime(): number | undefined {
 
 /** Packages share `Date` with the node, so this replaces it in the whole process. */
 export function installClock(): void {
-  intercept(Date, "now", (now) => readCallTime() ?? now());
+  const { now } = Date;
+  const read = (): number => readCallTime() ?? now();
+  intercept(Date, "now", read);
   globalThis.Date = Date.prototype.constructor = new Proxy(Date, {
-    apply: (Native) => new Native(Native.now()).toString(),
-    construct: (Native, parts, made) =>
-      Reflect.construct(Native, parts.length > 0 ? parts : [Native.now()], made) as Date,
+    apply: (Native) => new Native(read()).toString(),
+    construct: (Native, parts, made) => Reflect.construct(Native, parts.length > 0 ? parts : [read()], made) as Date,
   });
 }

@@ -1,7 +1,14 @@
 /** Checks the calls and requests that wait in a state against the code of an upgrade. */
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { countFailedCalls, findFailedCall, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
-import { callAt, callWithKey, countCalls, QUEUE_KEYS, type WaitingCall } from "../../../chain/execution/schedule.ts";
+import {
+  callAt,
+  callWithKey,
+  countCalls,
+  describeRunningCall,
+  QUEUE_KEYS,
+  type WaitingCall,
+} from "../../../chain/execution/schedule.ts";
 import { countRequests } from "../../accounts/v2/forecast.ts";
 import type { CheckedCalls, UpgradeTrial } from "../../api/upgrade.ts";
 import { checkWaitingCall } from "../../application/jobs/progress.ts";
@@ -16,7 +23,7 @@ const MESSAGE_CHARACTERS = 300;
 const PAGE_CALLS = 200;
 const FAILED_CALLS_MAX = 2_000;
 
-type Call = Pick<WaitingCall, "key" | "payload"> & { readonly at?: number };
+type Call = Pick<WaitingCall, "key" | "payload">;
 
 /** Repeating calls and the pieces of jobs are among the waiting calls. The piece of a migration does not count. */
 export function checkCalls(
@@ -24,8 +31,9 @@ export function checkCalls(
   state: StateView,
   version: number,
 ): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
-  const judge = ({ payload, at = 0 }: Call): string | undefined => {
-    const refusal = checkWaitingCall(application, state, payload, version, Math.max(at, Date.now()));
+  const judge = (call: Call | WaitingCall): string | undefined => {
+    const time = Math.max(Date.now(), "nonce" in call ? describeRunningCall(call).plannedAt : 0);
+    const refusal = checkWaitingCall(application, state, call.payload, version, time);
     // A strict application refuses unknown fields only in submitted transactions.
     return refusal?.code === "UNKNOWN_FIELD" ? undefined : refusal?.message;
   };

@@ -62,6 +62,18 @@ function twice(body: string): string {
   return first?.outcome ?? "";
 }
 
+it("A set of numbers takes about as many steps as a set of texts", async () => {
+  const keys = ["String(at)", "at", "4e9 + at"];
+  const bodies = keys.map((key) => `new Set(Array.from({ length: 2000 }, (_, at) => ${key}))`);
+  const sets = await packSource(sourceOfBodies(bodies));
+  const [texts = 0, ...numbers] = keys.map((_, run) => {
+    const each = isolatedApplication(sets);
+    expect(outcomeOf(each, { run })).toBe('{"ok":true}');
+    return each.usedSteps?.() ?? 0;
+  });
+  expect(Math.max(...numbers)).toBeLessThan(2 * texts);
+});
+
 describe("a transaction of isolated code", () => {
   it.each(STOPPED)("`%s` fails with %s, twice at the same step", (body, code) => {
     expect(twice(body)).toMatch(new RegExp(`^${code}: `));

@@ -16,6 +16,11 @@ const CSV = String.raw`'name;amount\r\n"Müller; ""A""";12.50\r\nB;-3'`;
 export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   dates: [
     {
+      name: "moment",
+      head: 'import plainMoment from "moment";',
+      use: '[plainMoment("31.01.", "DD.MM.").add(1, "month"), plainMoment("2026-01-01").fromNow()]',
+    },
+    {
       name: "moment-timezone",
       head: 'import moment from "moment-timezone";',
       use: '[moment().tz("Asia/Kolkata").format(), ...["2026-03-29 02:30", "2026-10-25 02:30", "2060-07-01 17:00"].map((text) => moment.tz(text, "Europe/Berlin").add(1, "month"))]',
@@ -29,13 +34,13 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       name: "dayjs",
       head: 'import dayjs from "dayjs"; import formats from "dayjs/plugin/customParseFormat.js"; import utc from "dayjs/plugin/utc.js"; import zones from "dayjs/plugin/timezone.js"; dayjs.extend(formats).extend(utc).extend(zones);',
       use: '[dayjs("31.01.2026", "DD.MM.YYYY").add(1, "month").format(), dayjs().diff("2020-01-01", "day"), dayjs.utc().year()]',
-      lacks: ['dayjs().tz("Europe/Berlin")', "named time zones"],
+      lacks: ['dayjs().tz("Europe/Berlin")', "for named time zones"],
     },
     {
       name: "luxon",
       head: 'import { DateTime } from "luxon";',
       use: '[DateTime.fromISO("2026-01-31").plus({ months: 1 }).toISO(), DateTime.fromFormat("31.01.2026", "dd.MM.yyyy").weekNumber, DateTime.now().setZone("UTC+2").toFormat("d MMMM yyyy HH:mm")]',
-      lacks: ['DateTime.now().setZone("Europe/Berlin")', "named time zones"],
+      lacks: ['DateTime.now().setZone("Europe/Berlin")', "for named time zones"],
     },
     {
       name: "@js-joda/core",
@@ -100,12 +105,6 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   ],
   ids: [
     {
-      name: "uuid",
-      head: 'import * as uuid from "uuid";',
-      use: '[uuid.v5("invoice 1", uuid.v5.DNS), uuid.validate("1-2-3")]',
-      lacks: ["uuid.v4()", "random ids"],
-    },
-    {
       name: "ibantools",
       head: 'import { isValidBIC, validateIBAN } from "ibantools";',
       use: '[validateIBAN("DE89370400440532013000"), validateIBAN("DE88370400440532013000"), isValidBIC("COBADEFFXXX")]',
@@ -151,7 +150,6 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
       head: 'import { ed25519 } from "@noble/curves/ed25519.js";',
       use: 'ed25519.verify(...["46d5fec10e67447c0800e381135ec564686118fe15b0f845d87985d2aee19844a4cb681a792746831e4710d3a74b8374d48c00e9f0642e8eab6ebcc79f997e0f", "01", "6cc93226fa34150cc930c1b46860a9da46f6d432561753771f8519f5c7286594"].map((hex) => Buffer.from(hex, "hex")))',
     },
-    { name: "tweetnacl", head: 'import nacl from "tweetnacl";', use: "nacl.hash(Uint8Array.of(1)).join()" },
   ],
   lists: [
     {
@@ -161,3 +159,9 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
     },
   ],
 };
+
+/** Packages that need `node:crypto` while they load. */
+export const REFUSED = [
+  { subject: "ids", name: "uuid", remedy: "an id from the client, or `sha256`" },
+  { subject: "signatures", name: "tweetnacl", remedy: "`@noble/curves`" },
+];

@@ -1,4 +1,4 @@
-/** As much of `Intl` as date packages need to learn the locale and the time zone. It formats nothing. */
+/** The part of `Intl` that date packages need to learn the locale and the time zone. It formats nothing. */
 import { describeLack, requireDefaults } from "../corrections/localeOptions.ts";
 import { defineGlobals } from "../host.ts";
 

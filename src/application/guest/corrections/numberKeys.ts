@@ -13,7 +13,7 @@ const halves = new Int32Array(double.buffer) as unknown as [low: number, high: n
 
 /** Turns a key into its stored form, and back. Zero and the numbers that are not finite stay as they are. */
 function mix(key: unknown): unknown {
-  if (typeof key !== "number" || key * 0 !== 0) return key;
+  if (typeof key !== "number" || !Number.isFinite(key)) return key;
   double[0] = key;
   halves[0] ^= Math.imul((halves[1] & 0x7fffffff) ^ (halves[0] >>> 16), 0x9e3779b1) >>> 16;
   return double[0];

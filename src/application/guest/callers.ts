@@ -1,0 +1,12 @@
+/** Finds out who has called a function of this library. */
+
+/** Lists the frames of the stack outside this library, the innermost first. */
+export function listCallers(): string[] {
+  const frames = (new Error().stack ?? "").split("\n");
+  return frames.filter((each) => each !== "" && !/\(native\)|node_modules\/cairn-ledger\//.test(each));
+}
+
+/** Packages in sloppy mode are evaluated from text, and their frames name no file. */
+export function isOwnFrame(frame: string | undefined): boolean {
+  return frame !== undefined && !/node_modules\/|<input>/.test(frame);
+}
