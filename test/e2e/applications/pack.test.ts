@@ -153,7 +153,9 @@ test("the engine finds the members of a CommonJS package that Node.js finds, als
     chunks.push(sections.find((each) => each.startsWith('"node_modules/1-common.js"')));
   }
   expect(chunks[0]).toContain("added");
-  expect(chunks[0]).toBe(chunks[1]);
+  // The shared files differ, because only isolated code keeps sloppy mode.
+  const [first, second] = chunks.map((each) => each?.replaceAll(/shared-[\w-]+/g, "shared"));
+  expect(first).toBe(second);
 });
 
 test.each([
