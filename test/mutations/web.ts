@@ -42,8 +42,8 @@ export const WEB: readonly MutationSpec[] = [
     tag: "web",
     name: "a listed page uses the routes of operators",
     file: "src/http/guards/access.ts",
-    find: "if (isListed && !isForPages(",
-    replace: "if (false && !isForPages(",
+    find: "if (isListed && (needed",
+    replace: "if (false && (needed",
     tests,
   },
   {
