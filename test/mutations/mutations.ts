@@ -25,6 +25,7 @@ import { ISOLATION } from "./isolation.ts";
 import { LIGHT_CLIENT } from "./lightClient.ts";
 import { PRIVATE_CHAINS } from "./privateChains.ts";
 import { STATE_TREE } from "./stateTree.ts";
+import { DOCUMENT_CLIENT } from "./documents/client.ts";
 import { WEB } from "./web.ts";
 import { type Mutation, mutationOf } from "./runner.ts";
 
@@ -51,6 +52,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ISOLATION,
   ...LIGHT_CLIENT,
   ...STATE_TREE,
+  ...DOCUMENT_CLIENT,
   ...WEB,
   ...PRIVATE_CHAINS,
 ].map(mutationOf);

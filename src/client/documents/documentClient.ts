@@ -143,6 +143,8 @@ export class DocumentClient {
 
   /** @param client has the URLs of your organisation's nodes, which are trusted to name a document's recipients */
   constructor(client: CairnClient, { signer, identities = [], keys }: DocumentClientOptions) {
+    if (client?.caller === undefined) refuseArgument("the first argument must be a CairnClient");
+    if (!isId(signer?.publicKey)) refuseArgument("signer must be the key of an account, such as await browserSigner()");
     this.#client = client;
     this.#holders = new Holders(client.caller, signer);
     this.#keys = keys;

@@ -1,0 +1,173 @@
+/** The client of documents against two imitated nodes that share their files, in virtual time. */
+import { randomBytes } from "node:crypto";
+import { expect, test, vi } from "vitest";
+import { z } from "zod";
+import { PART_BYTES } from "../../chain/documents/records.ts";
+import { isDocument } from "../../src/accounts/documents/index.ts";
+import { DocumentClient, type DocumentReference } from "../../src/client/documents/index.ts";
+import { CairnClient } from "../../src/client/index.ts";
+import { newEncryptionKey } from "../../src/client/sealed/index.ts";
+
+const HEX = "1".repeat(64);
+const { identity, encryptionKey } = await newEncryptionKey();
+const keys = ["north", "south"].map((name) => ({ name, encryptionKey }));
+const about = "a";
+const refuse = (status: number, code: string) => Response.json({ error: { code, message: code } }, { status });
+const expectError = (work: Promise<unknown>, code: string) =>
+  expect(work).rejects.toMatchObject({ name: "DocumentError", code });
+
+class Network {
+  readonly files = new Map<string, Buffer>();
+  readonly uploads: Record<string, Uint8Array[]> = {};
+  readonly signer = { publicKey: HEX, sign: vi.fn(() => new Uint8Array(64)) };
+  status: Record<string, unknown> = {};
+  time = 0;
+  intercept = (_: URL): Response | undefined => undefined;
+  readonly documents = new DocumentClient(
+    new CairnClient(["http://127.0.0.1:1", "http://127.0.0.1:2"], {
+      platform: {
+        fetch: async (url, init) => this.intercept(new URL(url)) ?? this.answer(new URL(url), init.body),
+        now: () => this.time,
+        // Pauses pass at once, and time limits never do.
+        sleep: async (ms) => (ms <= 2_000 ? void (this.time += ms) : new Promise(() => undefined)),
+      },
+    }),
+    { signer: this.signer, identities: identity, keys },
+  );
+
+  answer({ pathname, searchParams }: URL, body: unknown): Response {
+    const [first, second, third, part] = pathname.split("/").slice(3);
+    if (first === "accountOfKey") return Response.json({ height: 1, result: { organisation: "north" } });
+    if (first === "node") return Response.json({ node: HEX, chainId: HEX, time: 1, organisations: ["north"] });
+    if (second === "files")
+      return new Response(this.files.get(third)!.subarray((Number(searchParams.get("from")) - 1) * PART_BYTES));
+    if (first !== "uploads") return Response.json(this.status);
+    if (part) (this.uploads[second] ??= [])[Number(part) - 1] = body as Uint8Array;
+    else this.files.set(JSON.parse(body as string).root, Buffer.concat(this.uploads[second]));
+    return Response.json({});
+  }
+
+  /** Does what an operation would. */
+  record(reference: DocumentReference, files = [reference.body, reference.key]): DocumentReference {
+    const recipients = reference.to.map((organisation) => ({ organisation }));
+    this.status = {
+      id: reference.id,
+      record: { ...reference, files, recipients },
+      state: "held",
+      heldFiles: [...files.keys()],
+    };
+    return reference;
+  }
+
+  async send(content: Uint8Array): Promise<DocumentReference> {
+    return this.record(await this.documents.attach(content, { about, to: ["south"] }));
+  }
+
+  async read(reference: DocumentReference, options = {}): Promise<Buffer> {
+    return Buffer.concat(await Array.fromAsync((await this.documents.open(reference, options)).stream));
+  }
+}
+
+// These sizes lie at the ends of a chunk of age, of the bytes that are read for the header, and of a part.
+test.each([0, 64_512, 64_513, 68_760, 68_761, 260_872, 260_873, 1_400_000])(
+  "A document of %i bytes returns unchanged",
+  async (size) => {
+    const [network, content, onProgress] = [new Network(), randomBytes(size), vi.fn()];
+    const reference = await network.send(content);
+    expect(isDocument(reference)).toBe(true);
+    expect(content.equals(await network.read(reference, { onProgress }))).toBe(true);
+    expect(onProgress).toHaveBeenLastCalledWith({ bytes: size, total: size });
+    expect(network.signer.sign).toHaveBeenCalledTimes(2);
+  },
+);
+
+test("A file keeps its name and type, and JSON hides its exact length", async () => {
+  const network = new Network();
+  const { documents } = network;
+  const file = network.record(await documents.attach(new File(["x"], "ä.txt", { type: "text/plain" }), { about }));
+  expect(await documents.open(file)).toMatchObject({ name: "ä.txt", type: "text/plain", size: 1 });
+  await expectError(documents.openJson(file), "DOCUMENT_BROKEN");
+  const json = network.record(await documents.attachJson("Ann", { about }));
+  expect([json.size, await documents.openJson(json, z.string())]).toEqual([256, "Ann"]);
+  await expectError(documents.openJson(json, z.int()), "DOCUMENT_BROKEN");
+});
+
+test("An upload repeats refused parts at its node, and a download continues at another", async () => {
+  const [network, content] = [new Network(), randomBytes(3 * PART_BYTES)];
+  const ports: string[] = [];
+  network.intercept = ({ pathname, port }) =>
+    pathname.includes("uploads") && ports.push(port) < 4 ? refuse(503, "BUSY") : undefined;
+  const reference = await network.send(content);
+  expect(new Set(ports).size).toBe(1);
+  const asked: string[] = [];
+  network.intercept = ({ pathname, port, search }) => {
+    if (pathname.endsWith(reference.body.root)) asked.push(port + search);
+    return search === "?from=2"
+      ? new Response(network.files.get(reference.body.root)!.subarray(PART_BYTES, 2.5 * PART_BYTES))
+      : undefined;
+  };
+  expect(content.equals(await network.read(reference))).toBe(true);
+  expect(asked).toEqual(["2?from=1", "2?from=2", "1?from=3"]);
+  network.intercept = ({ search }) => (search === "?from=2" ? refuse(410, "DOCUMENT_ERASED") : undefined);
+  await expectError(network.read(reference), "DOCUMENT_ERASED");
+  network.intercept = () => refuse(503, "BUSY");
+  await expectError(network.read(reference), "UNREACHABLE");
+});
+
+test("A stream fails if its content differs from the record, or its file is damaged", async () => {
+  const network = new Network();
+  const reference = await network.send(randomBytes(200_000));
+  for (const wrong of [{ about: "b" }, { size: 199_999 }])
+    await expectError(network.read(network.record({ ...reference, ...wrong })), "DOCUMENT_BROKEN");
+  network.files.get(reference.body.root)![199_000] ^= 1;
+  await expectError(network.read(network.record(reference)), "DOCUMENT_BROKEN");
+});
+
+test("No grant passes on the key of files that another member has attached as its own", async () => {
+  const network = new Network();
+  const reference = await network.send(randomBytes(1));
+  const copy = network.record({ ...reference, by: "south", id: `south-${reference.hash}` });
+  await expectError(network.documents.grant(copy), "DOCUMENT_BROKEN");
+});
+
+test("A useless key file hides no good one, and a recipient without a key blocks no grant", async () => {
+  const network = new Network();
+  const [other, reference] = [await network.send(randomBytes(1)), await network.send(randomBytes(2))];
+  network.record({ ...reference, to: ["north", "removed"] });
+  await expectError(network.documents.grant(reference, { to: ["west"] }), "NO_ENCRYPTION_KEY");
+  const { key } = await network.documents.grant(reference);
+  await expectError(network.read(network.record(reference, [reference.body, other.body])), "WRONG_IDENTITY");
+  expect(await network.read(network.record(reference, [reference.body, other.body, other.key, key]))).toHaveLength(2);
+});
+
+test("Waits end for a missing document, and a copy of the sender does not count", async () => {
+  const network = new Network();
+  const reference = await network.send(randomBytes(1));
+  Object.assign(network.status, { state: "missing", heldFiles: [], copies: [{ organisation: "north", node: HEX }] });
+  await expectError(network.read(reference), "DOCUMENT_MISSING");
+  expect(network.time).toBeGreaterThanOrEqual(30_000);
+  for (const at of [undefined, ["north", "south"]])
+    await expectError(network.documents.waitForCopy(reference, { at, timeoutMs: 100 }), "TIMEOUT");
+  await expectError(network.documents.waitForCopy(reference, { at: ["west"] }), "NOT_A_RECIPIENT");
+  network.status.copies = [{ organisation: "south", node: HEX }];
+  await network.documents.waitForCopy(reference);
+});
+
+test("Wrong input, a failing source, an abort and a full quota finish no upload", async () => {
+  const network = new Network();
+  const attach = (content: unknown, options = {}) => network.documents.attach(content as never, { about, ...options });
+  for (const content of ["text", undefined, {}]) await expectError(attach(content), "INVALID_ARGUMENT");
+  for (const options of [{ about: undefined }, { to: "south" }, { name: "x".repeat(1_000) }])
+    await expectError(attach(randomBytes(1), options), "INVALID_ARGUMENT");
+  await expect(
+    attach(new ReadableStream({ pull: (controller) => controller.error(new Error("disk")) })),
+  ).rejects.toThrow("disk");
+  const abort = new AbortController();
+  await expectError(
+    attach(new ReadableStream({ pull: () => abort.abort() }, { highWaterMark: 0 }), { signal: abort.signal }),
+    "ABORTED",
+  );
+  network.intercept = ({ pathname }) => (pathname.endsWith("/parts/2") ? refuse(507, "DOCUMENT_QUOTA") : undefined);
+  await expectError(attach(randomBytes(8 * PART_BYTES)), "DOCUMENT_QUOTA");
+  expect(network.files.size).toBe(0);
+});

@@ -1,0 +1,24 @@
+/** Deliberate faults in the library and the client of private documents. */
+import type { MutationSpec } from "../runner.ts";
+
+const LIBRARY = { file: "src/accounts/documents/changes.ts", tests: ["test/accounts/documents.test.ts"] };
+const tests = ["test/client/documents.test.ts"];
+
+export const DOCUMENT_CLIENT: readonly MutationSpec[] = [
+  { ...LIBRARY, name: "any member erases a document", find: "!isRecipient(record, by)", replace: "false" },
+  { ...LIBRARY, name: "a member attaches another's reference", find: "by !== terms.by || about", replace: "about" },
+  {
+    file: "src/client/documents/body.ts",
+    tests,
+    name: "an opened document is not compared with its hash",
+    find: "!hash.matches(record)",
+    replace: "false",
+  },
+  {
+    file: "src/client/documents/keyFiles.ts",
+    tests,
+    name: "a key file serves for another document",
+    find: '? identity : ""',
+    replace: "? identity : identity",
+  },
+].map((mutation) => ({ tag: "documents", ...mutation }));
