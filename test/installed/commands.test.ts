@@ -201,6 +201,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [flags: string, report: RegEx
   broadcast: ["--seconds 1 --followers 1", /\| \d/],
   burst: ["--producers 1 --operations 1 --repeat 1 PORT", /\d/],
   cost: ["--producers 1 --seconds 1 --warm-up 0 PORT", /\d/],
+  documents: ["--megabytes 1 --producers 2 --writes 1 --warm-up 0 --seconds 1 PORT", /[\d.]+ ms beside the document/],
   faults: ["--rows late --seconds 1 --warm-up 1 --inflight 1 PORT", /worst Byzantine producer: late/],
   floor: ["--seconds 1 PORT", /\(client [1-9]\d*, leader [1-9]\d*, follower [1-9]\d*, follower [1-9]\d*\)/],
   idle: ["--producers 1 --starts 1 --rest 0 --seconds 1 PORT", /\d/],

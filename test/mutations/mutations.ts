@@ -16,6 +16,7 @@ import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
 import { HISTORY } from "./history/backfill.ts";
 import { MIGRATIONS } from "./history/migrations.ts";
+import { DOCUMENT_STORE } from "./history/documentStore.ts";
 import { BACKUPS } from "./backup.ts";
 import { DOCUMENT_PROTOCOL } from "./documents/protocol.ts";
 import { TIME } from "./time.ts";
@@ -44,6 +45,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...DOCUMENT_PROTOCOL,
   ...STORAGE,
   ...BACKUPS,
+  ...DOCUMENT_STORE,
   ...HISTORY,
   ...TIME,
   ...TRANSACTIONS,

@@ -2,6 +2,7 @@
 import { run as runBroadcast } from "./broadcast.ts";
 import { run as runBurst } from "./burst.ts";
 import { run as runCost } from "./cost.ts";
+import { run as runDocuments } from "./documents/command.ts";
 import { run as runFaults } from "./faults/command.ts";
 import { run as runFloor } from "./floor.ts";
 import { run as runIdle } from "./idle.ts";
@@ -29,6 +30,7 @@ const OTHERS: Readonly<Record<string, Benchmark>> = {
   broadcast: { run: runBroadcast, about: "copies and bytes of a block on the wire" },
   burst: { run: runBurst, about: "thousands of operations of an application at once" },
   cost: { run: runCost, about: "resources of each node for one small block" },
+  documents: { run: runDocuments, about: "a large private document beside steady writes" },
   engines: { run: runEngines },
   faults: { run: runFaults, about: "BFT under overload, or with a busy or faulty producer" },
   floor: { run: runFloor, about: "what Node.js alone needs for a replicated write" },

@@ -1,0 +1,30 @@
+/** Deliberate faults in how a node stores, serves and backs up private documents. */
+import type { MutationSpec } from "../runner.ts";
+
+const STORE = { file: "src/storage/documents/documentStore.ts", tests: ["test/node/documents/store.test.ts"] };
+const SERVICE = { file: "src/node/documents/documentService.ts", tests: ["test/node/documents/routes.test.ts"] };
+const BACKUP = { file: "src/backup/backupDocuments.ts", tests: ["test/node/documents/backup.test.ts"] };
+
+export const DOCUMENT_STORE: readonly MutationSpec[] = [
+  { ...STORE, name: "an erasure leaves a document's uploads", find: "await this.#uploads.drop(id);", replace: "" },
+  { ...STORE, name: "a node that is behind expires uploads", find: "if (!isCurrent) return;", replace: "" },
+  {
+    ...SERVICE,
+    name: "any account reads a document",
+    find: "if (organisation !== undefined) requireRecipient(record, organisation);",
+    replace: "",
+  },
+  {
+    ...SERVICE,
+    name: "a node that is behind serves documents",
+    find: "if (!view.isCurrent) throw",
+    replace: "if (false) throw",
+  },
+  { ...SERVICE, name: "a download outlasts an erasure", find: ".finally(requireFile)", replace: "" },
+  {
+    ...BACKUP,
+    name: "a backup passes a file that it could not copy",
+    find: "if (failures.size === 0 && !hasSkipped)",
+    replace: "if (true)",
+  },
+].map((mutation) => ({ tag: "documents", ...mutation }));

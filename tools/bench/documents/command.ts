@@ -1,0 +1,168 @@
+/** `cairn bench documents`: what a large private document costs the nodes of a consortium, and its steady writes. */
+import { createHash, randomBytes } from "node:crypto";
+import { appendFileSync, createReadStream } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Command } from "@commander-js/extra-typings";
+import { CairnClient } from "../../../src/client/index.ts";
+import { Buyers } from "../../consortium/buyers.ts";
+import { type Consortium, withConsortium } from "../../consortium/consortium.ts";
+import { locateKey, ORDERS_WITH_DOCUMENTS, startHolders, submitApproved } from "../../consortium/documents.ts";
+import { CAIRN, type NodeProcess, poll, runProgram } from "../../network/processes.ts";
+import { residentMegabytesOf } from "../../network/usage.ts";
+import { duration, type FlagsOf, integer, machine, parse, quantile, round } from "../common.ts";
+
+const PATIENCE_MS = 1_800_000;
+const SAMPLE_EVERY_MS = 100;
+
+interface Phase {
+  readonly name: string;
+  /** Latencies of the writes that were due in this phase, ms. */
+  readonly latencies: number[];
+  /** The largest resident memory of each node. */
+  readonly megabytes: number[];
+  seconds: number;
+}
+
+function makeCommand() {
+  return new Command("bench documents")
+    .description(
+      "Sends a private document through a consortium beside steady writes, and measures their latency and the nodes' memory.",
+    )
+    .option("--megabytes <n>", "size of the document", integer(1, 1_000), 100)
+    .option("--producers <n>", "number of producers", integer(2, 31), 4)
+    .option("--writes <n>", "signed orders a second", integer(1, 500), 20)
+    .option(
+      "--warm-up <duration>",
+      "time of writes that do not count; a bare number is seconds",
+      duration("s", 0, 3_600),
+      30,
+    )
+    .option("--seconds <duration>", "time of the writes alone; a bare number is seconds", duration("s", 1, 3_600), 30)
+    .option("--base-port <port>", "first port that the nodes use", integer(1024, 65_000), 27_800)
+    .addHelpText("after", "\nExample:\n  cairn bench documents --megabytes 10 --writes 50");
+}
+
+/** @returns the exit status */
+export async function run(argv: readonly string[]): Promise<number> {
+  const command = makeCommand();
+  const status = parse(command, argv);
+  if (status !== undefined) return status;
+  const flags = command.opts();
+  const { producers, basePort, megabytes, writes } = flags;
+  const options = { producers, followers: 0, basePort, source: ORDERS_WITH_DOCUMENTS };
+  const phases = await withConsortium(options, (consortium) => measure(consortium, flags));
+  const [alone, ...beside] = phases as [Phase, ...Phase[]];
+  const [before, during] = [
+    quantile(alone.latencies, 0.99),
+    quantile(
+      beside.flatMap(({ latencies }) => latencies),
+      0.99,
+    ),
+  ];
+  const growth = alone.megabytes.map((base, at) => Math.max(...beside.map((phase) => phase.megabytes[at]!)) - base);
+  const lines = [
+    `machine: ${JSON.stringify(machine())}`,
+    `${megabytes} MB from the first to the second of ${producers} producers, beside ${writes} writes a second\n`,
+    "| phase | seconds | writes | p50 ms | p99 ms | most resident MB of each node |\n|---|--:|--:|--:|--:|---|",
+    ...phases.map(formatPhase),
+    `\np99 of the writes: ${round(before, 1)} ms alone, ${round(during, 1)} ms beside the document (${round(during / before)} times)`,
+    `growth of each node's memory: ${growth.join(" ")} MB`,
+  ];
+  process.stdout.write(`${lines.join("\n")}\n`);
+  return 0;
+}
+
+function formatPhase({ name, seconds, latencies, megabytes }: Phase): string {
+  const quantiles = [0.5, 0.99].map((share) => (latencies.length === 0 ? "" : round(quantile(latencies, share), 1)));
+  return `| ${[name, round(seconds, 1), latencies.length, ...quantiles, megabytes.join(" ")].join(" | ")} |`;
+}
+
+async function measure(consortium: Consortium, flags: FlagsOf<typeof makeCommand>): Promise<Phase[]> {
+  const [sender, recipient] = consortium.nodes as [NodeProcess, NodeProcess];
+  const [sent, opened] = [join(sender.node.dir, "..", "sent"), join(recipient.node.dir, "..", "opened")];
+  for (let left = flags.megabytes; left > 0; left--) appendFileSync(sent, randomBytes(1e6), { flush: left === 1 });
+  await startHolders(consortium, ["--log-level", "warn"]);
+  const load = new SteadyWrites(consortium.nodes, await Buyers.register(consortium), flags.writes);
+  await load.runBeside("warm-up", sleep(1_000 * flags.warmUp));
+  await load.runBeside("writes alone", sleep(1_000 * flags.seconds));
+  const reference = await load.runBeside(
+    "upload",
+    runClient(sender, "attach", sent, "--about", "bench", "--to", recipient.node.name),
+  );
+  const document = JSON.parse(reference) as { readonly id: string };
+  const isHeld = async (): Promise<true | undefined> => {
+    await sleep(2 * SAMPLE_EVERY_MS);
+    return (await recipient.status()).documents?.held === 2 || undefined;
+  };
+  await load.runBeside(
+    "between nodes",
+    submitApproved(sender, { attach: { document } }).then(() => poll("the copy", PATIENCE_MS, isHeld)),
+  );
+  await load.runBeside(
+    "download",
+    runClient(recipient, "open", document.id, "--identity", locateKey(recipient, "secret.agekey"), "--out", opened),
+  );
+  if ((await hashFile(sent)) !== (await hashFile(opened))) throw new Error("the opened document differs");
+  return load.phases.slice(1);
+}
+
+/** A real client encrypts on a machine of its own, so this one gets only the CPU time that the nodes leave. */
+function runClient(member: NodeProcess, ...words: string[]): Promise<string> {
+  const args = [CAIRN, "documents", ...words, "--key", locateKey(member, "ann.key"), "--url", member.url];
+  const lowered = "data:text/javascript,import os from 'node:os'; os.setPriority(19)";
+  return runProgram(process.execPath, ["--import", lowered, ...args], { withinMs: PATIENCE_MS });
+}
+
+async function hashFile(file: string): Promise<string> {
+  const hash = createHash("sha256");
+  for await (const chunk of createReadStream(file)) hash.update(chunk as Buffer);
+  return hash.digest("hex");
+}
+
+/** Writes to all nodes in turn. A latency counts from the time at which the write was due, so a stall hides none. */
+class SteadyWrites {
+  readonly phases: Phase[] = [];
+  readonly #nodes: readonly NodeProcess[];
+  readonly #clients: readonly CairnClient[];
+  readonly #buyers: Buyers;
+  readonly #everyMs: number;
+
+  constructor(nodes: readonly NodeProcess[], buyers: Buyers, rate: number) {
+    this.#nodes = nodes;
+    this.#clients = nodes.map(({ url }) => new CairnClient(url));
+    this.#buyers = buyers;
+    this.#everyMs = 1_000 / rate;
+  }
+
+  async runBeside<T>(name: string, work: Promise<T>): Promise<T> {
+    const phase: Phase = { name, latencies: [], megabytes: [], seconds: 0 };
+    this.phases.push(phase);
+    process.stderr.write(`${name}\n`);
+    const begun = performance.now();
+    const ended = Promise.allSettled([work]).then(() => (phase.seconds = (performance.now() - begun) / 1_000));
+    const writes: Promise<unknown>[] = [];
+    const failures: unknown[] = [];
+    for (let dueAt = begun, sampleAt = begun; phase.seconds === 0;) {
+      writes.push(this.#write(writes.length, dueAt, phase).catch((error: unknown) => failures.push(error)));
+      if (dueAt >= sampleAt) {
+        sampleAt = dueAt + SAMPLE_EVERY_MS;
+        for (const [at, { pid }] of this.#nodes.entries())
+          phase.megabytes[at] = Math.max(phase.megabytes[at] ?? 0, residentMegabytesOf(pid));
+      }
+      dueAt += this.#everyMs;
+      await sleep(Math.max(0, dueAt - performance.now()));
+    }
+    await Promise.all([ended, ...writes]);
+    if (failures.length > 0) throw failures[0];
+    return work;
+  }
+
+  async #write(turn: number, dueAt: number, { latencies }: Phase): Promise<void> {
+    const outcome = await this.#clients[turn % this.#clients.length]!.submit(this.#buyers.signOrder(), {
+      timeoutMs: PATIENCE_MS,
+    });
+    if (outcome.status !== "irreversible") throw new Error(`a write has failed: ${JSON.stringify(outcome)}`);
+    latencies.push(performance.now() - dueAt);
+  }
+}

@@ -1,0 +1,58 @@
+/** A consortium whose members exchange private documents beside their orders. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { CairnClient } from "../../src/client/index.ts";
+import { newEncryptionKey } from "../../src/client/sealed/index.ts";
+import { CONFIG_FILE, withSettings } from "../../src/directory/config.ts";
+import { ORDERS_WITH_ACCOUNTS } from "../bench/orders.ts";
+import { signOperations } from "../bench/project.ts";
+import { type NodeProcess, poll } from "../network/processes.ts";
+import { type Consortium, readKey } from "./consortium.ts";
+
+/** A node answers within this time, also on a busy machine. */
+const timeoutMs = 120_000;
+
+export const ORDERS_WITH_DOCUMENTS = `
+import { attachDocument, documents, eraseDocument, isDocument } from "cairn-ledger/documents/v1";
+${ORDERS_WITH_ACCOUNTS.trimEnd().slice(0, -1)}
+  .use(documents())
+  .operation("attach", z.object({ document: z.custom(isDocument) }), allow(), ({ document }, state, { caller }) => {
+    attachDocument(state, document, { by: caller.organisation, about: document.about, to: document.to });
+  })
+  .operation("erase", z.object({ id: z.string() }), allow(), ({ id }, state, { caller }) => {
+    eraseDocument(state, id, { by: caller.organisation });
+  });
+`;
+
+/** Names a file of the people of a member: `ann.key`, `bob.key`, or its secret encryption key `secret.agekey`. */
+export function locateKey({ node }: NodeProcess, name: string): string {
+  return join(node.dir, "..", name);
+}
+
+/** Starts the nodes, each as the holder of its own organisation's documents. */
+export async function startHolders(consortium: Consortium, flags: readonly string[] = []): Promise<void> {
+  for (const { node } of consortium.nodes) {
+    const file = join(node.dir, CONFIG_FILE);
+    writeFileSync(file, withSettings(readFileSync(file, "utf8"), { "documents.organisations": [node.name] }));
+  }
+  await consortium.startAll(flags);
+  await consortium.awaitLeader(timeoutMs);
+  for (const member of consortium.nodes) {
+    const { identity, encryptionKey } = await newEncryptionKey();
+    writeFileSync(locateKey(member, "secret.agekey"), `${identity}\n`, { mode: 0o600 });
+    await submitApproved(member, { setEncryptionKey: { encryptionKey } });
+    await submitApproved(member, { setDocumentNodes: { nodes: [member.node.key] } });
+    await poll("a holder", timeoutMs, async () => (await member.status()).documents?.current || undefined);
+  }
+  await consortium.awaitEqual(timeoutMs);
+}
+
+/** Submits an operation as a member's first administrator. The second one approves it if it waits. */
+export async function submitApproved(member: NodeProcess, operation: object, signer = "ann.key"): Promise<void> {
+  const { chainId } = await member.status();
+  const transaction = signOperations(chainId, readKey(locateKey(member, signer)), operation);
+  const outcome = await new CairnClient(member.url).submit(transaction, { timeoutMs });
+  if (outcome.status !== "irreversible") throw new Error(`an operation has failed: ${JSON.stringify(outcome)}`);
+  const { result } = outcome.receipt as { readonly result?: { readonly status?: string; readonly request?: string } };
+  if (result?.status === "waiting") await submitApproved(member, { approve: { request: result.request } }, "bob.key");
+}
