@@ -94,12 +94,14 @@ export class HeldFiles {
     await mkdir(this.partial, NEW_FOLDER);
     const handle = await open(path, "wx", MODES.ownerOnly);
     try {
-      const list = await computeList(file, chunks, (chunk) => handle.writeFile(chunk)).finally(() => handle.close());
+      const list = await computeList(file, chunks, (chunk) => handle.writeFile(chunk));
+      await handle.close();
       if (list === undefined) return false;
       await sealFile(file, path, list);
       await this.adopt(file, path);
       return true;
     } finally {
+      await handle.close();
       await removePath(this.partial);
     }
   }
