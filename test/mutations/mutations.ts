@@ -16,7 +16,7 @@ import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
 import { HISTORY } from "./history/backfill.ts";
 import { MIGRATIONS } from "./history/migrations.ts";
-import { DOCUMENT_STORE } from "./history/documentStore.ts";
+import { DOCUMENT_STORE } from "./documents/store.ts";
 import { BACKUPS } from "./backup.ts";
 import { DOCUMENT_PROTOCOL } from "./documents/protocol.ts";
 import { TIME } from "./time.ts";
