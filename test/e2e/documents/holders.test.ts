@@ -80,7 +80,7 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
   const [body, key] = [document.body, document.key].map(({ root }) => readFileSync(locate(sender.node.dir, root)));
   const { salt } = await connect(recipient).prove(document);
   const secrets = { content, body, key, saltText: Buffer.from(salt), salt: Buffer.from(salt, "hex") };
-  expect(secrets.salt).toHaveLength(32);
+  expect(secrets.salt).toHaveLength(16);
   const expectOnlyAt = (...homes: string[]) =>
     expect(findTraces(dir, secrets)).toEqual({
       content: [],

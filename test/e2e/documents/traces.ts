@@ -4,7 +4,7 @@ import { join, relative } from "node:path";
 import { constants, zstdDecompressSync } from "node:zlib";
 
 const ZSTD_MAGIC = Buffer.from("28b52ffd", "hex");
-const PROBE_BYTES = 32;
+const PROBE_BYTES = 16;
 const PROBE_EVERY_BYTES = 100_000;
 
 /** Takes probes from the end backwards, because all age files begin alike. */
@@ -12,7 +12,7 @@ function listProbes(secret: Buffer): (Buffer | string)[] {
   const probes: (Buffer | string)[] = [];
   for (let end = secret.length; end >= PROBE_BYTES; end -= PROBE_EVERY_BYTES) {
     const probe = secret.subarray(end - PROBE_BYTES, end);
-    const shifted = [0, 1, 2].map((shift) => probe.subarray(shift, shift + 30));
+    const shifted = [0, 1, 2].map((shift) => probe.subarray(shift, shift + 12));
     probes.push(
       probe,
       probe.toString("hex"),
