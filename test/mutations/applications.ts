@@ -26,6 +26,14 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   },
   {
     tag: "accounts",
+    name: "a failed approval of a list stays in the record of a migration",
+    file: "src/application/running/rollbacks.ts",
+    find: "onRolledBack();",
+    replace: "",
+    tests: INBOX,
+  },
+  {
+    tag: "accounts",
     name: "a block executes a preview",
     file: "src/accounts/v2/inbox.ts",
     find: ".isDryRun !== true",

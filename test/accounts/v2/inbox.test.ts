@@ -2,7 +2,7 @@ import { armor, Encrypter } from "age-encryption";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { accounts, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
-import { fail } from "../../../src/application/index.ts";
+import { collection, fail } from "../../../src/application/index.ts";
 import { requestStepsOf, waitingIn } from "../../../src/application/requestSteps.ts";
 import { newEncryptionKey, seal, unseal } from "../../../src/client/sealed/index.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
@@ -52,6 +52,25 @@ test("One signature approves a hundred requests, and those that fail leave no en
   expect([...chain.state.invoices.history("0")]).toEqual([]);
   expect([...chain.state.invoices.history("last")]).toMatchObject([{ number: 1, value: "99" }]);
   expect(new Set(listInbox(chain))).toEqual(new Set([requests[0], requests[50]]));
+});
+
+test("A failed approval during a migration does not keep the later ones out of a changed index", () => {
+  const first = defineOffice(true);
+  const before = begin(first);
+  for (let at = 0; at < 1_500; at++) before.state.invoices.set(`z${at}`, "old");
+  const requests = open(before, 2, (at) => (at === 0 ? { note: "fail" } : {}));
+  const invoices = collection<string>()
+    .index("status", (status) => (status === "accepted" ? "payable" : status))
+    .counted()
+    .versioned();
+  const chain = before.upgrade(first.nextVersion({ invoices }), { finish: false });
+  chain.runPieces(1);
+  expect(chain.as("bob").approveEach({ requests }).result).toMatchObject([
+    { status: "failed" },
+    { status: "executed" },
+  ]);
+  chain.runPieces();
+  expect([...chain.state.invoices.by("status", "payable").keys()]).toEqual(["1"]);
 });
 
 test("Approvals for which a receipt has no room are skipped, and succeed when they are sent again", () => {
