@@ -23,6 +23,7 @@ export type ChangesAnswer = AnswerOf<typeof changesSchema>;
 const collectionsSchema = z.object({
   application: z.string(),
   collections: z.array(z.string()),
+  events: z.array(z.string()).optional().describe("names of the application's events"),
   versioned: z.array(z.string()).optional().describe("the collections that keep their history, if there are any"),
   indexes: addedLater(
     z.record(z.string(), z.array(z.string())).describe("names of the indexes, where a collection has any"),

@@ -6,40 +6,49 @@ import { fromBase64Url } from "../../base/base64url.ts";
 import { ClientError } from "./errors.ts";
 import { isId, isObject, isText } from "./shape.ts";
 
-type Rule = readonly [expected: string, accepts: (value: unknown) => boolean];
+/** `convert` runs first, and may give undefined for the default. */
+type Rule = readonly [expected: string, accepts: (value: unknown) => boolean, convert?: (value: unknown) => unknown];
 
 const isFunction = (value: unknown): boolean => typeof value === "function";
 const isNumber = (value: unknown): boolean => typeof value === "number" && !Number.isNaN(value);
 const isRecord = (value: unknown): value is object => Object.prototype.toString.call(value) === "[object Object]";
 const isComparable = (value: unknown): boolean =>
-  value === null || isText(value) || typeof value === "boolean" || Number.isFinite(value);
+  value === undefined || value === null || isText(value) || typeof value === "boolean" || Number.isFinite(value);
 
-const NUMBER: Rule = ["a number", isNumber];
-/** Databases give large whole numbers as text or as bigint. */
-const NUMERIC: Rule = [
-  "a number",
-  (value) => (isComparable(value) || typeof value === "bigint" ? isNumber(Number(value)) : isNumber(value)),
-];
-const FUNCTION: Rule = ["a function", isFunction];
+/** Environment variables and databases give numbers as text or as bigint. */
+function readNumber(value: unknown): unknown {
+  if (value === "") return undefined;
+  return isText(value) || typeof value === "bigint" ? Number(value) : value;
+}
+
+const NUMBER: Rule = ["a number", isNumber, readNumber];
+/** `Number(undefined)` gives NaN, which sets no bound. */
+const BOUND: Rule = ["a number", isNumber, (value) => (Number.isNaN(value) ? undefined : readNumber(value))];
+const FUNCTION: Rule = ["a function", isFunction, (value) => value || undefined];
 const TEXT: Rule = ["a string", (value) => isText(value) && value.isWellFormed()];
 
 const CALL_RULES: Readonly<Record<string, Rule>> = {
   timeoutMs: NUMBER,
   giveUpMs: NUMBER,
-  maxBytes: NUMERIC,
-  minHeight: NUMERIC,
-  refreshMs: ["a number", (value) => Number.isNaN(value) || NUMERIC[1](value)],
-  expiresInMs: ["a whole number", (value) => Number.isInteger(value) && Math.abs(value as number) < 1e12],
+  maxBytes: BOUND,
+  minHeight: BOUND,
+  refreshMs: BOUND,
+  expiresInMs: ["a whole number", (value) => Number.isInteger(value) && Math.abs(value as number) < 1e12, readNumber],
   wait: [
     "accepted, included or irreversible",
     (value) => ["accepted", "included", "irreversible"].includes(value as string),
   ],
-  signal: ["an AbortSignal", (value) => value === null || (isObject(value) && isFunction(value["addEventListener"]))],
+  signal: ["an AbortSignal", (value) => isObject(value) && isFunction(value["addEventListener"])],
   signer: [
     "a signer, such as await newSigner()",
     (value) => isObject(value) && isId(value["publicKey"]) && isFunction(value["sign"]),
+    (value) => value || undefined,
   ],
-  platform: ["an object without undefined members", (value) => !Object.values(value ?? {}).includes(undefined)],
+  platform: [
+    "an object",
+    isObject,
+    (value) => Object.fromEntries(Object.entries(value as object).filter(([, member]) => member !== undefined)),
+  ],
   onError: FUNCTION,
   onStale: FUNCTION,
   onWarning: FUNCTION,
@@ -54,31 +63,39 @@ const STREAM_RULES: Readonly<Record<string, Rule>> = {
   ],
   topic: ["base64url", (value) => isText(value) && fromBase64Url(value) !== undefined],
   chainId: TEXT,
-  onCursor: ["a function", (value) => value === null || isFunction(value)],
+  onCursor: FUNCTION,
 };
+
+/** Names under which a start may be given by mistake. */
+const MISNAMED_START = /^(?:from|after|start|since|last)?_?(?:cursor|height|block|position|offset|eventId|at)?$/i;
 
 export function refuseArgument(name: string, expected: string): never {
   throw new ClientError("INVALID_ARGUMENT", `${name}: must be ${expected}`);
 }
 
-/** Returns the options. Those that are no object count as none, because `ids.map(app.query.get)` passes a number. */
+/**
+ * Returns the options, converted, and with undefined for null. Those that are no object count as none, because
+ * `ids.map(app.query.get)` passes a number.
+ */
 export function checkOptions<T extends object>(options: T, rules = CALL_RULES): T {
   if (!isObject(options)) return {} as T;
+  let checked: T = options;
   for (const name in options) {
-    const rule = Object.hasOwn(rules, name) ? rules[name] : undefined;
-    if (options[name] !== undefined && rule?.[1](options[name]) === false) refuseArgument(name, rule[0]);
+    const given: unknown = options[name];
+    if (given === undefined || !Object.hasOwn(rules, name)) continue;
+    const [expected, accepts, convert = () => given] = rules[name] as Rule;
+    const value = given === null ? undefined : convert(given);
+    if (value !== undefined && !accepts(value)) refuseArgument(name, expected);
+    if (value !== given) checked = { ...checked, [name]: value };
   }
-  // The platform's own functions take null for no signal.
-  return options["signal"] === null ? { ...options, signal: undefined } : options;
+  return checked;
 }
 
 /** A stream without a start begins at the newest block, so a start in the wrong place must not pass for none. */
 export function checkStreamOptions<T extends { readonly after?: unknown; readonly from?: unknown }>(options: T): T {
   const start = "{ from: height } or { after: cursor }";
   if (!isRecord(options)) refuseArgument("the options of a stream", `an object, such as ${start}`);
-  const unknown = Object.keys(options).find(
-    (name) => !(name in STREAM_RULES) && !["after", "from", "needsReceipts"].includes(name),
-  );
+  const unknown = Object.keys(options).find((name) => name !== "from" && name !== "after" && MISNAMED_START.test(name));
   if (unknown !== undefined && options.after === undefined && options.from === undefined)
     throw new ClientError("INVALID_ARGUMENT", `${unknown}: a stream has no such option; its start is ${start}`);
   return checkOptions(options, STREAM_RULES);

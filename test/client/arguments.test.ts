@@ -75,10 +75,29 @@ test.each<[string, unknown]>([
   ["app.events", { cursor: "7@abababababababab" }],
   ["app.events", { from: 1, name: ["opened", "closed"] }],
   ["app.events", { from: 1, where: { id: ["a", "b"] } }],
-  ["app.events", { from: 1, where: { id: undefined } }],
+  ["app.events", { fromHeight: 1 }],
+  ["client.status", { timeoutMs: "soon" }],
   ["client.status", { signal: new AbortController() }],
 ])("%s refuses an argument that it would ignore, or with which it would skip data: %o", async (path, wrong) => {
   const { nodes, call } = connect();
   expect(await call(path, [wrong])).toMatchObject({ code: "INVALID_ARGUMENT" });
   expect(nodes.asked).toEqual([]);
+});
+
+test.each<[string, unknown]>([
+  ["client.status", { timeoutMs: "5000" }],
+  ["client.status", { timeoutMs: null, minHeight: Number.NaN, onStale: null, signer: null }],
+  ["client.stream", { label: "mailer", giveUpMs: "5000" }],
+  ["client.submitMany", { 0: PUT, length: 1 }],
+])("%s takes an argument of another type whose meaning is plain: %o", async (path, given) => {
+  const { nodes, call } = connect();
+  await call(path, [given]);
+  expect(nodes.asked).not.toEqual([]);
+});
+
+test("A time limit that is given as text counts as its number", async () => {
+  const nodes = new VirtualNodes({ a: () => new Promise(() => undefined) });
+  const began = nodes.time.now;
+  await expect(nodes.run(nodes.client().status({ timeoutMs: "5000" as never }))).rejects.toThrow(ClientError);
+  expect(nodes.time.now - began).toBe(5_000);
 });

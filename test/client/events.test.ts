@@ -40,6 +40,7 @@ const BLOCKS = [
 function shopClient(blocks: readonly object[] = BLOCKS) {
   const nodes = new VirtualNodes({
     a: ({ path, query }) => {
+      if (path === "/v1/collections") return json({ events: ["paid", "closed"] });
       const from = Number(query.get("from"));
       const answer =
         path === "/v1/genesis"
@@ -144,3 +145,22 @@ test("An event stream fails at a block without receipts, since its events would 
   const { nodes, app } = shopClient([{ ...withEvents(1, [pay("a")]), receipts: null }]);
   await expect(nodes.run(app.events({ from: 1 }).next())).rejects.toMatchObject({ code: "RECEIPTS_MISSING" });
 });
+
+test.each<[object, number, string[]]>([
+  [{ name: "payed" }, 0, ["shop has no event payed at present; it has paid, closed"]],
+  [{ name: "paid", from: 4 }, 0, []],
+  [{ where: { notes: undefined } }, 4, ["where.notes is undefined, so only events without this field match"]],
+])(
+  "Only a filter that looks like a mistake gives a warning, and its stream goes on: %o",
+  async (filter, count, expected) => {
+    const { nodes } = shopClient();
+    const [seen, warnings, stop] = [[] as unknown[], [] as string[], new AbortController()];
+    const app = nodes.client().for<Shop>("shop", { onWarning: (each) => void warnings.push(each) });
+    const read = async () => {
+      for await (const each of app.events({ from: 1, ...filter, signal: stop.signal })) seen.push(each);
+    };
+    void nodes.time.sleep(3_000).then(() => stop.abort());
+    await expect(nodes.run(read())).rejects.toMatchObject({ code: "ABORTED" });
+    expect([seen.length, warnings]).toEqual([count, expected]);
+  },
+);
