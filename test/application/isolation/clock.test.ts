@@ -47,6 +47,15 @@ describe.each([
     expect(application.ask?.("times", 0, newState(), QUERY)).toEqual({ ok: true, value: Array(4).fill(QUERY.now) });
   });
 
+  it("A scheduled call gets the time of its block", () => {
+    const given = application.execute(encodePayload({ times: 0 }), newState(), {
+      ...BLOCK,
+      time: 99,
+      isScheduled: true,
+    });
+    expect(new TextDecoder().decode(given)).toBe(receipt(Array(4).fill(99)));
+  });
+
   it("A query that ignores the clock does not read the time, so its answer can be reused", () => {
     const context = Object.defineProperty({ ...QUERY }, "now", { get: () => expect.fail("it reads the time") });
     expect(application.ask?.("get", "a", newState(), context).ok).toBe(true);
