@@ -31,7 +31,7 @@ function withEvents(height: number, ...transactions: object[][]) {
   };
 }
 
-const BLOCKS = [
+const BLOCKS: readonly object[] = [
   withEvents(1, [pay("a"), pay("a")], [], [pay("b"), { closed: null }]),
   block(2),
   withEvents(3, [pay("a")]),
@@ -127,7 +127,9 @@ test.each([
       const [topic, from] = [query.get("topic"), Number(query.get("from"))];
       asked.push(topic);
       if (topic !== null && !knowsTopics) return failure(400, "NO_TOPICS");
-      const sentBlocks = BLOCKS.filter(({ height }) => height >= from && (topic === null || height === 1));
+      const sentBlocks = (BLOCKS as { readonly height: number }[]).filter(
+        ({ height }) => height >= from && (topic === null || height === 1),
+      );
       return streamed(sentBlocks.map((each) => sent(each as never)).join(""), "stays");
     },
   });
