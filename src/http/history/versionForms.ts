@@ -97,7 +97,11 @@ const PACK_AGAIN =
   "the chain's code cannot convert it; pack the application again with this release, and propose the file";
 
 /** Marks the values before the last upgrade that has changed the entry, or that has found it deleted. */
-function markOldForms(page: VersionPage["versions"], versions: Versions, present: number): VersionPage["versions"] {
+export function markOldForms(
+  page: VersionPage["versions"],
+  versions: Versions,
+  present: number,
+): VersionPage["versions"] {
   const last = findLastOldForm(versions, present);
   return page.map((each) => (each.number > last || each.deleted ? each : { ...each, unconverted: PACK_AGAIN }));
 }
