@@ -15,6 +15,7 @@ export const LONG_FILES = [
   "e2e/extremeData",
   "e2e/nodeReleases",
   "e2e/client/consumer",
+  "e2e/applications/invoices",
   "bench/faults",
   "e2e/guides/",
   "readers/",

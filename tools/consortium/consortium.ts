@@ -23,6 +23,10 @@ export interface ConsortiumOptions {
   readonly command?: string;
   /** The TypeScript module of an application with accounts. Default: the orders of the buyers. */
   readonly source?: string;
+  /** The file of an application in a project of its own, in place of `source`. */
+  readonly module?: string;
+  /** The file for `cairn found --initial-state`. */
+  readonly initialStateFile?: string | undefined;
   /** Whether the application is packed as trusted code. Default: false. */
   readonly isTrusted?: boolean;
   /** Time of the genesis, ms since the epoch. Default: the present. */
@@ -53,8 +57,10 @@ export class Consortium extends NetworkProcesses {
     const files = nodes.map((node) => join(node.dir, `${node.name}.member.json`));
     // Members come before the project, because within a project their keys would all go to its root.
     const { source = ORDERS_WITH_ACCOUNTS, isTrusted = false } = options;
-    await run(dir, "pack", writeProject(dir, source, checkout), "--out", PACKED, ...(isTrusted ? ["--trusted"] : []));
-    await run(dir, "found", ...files.slice(0, producers), "--name", "consortium", "--application", PACKED);
+    const module = options.module ?? writeProject(dir, source, checkout);
+    const state = options.initialStateFile === undefined ? [] : ["--initial-state", options.initialStateFile];
+    await run(dir, "pack", module, "--out", PACKED, ...(isTrusted ? ["--trusted"] : []));
+    await run(dir, "found", ...files.slice(0, producers), "--name", "consortium", "--application", PACKED, ...state);
     if (options.time !== undefined) backdateGenesis(join(dir, "genesis.json"), options.time);
     options.onFounded?.(join(dir, "genesis.json"), join(dir, PACKED));
     const consent = ["genesis.json", "--yes", ...(isTrusted ? ["--application", PACKED] : [])];
