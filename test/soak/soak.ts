@@ -63,6 +63,11 @@ const SOAKS = {
     defaults: { entries: 100_000, transactions: 20, seconds: 10, dir: "" },
     run: async (options) => (await import("./migration/migration.ts")).migrateUnderLoad(options),
   },
+  netting: {
+    about: "nets a month of invoices while more are issued and accepted, and compares the sums with its own books",
+    defaults: { entries: 20_000 },
+    run: async (options) => (await import("./netting.ts")).netInvoices(options),
+  },
   "grow-shrink": {
     about: "adds, replaces and removes producers, and restarts them",
     defaults: { engine: "raft", producers: 7, times: 1 },
@@ -198,7 +203,7 @@ async function main(): Promise<number> {
     .option("--seed <n>", "seed of the delays before kills", count)
     .option("--blocks <n>", "length of the chain at the beginning", count)
     .option("--transactions <n>", "number of transactions (client: in flight at a time; migration: a second)", count)
-    .option("--entries <n>", "number of certificates at the beginning", integer(1, 100_000_000))
+    .option("--entries <n>", "number of certificates or invoices at the beginning", integer(1, 100_000_000))
     .option(
       "--dir <dir>",
       "a stopped node, which is only read, in place of a new chain (kill-history, migration: a cache of chains)",

@@ -27,7 +27,7 @@ export interface SoakOptions {
   /** Length of the chain that is there at the beginning. */
   readonly blocks: number;
   readonly transactions: number;
-  /** Size of the collection that is migrated. */
+  /** Size of the collection that is migrated or netted. */
   readonly entries: number;
   /** Directory of a stopped node, whose chain is used in place of a new one. */
   readonly dir: string;
