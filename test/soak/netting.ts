@@ -130,7 +130,7 @@ async function compareBooks(
   const { height } = (await client.status()).irreversible;
   for await (const [key, value] of clerk.entriesAsOf("invoices", { height })) {
     if ((value.status === "netted" ? value.nettedIn : value.status) !== expected.get(key))
-      faults.push(`${key} differs from the books: ${JSON.stringify(value)}`);
+      faults.push(`${JSON.stringify(key)} differs from the books: ${JSON.stringify(value)}`);
     expected.delete(key);
   }
   if (expected.size > 0) faults.unshift(`the chain lacks ${expected.size} invoices`);
