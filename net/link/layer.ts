@@ -317,6 +317,7 @@ export class LinkLayer {
       init: this.#options.init(),
       limits: this.#limits,
       supersedes: this.#options.supersedes,
+      isBackground: this.#options.isBackground,
       gate: this.#options.gate,
       events: this.#sessionEvents,
     });

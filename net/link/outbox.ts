@@ -4,7 +4,7 @@
  */
 
 import { invariant } from "../../base/invariant.ts";
-import { HEADER_BYTES, writeHeader } from "./frame.ts";
+import { FRAME, HEADER_BYTES, writeHeader } from "./frame.ts";
 import type { FrameType } from "./frame.ts";
 
 /**
@@ -44,6 +44,11 @@ export class Outbox {
   drops = 0;
   /** Number of frames added since the waiting messages were last searched for obsolete ones. */
   #uncompared = 0;
+  /** Payloads of the background frames that wait beside the queue. They have a maximum size of their own. */
+  #background: (readonly Uint8Array[])[] = [];
+  #backgroundBytes = 0;
+  /** Value of `bytesOut` at which the last background frame has left the queue. */
+  #backgroundEnd = 0;
 
   constructor(capBytes: number, keyOf: KeyOf) {
     this.#cap = capBytes;
@@ -55,20 +60,49 @@ export class Outbox {
    * no room. The parts must not change afterwards.
    */
   add(type: FrameType, parts: readonly Uint8Array[], isData: boolean): boolean {
-    let payloadBytes = 0;
-    for (const part of parts) payloadBytes += part.length;
+    const payloadBytes = countBytes(parts);
     const size = HEADER_BYTES + payloadBytes;
     if (this.queuedBytes + size > this.#cap) this.#keepNewest();
     if (this.queuedBytes + size > this.#cap) {
       if (isData) this.drops += 1;
       return false;
     }
+    this.#append(type, parts, payloadBytes, isData);
+    return true;
+  }
+
+  /** Queues a data frame that others may overtake. Only one large frame of this kind is ever ahead of them. */
+  addBackground(parts: readonly Uint8Array[]): boolean {
+    const bytes = countBytes(parts);
+    if (bytes <= SMALL_FRAME_BYTES) return this.add(FRAME.data, parts, true);
+    if (this.#backgroundBytes + bytes > this.#cap) {
+      this.drops += 1;
+      return false;
+    }
+    this.#background.push(parts);
+    this.#backgroundBytes += bytes;
+    this.#admitBackground();
+    return true;
+  }
+
+  #admitBackground(): void {
+    if (this.queuedBytes > 0 && this.bytesOut < this.#backgroundEnd) return;
+    const parts = this.#background.shift();
+    if (parts === undefined) return;
+    const bytes = countBytes(parts);
+    this.#backgroundBytes -= bytes;
+    this.#append(FRAME.data, parts, bytes, true);
+    this.#backgroundEnd = this.bytesOut + this.queuedBytes;
+  }
+
+  #append(type: FrameType, parts: readonly Uint8Array[], payloadBytes: number, isData: boolean): void {
+    const size = HEADER_BYTES + payloadBytes;
     this.#uncompared += 1;
     this.queuedBytes += size;
     const endsPayload = isData ? payloadBytes : undefined;
     if (size <= SMALL_FRAME_BYTES) {
       this.#entries.push({ piece: inOnePiece(type, payloadBytes, parts), endsPayload, endsFrame: true });
-      return true;
+      return;
     }
     const header = new Uint8Array(HEADER_BYTES);
     writeHeader(header, type, payloadBytes);
@@ -77,7 +111,6 @@ export class Outbox {
       const last = i === pieces.length - 1;
       this.#entries.push({ piece, endsPayload: last ? endsPayload : undefined, endsFrame: last });
     });
-    return true;
   }
 
   /** Next bytes to send, at most `most` and {@link CHUNK_BYTES}; undefined if nothing waits. */
@@ -88,7 +121,12 @@ export class Outbox {
     const size = Math.min(CHUNK_BYTES, most, this.queuedBytes);
     this.queuedBytes -= size;
     this.bytesOut += size;
-    if (firstLeft >= size) return this.#take(size);
+    const chunk = firstLeft >= size ? this.#take(size) : this.#takeJoined(size);
+    this.#admitBackground();
+    return chunk;
+  }
+
+  #takeJoined(size: number): Uint8Array {
     const chunk = Buffer.allocUnsafe(size);
     for (let at = 0; at < size;) {
       const part = this.#take(size - at);
@@ -115,6 +153,8 @@ export class Outbox {
    * without it.
    */
   clear(): void {
+    this.#background = [];
+    this.#backgroundBytes = 0;
     const rest: Entry[] = [];
     if (this.#midFrame) {
       for (let i = this.#head; i < this.#entries.length; i++) {
@@ -215,6 +255,12 @@ function keyOfFrame(frame: readonly Entry[], keyOf: KeyOf): string | undefined {
   const pieces = frame.map(({ piece }) => piece);
   const whole = pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces);
   return keyOf(whole.subarray(HEADER_BYTES));
+}
+
+function countBytes(parts: readonly Uint8Array[]): number {
+  let bytes = 0;
+  for (const part of parts) bytes += part.length;
+  return bytes;
 }
 
 function inOnePiece(type: FrameType, payloadBytes: number, parts: readonly Uint8Array[]): Uint8Array {

@@ -57,6 +57,7 @@ export interface SessionOptions {
   readonly init: Init;
   readonly limits: LinkLimits;
   readonly supersedes: LinkOptions["supersedes"];
+  readonly isBackground: LinkOptions["isBackground"];
   readonly gate: Gate | undefined;
   readonly events: SessionEvents;
 }
@@ -99,6 +100,7 @@ export class Session {
   #hasPassed: boolean;
   readonly #limits: LinkLimits;
   readonly #supersedes: LinkOptions["supersedes"];
+  readonly #isBackground: LinkOptions["isBackground"];
   readonly #events: SessionEvents;
   readonly #lanes: Partial<Record<Lane, LaneState>> = {};
   readonly #pinger: Pinger;
@@ -108,7 +110,7 @@ export class Session {
   /** Time and size of the control frames that were not reported yet. */
   #work = { ms: 0, bytes: 0 };
 
-  constructor({ connection, peer, init, limits, supersedes, gate, events }: SessionOptions) {
+  constructor({ connection, peer, init, limits, supersedes, isBackground, gate, events }: SessionOptions) {
     this.connection = connection;
     this.peer = peer;
     this.direction = connection.direction;
@@ -119,6 +121,7 @@ export class Session {
     this.#hasPassed = gate === undefined;
     this.#limits = limits;
     this.#supersedes = supersedes;
+    this.#isBackground = isBackground;
     this.#events = events;
     this.#pinger = new Pinger({
       intervalMs: limits.pingIntervalMs,
@@ -220,7 +223,8 @@ export class Session {
   send(lane: Lane, parts: readonly Uint8Array[]): boolean {
     const state = this.#lanes[lane];
     if (this.phase !== "up" || state === undefined) return false;
-    if (!state.outbox.add(FRAME.data, parts, true)) return false;
+    const isBackground = parts[0] !== undefined && this.#isBackground?.(lane, parts[0]) === true;
+    if (!(isBackground ? state.outbox.addBackground(parts) : state.outbox.add(FRAME.data, parts, true))) return false;
     if (lane === "urgent") this.#pinger.spoke();
     this.#schedulePump();
     return true;

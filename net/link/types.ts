@@ -115,6 +115,8 @@ export interface LinkOptions {
    * if it replaces none.
    */
   readonly supersedes?: (lane: Lane, payload: Uint8Array) => string | undefined;
+  /** Decides by the first part of a message whether the other messages of its lane may overtake it. */
+  readonly isBackground?: (lane: Lane, start: Uint8Array) => boolean;
   readonly limits?: Partial<LinkLimits>;
   /** Random numbers in [0, 1) for delays before redialing. */
   readonly random?: () => number;

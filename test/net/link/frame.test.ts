@@ -231,3 +231,16 @@ describe("the scanner of yamux headers", () => {
     expect(scanner.fault).toBe("too many streams opened");
   });
 });
+
+test("Background frames take no room from other frames, and only one is ahead of them", () => {
+  const outbox = new Outbox(30_000, () => undefined);
+  const accepted = [1, 2, 3, 4, 5].map((salt) => outbox.addBackground([payloadOf(10_000, salt)]));
+  expect(accepted).toEqual([true, true, true, true, false]);
+  const chunks = [outbox.next(100)!];
+  expect(outbox.add(FRAME.data, [payloadOf(15_000, 6)], true)).toBe(true);
+  chunks.push(outbox.next(12_000)!);
+  outbox.add(FRAME.data, [payloadOf(10, 7)], true);
+  while (outbox.queuedBytes > 0) chunks.push(outbox.next(7_000)!);
+  expect(read(chunks).map(([salt]) => salt)).toEqual([1, 6, 2, 7, 3, 4]);
+  expect([outbox.takeDrained(), outbox.drops]).toEqual([55_010, 1]);
+});
