@@ -24,9 +24,14 @@ import {
 
 /** Time for which askers and relays wait for an answer, ms. */
 export const ANSWER_MS = 10_000;
+/** An answer that takes longer is slow, ms. */
+export const SLOW_ANSWER_MS = 2_000;
 /** Most by which the time of a request may differ from the common time, ms. */
 const REQUEST_AGE_MS = 60_000;
-/** Most open requests from one link. A member can also fill the places of unproven askers, and half are still left. */
+/**
+ * Most open requests from one link to one next hop. Whoever gets a request can replay it in its asker's name, so the requests
+ * that wait for a silent node must take no places from those that go elsewhere.
+ */
 export const OPEN_REQUESTS = { perLink: 64, perMember: 16 } as const;
 /** Number of holders whose paths and delays are remembered. */
 export const HOLDERS_KEPT = 1_024;
@@ -52,6 +57,13 @@ export interface Question {
   onAnswer(data: Uint8Array | undefined): void;
 }
 
+interface Asked {
+  readonly question: Question;
+  readonly to: PeerKey;
+  readonly path: number;
+  readonly askedAt: number;
+}
+
 /** A request of another node, which this node serves or has passed on to `to`. */
 interface Received {
   readonly from: PeerKey;
@@ -67,9 +79,10 @@ export class DocumentExchange {
   readonly #random: Random;
   /** Neighbours with the feature. */
   readonly #peers = new Set<PeerKey>();
-  readonly #asked = new Map<string, { readonly question: Question; readonly to: PeerKey; readonly path: number }>();
+  readonly #asked = new Map<string, Asked>();
   readonly #received = new Map<string, Received>();
-  readonly #paths = new RecentMap<PeerKey, number>(HOLDERS_KEPT);
+  /** The path that has last led to each holder. After a slow answer, one request tries another. */
+  readonly #paths = new RecentMap<PeerKey, { readonly path: number; readonly isSlow: boolean }>(HOLDERS_KEPT);
 
   /** @param serve gets the requests for this node whose time and signature are valid */
   constructor(core: Core, parts: ExchangeParts, serve: (query: DocumentQuery, request: string, reply: Reply) => void) {
@@ -100,19 +113,21 @@ export class DocumentExchange {
     this.#peers.add(peer);
   }
 
+  /** The requests of the peer keep their places, because their answers are still under way. */
   peerDown(peer: PeerKey): void {
     this.#peers.delete(peer);
     if (this.#core.effects.halted !== undefined) return;
-    for (const [request, { from }] of this.#received) if (from === peer) this.#received.delete(request);
     for (const [request, { to }] of [...this.#received, ...this.#asked])
       if (to === peer) this.onAnswer(peer, makeRefusal(request));
   }
 
   /** Sends a request. @returns the function that withdraws it, which the caller must call if no answer comes */
   ask(question: Question): () => void {
-    const { start, ledger, time } = this.#core;
+    const { start, ledger, now, time } = this.#core;
     const { holder } = question.query;
-    const path = question.isDetour ? this.#random.below(PATHS) : (this.#paths.get(holder) ?? 0);
+    const { path: known = 0, isSlow = false } = this.#paths.get(holder) ?? {};
+    const path = question.isDetour || isSlow ? this.#random.below(PATHS) : known;
+    if (isSlow) this.#paths.set(holder, { path: known, isSlow: false });
     // Followers have no routes, so a request goes towards a producer that may have a link to the holder.
     const [admitter] = path === 0 ? (start.findAdmitters?.(holder) ?? []) : [];
     const via = admitter ?? pick(ledger.head.setsAfter.members, path) ?? holder;
@@ -122,7 +137,7 @@ export class DocumentExchange {
     const request = toHex(digest);
     const to = this.#findHop(query, undefined, DOCUMENT_HOPS_MAX + 1);
     if (to !== undefined) {
-      this.#asked.set(request, { question, to, path });
+      this.#asked.set(request, { question, to, path, askedAt: now() });
       this.#send(to, { kind: "documentRequest", query, signature: start.sign(digest), ttl: DOCUMENT_HOPS_MAX });
     }
     return () => void this.#asked.delete(request);
@@ -134,18 +149,18 @@ export class DocumentExchange {
     if (!start.verify({ key: query.asker, digest, signature }))
       return this.#parts.peerScore.fault(from, "badSignature", "a request for a document");
     const request = toHex(digest);
-    const member = findPayer(this.#core, query.asker);
     const to = query.holder === start.self ? start.self : this.#findHop(query, from, ttl);
     const isRecent = Math.abs(time() - query.time) <= REQUEST_AGE_MS;
     const isNew = query.asker !== start.self && !this.#received.has(request);
-    if (to === undefined || !isRecent || !isNew || !this.#makeRoom(from, member))
+    const member = to !== undefined && isRecent && isNew ? this.#findPlace(from, to, query.asker) : undefined;
+    if (to === undefined || member === undefined)
       return this.#send(from, { kind: "documentAnswer", ...makeRefusal(request) });
     // A request that waits for the disk keeps its place, or reads could pile up.
     const expiresAt = to === start.self ? Number.POSITIVE_INFINITY : now() + ANSWER_MS;
     this.#received.set(request, { from, to, member, expiresAt });
     if (to !== start.self) return this.#send(to, { kind: "documentRequest", query, signature, ttl: ttl - 1 });
     this.#serve(query, request, (data, signed = EMPTY_BYTES) => {
-      if (this.#received.get(request)?.from !== from) return;
+      if (!this.#peers.has(from)) return void this.#received.delete(request);
       const { accounts } = this.#parts;
       accounts.bill(accounts.findFlow(from, "documents"), () =>
         this.onAnswer(to, { request, data, signature: signed }),
@@ -163,28 +178,34 @@ export class DocumentExchange {
     const asked = this.#asked.get(request);
     if (asked?.to !== from) return;
     this.#asked.delete(request);
-    const { question, path } = asked;
+    const { question } = asked;
     const { holder } = question.query;
     const isValid = data.length > 0 && question.isValid(answer);
-    if (isValid) this.#paths.set(holder, from === holder ? 0 : path);
+    if (isValid) this.#notePath(asked);
     // A relay cannot check what it passes back.
     else if (data.length > 0 && from === holder)
       this.#parts.peerScore.fault(from, "refusedMessage", "a wrong answer about a document");
     question.onAnswer(isValid ? data : undefined);
   }
 
-  /** Forgets expired requests. @returns whether a link may open another one for a member */
-  #makeRoom(link: PeerKey, member: string): boolean {
+  /** A slow path replaces only one that has failed, so a relay cannot keep the requests by answering late. */
+  #notePath({ question: { query, isDetour }, to, path, askedAt }: Asked): void {
+    const isSlow = this.#core.now() > askedAt + SLOW_ANSWER_MS;
+    if (isSlow && !isDetour && path !== (this.#paths.get(query.holder)?.path ?? 0)) return;
+    this.#paths.set(query.holder, { path: to === query.holder ? 0 : path, isSlow });
+  }
+
+  /** Forgets expired requests. @returns the member of the asker that has a free place between these nodes */
+  #findPlace(from: PeerKey, to: PeerKey, asker: PeerKey): string | undefined {
     const now = this.#core.now();
-    let [ofLink, ofMember] = [0, 0];
+    const taken: string[] = [];
     for (const [request, open] of this.#received) {
       if (open.expiresAt <= now) this.#received.delete(request);
-      else if (open.from === link) {
-        ofLink++;
-        if (open.member === member) ofMember++;
-      }
+      else if (open.from === from && open.to === to) taken.push(open.member);
     }
-    return ofLink < OPEN_REQUESTS.perLink && ofMember < OPEN_REQUESTS.perMember;
+    const countPlaces = (member: string): number => taken.filter((each) => each === member).length;
+    const member = findPayer(this.#core, asker, countPlaces);
+    return taken.length < OPEN_REQUESTS.perLink && countPlaces(member) < OPEN_REQUESTS.perMember ? member : undefined;
   }
 
   /** @param from undefined at the asker, which leaves the route on every path but 0 */
@@ -198,6 +219,7 @@ export class DocumentExchange {
   }
 
   #send(to: PeerKey, message: DocumentMessage): void {
+    if (!this.#peers.has(to)) return;
     const { lane, frame } = encodeGossip(message);
     this.#core.effects.add({ kind: "send", to, lane, parts: [frame] });
   }

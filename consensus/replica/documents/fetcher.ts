@@ -7,7 +7,7 @@ import { RecentMap } from "../../../base/recentMap.ts";
 import { countParts, isPiece } from "../../../chain/documents/pieces.ts";
 import { PART_BYTES } from "../../../chain/documents/records.ts";
 import { RequestTable } from "../../sync/requests.ts";
-import { ANSWER_MS, type DocumentExchange, HOLDERS_KEPT } from "./exchange.ts";
+import { ANSWER_MS, type DocumentExchange, HOLDERS_KEPT, SLOW_ANSWER_MS } from "./exchange.ts";
 import { DISK_RETRY_MS, type DocumentHolder } from "./holder.ts";
 import { type DocumentTask, FILE_OVERHEAD_BYTES, type StoredFile } from "./types.ts";
 
@@ -20,11 +20,12 @@ const ROUNDS = { atFirst: 3, whenBegun: 20, pauseMs: 1_000 } as const;
 /** The delay of a deferred file doubles with each try. All files together are tried again at a limited rate. */
 const RETRIES = { firstMs: 250, longestMs: 3_600_000, untilMissing: 5, perSecond: 20 } as const;
 /** A holder that takes longer than `afterMs` goes last for a while, and the first tries of a file do not wait for it. */
-const SLOW = { afterMs: 2_000, forMs: 60_000, skippedTries: 2 } as const;
+const SLOW = { afterMs: SLOW_ANSWER_MS, forMs: 60_000, skippedTries: 2 } as const;
 
 interface Transfer {
   readonly file: StoredFile;
   readonly tries: number;
+  readonly begunAt: number;
   /** The recipient in whose name this node asks, and the index of the file in the record. */
   readonly organisation: string;
   readonly index: number;
@@ -126,7 +127,7 @@ export class DocumentFetcher {
     const { record, organisation = "" } = this.#holder.findEntitlement(file.id) ?? {};
     const index = record?.files.findIndex(({ root }) => root === file.root) ?? -1;
     const nextPiece = file.bytes > PART_BYTES ? 0 : 1;
-    const transfer: Transfer = { file, tries, organisation, index, pieces: new Set(), nextPiece };
+    const transfer: Transfer = { file, tries, begunAt: this.#now(), organisation, index, pieces: new Set(), nextPiece };
     this.#transfers.add(transfer);
     if (index < 0) this.#defer(transfer);
     else if (!this.#hasRoom(file)) this.#defer(transfer, "overQuota");
@@ -160,7 +161,7 @@ export class DocumentFetcher {
     this.#requests.request(piece.key, piece);
   }
 
-  #listSources({ transfer: { file, index, organisation, source, tries }, round }: Piece): PeerKey[] {
+  #listSources({ transfer: { file, index, organisation, source, tries, begunAt }, round }: Piece): PeerKey[] {
     const record = this.#holder.findEntitlement(file.id)?.record;
     if (record === undefined || !this.#exchange.hasPeers) return [];
     const state = this.#holder.readState();
@@ -174,6 +175,8 @@ export class DocumentFetcher {
     const rank = (node: PeerKey): number => (isSlow(node) ? 2 : 0) + (node === source ? 0 : 1);
     const nodes = [...new Set(listed)].sort((a, b) => rank(a) - rank(b));
     if (source !== undefined) return nodes;
+    // A holder that has refused may have the file by now, and any recipient can name many silent nodes.
+    if (tries < SLOW.skippedTries && this.#now() > begunAt + SLOW.afterMs) return [];
     // The further rounds of a file that has not begun only try other paths.
     return nodes.filter(
       (node) => (round === 0 || !this.#exchange.isNeighbour(node)) && (tries >= SLOW.skippedTries || !isSlow(node)),

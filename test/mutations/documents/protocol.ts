@@ -73,5 +73,23 @@ export const DOCUMENT_PROTOCOL: readonly MutationSpec[] = [
     find: "this.#holder.holdsFor.includes(file.payer)",
     replace: "true",
   },
+  {
+    ...EXCHANGE,
+    name: "requests for a silent node take the places of all others",
+    find: " && open.to === to",
+    replace: "",
+  },
+  {
+    ...EXCHANGE,
+    name: "a slow path to a holder is kept",
+    find: "question.isDetour || isSlow",
+    replace: "question.isDetour",
+  },
+  {
+    ...FETCHER,
+    name: "the first try of a file waits for every silent node",
+    find: "this.#now() > begunAt + SLOW.afterMs",
+    replace: "false",
+  },
   { ...HOLDER, name: "a node confirms a copy without the body", find: "isHeld(0) && ", replace: "" },
 ];

@@ -1,6 +1,6 @@
 /** Private documents in whole replicas. Nodes 0 to 3 hold for north, south, east and west, and node 4 for north. */
 import { expect, test } from "vitest";
-import { PART_BYTES } from "../../../../chain/documents/records.ts";
+import { NODES_MAX, PART_BYTES } from "../../../../chain/documents/records.ts";
 import { OPEN_REQUESTS } from "../../../../consensus/replica/documents/exchange.ts";
 import { encodeGossip } from "../../../../consensus/replica/gossip/messages.ts";
 import { readDocumentFrame } from "../../../../tools/sim/documents/oracle.ts";
@@ -238,4 +238,62 @@ test("Requests beyond the work account wait, but pause no lane and throttle no m
   cluster.until("requests wait", () => cluster.node(0).replica.sizes.backlogBytes > 0, 1_000);
   expect(cluster.status(0).peerWork.filter(({ isThrottled }) => isThrottled)).toEqual([]);
   expect(kinds).not.toContain("pauseLane");
+});
+
+test("A member that replays the requests which it gets takes no places from their asker", () => {
+  const { cluster, parties, attach, listStates } = open({ followers: 1, wired: linking("01 02 03 13 23 14") });
+  const [asker, stranger] = [cluster.node(4), cluster.node(3)];
+  const captured = [];
+  asker.say = (...sent) => void captured.push(sent);
+  for (let i = 0; i < OPEN_REQUESTS.perMember; i++)
+    parties.request(asker, 1, { id: "", organisation: "", holder: stranger.key });
+  delete asker.say;
+  tamper(cluster, 3, () => []);
+  for (const [to, lane, parts] of captured) stranger.say(to, lane, parts);
+  cluster.advance(500);
+  expect(cluster.status(0).sizes.documentRequests).toBe(OPEN_REQUESTS.perMember);
+  const id = attach([]);
+  cluster.advance(3_000);
+  expect(listStates(4, id)).toEqual(["held", "held"]);
+});
+
+test("A new link gives a member no further places at a relay", () => {
+  const { cluster, parties } = open({ wired: linking("01 12 13") });
+  let passedOn = 0;
+  tamper(cluster, 3, () => (passedOn++, []));
+  for (let links = 0; links < 2; links++) {
+    for (let i = 0; i < OPEN_REQUESTS.perMember; i++)
+      parties.request(cluster.node(2), 1, { id: "", organisation: "", holder: cluster.node(3).key });
+    cluster.advance(500);
+    cluster.simulation.restart(2);
+    cluster.advance(2_000);
+  }
+  expect(passedOn).toBe(OPEN_REQUESTS.perMember);
+});
+
+test("A document passes a relay that holds back each piece almost until the timeout", () => {
+  for (const relay of [1, 3]) {
+    const { cluster, attach, listStates } = open({ wired: linking("01 12 23 30") });
+    const { queue } = cluster.simulation;
+    tamper(cluster, relay, (sent) => {
+      if (!(sent.data?.length > 0)) return [sent];
+      queue.schedule(queue.now + 9e6, () => cluster.node(relay).say(2, "bulk", [encodeGossip(sent).frame]));
+      return [];
+    });
+    const ids = Array.from({ length: 10 }, () => attach(["east"]));
+    cluster.until("all are held", () => ids.every((id) => listStates(2, id).join() === "held,held"), 45_000);
+  }
+});
+
+test("A recipient that names silent nodes does not hold up the sender's documents for others", () => {
+  const { cluster, attach, commit, listStates } = open();
+  const invented = Array.from({ length: NODES_MAX }, (_, at) => `${at + 1}`.repeat(64));
+  commit((edit) => edit.setNodes("west", invented));
+  tamper(cluster, 3, () => []);
+  // The sender's node refuses a request that comes before it has applied the block.
+  let refusals = 2;
+  tamper(cluster, 0, (sent) => [sent.data?.length > 0 && refusals-- > 0 ? { ...sent, data: new Uint8Array() } : sent]);
+  attach(["south", "west"]);
+  const id = attach(["south"]);
+  cluster.until("the other document is held", () => listStates(1, id).join() === "held,held", 15_000);
 });
