@@ -70,7 +70,7 @@ async function copyChanges(
   saved: SavedDocuments,
 ): Promise<void> {
   const copyFile = async (file: DocumentFile): Promise<void> => {
-    if ((await files.verify(file)) !== undefined) return;
+    if (files.hasTombstone(file.id) || (await files.verify(file)) !== undefined) return;
     const path = files.locate(file);
     const isRepair = existsSync(path);
     if (!(await files.copy(file, source.read(file))))
@@ -88,6 +88,7 @@ async function copyChanges(
     for (const entry of page.entries) {
       if ("erased" in entry) {
         if (await files.erase(entry.id)) saved.erased++;
+        await files.writeTombstone(entry.id);
         failures.delete(entry.id);
       } else if (failures.size >= FAILURES_MAX) hasSkipped = true;
       else await copyFile(entry).catch((error: unknown) => failures.set(entry.id, `${entry.id}: ${messageOf(error)}`));

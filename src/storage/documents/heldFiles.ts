@@ -39,9 +39,9 @@ export class HeldFiles {
     return join(this.#locateDocument(id), root);
   }
 
-  #locateDocument(id: string): string {
+  #locateDocument(id: string, kind: "held" | "erased" = "held"): string {
     if (!isDocumentId(id)) throw new Error("a document has a malformed id");
-    return join(this.folder, "held", id.slice(-2), id);
+    return join(this.folder, kind, id.slice(-2), id);
   }
 
   /** Lists the organisations whose documents can be here, and whose erasures must therefore be followed. */
@@ -132,6 +132,17 @@ export class HeldFiles {
     const list = await this.verify(file);
     await (list === undefined ? rename(path, path + DAMAGED_SUFFIX).catch(ignoreLost) : sealFile(file, path, list));
     return list !== undefined;
+  }
+
+  /** Marks a document as erased in a backup, because a later run may read a holder that still has it. */
+  async writeTombstone(id: string): Promise<void> {
+    const path = this.#locateDocument(id, "erased");
+    await mkdir(dirname(path), NEW_FOLDER);
+    await writeFile(path, "", { mode: MODES.ownerOnly });
+  }
+
+  hasTombstone(id: string): boolean {
+    return existsSync(this.#locateDocument(id, "erased"));
   }
 
   /** Deletes all files of a document. @returns whether there were any */

@@ -79,3 +79,13 @@ test("A check finds a damaged file of the backup, a restore leaves it out, and a
   expect(await checkDocuments(folder, restored, () => undefined)).toMatchObject({ files: 1, damaged: [] });
   expect(findCopies(restored, sample)).toEqual([sample.path]);
 });
+
+test("A holder that lacks an erasure does not bring the document back into a backup", async () => {
+  const { dir, folder, store, sample } = await makeBackup();
+  const behind = makeFolder();
+  await hold(openStore(behind), sample);
+  await apply(store, [], [sample]);
+  expect(await backUp(dir, folder)).toMatchObject({ erased: 1 });
+  await backUp(behind, folder);
+  expect(findCopies(folder, sample)).toEqual([]);
+});
