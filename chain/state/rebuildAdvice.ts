@@ -3,7 +3,7 @@
 /** Newest rules under which release 0.2.0 could commit a wrong state hash. No release can replay a chain past such a block. */
 const WRONG_HASH_RULES = 4;
 
-const GUIDE = '"Check for a wrong state hash" in docs/guides/upgrade.md';
+const GUIDE = '"Check for a wrong state hash" in docs/reference/compatibility.md';
 
 /**
  * Advises a rebuild of state.db, with a check before it if the chain may have a wrong state hash.

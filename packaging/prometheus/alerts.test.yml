@@ -60,7 +60,7 @@ tests:
           - exp_labels: { instance: c, severity: warning }
             exp_annotations:
               summary: Producer c runs, but does not vote
-              action: Its vote record may be lost. See "A lost vote record" in producers.md.
+              action: Its vote record may be lost. See "A lost vote record" in recovery.md.
   - interval: 30s
     input_series:
       - { series: 'cairn_consensus_proposals_awaiting{instance="a"}', values: "1x20" }

@@ -40,7 +40,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Producer {{ $labels.instance }} runs, but does not vote"
-          action: Its vote record may be lost. See "A lost vote record" in producers.md.
+          action: Its vote record may be lost. See "A lost vote record" in recovery.md.
 
       - alert: CairnProducerFaulty
         expr: max by (about) (cairn_problem{code=~"PRODUCER_SILENT|PRODUCER_LIED|PRODUCER_NOT_VOTING"}) == 1

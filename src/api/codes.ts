@@ -204,8 +204,7 @@ const STALLS: Meanings<Stall["code"]> = {
 const ABSTENTIONS: Meanings<Abstention["code"]> = {
   AWAITS_QUORUM: "After a start, a BFT producer waits until a quorum has answered.",
   AWAITS_BLOCK: "The producer waits for blocks for which it has voted.",
-  RECORD_LOST:
-    "The [vote record](../guides/producers.md#a-lost-vote-record) is missing, damaged or from an old backup.",
+  RECORD_LOST: "The [vote record](../guides/recovery.md#a-lost-vote-record) is missing, damaged or from an old backup.",
   AWAITS_PRODUCERS: "After a confirmed loss of its vote record, the producer waits until all others have answered.",
   AWAITS_VIEW: "The producer waits for a view in which it cannot have voted before.",
 };

@@ -117,7 +117,7 @@ const LOST_RECORD: Finding = {
   check: "vote record",
   severity: "warning",
   message: "the vote record is lost or damaged, so this producer will follow without voting",
-  action: 'See "A lost vote record" in producers.md: cairn producers confirm-lost-record --help.',
+  action: 'See "A lost vote record" in recovery.md: cairn producers confirm-lost-record --help.',
 };
 
 /** Does another process use the directory? Undefined: nobody does, and it can be written. */

@@ -17,7 +17,7 @@ export function outdatedPeer({ name, features }: Pick<Init, "name" | "features">
   if (versionsOfFeatures(features).rules >= rules) return undefined;
   return (
     `"${name}" runs release ${before}, and the other node links only with ${release} and later: install ${release} or ` +
-    `later on "${name}" and restart it, which keeps its data (docs/guides/upgrade.md, "Upgrade from 0.2.0")`
+    `later on "${name}" and restart it, which keeps its data (docs/reference/compatibility.md, "Upgrade from 0.2.0")`
   );
 }
 

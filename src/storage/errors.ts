@@ -16,7 +16,7 @@ export type FileKind = "chain" | "derived" | "lock";
 
 const RESTORE =
   "stop the node and keep the file for analysis. A follower starts again from an empty directory, or from a backup " +
-  '(docs/guides/backup.md); a producer never from a backup, its vote record is in this file: docs/guides/producers.md, "A lost disk"';
+  '(docs/guides/backup.md); a producer never from a backup, its vote record is in this file: docs/guides/recovery.md, "A lost disk"';
 
 export function whatToDo(kind: FileKind, file: string): string {
   switch (kind) {

@@ -132,9 +132,8 @@ function filesIn(folder: string): readonly string[] {
   return names.filter((name) => !name.includes("node_modules")).map((name) => posix.join(folder, name));
 }
 
-const allPages = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", ...filesIn("docs")].filter((file) =>
-  file.endsWith(".md"),
-);
+const TOP_PAGES = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"];
+const allPages = [...TOP_PAGES, ...filesIn("docs")].filter((file) => file.endsWith(".md"));
 const pages = allPages.filter((file) => !GENERATED.test(file));
 
 test.each(pages)("%s", (file) => {

@@ -16,7 +16,9 @@ const read = (file: string): string => readFileSync(join(REPOSITORY, file), "utf
 const PAGES = [
   "README.md",
   "CONTRIBUTING.md",
-  "docs/reference/http.md",
+  ...globSync("docs/reference/{backups,compatibility,directory,governance,http,migrations,readers,trusted-code}.md", {
+    cwd: REPOSITORY,
+  }),
   ...globSync("docs/{.,guides,design}/*.md", { cwd: REPOSITORY }),
 ].map((file) => ({ file, text: read(file) }));
 

@@ -36,7 +36,7 @@ Do it only if
   - all operators have agreed, and it is done only once: each run creates a different chain;
   - nobody needs the transactions that only the lost producers had.
 
-Without --confirm the command prints what it found, and changes nothing. docs/guides/producers.md, "A lost majority", has every step.
+Without --confirm the command prints what it found, and changes nothing. docs/guides/recovery.md, "A lost majority", has every step.
 
 Example, for five producers of which node0, node1 and node2 are lost:
   cairn recover node3 --lost node0 --lost node1 --lost node2 \\

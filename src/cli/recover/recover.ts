@@ -107,7 +107,7 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
   print(`\nmade ${join(out, "genesis.json")} and ${join(out, FIRST_STATE_FILE)}: chain ${chainId}`);
   if (begins > Date.now())
     print(`it accepts transactions from ${timeText(begins)} on, when all transactions of the old chain have expired`);
-  print(`next: a directory for each node, made with cairn join (docs/guides/producers.md, "A lost majority")`);
+  print(`next: a directory for each node, made with cairn join (docs/guides/recovery.md, "A lost majority")`);
   return EXIT.ok;
 }
 

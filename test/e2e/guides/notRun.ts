@@ -43,7 +43,7 @@ export const NOT_RUN: readonly NotRun[] = [
     coveredBy: "test/cli/keys/signers.test.ts",
   },
   {
-    guide: "producers",
+    guide: "recovery",
     commands: ["cairn audit verify "],
     reason: "An honest cluster has no evidence.",
     coveredBy: "test/inspect/evidence.test.ts",

@@ -16,6 +16,7 @@ const follower = new Guide("follower", terminal);
 const monitoring = new Guide("monitoring", terminal);
 const operate = new Guide("operate", terminal);
 const backup = new Guide("backup", terminal);
+const recovery = new Guide("recovery", terminal);
 const inspect = new Guide("inspect", terminal)
   .learn("TRANSACTION", /^\d+ +([0-9a-f]{12}) .*invoice\/117/m)
   .learn("HEIGHT", /irreversible at height (\d+)/)
@@ -130,7 +131,7 @@ test("A fourth producer joins, and the chain changes to BFT", async () => {
   expect(await producers.follow("Approve with an offline key")).toContain("under bft");
   await settled([...PRODUCER_PORTS, 26631]);
   expect(await producers.follow("Change limits, names and addresses")).toContain("the new terms are in force");
-  await producers.follow("A Byzantine producer");
+  await recovery.follow("A Byzantine producer");
 });
 
 test("A producer changes its key while it runs, and again after a theft", async () => {
@@ -144,18 +145,18 @@ test("A producer changes its key while it runs, and again after a theft", async 
 });
 
 test("A producer votes again after the loss of its disk", async () => {
-  await producers.follow("A lost disk", 1);
+  await recovery.follow("A lost disk", 1);
   await terminal.stop("start net/node2", "SIGKILL");
   await terminal.type("rm -r net/node2");
-  await producers.follow("A lost disk");
+  await recovery.follow("A lost disk");
   await terminal.stop("start node2");
-  expect(await producers.follow("A lost vote record")).toContain("node2: votes");
+  expect(await recovery.follow("A lost vote record")).toContain("node2: votes");
 });
 
 test("A new chain continues after the loss of a majority, and another one from the backup", async () => {
   for (const node of ["net/node0", "net/node1", "node2"]) await terminal.stop(`start ${node}`, "SIGKILL");
   await terminal.stop("start net/node3");
-  await producers.follow("A lost majority");
+  await recovery.follow("A lost majority");
   expect(await valueAt(26631, "invoice/117")).toContain("paid");
   await terminal.stop("start new3");
   await backup.follow("Recover a chain from a backup");

@@ -1,4 +1,4 @@
-/** docs/guides/operate.md says which files of a stopped node may be deleted. That holds with all settings of its storage. */
+/** docs/reference/directory.md says which files of a stopped node may be deleted. That holds with all settings of its storage. */
 import { cpSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";

@@ -110,7 +110,7 @@ test("A peer of 0.2.0 is refused and told how to upgrade, although it has the ru
   const old = await peerWith(1, "old", ["rules/4", "application/9", "reports/1"]);
   const previous = await peerWith(2, "previous", ["rules/5", "application/9"]);
   for (const { links } of [old, previous]) links.setTarget(address);
-  const detail = expect.stringMatching(/^"old" runs release 0\.2\.0.*install 0\.3\.0 or later.*upgrade\.md.*\)$/);
+  const detail = expect.stringMatching(/^"old" runs release 0\.2\.0.*install 0\.3\.0 or later.*compatibility\.md.*\)$/);
   const refusal = { reason: "wrongVersion", detail };
   await expect.poll(() => old.links.refusals(), { timeout: 20_000 }).toMatchObject([{ ...refusal, by: "peer" }]);
   expect(producer.refusedLinks().find(({ name }) => name === "old")).toMatchObject({ ...refusal, by: "us" });

@@ -499,7 +499,7 @@ describe("a BFT producer with a new record, and Byzantine producers that were re
 });
 
 // A producer whose lost record was confirmed waits until all others have told their views [S13]. One of them is dead
-// and is removed, as docs/guides/producers.md says.
+// and is removed, as docs/guides/recovery.md says.
 
 it("A producer with a new record does not vote in views that it was told, even when no other node has to answer any more", () => {
   const cluster = Cluster.open(7, { changes: "proposed" });
@@ -538,7 +538,7 @@ it("A producer with a new record does not vote in views that it was told, even w
   expect(cluster.status(voter).engine.status).toBe("recovering");
   // The messages of the voter are lost for a while, so that the others do not hear of the later view from it.
   cluster.intercept(voter, (lane, parts) => (lane === "urgent" ? [] : [parts]));
-  // The dead producer is removed, as docs/guides/producers.md says.
+  // The dead producer is removed, as docs/guides/recovery.md says.
   const set = [0, 1, 2, 3, 4, 5, 6].filter((each) => each !== dead);
   cluster.propose(cluster.leader, set);
   for (let ms = 0; ms < 10_000 && cluster.status(voter).engine.status === "recovering"; ms++) cluster.advance(1);
