@@ -170,7 +170,7 @@ function callsOf(
     describe: (_, [version]) => stringify(application.describe(version)),
     initialize: (input, [version]) => {
       application.initialize((parse(input) as { initialState: unknown }).initialState, state, version);
-      return "";
+      return isGenesisTimeRead ? "clock" : "";
     },
     migrate: (_, facts) =>
       String(
@@ -209,7 +209,11 @@ function readTime(kind: string, facts: Facts): number {
   }
 }
 
+/** The node then repeats the call at another time (`../isolation/genesisClock.ts`). */
+let isGenesisTimeRead = false;
+
 function readGenesisTime(): number {
+  isGenesisTimeRead = true;
   return isOwnFrame(listCallers()[0])
     ? refuseCall("no time is known while the initial state is written; put one into that state")
     : 0;

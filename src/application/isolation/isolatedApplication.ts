@@ -19,6 +19,7 @@ import { guardEarlierFile } from "../upgrading/earlierFiles.ts";
 import { hostOf, type Reach } from "./border.ts";
 import type { CallMemo, Meter } from "./callMemo.ts";
 import { loadProgram } from "./deepLoading.ts";
+import { initializeTimeless } from "./genesisClock.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { cacheResult, type IsolatedCode, machineOf } from "./loadMachine.ts";
 import type { Host, Machine } from "./machine.ts";
@@ -188,7 +189,10 @@ class Isolated implements Isolate {
       usedSteps: () => this.#usedSteps,
       initialize: (initialState, state, inForce) => {
         const input = JSON.stringify({ initialState });
-        this.#call("initialize", input, [inForce], { read: state, write: state }, LOAD_STEPS_MAX);
+        initializeTimeless(state, (traced, time) => {
+          const facts = time === undefined ? [inForce] : [inForce, null, 0, time];
+          return this.#call("initialize", input, facts, { read: traced, write: traced }, LOAD_STEPS_MAX) === "clock";
+        });
       },
       prepare: (state, inForce, rules, place) =>
         this.#prepare(

@@ -22,7 +22,7 @@ const folder = write(scratchDirectory(), {
     const stamped = { "~standard": { validate: () => ({ value: (first ??= Date.now()) }) } };
     const times = () => [Date.now(), +new Date(), ...read()];
     export default application("odd", { rows: collection(), years: collection().index("year", ({ year }) => parse(year)) })
-      .genesis(any, (year, { rows }) => rows.set("a", year ? parse(year) : Date.now()))
+      .genesis(any, (year, { rows }) => rows.set("a", year ? (rows.get("a") ?? 0) + parse(year.given) : Date.now()))
       .operation("times", any, times).query("times", any, times).query("get", any, (key, { rows }) => rows.get(key))
       .operation("plan", future, () => {}).operation("stamp", stamped, (time) => time)
       .operation("index", any, (row, { years }) => (years.set("a", row), Date.now()))
@@ -85,9 +85,15 @@ describe.each([
   });
 
   it("In the genesis, only packages may read the clock", () => {
-    application.initialize(2020, newState(), 1);
+    const state = newState();
+    application.initialize({ given: 2020 }, state, 1);
+    expect(application.ask?.("get", "a", state, QUERY)).toEqual({ ok: true, value: 2020 });
     expect(() => application.initialize(null, newState(), 1)).toThrow(/no time|differs among nodes/);
   });
+});
+
+it("An isolated genesis fails if it depends on the time that a package reads", () => {
+  expect(() => isolated.initialize({}, newState(), 1)).toThrow("the initial state depends on the clock");
 });
 
 it.each([4, 6])("Trusted code has no clock under version %i of the rules", (rules) => {

@@ -1,0 +1,50 @@
+/**
+ * The initial state is written without a time, but packages may read the clock without needing it. If one has, the call
+ * runs again at another time, on the recorded answers of the state, and must read and write the same.
+ */
+import { createHash } from "node:crypto";
+import type { StateAccess } from "../../../chain/execution/application.ts";
+import { NodeFault } from "../../../chain/nodeFault.ts";
+import { OTHER_TIME } from "../running/timeless.ts";
+import { Stopped } from "./stops.ts";
+
+/** @param initialize returns whether it has read the clock */
+export function initializeTimeless(
+  state: StateAccess,
+  initialize: (state: StateAccess, time?: number) => boolean,
+): void {
+  const answers: unknown[] = [];
+  const first = traceState(state, (ask) => (answers[answers.length] = ask()));
+  if (!initialize(first.state)) return;
+  let at = 0;
+  const second = traceState(state, () => answers[at++]);
+  try {
+    initialize(second.state, OTHER_TIME);
+    if (first.digest() === second.digest()) return;
+  } catch (error) {
+    if (error instanceof NodeFault) throw error;
+  }
+  const why = "the initial state depends on the clock, which a package reads; put a time into initialState";
+  throw new Stopped("NOT_DETERMINISTIC", why);
+}
+
+function traceState(
+  state: StateAccess,
+  answer: (ask: () => unknown) => unknown,
+): { readonly state: StateAccess; readonly digest: () => string } {
+  const hash = createHash("sha256");
+  const trace = <T>(question: readonly unknown[], ask: () => T, value?: Uint8Array): T => {
+    hash.update(JSON.stringify(question));
+    if (value !== undefined) hash.update(value);
+    return answer(ask) as T;
+  };
+  return {
+    state: {
+      get: (key) => trace(["get", key], () => state.get(key)),
+      range: (...range) => trace(["range", range], () => state.range(...range)),
+      put: (key, value) => trace(["put", key, value.length], () => state.put(key, value), value),
+      delete: (key) => trace(["delete", key], () => state.delete(key)),
+    },
+    digest: () => hash.digest("hex"),
+  };
+}
