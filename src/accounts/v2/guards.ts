@@ -279,7 +279,8 @@ function join({ id, request }: Numbered, signer: Signer, state: State, context: 
   if (isWanted(signer, parties, approvals))
     return runWithApprovals(id, request, [...approvals, signer], state, context);
   const missing = request.needed - countApprovals(parties, approvals);
-  state.approvalGiven({ request: id, operation: request.operation, account: signer.name, missing });
+  // Clients learn from this event that the operation has not run. It names nobody, because nobody has approved.
+  state.approvalGiven({ request: id, operation: request.operation, account: "", missing });
   return { status: "waiting", request: id, approvedBy: approvals.map(({ name }) => name), missing };
 }
 

@@ -19,6 +19,8 @@ interface Writer {
   readonly encodedId: string;
   /** Encoded numbers of its versions, by the keys of their counts. */
   readonly numbers: Map<string, string>;
+  /** Whether a request for approval has written one of them. */
+  hasConsent?: true;
 }
 
 export class Recorder {
@@ -76,7 +78,8 @@ export class Recorder {
   }
 
   /**
-   * Adds a version. A transaction leaves one version of an entry, so it replaces its own.
+   * Adds a version. A transaction leaves one version of an entry, so it replaces its own, but never that of another
+   * request, which names the approvers of that change.
    * @param key the encoded key
    * @param value undefined for a deletion
    */
@@ -84,6 +87,8 @@ export class Recorder {
     const writer = (this.#writer ??= this.#findWriter());
     const countKey = prefixes.counts + key;
     let number = writer?.numbers.get(countKey);
+    if (number !== undefined && writer?.hasConsent) number = this.#findReplaceable(state, prefixes, key);
+    if (this.#consent && writer) writer.hasConsent = true;
     if (number === undefined) {
       const count = numberAt(state, countKey) + 1;
       state.put(countKey, written.utf8(`${count}`));
@@ -96,6 +101,14 @@ export class Recorder {
     const facts = (this.#facts ??= this.#stringifyFacts());
     const version = value === undefined ? `${facts},"deleted":true}` : `${facts},"value":${fromUtf8(value)}}`;
     state.put(prefixes.versions + key + number, written.utf8(version));
+  }
+
+  /** Finds the number of the last version, unless another request has written it. Only the state is right after a rollback. */
+  #findReplaceable(state: StateAccess, prefixes: HistoryPrefixes, key: string): string | undefined {
+    const number = encodeKey(numberAt(state, prefixes.counts + key));
+    const stored = state.get(prefixes.versions + key + number) as Uint8Array;
+    const { request } = JSON.parse(fromUtf8(stored) as string) as Version;
+    return request === undefined || request === this.#consent?.request ? number : undefined;
   }
 
   #findWriter(): Writer | undefined {

@@ -50,8 +50,23 @@ test("One signature approves a hundred requests, and those that fail leave no en
   expect(chain.state.invoices.by("status", "accepted").count()).toBe(96);
   expect(chain.scheduled).toHaveLength(96);
   expect([...chain.state.invoices.history("0")]).toEqual([]);
-  expect([...chain.state.invoices.history("last")]).toMatchObject([{ number: 1, value: "99" }]);
+  const versions = [...chain.state.invoices.history("last")].sort((a, b) => a.number - b.number);
+  expect(versions).toMatchObject(
+    result.filter(({ status }) => status === "executed").map(({ request }, at) => ({ number: at + 1, request })),
+  );
   expect(new Set(listInbox(chain))).toEqual(new Set([requests[0], requests[50]]));
+});
+
+test("Each request of a transaction leaves a version with its approvers, which no later operation replaces", () => {
+  const chain = begin();
+  const requests = ["ann", "eve"].map((id) => chain.as(id).accept({ id }).result.request);
+  chain.submit([{ approveEach: { requests } }, { dispute: { id: "last" } }], "bob");
+  const versions = [...chain.state.invoices.history("last")].sort((a, b) => a.number - b.number);
+  expect(versions.map((each) => [each.value, each.approvedBy])).toEqual([
+    ["ann", ["north/ann", "north/bob"]],
+    ["eve", ["north/eve", "north/bob"]],
+    ["disputed", undefined],
+  ]);
 });
 
 test("A failed approval during a migration does not keep the later ones out of a changed index", () => {
@@ -108,7 +123,10 @@ test("Equal calls of one organisation meet in one request, in which each account
   });
   const vote = (name: string) => chain.as(name).vote({ id: "v" }).result.request;
   const first = vote("ann");
-  expect(vote("bob")).toBe(first);
+  expect(chain.as("bob").vote({ id: "v" })).toMatchObject({
+    result: { request: first },
+    events: [{ approvalGiven: { account: "", missing: 1 } }],
+  });
   expect(vote("south1")).not.toBe(first);
   chain.time += WEEK_MS;
   expect(vote("bob")).not.toBe(first);
