@@ -1,8 +1,11 @@
 /** Packing keeps what a package does, or says why it cannot. */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { findIsolate, isolatedApplication } from "../../../src/application/isolation/isolatedApplication.ts";
 import { packIsolated } from "../../../src/application/packing/packIsolated.ts";
+import { newGenesis } from "../../../src/directory/newGenesis.ts";
+import { draftOf } from "../../../src/governance/draft.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
 import { write } from "../sandbox/written.ts";
@@ -45,7 +48,7 @@ it("Modules run in the order of their imports and in their own mode, and may rea
   expect(packed.loadsDeeply).toBeUndefined();
 });
 
-it("Only a file of format 3 has the deeper stack, and only while it loads", () => {
+it("Only a file of format 3 has the deeper stack, only while it loads, and only from version 7 of the rules on", () => {
   const packed = mustPack(
     `import { walk } from "odd/walk.js"; const down = (n) => n && down(n - 1) + 1, size = walk(300) + down(2000);`,
     "return size",
@@ -58,6 +61,21 @@ it("Only a file of format 3 has the deeper stack, and only while it loads", () =
   expect(outcomeOf(application, { run: 1 })).toMatch(/^TOO_DEEP/);
   expect(findIsolate(application)?.code.loadsDeeply).toBe(true);
   expect(isolatedApplication({ ...packed, code: "other", loadsDeeply: undefined }).unfit).toContain("too many");
+
+  const file = join(dir, "deep.cairn");
+  writeFileSync(file, packed.bytes);
+  expect(newGenesis({ application: { module: file, packed }, rules: 6 } as never)).toMatchObject({
+    error: { path: "rules", message: expect.stringContaining("needs version 7") },
+  });
+  const propose = (rules: number) => {
+    const now = {
+      producers: [{ key: "a".repeat(64), name: "a", address: "127.0.0.1:1" }],
+      versions: { rules, application: 1 },
+    };
+    return draftOf({ now } as never, { application: file }, 0);
+  };
+  expect(() => propose(6)).toThrow("from version 7 on");
+  expect(propose(7).code).toBe(packed.code);
 });
 
 it.each([
