@@ -97,6 +97,20 @@ test("Two administrators name an organisation's nodes", () => {
   expect(chain.state.documentNodes.get("north")).toEqual({ nodes });
 });
 
+test("Naming nodes takes the adminApprovals of accounts, also when a later version changes them", () => {
+  const admins = { a: keyOf("a"), b: keyOf("b"), c: keyOf("c") };
+  const initialState = { organisations: { north: { title: "North", admins } } };
+  const first = application("letters", {})
+    .use(accounts({ adminApprovals: 1 }))
+    .use(documents());
+  const raise = () => first.nextVersion().use(accounts({ adminApprovals: 3 }));
+  for (const second of [raise(), raise().use(documents())]) {
+    const chain = testChain(first, { initialState, trusted: true });
+    expect(chain.as("a").setDocumentNodes({ nodes: [] }).result).toMatchObject({ missing: 0 });
+    expect(chain.upgrade(second).as("a").setDocumentNodes({ nodes: [] }).result).toMatchObject({ missing: 2 });
+  }
+});
+
 test("Documents need accounts", () => {
   expect(() => application("bare", {}).use(documents())).toThrow("put .use(accounts())");
 });

@@ -2,18 +2,13 @@
 import { type DocumentGrant, type DocumentRecord, NODES_MAX } from "../../../chain/documents/records.ts";
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { object } from "../v1/shapes.ts";
-import { allow, type Approval, guardOf } from "../v2/guards.ts";
-import { APPROVALS_MAX, requireCount } from "../v2/parties.ts";
+import { findAdminGuard } from "../v2/adminGuard.ts";
+import { allow, type Approval } from "../v2/guards.ts";
 import { type AccountParts, ADMIN } from "../v2/state.ts";
 import { type DocumentFailure, type DocumentParts, FAILURES, PARTS, shareDocument } from "./changes.ts";
 import { distinctList, documentId, grantShape, hex } from "./shapes.ts";
 
 const GRANTS_MAX = 50;
-
-export interface DocumentsOptions {
-  /** Number of administrators who approve `setDocumentNodes`. Give the same as to `accounts`. Default: 2. */
-  readonly adminApprovals?: number;
-}
 
 type Operations = {
   readonly setDocumentNodes: { readonly input: { nodes: readonly string[] }; readonly result: Approval };
@@ -56,27 +51,22 @@ export type AddsDocuments = <
  *     attachDocument(state, file, { by: caller.organisation, about: "letter" });
  *   });
  */
-export function documents({ adminApprovals = 2 }: DocumentsOptions = {}): AddsDocuments {
-  requireCount("documents: adminApprovals", adminApprovals, APPROVALS_MAX);
-  const byAdmins = guardOf<{ nodes: readonly string[] }>({
-    roles: [ADMIN],
-    isAdministration: true,
-    demand: () => ({ parties: [{ role: ADMIN, count: adminApprovals }] }),
-  });
+export function documents(): AddsDocuments {
   const extend = (application: DefinedApplication<AccountParts, {}, {}>): unknown => {
-    if (!("organisationChanges" in application.lineage.parts))
+    const byAdmins = findAdminGuard(application);
+    if (byAdmins === undefined || !("organisationChanges" in application.lineage.parts))
       throw new TypeError("documents: put .use(accounts()) of cairn-ledger/accounts/v2 before .use(documents())");
-    return application
-      .parts(PARTS)
-      .failures(...FAILURES)
-      .operation(
+    const extended = application.parts(PARTS).failures(...FAILURES);
+    if (!Object.is(extended.findOperation("setDocumentNodes")?.guard, byAdmins))
+      extended.operation(
         "setDocumentNodes",
         object({ nodes: distinctList(hex, NODES_MAX) }),
         byAdmins,
         ({ nodes }, state, { caller }) => {
           state.documentNodes.set(caller.organisation, { nodes });
         },
-      )
+      );
+    return extended
       .operation(
         "renewDocumentKeys",
         object({ grants: distinctList(grantShape, GRANTS_MAX) }),

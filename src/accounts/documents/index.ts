@@ -6,5 +6,5 @@
  */
 export type { DocumentGrant, DocumentRecord, DocumentReference } from "../../../chain/documents/records.ts";
 export { attachDocument, type DocumentFailure, type DocumentParts, eraseDocument, shareDocument } from "./changes.ts";
-export { type AddsDocuments, documents, type DocumentsOptions } from "./documents.ts";
+export { type AddsDocuments, documents } from "./documents.ts";
 export { isDocument, isGrant } from "./shapes.ts";

@@ -2,6 +2,7 @@
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
 import { object, optional, record, someOf, text } from "../v1/shapes.ts";
+import { setAdminGuard } from "./adminGuard.ts";
 import { hasValidChecksum } from "./encryptionKeys.ts";
 import { allow, type Approval, approve, approver, type Demand, guardOf, type Voided } from "./guards.ts";
 import { addInbox, findObstacleInQuery, type InboxOperations, pageSize, requestId as request } from "./inbox.ts";
@@ -171,6 +172,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
         return demanded;
       },
     });
+  const adminGuard = byAdmins<unknown>(() => ({ parties: [{ role: ADMIN, count: adminApprovals }] }));
   const neededFor = (before: readonly string[], after: readonly string[]): number =>
     protectedRoles.some((role) => before.includes(role) !== after.includes(role)) ? adminApprovals : 1;
 
@@ -201,6 +203,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
     const inbox = options.inbox === true || hasInbox(application.lineage.parts);
     if (inbox && options.inbox === false)
       throw new TypeError("accounts: an earlier version has the option inbox, which stays on");
+    setAdminGuard(application, adminGuard);
     if (inbox) addInbox(application as never);
     const { encryptionKey, founding } = makeFoundingShapes(inbox);
     const filter = { organisation: optional(name), account: optional(account), after: optional(place) };
@@ -291,7 +294,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
       .operation(
         "setEncryptionKey",
         object({ encryptionKey }),
-        byAdmins(() => ({ parties: [{ role: ADMIN, count: adminApprovals }] })),
+        adminGuard,
         (input, state, { caller: { organisation } }) => {
           const before = organisationOf(state, organisation);
           const replaces = inbox && (before.encryptionKey ?? input.encryptionKey) !== input.encryptionKey;
