@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { locateDocuments } from "../storage/documents/folder.ts";
-import { type DocumentFile, HeldFiles, removePath } from "../storage/documents/heldFiles.ts";
+import { type DocumentFile, HeldFiles, removePath, writeMarker } from "../storage/documents/heldFiles.ts";
 import { messageOf } from "../system/systemError.ts";
 import { readJsonValue } from "../system/textFile.ts";
 import { jsonFileText, writeWhole } from "../system/wholeFile.ts";
@@ -29,7 +29,7 @@ export interface CheckedDocuments {
   readonly organisations: readonly string[];
   readonly files: number;
   readonly bytes: number;
-  /** Paths of the files that do not match their roots. */
+  /** Paths of the files that are absent or do not match their roots. */
   readonly damaged: readonly string[];
 }
 
@@ -69,12 +69,15 @@ async function copyChanges(
   from: number,
   saved: SavedDocuments,
 ): Promise<void> {
+  const inventory = openInventory(files);
   const copyFile = async (file: DocumentFile): Promise<void> => {
-    if (files.hasTombstone(file.id) || (await files.verify(file)) !== undefined) return;
+    if (files.hasTombstone(file.id)) return;
+    if ((await files.verify(file)) !== undefined) return writeMarker(inventory.locate(file));
     const path = files.locate(file);
-    const isRepair = existsSync(path);
+    const isRepair = existsSync(path) || existsSync(inventory.locate(file));
     if (!(await files.copy(file, source.read(file))))
       throw new Error("its file is damaged; open the document on that node, which then fetches it again");
+    await writeMarker(inventory.locate(file));
     if (isRepair) run.repaired.push(path);
     saved.bytes += file.bytes;
     run.onProgress({ step: "documents", done: ++saved.files, total: 0 });
@@ -87,6 +90,7 @@ async function copyChanges(
     const failedBefore = failures.size;
     for (const entry of page.entries) {
       if ("erased" in entry) {
+        await inventory.erase(entry.id);
         if (await files.erase(entry.id)) saved.erased++;
         await files.writeTombstone(entry.id);
         failures.delete(entry.id);
@@ -100,6 +104,11 @@ async function copyChanges(
     isDone = page.isLast && failures.size <= failedBefore;
   }
   if (failures.size > 0 || hasSkipped) throw new Error([...failures.values(), "Run this command again"].join("\n"));
+}
+
+/** The inventory has an empty file for each saved one, so that a check finds those that were deleted. */
+function openInventory({ folder }: HeldFiles): HeldFiles {
+  return new HeldFiles(join(folder, "inventory"));
 }
 
 function readCursor({ folder }: HeldFiles, epoch: string): number {
@@ -142,5 +151,7 @@ export async function checkDocuments(
         onFile(++checked.files);
       } else checked.damaged.push(files.locate(file));
     }
+  for await (const document of openInventory(files).listDocuments())
+    checked.damaged.push(...document.files.map((file) => files.locate(file)).filter((path) => !existsSync(path)));
   return checked;
 }

@@ -472,7 +472,9 @@ export async function withErrors(
 }
 
 function describeDamage({ damaged }: CheckedDocuments): string {
-  return damaged.map((file) => `${file} is damaged; cairn backup create repairs it from a holder`).join("\n");
+  return damaged
+    .map((file) => `${file} is damaged or missing; cairn backup create repairs it from a holder`)
+    .join("\n");
 }
 
 function wrongText({ fault }: FaultFound): string {

@@ -136,9 +136,7 @@ export class HeldFiles {
 
   /** Marks a document as erased in a backup, because a later run may read a holder that still has it. */
   async writeTombstone(id: string): Promise<void> {
-    const path = this.#locateDocument(id, "erased");
-    await mkdir(dirname(path), NEW_FOLDER);
-    await writeFile(path, "", { mode: MODES.ownerOnly });
+    await writeMarker(this.#locateDocument(id, "erased"));
   }
 
   hasTombstone(id: string): boolean {
@@ -187,6 +185,12 @@ export async function moveFile(file: FileReference, from: string, to: string): P
   if (countParts(file.bytes) > 1) await rename(from + LIST_SUFFIX, to + LIST_SUFFIX).catch(ignoreLost);
   await rename(from, to);
   for (const each of [dirname(to), dirname(dirname(to))]) await syncDirectoryInBackground(each);
+}
+
+/** Writes an empty file, and its folder if need be. */
+export async function writeMarker(path: string): Promise<void> {
+  await mkdir(dirname(path), NEW_FOLDER);
+  await writeFile(path, "", { mode: MODES.ownerOnly });
 }
 
 export async function removeWithList(path: string): Promise<void> {

@@ -1,4 +1,4 @@
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { checkDocuments, resetDocumentCursor, saveDocuments } from "../../../src/backup/backupDocuments.ts";
@@ -78,6 +78,19 @@ test("A check finds a damaged file of the backup, a restore leaves it out, and a
   expect(await backUp(dir, folder)).toMatchObject({ files: 1 });
   expect(await checkDocuments(folder, restored, () => undefined)).toMatchObject({ files: 1, damaged: [] });
   expect(findCopies(restored, sample)).toEqual([sample.path]);
+});
+
+test("A check finds a deleted file of the backup until a run repairs it, and does not report an erased one", async () => {
+  const { dir, folder, store, sample } = await makeBackup();
+  const check = async (target?: string) => (await checkDocuments(folder, target, () => undefined))?.damaged;
+  rmSync(join(folder, "documents", "held"), { recursive: true });
+  for (const target of [undefined, makeFolder()]) expect(await check(target)).toEqual([join(folder, sample.path)]);
+  await resetDocumentCursor(folder);
+  expect(await backUp(dir, folder)).toMatchObject({ files: 1 });
+  expect(await check()).toEqual([]);
+  await apply(store, [], [sample]);
+  await backUp(dir, folder);
+  expect(await check()).toEqual([]);
 });
 
 test("A holder that lacks an erasure does not bring the document back into a backup", async () => {
