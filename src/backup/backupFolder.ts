@@ -1,5 +1,5 @@
 /**
- * The folder of a backup (docs/guides/backup.md). The manifest lists its files. It is replaced after new files are on the disk,
+ * The folder of a backup (docs/reference/backups.md). The manifest lists its files. It is replaced after new files are on the disk,
  * and before old ones are deleted, so a run that fails leaves a whole backup.
  */
 import { createHash } from "node:crypto";

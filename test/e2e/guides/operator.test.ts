@@ -159,6 +159,6 @@ test("A new chain continues after the loss of a majority, and another one from t
   await recovery.follow("A lost majority");
   expect(await valueAt(26631, "invoice/117")).toContain("paid");
   await terminal.stop("start new3");
-  await backup.follow("Recover a chain from a backup");
+  await recovery.follow("Recover a chain from a backup");
   expect(await valueAt(26661, "invoice/117")).toContain("paid");
 });
