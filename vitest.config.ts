@@ -17,8 +17,8 @@ export default defineConfig(({ mode }) => ({
     experimental: { viteModuleRunner: false, nodeLoader: false },
     setupFiles: ["test/setup.ts"],
     // Other work on the machine must not fail a test, so limits are long.
-    testTimeout: 120_000,
-    hookTimeout: 120_000,
+    testTimeout: 300_000,
+    hookTimeout: 300_000,
     expect: { poll: { timeout: 60_000 } },
     projects: (Object.keys(TIERS) as Tier[]).map((tier, groupOrder) => ({
       extends: true,

@@ -142,7 +142,9 @@ test("Four BFT producers refuse orders beyond their capacity, finish and attribu
     await expect.poll(isAttributed, { timeout: 30_000 }).toBe(true);
     expect(await node(CAIRN, "status", "--url", network.nodes[3].url)).toMatch(/members .*node1 \d+ %[^]*order 100 %/);
     const orders = new CairnClient(network.nodes[2].url).for("orders");
-    expect(JSON.stringify(await orders.outcome({ loop: null }))).toContain("TOO_MANY_STEPS");
+    // Nodes that are short of CPU need a quarter of a minute for each execution of the loop.
+    const looped = await orders.outcome({ loop: null }, { expiresInMs: 55_000, timeoutMs: 150_000 });
+    expect(JSON.stringify(looped)).toContain("TOO_MANY_STEPS");
     await network.awaitEqual();
   } finally {
     await network.endAll("SIGKILL");
