@@ -36,12 +36,12 @@ const FIRST = `${HEAD}export default application("things", { things: collection<
   .query("all", z.any(), (_, { things }) => [...things.entries()]);
 `;
 
-/** The application after the first one. `migrates` is done for each entry. */
-function later(version: number, migrates: string): string {
-  return `${HEAD}import first from "./first.ts";
+/** Returns an application that follows another. `migrates` is done for each entry. */
+function later(version: number, migrates: string, before = "first.ts"): string {
+  return `${HEAD}import before from "./${before}";
 let n = 0;
 export default application("things", { things: collection<{ size?: number }>() })
-  .after(first, function* ({ things }) {
+  .after(before, function* ({ things }) {
     for (const [id] of things.entries()) {
       ${migrates}
       yield;
@@ -129,7 +129,7 @@ describe("a migration that throws", () => {
     ],
   ])("The trial of one that %s comes to an end", { timeout: 60_000 }, async (_, migrates, because) => {
     const name = `endless${because.length}.ts`;
-    write(`src/${name}`, later(4, migrates));
+    write(`src/${name}`, later(4, migrates, "application.ts"));
     const dir = join(root, "net/node0");
     const genesis = parseGenesisText(readFileSync(join(dir, "genesis.json"), "utf8"));
     const module = `../../src/${name}`;
