@@ -170,7 +170,7 @@ test("recover finds a producer that has moved, and gives it the address at which
   expect(made.err).toContain(`node4 is not set up for 127.0.0.1:${BASE_PORT + 40}`);
   const { producers } = JSON.parse(readFileSync(join(root, "moved/out/genesis.json"), "utf8"));
   expect(producers[0]).toMatchObject({ name: "node3", address: moved });
-}, 60_000);
+});
 
 describe("The new chain", () => {
   const flags = [...LOST, "--producer", "node4"];

@@ -35,7 +35,7 @@ test("the nodes of a devnet end when the devnet is killed with kill -9", async (
     if (node !== undefined && isAlive(node)) process.kill(node, "SIGKILL");
     rmSync(root, { recursive: true, force: true });
   }
-}, 120_000);
+});
 
 test("a node of a test ends when the process of the test is killed with kill -9", async () => {
   const module = new URL("../../tools/network/processes.ts", import.meta.url).href;
@@ -57,7 +57,7 @@ test("a node of a test ends when the process of the test is killed with kill -9"
     if (isAlive(Number(node))) process.kill(Number(node), "SIGKILL");
     rmSync(dirname(dir), { recursive: true, force: true });
   }
-}, 120_000);
+});
 
 /** Returns the process that runs a node, from the lock in its directory. */
 function holderOf(dir: string): number {

@@ -25,4 +25,4 @@ test("a network works as before with a producer whose clock is an hour ahead, an
       expect(Math.abs(Math.round((head.time - Date.now()) / HOUR_MS))).toBe(0);
     },
   );
-}, 120_000);
+});

@@ -74,7 +74,7 @@ beforeAll(async () => {
   await follow("full", { "p2p.listen": address }, "stopped");
   await follow("late", { "p2p.peers": [address] });
   await follow("forked", { "p2p.peers": [address] }, "short");
-}, 120_000);
+});
 afterAll(async () => {
   for (const stop of stops.values()) await stop();
 });

@@ -90,7 +90,7 @@ test("Three founders who are all needed for a quorum can rotate a key after with
       .nodes.map(({ name }) => name),
   ).toEqual(names);
   expect(readdirSync(join(root, "a")).filter((file) => file.includes(".key"))).toHaveLength(2);
-}, 90_000);
+});
 
 test("A producer that misses the end of its key rotation switches to the new key when peers refuse the old one", async () => {
   const { key } = await cairn(`member d --address 127.0.0.1:${basePort + 6}`);
@@ -126,7 +126,7 @@ test("A producer that misses the end of its key rotation switches to the new key
   await start("behind");
   await vi.waitUntil(() => isRetired("behind", key), PATIENCE);
   expect(keyOf("behind")).toBe(rotated);
-}, 90_000);
+});
 
 test("The last approval of a producer's own removal succeeds, although the others cut that producer off", async () => {
   await Promise.all([...running.keys()].map(stop));

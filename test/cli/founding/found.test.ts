@@ -103,7 +103,7 @@ test("A chain begins with genesis.state, which survives every way of copying the
   await must(`recover restored --lost north --producer ${key},south,127.0.0.1:${PORT + 30} --confirm`);
   await must("join south recovered/genesis.json --yes");
   await hasState("south");
-}, 120_000);
+});
 
 test("A node that has all blocks but no genesis.state is verified from its signed snapshot", async () => {
   await must(`member lone --address 127.0.0.1:${PORT + 20}`);
@@ -198,7 +198,7 @@ test("found makes the organisations of member files, and a founder refuses other
   write("state.json", JSON.stringify({ organisations }));
   const twice = await found("never", `${application} --initial-state state.json`, members);
   expect(twice.err).toContain("the organisation east is in its member file and in state.json");
-}, 60_000);
+});
 
 test("A member is told before it joins that the founder's code can replace the producers, or that nobody has looked", async () => {
   const source = (body: string) => `import { application } from "cairn-ledger/application";

@@ -45,7 +45,7 @@ beforeAll(async () => {
   expect(made.ok).toBe(true);
   nodes.push(...(await Promise.all([0, 1, 2].map(start))));
   await everywhere((api) => api.status().consensus.quorum?.voting === 3 && api.status().sync.state === "synced");
-}, 60_000);
+});
 afterAll(() => Promise.all(nodes.map((node) => node.stop())));
 
 test("An upgrade from the first rules survives a restart of all nodes, and its last approval names the version", async () => {
@@ -62,7 +62,7 @@ test("An upgrade from the first rules survives a restart of all nodes, and its l
   expect(status).toBe(EXIT.ok);
   await everywhere((api) => api.proposals()[0]?.state === "accepted" && api.producerSet().change === null);
   expect(nodes[2]?.api.blocks(1, 100).reduce((sum, { block }) => sum + block.transactions.count, 0)).toBe(1);
-}, 60_000);
+});
 
 test("propose --approve FILE succeeds if the nodes have already made the change in the file", async () => {
   expect((await cairn("producers approve proposal.json net/node2")).status).toBe(EXIT.ok);
@@ -82,7 +82,7 @@ test("approve runs the safety checks, and points out that a new key takes an exi
   expect(out).toMatch(new RegExp(`new key +node2 .* another key takes its name: ${key}[^]*forced`));
   expect([status, err]).toEqual([EXIT.no, expect.stringContaining("does not answer at 127.0.0.1:1")]);
   expect(nodes[1]?.api.proposals().at(-1)?.missing).toBe(1);
-}, 60_000);
+});
 
 test("A withdrawn proposal can be neither approved by its id nor submitted from its file", async () => {
   const { proposal: id, dependents } = await json("producers propose net/node0 --remove node1");
@@ -92,7 +92,7 @@ test("A withdrawn proposal can be neither approved by its id nor submitted from 
   const refused = { status: EXIT.no, err: expect.stringContaining("was withdrawn") };
   expect(await cairn(`producers approve ${id} net/node2`)).toMatchObject(refused);
   expect(await cairn("producers propose net/node2 --approve proposal.json")).toMatchObject(refused);
-}, 60_000);
+});
 
 test("An approver is told when the signature stays valid for longer than the proposal is open", async () => {
   const read = readNodeDirectory(join(root, "net/node0"), {});
@@ -104,7 +104,7 @@ test("An approver is told when the signature stays valid for longer than the pro
   expect(nodes[1]?.api.publishProposal(signed).ok).toBe(true);
   const { out } = await cairn(`producers approve ${idOf(chainId, signed)} net/node1`);
   expect(out).toMatch(/expires +\S+, but an approval stays valid until the producers change/);
-}, 60_000);
+});
 
 test("On a terminal, a proposal is signed only if the user answers yes", async () => {
   const { proposal: id } = await json("producers propose net/node0 --remove node2 --expires 1h");
@@ -129,7 +129,7 @@ test("On a terminal, a proposal is signed only if the user answers yes", async (
     before,
     1,
   ]);
-}, 60_000);
+});
 
 test("An offline key signs a file, whose approval adds to those of the nodes; the history shows the difference", async () => {
   mkdirSync(join(root, "safe"));
@@ -146,4 +146,4 @@ test("An offline key signs a file, whose approval adds to those of the nodes; th
   expect((await cairn(`inspect ${nodes[1]?.url}`)).out).toMatch(
     /rules +version 1 -> [^]*leaves +node2 [^]*no failure among 2/,
   );
-}, 60_000);
+});

@@ -193,7 +193,7 @@ it("A running audit logs nodes that withhold blocks, go down and return, and SIG
   child.kill("SIGTERM");
   const [status] = (await onceEmitted(child, "close")) as [number | null];
   expect(status).toBe(0);
-}, 120_000);
+});
 
 it("An audit that finds two histories saves evidence that verifies, and that fails after a change of one byte", async () => {
   const { status, text } = await once("alarm", "honest", "fork");

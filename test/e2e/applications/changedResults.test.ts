@@ -96,7 +96,7 @@ test("a restore names missing old code, and its node rebuilds a lost state from 
   rmSync(join(root, "b", "state.db"));
   const { api } = await start(join(root, "b"));
   expect(api.status().firstReceiptHeight).toBeGreaterThan(1);
-}, 120_000);
+});
 
 test("a follower that has joined with a file that its chain never names stops when a producer reports its code", async () => {
   const [root, port] = [scratchDirectory(), await reservePorts()];
@@ -115,4 +115,4 @@ test("a follower that has joined with a file that its chain never names stops wh
   await start(join(root, "a"));
   await until(() => api.status().health?.code === "CODE_MISSING");
   expect(api.status().consensus.status).toBe("halted");
-}, 120_000);
+});

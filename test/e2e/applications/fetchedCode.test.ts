@@ -171,4 +171,4 @@ test("a node fetches the trusted code of its genesis, and does not run it withou
   await expect(start(join(root, "b"))).rejects.toThrow(/began with trusted code.*cairn code install/);
   await cairn(`code install b ${trusted.code}`);
   await reaches(await start(join(root, "b")), await write(a));
-}, 120_000);
+});

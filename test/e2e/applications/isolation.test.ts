@@ -177,4 +177,4 @@ export default application("rows", { rows: collection<string>()${kept} });`;
   const upgrade = { code: { from: first.code, to: edited.code }, application: { from: 1, to: 2 } };
   expect(() => codeChangeOf(join(dir, "node"), edited, upgrade)).toThrow("the history of rows would have gaps");
   expect(codeChangeOf(join(dir, "node"), first, { code: { from: first.code, to: first.code } }).isolated).toBe(true);
-}, 120_000);
+});

@@ -62,7 +62,7 @@ it("The Python program of the manual submits, checks a proof, and resumes from i
   expect((await run("c", "last")).match(/"id": "\w"/g)).toEqual(['"id": "b"', '"id": "c"']);
   await expect(run("c", "again")).rejects.toThrow("ticket c exists");
   expect(await node.client.get('/v1/collections/tickets?key="a"')).toMatchObject({ entries: [{ value: author }] });
-}, 60_000);
+});
 
 it("A signature over text covers every field and the chain, and its transaction runs once", async () => {
   const signed = await signedFor(node);

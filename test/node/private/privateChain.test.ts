@@ -92,7 +92,7 @@ test("A follower is admitted while the chain is open and its producer is stopped
     .map((peer) => [peer.name, peer.admitted]);
   expect(Object.fromEntries(admitted)).toEqual({ friend: true, outsider: false });
   expect(await cairn("followers outsider")).toMatch(new RegExp(`friend +${keyOf("friend")} +first`));
-}, 120_000);
+});
 
 test("Closing the chain cuts off the outsider, whose status says what to ask for", async () => {
   const closed = await run(`producers propose first --private --url http://${httpOf("first")} --json`);
@@ -108,7 +108,7 @@ test("Closing the chain cuts off the outsider, whose status says what to ask for
   await stop("outsider");
   const doctor = await run("doctor outsider");
   expect([doctor.status, doctor.out]).toEqual([1, expect.stringContaining(`admit DIR ${keyOf("outsider")}`)]);
-}, 120_000);
+});
 
 test("A node without a gate is refused, and is not told the name of the refusing node", async () => {
   const stranger = await startLinks({
@@ -132,7 +132,7 @@ test("An outsider checks a proof of a private chain with the genesis alone", asy
     encoding: "utf8",
   });
   if (python.error === undefined) expect(python.status, python.stdout + python.stderr).toBe(0);
-}, 120_000);
+});
 
 test("A revocation closes the follower's link, and an older file of the producer does not bring it back", async () => {
   const [file, backup] = [join(root, "first/followers.json"), join(root, "backup.json")];
@@ -149,7 +149,7 @@ test("A revocation closes the follower's link, and an older file of the producer
       .nodes.map(({ name }) => name),
   ).toEqual(["first"]);
   await stop("friend");
-}, 120_000);
+});
 
 test("The command refuses what it cannot do, and says why", async () => {
   const refusal = async (words: string) => run(`followers ${words}`).then(({ status, err }) => `${status} ${err}`);
@@ -178,7 +178,7 @@ test("A newcomer syncs before it is proposed, and the producer that it replaces 
       .nodes.map(({ name }) => name),
   ).toEqual(["second"]);
   await stop("first");
-}, 120_000);
+});
 
 test("A node with only the genesis links with a producer that the genesis does not name", async () => {
   await cairn(`followers admit second ${keyOf("late")} --name late`);
@@ -191,7 +191,7 @@ test("A node with only the genesis links with a producer that the genesis does n
   ).toEqual(["second"]);
   const { followers } = JSON.parse(await cairn("followers late --json"));
   expect(followers).toMatchObject([{ name: "late", producer: { key: keyOf("second") } }]);
-}, 120_000);
+});
 
 test("An admission ends when its follower becomes a producer, unless it was a producer already", async () => {
   const signed = (): string[] =>
@@ -226,7 +226,7 @@ test("An admission ends when its follower becomes a producer, unless it was a pr
   expect((await awaitProblem("friend", "LOCKED_OUT")).message).toContain("was removed from its producers");
   expect([has("friend", "removed"), problemOf("second", "FOLLOWERS_DIFFER")]).toEqual([false, undefined]);
   await stop("friend");
-}, 120_000);
+});
 
 test("A follower stays admitted when its producer rotates its key, and the old key does not", async () => {
   const old = keyOf("second");
@@ -246,7 +246,7 @@ test("A follower stays admitted when its producer rotates its key, and the old k
     const { followers } = JSON.parse(await cairn(`followers ${name} --json`));
     expect(followers).toMatchObject([{ name: "late", producer: { key: keyOf("second") } }]);
   }
-}, 120_000);
+});
 
 test("A node finds a chain whose producers have all got other keys at the addresses that it knows", async () => {
   await stop("second");
@@ -271,7 +271,7 @@ test("A node finds a chain whose producers have all got other keys at the addres
   await vi.waitUntil(() => has("latest", "rotated"), WAIT);
   await cairn(`followers revoke second ${keyOf("latest")}`);
   await stop("latest");
-}, 120_000);
+});
 
 test("A producer that has lost its files learns its decisions from its followers, and revokes nobody", async () => {
   await stop("second");
@@ -280,7 +280,7 @@ test("A producer that has lost its files learns its decisions from its followers
   expect((await awaitProblem("second", "FOLLOWERS_DIFFER")).message).toContain(keyOf("late").slice(0, 12));
   await put("second", "lost");
   await vi.waitUntil(() => has("late", "lost"), WAIT);
-}, 120_000);
+});
 
 test("A rotation names a follower that the lost file had, and one command keeps or drops it afterwards", async () => {
   const followersAt = async (name: Name) => JSON.parse(await cairn(`followers ${name} --json`)).followers;
@@ -298,10 +298,10 @@ test("A rotation names a follower that the lost file had, and one command keeps 
   await cairn(`followers admit second ${keyOf("late")}`);
   await put("second", "back");
   await vi.waitUntil(() => has("late", "back"), WAIT);
-}, 120_000);
+});
 
 test("A chain that continues a private chain is private", async () => {
   await Promise.all(NAMES.map(stop));
   await cairn(`recover late --lost second --producer ${keyOf("late")},late,${addressOf("late")} --confirm`);
   expect(JSON.parse(readFileSync(join(root, "recovered/genesis.json"), "utf8")).private).toBe(true);
-}, 120_000);
+});
