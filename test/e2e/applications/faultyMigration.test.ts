@@ -127,7 +127,7 @@ describe("a migration that throws", () => {
       'things.set("x" + String(n++).padStart(9, "0"), { size: "x".repeat(20_000) });',
       "more than 150 MB of memory;",
     ],
-  ])("The trial of one that %s comes to an end", { timeout: 60_000 }, async (_, migrates, because) => {
+  ])("The trial of one that %s comes to an end", async (_, migrates, because) => {
     const name = `endless${because.length}.ts`;
     write(`src/${name}`, later(4, migrates, "application.ts"));
     const dir = join(root, "net/node0");

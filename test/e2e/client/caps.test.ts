@@ -9,7 +9,7 @@ import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { makeWith } from "../../soak/upgrade.ts";
 
-test("A proposal caps a member, and another one ends the cap", { timeout: 180_000 }, async () => {
+test("A proposal caps a member, and another one ends the cap", async () => {
   const shape = { engine: "bft", producers: 2, followers: 0, port: await reservePorts() } as const;
   const network = await makeWith(CAIRN, shape, ["--rules", "6"]);
   onTestFinished(async () => void (await network.endAll("SIGKILL")));

@@ -15,7 +15,7 @@ import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 const BLOCKS = 240;
 const root = scratchDirectory();
 
-test("a client asks its other nodes whether the transaction failed", { timeout: 60_000 }, async () => {
+test("a client asks its other nodes whether the transaction failed", async () => {
   const dir = join(root, "source");
   // The newest blocks are of the last seconds, so that the transaction has not expired.
   const filler = await openFiller(dir, { time: Date.now() - 150_000 });
