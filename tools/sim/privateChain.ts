@@ -65,7 +65,12 @@ export class PrivateChain {
       isMember(producerSets.of(finality.idAt(finality.height) as string).following, node.key);
     const isBehind = (node: SimulatedNode): boolean =>
       (!node.isUp || node.replica.ledger.irreversible.height < height) && isAdmitted(node);
-    yield* simulation.awaiting("admitted nodes catch up", () => !nodes.some(isBehind), boundMs);
+    const haveCaughtUp = (): boolean => {
+      const behind = nodes.filter(isBehind);
+      for (const node of behind) node.followAdvice();
+      return behind.length === 0;
+    };
+    yield* simulation.awaiting("admitted nodes catch up", haveCaughtUp, boundMs);
     this.#admit(this.#unlisted);
   }
 
