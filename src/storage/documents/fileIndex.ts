@@ -39,7 +39,7 @@ interface Total {
   readonly bytes: number;
 }
 
-/** What was stored or erased after a cursor. The cursors of one index have the same epoch. */
+/** The files that were stored or erased after a cursor. The cursors of one index have the same epoch. */
 export interface SettledPage {
   readonly epoch: string;
   readonly entries: readonly (DocumentFile | { readonly id: string; readonly erased: true })[];

@@ -48,7 +48,7 @@ export class Uploads {
   readonly #unfinished = new Map<string, Unfinished>();
   /** Finished uploads by the id of their document. */
   readonly #waiting = new Map<string, Upload[]>();
-  /** What each organisation uses. */
+  /** The use of each organisation. */
   readonly #used = {
     bytes: new Map<string, number>(),
     waiting: new Map<string, number>(),

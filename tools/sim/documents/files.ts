@@ -36,7 +36,7 @@ export class DocumentFiles implements DocumentIndex {
   readonly uploads = new Map<string, Uint8Array>();
   /** Share of the tasks that fail. */
   failingShare = 0;
-  /** What a Byzantine node does when it is asked for a piece. */
+  /** The reaction of a Byzantine node to a request for a piece. */
   misconduct: "wrongPieces" | "silence" | undefined;
   readonly #dice: Dice;
   readonly #partial = new Map<string, Uint8Array>();
