@@ -5,6 +5,7 @@
  * Only a proxy gets the name itself.
  */
 
+import { computeBackoffMs } from "../../base/backoff.ts";
 import { isName } from "./address.ts";
 import { LinkError } from "./error.ts";
 import type { CloseReason, PeerKey } from "../types.ts";
@@ -261,7 +262,7 @@ export class Dialer {
       return;
     }
     // Full jitter: a uniform delay spreads the dials best when many nodes restart at once.
-    const ceilingMs = Math.min(limits.redialMaxMs, limits.redialMinMs * 2 ** Math.min(target.failures, 30));
+    const ceilingMs = computeBackoffMs(limits.redialMinMs, limits.redialMaxMs, Math.min(target.failures, 30));
     this.#schedule(target, random() * ceilingMs);
   }
 

@@ -4,6 +4,7 @@
  * nodes, and of nodes that were reached before are kept. Among the others, the neighbour that has announced most loses
  * a record first.
  */
+import { computeBackoffMs } from "../../base/backoff.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { PeerKey } from "../types.ts";
 import type { AddressRecord } from "./addressMessages.ts";
@@ -116,7 +117,7 @@ export class AddressBook {
     const entry = this.#entries.get(node);
     if (entry === undefined) return;
     const now = this.#host.now();
-    entry.notBefore = now + Math.min(DIAL_AGAIN_MAX_MS, DIAL_AGAIN_MS * 2 ** entry.failures);
+    entry.notBefore = now + computeBackoffMs(DIAL_AGAIN_MS, DIAL_AGAIN_MAX_MS, entry.failures);
     entry.failures++;
     const isStale = entry.record.sequence < this.#host.time() - ADDRESSES_STALE_MS;
     if (isStale && entry.failures >= DIALS_IN_VAIN_MAX) this.#entries.delete(node);

@@ -6,6 +6,7 @@
  * last feasible route asks for a newer one, and shows the seqno that it knows; the producer then raises its own. So a
  * producer whose clock was set back still gets above its earlier seqnos, and nobody else can make the seqno jump.
  */
+import { Backoff } from "../../base/backoff.ts";
 import type { PeerKey } from "../types.ts";
 import {
   HOLD_MS,
@@ -50,7 +51,7 @@ export interface RoutingHost {
  */
 interface Want {
   at: number;
-  intervalMs: number;
+  readonly backoff: Backoff;
   asked: number;
 }
 
@@ -261,7 +262,7 @@ export class Routing {
         if (producer !== broken) this.#host.lost(producer);
       }
       if ((hadRoute || this.#table.routes(producer).length > 0) && !this.#wants.has(producer))
-        this.#ask(producer, { at: 0, intervalMs: SEQNO_REQUEST_EVERY_MS, asked: 0 });
+        this.#ask(producer, { at: 0, backoff: new Backoff(SEQNO_REQUEST_EVERY_MS, REQUEST_AGAIN_MAX_MS), asked: 0 });
       return;
     }
     this.#wants.delete(producer);
@@ -329,8 +330,7 @@ export class Routing {
       this.#wants.delete(producer);
       return;
     }
-    want.at = now + want.intervalMs;
-    want.intervalMs = Math.min(REQUEST_AGAIN_MAX_MS, want.intervalMs * 2);
+    want.at = now + want.backoff.advance();
     this.#wants.set(producer, want);
   }
 

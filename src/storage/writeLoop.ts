@@ -8,6 +8,7 @@
  */
 import { readFileSync } from "node:fs";
 import { type MessagePort, parentPort, receiveMessageOnPort } from "node:worker_threads";
+import { Backoff } from "../../base/backoff.ts";
 import { checkpointWhenDue, type Connection } from "./connection.ts";
 import { type FileKind, isRetryable, type PlainStorageError, toPlain, toStorageError } from "./errors.ts";
 
@@ -68,7 +69,7 @@ class WriteLoop<W> {
   #state: LoopState = "running";
   #closing = false;
   #upkeepPlanned = false;
-  #retryMs = FIRST_RETRY_MS;
+  readonly #backoff = new Backoff(FIRST_RETRY_MS, LONGEST_RETRY_MS);
   #isFailing = false;
   #retryTimer: NodeJS.Timeout | undefined;
 
@@ -195,7 +196,7 @@ class WriteLoop<W> {
   #recover(): void {
     if (!this.#isFailing) return;
     this.#isFailing = false;
-    this.#retryMs = FIRST_RETRY_MS;
+    this.#backoff.reset();
     this.#post({ kind: "recovered" });
   }
 
@@ -209,8 +210,7 @@ class WriteLoop<W> {
     }
     this.#isFailing = true;
     this.#state = "waitingToRetry";
-    this.#retryTimer = setTimeout(() => this.#retry(), this.#retryMs);
-    this.#retryMs = Math.min(2 * this.#retryMs, LONGEST_RETRY_MS);
+    this.#retryTimer = setTimeout(() => this.#retry(), this.#backoff.advance());
   }
 
   #retry(): void {

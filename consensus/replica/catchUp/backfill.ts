@@ -3,6 +3,7 @@
  * "History"). The lowest stored block names its parent, so each page is proven by the one above it, and nothing is executed.
  * The shell says which block it wants next, and stores the pages.
  */
+import { Backoff } from "../../../base/backoff.ts";
 import { concatBytes } from "../../../base/bytes.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { sha256Hex } from "../../../base/hash.ts";
@@ -31,7 +32,7 @@ interface Source {
    * time than an honest one.
    */
   usedMs: number;
-  timeoutMs: number;
+  readonly timeout: Backoff;
   /** Time until which it is not asked, because its page has failed the check, ms. */
   shunnedUntil?: number;
 }
@@ -68,11 +69,10 @@ export class Backfill {
         this.#turn = { peer, beganAt: core.now(), pieces: [], bytes: 0 };
         this.#requestPiece(this.#turn, height);
       },
-      timeoutMs: (peer) => (this.#sources.get(peer) as Source).timeoutMs,
+      timeoutMs: (peer) => (this.#sources.get(peer) as Source).timeout.delayMs,
       pauseMs: LACKS_SHUN_MS,
       onLate: (peer) => {
-        const source = this.#sources.get(peer);
-        if (source !== undefined) source.timeoutMs = Math.min(PAGE_TIMEOUT_MS.max, 2 * source.timeoutMs);
+        this.#sources.get(peer)?.timeout.advance();
         this.#endTurn(false);
       },
     });
@@ -95,7 +95,8 @@ export class Backfill {
     if (!features.includes(HISTORY_FEATURE)) return;
     const usedMs = Math.max(0, ...Array.from(this.#sources.values(), (source) => source.usedMs));
     const headStartMs = this.#core.ledger.isVoter(peer) ? WASTED_MIN_MS : PAGE_TIMEOUT_MS.first;
-    this.#sources.set(peer, { usedMs: usedMs + headStartMs, timeoutMs: PAGE_TIMEOUT_MS.first });
+    const timeout = new Backoff(PAGE_TIMEOUT_MS.first, PAGE_TIMEOUT_MS.max);
+    this.#sources.set(peer, { usedMs: usedMs + headStartMs, timeout });
     for (const [key, { isPaused }] of this.#requests.open) if (isPaused) this.#requests.end(key);
   }
 

@@ -2,6 +2,7 @@
  * Fetches the files that the index lacks from the other holders. Payers take turns, so a sender that delivers nothing delays
  * only its own documents. In a *round*, one holder after the other is asked for a piece.
  */
+import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import { RecentMap } from "../../../base/recentMap.ts";
 import { countParts, isPiece } from "../../../chain/documents/pieces.ts";
@@ -240,7 +241,7 @@ export class DocumentFetcher {
     pieces.clear();
     transfer.nextPiece = Number.POSITIVE_INFINITY;
     const state = reason ?? (tries + 1 < RETRIES.untilMissing ? "fetching" : "missing");
-    const dueAt = this.#now() + Math.min(RETRIES.firstMs * 2 ** tries, RETRIES.longestMs);
+    const dueAt = this.#now() + computeBackoffMs(RETRIES.firstMs, RETRIES.longestMs, tries);
     this.#end(transfer, { kind: "defer", file, state, dueAt });
   }
 

@@ -2,6 +2,7 @@
  * Neighbours tell each other the proposals that they hold (docs/design/network.md, "Proposals"). A node says at which position its
  * chain is, and gets everything for that position. So a node that was away, or far behind, needs no other repair.
  */
+import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
 import type { GossipHost } from "./host.ts";
 import { encodeGossip, type SignedProposal } from "./messages.ts";
@@ -29,7 +30,7 @@ interface Neighbour {
   readonly sent: Set<string>;
   sentBytes: number;
   repeatAt: number;
-  repeatMs: number;
+  repeats: number;
   /** True after a forged proposal. Nothing more is read on this link, so a forger costs one check. */
   isMuted?: boolean;
 }
@@ -45,13 +46,13 @@ export class ProposalExchange {
   }
 
   peerUp(peer: PeerKey): void {
-    const repeats = { repeatAt: this.#host.now() + REPEAT_MS, repeatMs: REPEAT_MS };
     this.#neighbours.set(peer, {
       has: new Map(),
       served: new Set(),
       sent: new Set(),
       sentBytes: 0,
-      ...repeats,
+      repeatAt: this.#host.now() + REPEAT_MS,
+      repeats: 0,
     });
   }
 
@@ -64,8 +65,7 @@ export class ProposalExchange {
     const now = this.#host.now();
     for (const neighbour of this.#neighbours.values()) {
       if (now >= neighbour.repeatAt) {
-        neighbour.repeatMs = Math.min(REPEAT_MAX_MS, 2 * neighbour.repeatMs);
-        neighbour.repeatAt = now + neighbour.repeatMs;
+        neighbour.repeatAt = now + computeBackoffMs(REPEAT_MS, REPEAT_MAX_MS, ++neighbour.repeats);
         neighbour.has.clear();
         // A neighbour that is told the position sends everything again.
         neighbour.told = undefined;
@@ -81,7 +81,7 @@ export class ProposalExchange {
     const current = board.filter((held) => held.position === position && held.isPast !== true);
     for (const [key, neighbour] of this.#neighbours) {
       if (isNews) {
-        neighbour.repeatMs = REPEAT_MS;
+        neighbour.repeats = 0;
         neighbour.repeatAt = Math.min(neighbour.repeatAt, this.#host.now() + REPEAT_MS);
       }
       if (neighbour.told !== position) this.#host.send(key, encodeGossip({ kind: "position", position }));

@@ -1,5 +1,6 @@
 /** Attaches, opens and shares the documents of one account's organisation. */
 import { type Decrypter, generateX25519Identity } from "age-encryption";
+import { computeBackoffMs } from "../../../base/backoff.ts";
 import { concatBytes, fromUtf8 } from "../../../base/bytes.ts";
 import {
   type DocumentGrant,
@@ -328,13 +329,13 @@ export class DocumentClient {
   ): AsyncGenerator<[DocumentStatus, number], never, undefined> {
     const { platform } = this.#client.caller;
     const start = platform.now();
-    for (let pauseMs = 50; ; pauseMs = Math.min(2 * pauseMs, 1_000)) {
+    for (let attempts = 0; ; attempts++) {
       const status = await this.status(document, options);
       if (status.state === "erased")
         throw new DocumentError("DOCUMENT_ERASED", "an operation has erased this document");
       yield [status, platform.now() - start];
       if (status.state === "missing" || status.state === "overQuota") this.#holders.passOver();
-      await platform.sleep(pauseMs, options.signal);
+      await platform.sleep(computeBackoffMs(50, 1_000, attempts), options.signal);
     }
   }
 

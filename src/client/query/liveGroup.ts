@@ -3,6 +3,7 @@
  * is at its limit, stale, behind or of release 0.3.0, or the browser has no connection to spare. Answers of one state are
  * handed over together, so that a page never renders between them.
  */
+import { computeBackoffMs } from "../../../base/backoff.ts";
 import { utf8 } from "../../../base/bytes.ts";
 import { ClientError } from "../errors.ts";
 import { type Caller, sharingKeyOf } from "../request/httpRequest.ts";
@@ -104,14 +105,14 @@ class LiveGroup {
   async #run(): Promise<void> {
     const { platform } = this.#caller;
     const { signal: ended } = this.#ended;
-    let [streamAt, retryMs] = [0, POLL_MS];
+    let [streamAt, failures] = [0, 0];
     for (await platform.sleep(GATHER_MS, ended); !ended.aborted; await platform.sleep(GATHER_MS, ended)) {
       this.#changed = new AbortController();
       const began = platform.now();
       if (began >= streamAt && this.#page?.hidden !== true) {
         if ((await withConnection(this.#caller, () => this.#stream())) === true || ended.aborted) continue;
-        retryMs = platform.now() - began > RETRY_MAX_MS ? POLL_MS : Math.min(2 * retryMs, RETRY_MAX_MS);
-        streamAt = platform.now() + retryMs * (0.5 + platform.random() / 2);
+        failures = platform.now() - began > RETRY_MAX_MS ? 0 : failures + 1;
+        streamAt = platform.now() + computeBackoffMs(POLL_MS, RETRY_MAX_MS, failures) * (0.5 + platform.random() / 2);
       }
       await this.#poll(streamAt);
     }

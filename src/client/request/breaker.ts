@@ -2,6 +2,7 @@
  * Circuit breaker of a node. Closed: requests go out. Open: after several failures in a row, none does for some time.
  * Half-open: one request tests the node; its result closes the breaker, or opens it for longer.
  */
+import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { Platform } from "./platform.ts";
 
 const FAILURES_TO_OPEN = 3;
@@ -69,7 +70,7 @@ export class Breaker {
 
   /** Opens for a time of which half is random, so that clients do not all return at once. */
   #open(openings: number): void {
-    const ms = Math.min(OPEN_MAX_MS, OPEN_MS * 2 ** openings);
+    const ms = computeBackoffMs(OPEN_MS, OPEN_MAX_MS, openings);
     const until = this.#platform.now() + ms * (0.5 + this.#platform.random() / 2);
     this.#state = { name: "open", until, openings };
   }

@@ -1,5 +1,7 @@
 /** Network, time and random numbers for the client, from the web platform. Tests replace them. */
 
+import { computeBackoffMs } from "../../../base/backoff.ts";
+
 export interface Platform {
   fetch(url: string, init: RequestInit): Promise<Response>;
   /** Milliseconds since the epoch. */
@@ -87,7 +89,7 @@ export function backoffMs(
   { random }: Pick<Platform, "random">,
   leftMs = Number.POSITIVE_INFINITY,
 ): number {
-  return Math.max(0, Math.min(leftMs, random() * Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** attempt)));
+  return Math.max(0, Math.min(leftMs, random() * computeBackoffMs(BACKOFF_MS, BACKOFF_MAX_MS, attempt)));
 }
 
 const BACKOFF_MS = 50;
