@@ -7,7 +7,7 @@ import { type Decoded, message, uint } from "../base/codec.ts";
 export const clockReadingMessage = message("ClockReading", {
   /** Time of the producer's own clock, ms since the epoch. */
   clock: uint(1),
-  /** Common time as the producer estimates it from all clocks, ms since the epoch. */
+  /** The producer's estimate of the common time of all clocks, ms since the epoch. */
   time: uint(2),
 });
 export type ClockReading = Decoded<typeof clockReadingMessage>;

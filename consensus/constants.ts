@@ -6,7 +6,7 @@ export const WINDOW_BLOCKS = 64;
 /** Settings that an operator can change. All engines use them. */
 export interface ConsensusSettings {
   readonly heartbeatMs: number;
-  /** Minimum election timeout. Each timeout is random, between this and this times (1 + electionSpread). */
+  /** Minimum election timeout. Each timeout is drawn at random, up to (1 + electionSpread) times the minimum. */
   readonly electionTimeoutMs: number;
   /** BFT: time without progress after which the leader is suspected, and length of a leader's turn, ms. */
   readonly viewTimeoutMs: number;
@@ -55,22 +55,21 @@ export const TIMEOUT_GROWTH = 1.5;
 export const TIMEOUT_GROWTH_MAX = 8;
 
 /**
- * Number of election timeouts after which a leader steps down if no majority answers. By then another leader may be
- * elected. If answers came late recently, the leader waits longer, up to the second number.
+ * Minimum and maximum number of election timeouts after which a leader steps down if no majority answers. The timeout
+ * grows when answers are late.
  */
 export const LEADER_SILENCE_TIMEOUTS = 2;
 export const LEADER_SILENCE_TIMEOUTS_MAX = 10;
 
 /**
- * A leader without work leaves out two of three heartbeats, as long as one comes in each election timeout. This begins
- * some time after the last block or read, ms. Followers expect it earlier, so no leader is ever more silent than they
- * think.
+ * An idle leader sends only every third heartbeat, but at least one in each election timeout. It is idle some time
+ * after its last block or read. Followers assume idleness earlier, so they never expect a skipped heartbeat.
  */
 export const IDLE_HEARTBEATS = 3;
 export const IDLE_AFTER_MS = 3_000;
 export const IDLE_EXPECTED_AFTER_MS = 1_500;
 
-/** Time by which the heartbeats of a leader without work are further apart, ms. */
+/** Returns the time by which an idle leader lengthens its heartbeat interval, ms. */
 export function idleMsOf({ heartbeatMs, electionTimeoutMs }: ConsensusSettings): number {
   return Math.max(0, Math.min(IDLE_HEARTBEATS * heartbeatMs, electionTimeoutMs) - heartbeatMs);
 }

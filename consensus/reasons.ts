@@ -54,12 +54,12 @@ export type Abstention =
   | { readonly code: "AWAITS_VIEW" }
   | { readonly code: "AWAITS_BLOCK"; readonly height: number };
 
-/** The halt for a certified block that the ledger has marked as invalid. */
+/** Returns the reason to halt for a certified block that the ledger has marked as invalid. */
 export function invalidBlockHalt(node: BlockNode): Halt {
   return refusedBlockHalt(node.id, rootCauseOf(node));
 }
 
-/** The halt for a certified block that this node cannot accept. */
+/** Returns the reason to halt for a certified block that this node cannot accept. */
 export function refusedBlockHalt(id: string, cause: InvalidReason): Halt {
   const { code } = cause;
   return {

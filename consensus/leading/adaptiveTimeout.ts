@@ -1,23 +1,22 @@
 /**
- * A timeout that adapts to the machine's load: after how much silence another producer counts as gone. On a busy machine
- * messages arrive late, and replacing the leader would not help. So the timeout grows with the longest recent silence,
- * and shrinks again with each message in time. It also grows with the time for which this node itself was busy: the
- * others execute the same transactions, often on similar machines.
+ * A failure detector's timeout that adapts to load. On a busy machine messages arrive late, and replacing the leader
+ * would not help. So the timeout grows with the longest recent silence, and decays with each timely message. It also
+ * grows with this node's own long steps, because other nodes execute the same transactions.
  */
 export interface AdaptiveTimeoutLimits {
   /** Minimum timeout, while all messages arrive in time, and maximum, ms. */
   readonly minMs: number;
   readonly maxMs: number;
-  /** Factor from the longest recent silence to the timeout. */
+  /** The timeout as a multiple of the longest recent silence. */
   readonly silences: number;
-  /** Share of the longest silence that remains after each later message. */
+  /** Factor by which the longest silence decays with each message. */
   readonly fade: number;
 }
 
-/** Factor from the longest recent time for which this node was busy to the timeout, and what that gives at most, ms. */
+/** The timeout as a multiple of this node's longest recent step, and the upper bound of that product, ms. */
 const BUSY_TIMES = 3;
 const BUSY_MAX_MS = 10_000;
-/** Share of that time that remains after each later message. */
+/** Factor by which the longest recent step decays with each message. */
 const BUSY_FADE = 0.99;
 
 export class AdaptiveTimeout {
@@ -41,7 +40,7 @@ export class AdaptiveTimeout {
     this.#busyMs *= BUSY_FADE;
   }
 
-  /** Reports a time for which this node could neither hear nor speak, ms. */
+  /** Reports a long step, during which this node could neither receive nor send, ms. */
   wasBusy(ms: number): void {
     this.#busyMs = Math.max(this.#busyMs, ms);
   }

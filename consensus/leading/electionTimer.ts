@@ -17,10 +17,10 @@ export const START_TIMEOUTS = 2;
 
 /** Maximum silence of the leader before an election, in election timeouts. */
 const PATIENCE_TIMEOUTS_MAX = 2;
-/** The silence must last at least three times the longest recent gap between two heartbeats. */
+/** The election timeout is at least three times the longest recent gap between two heartbeats. */
 const PATIENCE = { silences: 3, fade: 0.99 };
 
-/** Number of disk writes between an attempt and its result. */
+/** Number of consecutive disk writes that an election needs. */
 const DISKS = 2;
 
 type ElectionTimerHost = Pick<EngineHost, "settings" | "now" | "random" | "diskMs">;
@@ -35,7 +35,7 @@ export class ElectionTimer {
   #heardAt: number | undefined;
   /** Time of the last block of a leader, or of the last request to it, ms. */
   #usedAt = Number.NEGATIVE_INFINITY;
-  /** Time by which the leader may be silent for longer, because it has no work, ms. */
+  /** Extra silence that is tolerated from an idle leader, ms. */
   #idleMs = 0;
   /**
    * True from the moment when the link to the leader broke until a leader is heard. Meanwhile attempts follow each
@@ -98,7 +98,7 @@ export class ElectionTimer {
     this.#isLeaderLost = false;
   }
 
-  /** Reports a block of the leader, or a request to it. It is not idle now, so its silence means more. */
+  /** Reports a block of the leader, or a request to it. The longer timeout for an idle leader ends. */
   leaderUsed(): void {
     const now = this.#host.now();
     this.#usedAt = now;

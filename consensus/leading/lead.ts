@@ -13,7 +13,7 @@ export class Lead implements EngineLead {
   /** View whose leadership this node transfers to another producer. */
   #viewTransferred: number | undefined;
   #isLeaving = false;
-  /** Allowed silence of a majority. It is kept from term to term, because a busy machine would end the next one, too. */
+  /** The check-quorum timeout. It outlives a term, because a busy machine would end the next term, too. */
   readonly #patience: AdaptiveTimeout;
 
   constructor(host: EngineHost) {

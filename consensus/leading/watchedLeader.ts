@@ -4,10 +4,7 @@
  */
 import type { EngineHost } from "../engine.ts";
 
-/**
- * Number of election timeouts after its last block for which an unreachable leader is still named. By then another one
- * would lead.
- */
+/** Number of election timeouts after its last block for which an unreachable producer is still reported as leader. */
 export const LEADER_SIGN_TIMEOUTS = 4;
 
 export class WatchedLeader {
@@ -35,10 +32,7 @@ export class WatchedLeader {
     return this.#host.now() < this.#freshUntil || this.#host.reaches(this.#key) ? this.#key : undefined;
   }
 
-  /**
-   * Time after which the leader is not named any more unless another block arrives, ms; Infinity if there is no such
-   * time.
-   */
+  /** Time at which an unreachable leader is forgotten unless another block arrives, ms; otherwise Infinity. */
   get deadline(): number {
     if (this.#key === undefined || this.#host.reaches(this.#key)) return Number.POSITIVE_INFINITY;
     return this.#host.now() < this.#freshUntil ? this.#freshUntil : Number.POSITIVE_INFINITY;

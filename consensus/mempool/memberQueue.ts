@@ -5,13 +5,13 @@
  */
 import { Heap, type HeapItem } from "../../base/heap.ts";
 
-/** Work after which a flow lets all others go first, ms. */
+/** The quantum of deficit round robin: work after which a flow moves to the back of the queue, ms. */
 export const QUANTUM_MS = 25;
 
 export interface Queued {
   readonly bytes: Uint8Array;
   readonly flow: string;
-  /** Number of the arrival. It is set once, so a transaction that comes back from a block gets its old place. */
+  /** Sequence number of arrival. It is set once, so a transaction from an undone block regains its place. */
   rank?: number | undefined;
 }
 
@@ -20,9 +20,9 @@ interface Flow<T> extends HeapItem {
   readonly entries: Heap<T & HeapItem>;
   bytes: number;
   debtMs: number;
-  /** Number that the flow drew when it last went to the back of the line. */
+  /** Sequence number from the flow's last move to the back of the queue. */
   ticket: number;
-  /** Whether its last transaction was slow, so that the next one probably is. */
+  /** Whether the flow's last transaction was slow, so that the next one probably is. */
   isSlow: boolean;
 }
 
@@ -33,7 +33,7 @@ export interface QueueSize {
 
 export class MemberQueue<T extends Queued> implements QueueSize {
   readonly #drawTicket: () => number;
-  /** Flows with transactions, and those that still owe a quantum. Each is in one of the two lines. */
+  /** Flows that have transactions or owe a quantum. Each is in either the quick or the slow heap. */
   readonly #flows = new Map<string, Flow<T>>();
   readonly #quickLine = new Heap<Flow<T>>();
   readonly #slowLine = new Heap<Flow<T>>();
@@ -74,7 +74,7 @@ export class MemberQueue<T extends Queued> implements QueueSize {
     return wasThere;
   }
 
-  /** Finds the transaction whose turn it is. Flows that it passes pay a quantum of their debt. */
+  /** Finds the next transaction to serve. Each skipped flow repays a quantum of its debt. */
   findNext(allowsSlow: boolean): T | undefined {
     for (;;) {
       const quick = this.#quickLine.first;
@@ -111,7 +111,7 @@ export class MemberQueue<T extends Queued> implements QueueSize {
     for (const { entries } of this.#flows.values()) yield* entries.items.slice(1).sort((a, b) => a.rank - b.rank);
   }
 
-  /** Takes a flow out of its line and out of the sums, so that it can be changed. */
+  /** Removes a flow from its heap and from the totals, so that it can be changed. */
   #leaveLine(name: string): Flow<T> {
     let flow = this.#flows.get(name);
     if (flow === undefined) {

@@ -10,10 +10,10 @@ import { MemberQueue, QUANTUM_MS, type Queued } from "./memberQueue.ts";
 /** The payer for followers that nobody has admitted, and for relayed messages whose source is only claimed. */
 export const UNPROVEN = "unproven";
 
-/** Steps from which on a check or an execution is slow. */
+/** Number of steps from which a check or an execution counts as slow. */
 export const SLOW_STEPS = 10_000_000;
 
-/** Steps from which on it is long, and can hold up a BFT turn. */
+/** Number of steps from which a check or an execution counts as long, and can hold up a BFT turn. */
 export const LONG_STEPS = 3 * SLOW_STEPS;
 
 /** Time for which a leader tries no slow work of a member after it had to stop long work, ms. */
@@ -25,10 +25,10 @@ export const BURST_MS = 200;
 /** Time for which a member stays active after its last block is irreversible, so that its client can send again, ms. */
 const LINGER_MS = 10;
 
-/** Time at the start of a turn and after slow work in which nothing slow begins, so that those who have waited commit, ms. */
+/** Time without slow transactions at the start of a turn and after slow work, so that waiting ones can commit, ms. */
 export const RESPITE_MS = 200;
 
-/** Factor by which the pause for slow transactions is longer than the stall before it, and the longest pause, ms. */
+/** After a stall, slow transactions pause for this multiple of its duration, up to a maximum in ms. */
 const PAUSE_FACTOR = 3;
 const PAUSE_MAX_MS = 10_000;
 
@@ -39,7 +39,7 @@ export interface Payable extends Queued {
 /** Work that a transaction has caused. */
 export interface Work {
   readonly ms: number;
-  /** Factor for the debt; default 1. */
+  /** Factor by which the work is charged to the payer; default 1. */
   readonly weight?: number;
   /**
    * - `quick`: it took less than {@link SLOW_STEPS}, or its steps are unknown.
@@ -51,7 +51,7 @@ export interface Work {
   readonly kind: "quick" | "stopped" | "slowCheck" | "slow" | "tooLong";
 }
 
-/** The transaction whose turn it is. Unless it may be slow, it must be ended at {@link SLOW_STEPS}. */
+/** The next transaction to execute. Unless `mayBeSlow` is set, it must be interrupted at {@link SLOW_STEPS}. */
 export interface Grant<T> {
   readonly entry: T;
   readonly mayBeSlow: boolean;
@@ -65,32 +65,32 @@ interface Account<T extends Payable> {
   debtMs: number;
   /** Debt for slow transactions. It holds back only further slow ones, so the member's other authors go on. */
   slowDebtMs: number;
-  /** Whether a slow check waits for its execution, which may begin in spite of that debt. */
+  /** Whether a transaction has passed a slow check. Its execution may then begin in spite of `slowDebtMs`. */
   isHalfDone: boolean;
-  /** Time until which its slow work is taken to be long, ms. */
+  /** Time until which the member's slow transactions are assumed to be long, ms. */
   longUntil: number;
-  /** Longest single work since the member was last within its share, ms. */
+  /** Duration of the member's longest check or execution since it was last within its share, ms. */
   longestMs: number;
   /** Height of the last block with a quick transaction of the member. */
   height: number;
-  /** Time at which that block became irreversible, ms; Infinity until then. */
+  /** Time at which the member's last quick transaction became irreversible, ms; Infinity until then. */
   activeUntil: number;
 }
 
 export class Shares<T extends Payable> {
   readonly #accounts = new Map<string, Account<T>>();
   #tickets = 0;
-  /** Work since time was last counted, ms; undefined if the leader has run out of transactions that may begin. */
+  /** Work since debts were last repaid, ms; undefined if the leader ran out of eligible transactions. */
   #workedMs: number | undefined;
   /** Time for which this node has led, ms. */
   #ledMs = 0;
-  /** Time up to which that is counted; undefined while this node does not lead. */
+  /** Time at which `#ledMs` was last updated; undefined while this node does not lead. */
   #countedAt: number | undefined;
   #respiteUntil = Number.NEGATIVE_INFINITY;
   /** Time until which only this node's own member may begin slow transactions, by the node's clock, ms. */
   #pause = { until: Number.NEGATIVE_INFINITY, own: "" };
 
-  /** The engine's part in the decision whether a payer may begin long work. A payer is alone if no other is active. */
+  /** Hook by which the engine can forbid a payer's long work. A payer is alone if no other is active. */
   isLongWelcome: (payer: string, isAlone: boolean) => boolean = () => true;
 
   findQueue(payer: string): MemberQueue<T> {
@@ -102,17 +102,18 @@ export class Shares<T extends Payable> {
   }
 
   /**
-   * Lets time repay the debts: half of it if one other member is active, and a sixth if three are. The voters execute after the
-   * leader, so work can delay the others by twice its time.
+   * Repays debts from the elapsed time: half of it if one other member is active, and a sixth if three are. The voters
+   * execute after the leader, so work can delay the others by twice its duration.
    */
   passTime(now: number, isLeading: boolean): void {
     const passedMs = now - (this.#countedAt ?? now);
-    // Short turns must not consist of respites alone.
+    // The pause for slow transactions is not renewed at every turn, or short turns would never run one.
     if (isLeading && this.#countedAt === undefined && this.#ledMs >= this.#respiteUntil + RESPITE_MS)
       this.#respiteUntil = this.#ledMs + RESPITE_MS;
     this.#countedAt = isLeading ? now : undefined;
     if (passedMs <= 0) return;
-    // A leader that is short of CPU has little time for transactions, and a fixed part of all its time would be most of that.
+    // With a backlog, only time spent on transactions repays debts. On a leader short of CPU, that is a small part of
+    // all time.
     const hasBacklog = this.#workedMs !== undefined && this.hasCredit(0);
     const usableMs = hasBacklog ? Math.min(passedMs, this.#workedMs ?? 0) : passedMs;
     this.#workedMs = hasBacklog ? 0 : undefined;
@@ -124,19 +125,20 @@ export class Shares<T extends Payable> {
     this.#ledMs += passedMs;
   }
 
-  /** Whether some member may have this much work done, ms. */
+  /** Whether some member with waiting transactions has credit for this much work, ms. */
   hasCredit(ms: number): boolean {
     return this.#chooseAccount(ms) !== undefined;
   }
 
-  /** Gives the next turn; undefined if no transaction may begin. */
+  /** Chooses the next transaction to execute; undefined if none is eligible. */
   grantTurn(): Grant<T> | undefined {
     const account = this.#chooseAccount(0);
     this.#workedMs = account && (this.#workedMs ?? 0);
     if (account === undefined) return undefined;
     const mayBeSlow = this.#allowsSlow(account);
     if (Math.max(account.debtMs, account.slowDebtMs) <= BURST_MS) account.longestMs = 0;
-    // Nobody has a better claim to this time. Everybody gets as much for nothing, so only differences in use remain as debts.
+    // No other member can use this time, so every account is forgiven the same amount. Only differences in use remain
+    // as debts.
     const freeMs = Math.max(account.debtMs, mayBeSlow && !account.isHalfDone ? account.slowDebtMs : 0) - BURST_MS;
     if (freeMs > 0) for (const each of this.#accounts.values()) repay(each, freeMs);
     return {
@@ -165,8 +167,8 @@ export class Shares<T extends Payable> {
   }
 
   /**
-   * Notes a slow transaction in another leader's block. The member waits here too, or it would have one in each turn of a round.
-   * @param leaders number of the producers, each of which waits for its part of the cost
+   * Charges a slow transaction in another leader's block, so that its payer does not get one in every leader's turn.
+   * @param leaders number of producers, among which the cost is divided
    */
   noteSlow({ payer, flow }: T, ms: number, leaders: number): void {
     const account = this.#findAccount(payer);
@@ -177,8 +179,8 @@ export class Shares<T extends Payable> {
   }
 
   /**
-   * Notes that the chain has stood still under BFT. Only that leader knows for whom, so slow transactions wait for their own
-   * member's turn for a while.
+   * Handles a stall under BFT. Only the stalled leader knows which member caused it, so for a while each member's slow
+   * transactions run only in its own turn.
    */
   onStall(ms: number, now: number, own: string): void {
     this.#pause = { until: Math.max(this.#pause.until, now + Math.min(PAUSE_MAX_MS, PAUSE_FACTOR * ms)), own };
@@ -209,8 +211,9 @@ export class Shares<T extends Payable> {
   }
 
   /**
-   * Whether a member is ahead of all active others. Comparing it with the least busy one would let a trickle hold back everybody
-   * else. Any member can run up the debt of {@link UNPROVEN}, so these two never excuse each other.
+   * Whether a member has used more time than all other active members. A comparison with the least busy one would let a
+   * trickle hold back everybody. Any member can raise the debt of {@link UNPROVEN}, so that debt excuses no member, and
+   * no member's debt excuses it.
    */
   #isAhead(account: Account<T>, creditMs: number): boolean {
     const aheadMs = account.debtMs + creditMs - BURST_MS;
@@ -236,7 +239,7 @@ export class Shares<T extends Payable> {
     return this.isLongWelcome(account.payer, this.#ledMs >= RESPITE_MS && this.#listRivals(account).length === 0);
   }
 
-  /** The other members with quick transactions under way. A gap between these counts only if the account's work fits into it. */
+  /** Lists the other members with quick transactions in flight, or idle for less than this account's longest work. */
   #listRivals(account: Account<T>): Account<T>[] {
     const since = this.#ledMs - LINGER_MS - account.longestMs;
     const rivals: Account<T>[] = [];
@@ -264,7 +267,7 @@ export class Shares<T extends Payable> {
   }
 }
 
-/** Repays both debts in equal parts, as far as each needs it. */
+/** Splits a repayment evenly between the quick and the slow debt. Any excess goes to the other debt. */
 function repay(account: Pick<Account<Payable>, "debtMs" | "slowDebtMs">, ms: number): void {
   const slowMs = Math.min(account.slowDebtMs, Math.max(ms / 2, ms - account.debtMs));
   account.slowDebtMs -= slowMs;

@@ -10,7 +10,7 @@ import type { Certificate, CertificateDecoder, CertificateError } from "../certi
 
 /** The producers that may sign, as far as their changes are proven. */
 export interface KnownSigners {
-  /** Sets whose handover is news, the newest last. A node whose own chain is within a change has two. */
+  /** The sets that may still hand over, newest last. There are two while this node's chain is in joint consensus. */
   readonly inForce: readonly Configuration[];
   readonly findProducerSets: FindProducerSets;
 }
@@ -44,8 +44,8 @@ export function applyHandover({ height: at, old, next, isJoint }: Handover): Kno
 }
 
 /**
- * Finds the sets that may sign a certificate which is said to introduce `next`. That set counts only together with the newest
- * known one, and above a block in which that one can have proposed it.
+ * Finds the sets that may sign a certificate which claims to introduce `next`. `next` counts only jointly with the
+ * newest known set, and only above a height at which the known set can have proposed it.
  */
 export function findSigners(
   { inForce, findProducerSets }: KnownSigners,

@@ -93,7 +93,7 @@ export function checkProducerEvidence(
 
 type Statement = Omit<SignedStatement, "digest" | "signature">;
 
-/** The two statements, in the order of the claims. */
+/** Decodes the two contradicting statements of evidence, in the order of its signature claims. */
 function statementsIn(bytes: Uint8Array): readonly Statement[] {
   const decoded = evidenceMessage.decode(bytes);
   if (!decoded.ok) throw new Error(`evidence that is none: ${decoded.error.detail}`);

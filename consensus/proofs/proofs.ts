@@ -32,7 +32,7 @@ import { certificateDecoder } from "../engines.ts";
 import { InvalidProof, type ProofError, ProofReader, resultOf, tooNew } from "./proofReader.ts";
 import { provenSets, type ProvenChange, replacedAt } from "./provenSets.ts";
 
-/** What a proof is checked against. */
+/** The trust anchor against which proofs are verified. */
 export interface TrustedGenesis extends Pick<Genesis, "engine" | "chainId" | "configuration"> {
   /** Proven changes of the producers, in their order. */
   readonly changes?: readonly ProvenChange[];
@@ -40,7 +40,9 @@ export interface TrustedGenesis extends Pick<Genesis, "engine" | "chainId" | "co
   readonly known?: string | undefined;
 }
 
-/** What an offline check can trust: the genesis, proven changes, and the block that began the last of them. */
+/**
+ * Builds the trust anchor of an offline check: the genesis, proven changes, and the block that began the last change.
+ */
 export function trustedWith(genesis: TrustedGenesis, changes: readonly ProvenChange[]): TrustedGenesis {
   return { ...genesis, changes, known: changes.at(-1)?.id };
 }
@@ -53,7 +55,7 @@ export type Signers = "inForce" | "everInForce";
 
 // Block proofs: a block is irreversible
 
-/** Members that these proofs have in common. Hashes and ids are hex, bytes are unpadded base64url. */
+/** JSON fields of block, head and transaction proofs. Hashes and ids are hex, bytes are unpadded base64url. */
 interface CommonMembers {
   readonly format: string;
   readonly chainId: string;
@@ -84,7 +86,7 @@ export interface CommittedBy {
   readonly certifiedEngine: EngineName;
 }
 
-/** What a block proof shows if the signatures of all `claims` are valid. */
+/** The content of a block proof. It holds if all signatures in `claims` are valid. */
 export interface ProvenBlock extends CommittedBy {
   readonly height: number;
   readonly id: string;
@@ -144,7 +146,7 @@ export interface HeadProof extends CommonMembers {
   readonly consistencyPath: readonly string[];
 }
 
-/** What a head proof shows if the signatures of all `claims` are valid. */
+/** The content of a head proof. It holds if all signatures in `claims` are valid. */
 export interface ProvenHead extends CommittedBy {
   readonly height: number;
   readonly id: string;
@@ -222,7 +224,7 @@ export interface TransactionProof extends CommonMembers {
   readonly header: string;
 }
 
-/** What a transaction proof shows if the signatures of all `claims` are valid. */
+/** The content of a transaction proof. It holds if all signatures in `claims` are valid. */
 export interface ProvenTransaction extends CommittedBy {
   readonly id: string;
   readonly height: number;
@@ -368,7 +370,7 @@ export function provenTreeSize(peaks: readonly ProvenPeak[], root: Uint8Array): 
   return equalBytes(frontierRoot({ size, peaks: hashes }), root) ? size : undefined;
 }
 
-// What all proofs have in common
+// Checks that all proofs share
 
 /** Maximum length of a history path, for a chain of 2^53 blocks. */
 const HISTORY_PATH_MAX = 53;

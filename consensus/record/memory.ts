@@ -1,6 +1,6 @@
 /**
- * What a producer remembers of its promises, under every engine (docs/design/protocol.md, section 4, "Lost and old records").
- * The stored records of the engines spell this fact with different fields. Only this file reads or writes them.
+ * Whether a vote record is complete or lost (docs/design/protocol.md, section 4, "Lost and old records"). The engines
+ * store this status in different fields, which only this file reads and writes.
  */
 import type { EngineName } from "../../chain/producers/engineName.ts";
 
@@ -12,7 +12,7 @@ export type Memory =
   /** An operator has confirmed the loss. The producer promises nothing until all others have answered [S13]. */
   | "confirmedLost";
 
-/** Fields by which a stored record tells its {@link Memory}. Releases read them, and `cairn inspect` shows them. */
+/** The stored fields that encode a vote record's status. Other releases read them, and `cairn inspect` shows them. */
 export interface MemoryFields {
   readonly outdated?: boolean | undefined;
   /** A confirmed loss under Raft and BFT. */
@@ -27,10 +27,10 @@ export function memoryOf(record: MemoryFields | undefined): Memory {
   return record.replacesLost === true || record.lostWithOthers === true ? "confirmedLost" : "whole";
 }
 
-/** Fields that make a record a whole one again. */
+/** Fields that mark a vote record as complete. */
 export const WHOLE: MemoryFields = { outdated: undefined, replacesLost: undefined, lostWithOthers: undefined };
 
-/** Fields of a record that lacks promises. */
+/** Fields that mark a vote record as lost or outdated. */
 export const LOST: MemoryFields = { outdated: true };
 
 /** Fields of a record whose loss an operator has confirmed. */

@@ -1,4 +1,4 @@
-/** Bounds and times of the replica. */
+/** Limits and timeouts of the replica. */
 import { OFFERS_AWAITED_MS } from "../sync/constants.ts";
 
 /**
@@ -23,26 +23,29 @@ export const BLOCK_MAX_MS = 500;
  */
 export const GATE_BOUNDS = { maxWaiting: 65_536, maxBytes: 32 * 1024 * 1024 };
 
-/** Signatures that are paid for and checked together, and those of one flow in check at which its next batch waits. */
+/** Size of a batch of signature checks, and the maximum number of checks in flight for one flow. */
 export const CHECKS_A_BATCH = 128;
 export const CHECKS_MAX = 1_024;
 
 /** Memory for the unread frames of one flow. A paused lane can still deliver its window of up to 16 MiB. */
 export const BACKLOG_BYTES = { own: 20 * 1024 * 1024, relayed: 7 * 1024 * 1024 } as const;
-/** The same for all flows of a link. A faulty member can fill eight of an honest relay, and room is left for the others. */
+/**
+ * Memory for the unread frames of one link. A faulty member can fill eight flows of an honest relay, and room remains
+ * for others.
+ */
 export const LINK_BACKLOG_BYTES = 64 * 1024 * 1024;
-/** Pause between two steps for waiting flows, ms. So all floods together leave half of the time, even on an idle chain. */
+/** Pause between two steps that serve backlogged flows, ms. So all floods together take at most half of the time. */
 export const BACKLOG_EVERY_MS = STEP_MS;
 
 /** Linearizable reads of this node that may wait. Further ones are refused at once. */
 export const READS_MAX = 10_000;
-/** Nodes whose question may wait at this leader, neighbours or not. Others have to ask again. */
+/** Maximum number of nodes whose read index request may wait at this leader. Others have to retry. */
 export const READ_ASKERS_MAX = 1_000;
 /** Time that a read waits for a leader and for this node's state, ms. Most elections take less. */
 export const READ_PATIENCE_MS = 3_000;
-/** Time after which an unanswered question is repeated, ms. */
+/** Time after which an unanswered read index request is repeated, ms. */
 export const READ_ASK_AGAIN_MS = 250;
-/** Minimum time between two questions to all BFT producers, and the same while an earlier one is open, ms. */
+/** Minimum interval of read requests to all BFT producers, ms: normally, and while an earlier one is unanswered. */
 export const READ_QUESTION_EVERY_MS = 5;
 export const READ_QUESTION_OVERLAP_MS = 50;
 
@@ -55,18 +58,18 @@ export const HAND_OVER_TIMEOUTS = 4;
 /** Tolerance for wrong clocks in the check that a submitted transaction does not expire too late, ms. */
 export const EXPIRY_SLACK_MS = 1_000;
 
-/** Blocks that a live node may be behind what it knows of others: those are on their way. */
+/** Number of blocks by which a node may lag and still count as live, because they are in transit. */
 export const LIVE_LAG_BLOCKS = 3;
 
 /**
- * Time that the record of the irreversible block waits for another write to go with, ms. A node that is killed meanwhile
- * learns it again from the others.
+ * Time for which the write of the irreversible height waits to be batched with another write, ms. A node that is killed
+ * meanwhile learns the height again from its peers.
  */
 export const IRREVERSIBLE_DELAY_MS = 100;
-/** The same while the engine waits for the record, ms. */
+/** Batching delay for the write of the irreversible height while the engine waits for it, ms. */
 export const AWAITED_RECORD_DELAY_MS = 5;
 
-/** Time between two certificates for which nobody waits, ms. */
+/** Minimum interval between certificate broadcasts that are not urgent, ms. */
 export const CERTIFICATES_EVERY_MS = 20;
 
 /** Time that irreversible blocks wait for more before they go to the state database together, ms. */
@@ -75,12 +78,12 @@ export const FLUSH_DELAY_MS = 100;
 export const FLUSH_TRANSACTIONS = 5_000;
 
 /**
- * Writes of a pull that may wait for the disk, each of some ranges. With several, the next blocks to execute are on
- * their way already.
+ * Maximum number of outstanding disk writes during range sync. Several are allowed, so that execution and writes
+ * overlap.
  */
 export const PULL_PERSISTS_MAX = 8;
 
-/** Blocks that a node must lack because it dropped them before it asks for ranges. Fewer are asked for one by one. */
+/** Minimum gap in the block stream that is fetched in ranges. Fewer blocks are requested one by one. */
 export const GAP_BLOCKS = 16;
 
 /**
@@ -99,7 +102,7 @@ export const SCORE_SLOW = 50;
 export const FLOOD_FAULT_EVERY_MS = 10;
 /** Time in which a score halves, ms. Ten honest slips in a minute are forgiven, a hundred are not. */
 export const SCORE_HALF_LIFE_MS = 30_000;
-/** Peers whose score is kept: some hundred times as many as have a link. */
+/** Maximum number of peers whose score is remembered. It is far above the number of links. */
 export const SCORED_PEERS_MAX = 4_096;
 
 /**
@@ -110,34 +113,28 @@ export const EVIDENCE_EVERY_MS = 10_000;
 
 /** Interval at which all signed roots of snapshots are sent to the neighbours again, ms, in case one was lost. */
 export const ROOTS_REPEATED_EVERY_MS = 20_000;
-/**
- * Time that neighbours have to show their chains before a node that is far behind believes one, ms: as much as for offers of
- * snapshots.
- */
+/** Time that neighbours get to prove their chains before a node that is far behind chooses one, ms. */
 export const CHAINS_HEARD_MS = OFFERS_AWAITED_MS;
 /**
  * Views above the newest certified one that a node follows while it may have missed the end of Raft or VSR [E3]. Short
  * faults stay below it, and BFT passes as many views within some seconds.
  */
 export const DOUBTED_ABOVE_VIEWS = 4;
-/** Time that each proven change of the producers earns a neighbour for the rest of its proof, ms. */
+/** Extra time that a neighbour gets to finish its proof, for each change of the producers that it has proven, ms. */
 export const CHANGE_AWAITED_MS = 100;
-/** Number of changes beyond those of the best whole proof that still earn time. */
+/** Maximum number of changes, beyond those of the best complete proof, that extend a proof's deadline. */
 export const CHANGES_AWAITED_BEYOND = 256;
 /** Time after which a neighbour that has not proven its chain is asked again, ms; it doubles with each attempt. */
 export const PROOF_AGAIN_MS = 3_000;
 export const PROOF_AGAIN_MAX_MS = 30_000;
 /**
- * Time for which a neighbour is believed last after nobody gave the blocks of its chain, ms. It doubles each time, up to the
- * second value. At most so many neighbours are remembered.
+ * Initial and maximum time for which a neighbour ranks last after its chain was unavailable, ms, and the maximum number
+ * of such neighbours that are remembered.
  */
 export const UNFETCHABLE_SHUN_MS = 60_000;
 export const UNFETCHABLE_SHUN_MAX_MS = 3_600_000;
 export const UNFETCHABLE_MAX = 256;
-/**
- * Most past blocks that neighbours are asked to prove at the same time, and the interval at which a question is
- * repeated, ms.
- */
+/** Maximum number of concurrent ancestor lookups, and the interval at which a request is repeated, ms. */
 export const PAST_BLOCKS_MAX = 64;
 export const PAST_BLOCK_ASKED_EVERY_MS = 5_000;
 /** Time for which a node with a wrong state looks for the part that differs before it halts, ms. */
@@ -146,8 +143,8 @@ export const DIFFERENCE_AWAITED_MS = 2_000;
 export const ROOT_NEWS_EVERY_MS = 500;
 
 /**
- * Known messages that a peer may send beyond those that news explains. Some come twice when a link is new or the
- * trees change.
+ * Number of duplicate messages that a peer may send beyond those that new messages explain. Some are normal when a link
+ * is new or the broadcast tree changes.
  */
 export const DUPLICATES_BEYOND_REASON = 512;
 
@@ -165,9 +162,9 @@ export const NOTICE_NEAR_MS = 60_000;
 
 /** Time for which a producer's clock is known after it was heard, ms: that of four notices. */
 export const CLOCK_KNOWN_MS = 12_000;
-/** Period whose least late message tells a producer's clock, ms. */
+/** Window in which the least delayed message is chosen to estimate a producer's clock, ms. */
 export const CLOCK_BEST_OF_MS = 4_000;
-/** Period for which the slowest write counts, ms. It counts in the next period, too. */
+/** Window over which the slowest disk write is tracked, ms. The previous window counts, too. */
 export const DISK_KNOWN_MS = 30_000;
 
 /** Difference from the common time at which this machine's clock is reported as wrong, ms. */
@@ -182,7 +179,10 @@ export const STARTING_ANNOUNCED_MS = 10_000;
  * Default number of links that a node dials. An attacker isolates the node only if all of them lead to its machines.
  */
 export const OUTBOUND_PEERS = 8;
-/** Address records of one neighbour that are checked: at once, enough for a full message, and per second. */
+/**
+ * Rate limit for checks of one neighbour's address records: the burst, enough for a full message, and the rate per
+ * second.
+ */
 export const RECORDS_AT_ONCE = 128;
 export const RECORDS_A_SECOND = 1;
 /** Interval at which one neighbour is sent some known addresses, ms, and their number. */
@@ -193,7 +193,7 @@ export const TOLD_OF_NEWCOMER = 4;
 /** Known addresses are written to disk this long after a change, and at most this often, ms. */
 export const ADDRESSES_KEPT_EVERY_MS = 5_000;
 
-/** Blocks that could not enter the ledger at once and whose senders are remembered. */
+/** Maximum number of deferred blocks whose senders are remembered. */
 export const SENDERS_OF_BLOCKS_MAX = 1024;
 
 /**

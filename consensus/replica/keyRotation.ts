@@ -27,7 +27,10 @@ const COUNTED: ReadonlySet<SignedContentKind> = new Set([
   "summary",
 ] as const);
 
-/** Whether the other key repeats a message. It asks no questions, because no answer can reach it. */
+/**
+ * Whether a message is also signed with the second key of a rotation. Requests are not, because no reply can reach that
+ * key.
+ */
 export function isRepeated(message: SignedContent): boolean {
   return COUNTED.has(message.kind) && (message.kind !== "summary" || message.content.question === undefined);
 }
@@ -40,7 +43,7 @@ function replaces(before: Configuration, after: Configuration, old: string, next
 
 export class KeyRotation {
   readonly #core: Core;
-  /** The other key, and the sets of the head for which the shell was asked for it. */
+  /** The cached second key of a rotation, and the producer sets for which it was read. */
   #asked: { readonly sets: ProducerSets; readonly key: OtherKey | undefined } | undefined;
   #switchAt = Number.POSITIVE_INFINITY;
   #isTold = false;
@@ -53,10 +56,10 @@ export class KeyRotation {
     return this.#switchAt;
   }
 
-  /** The other key, while this node speaks for it, too. */
+  /** The second key of a rotation, while this node votes with both keys. */
   get twin(): OtherKey | undefined {
     const { head, irreversible } = this.#core.ledger;
-    // Engines ask with every vote, so the usual case makes no objects.
+    // This getter runs for every vote, so the usual case allocates nothing.
     const { current, next } = head.setsAfter.next
       ? head.setsAfter
       : head.sets.next
@@ -72,7 +75,7 @@ export class KeyRotation {
     return other?.role === "next" && this.#isRotation(current, waiting, other) ? other : undefined;
   }
 
-  /** Tells the shell what is due. Called at the end of every step. */
+  /** Tells the shell when to switch to the new key or retire the old one. Called at the end of every step. */
   proceed(): void {
     const other = this.#other;
     if (other === undefined || this.#isTold) return;
@@ -109,7 +112,9 @@ export class KeyRotation {
     return role === "next" ? replaces(before, after, self, key) : replaces(before, after, key, self);
   }
 
-  /** A key exists before a proposal can name it. So it is enough to ask for it when the sets have changed. */
+  /**
+   * The second key of a rotation. It exists before a proposal names it, so it is read again only when the sets change.
+   */
   get #other(): OtherKey | undefined {
     const { ledger, start } = this.#core;
     const { setsAfter: sets } = ledger.head;

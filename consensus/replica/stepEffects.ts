@@ -23,13 +23,13 @@ import {
 import type { Effect } from "./types.ts";
 import type { Halt } from "../reasons.ts";
 
-/** What is done when a write is on disk. */
+/** An action that runs once a write is durable. */
 export type AfterPersist =
   | { readonly kind: "action"; readonly action: DurableAction }
   | { readonly kind: "irreversible"; readonly node: BlockNode };
 
 export class StepEffects {
-  /** Frames since the start, and their bytes. */
+  /** Number and size of the frames sent since the start. */
   sentFrames = 0;
   sentBytes = 0;
   readonly #now: () => number;
@@ -149,7 +149,7 @@ export class StepEffects {
     this.#blocks.push(block);
     this.#tokenOf.set(block.id, this.#token + 1);
   }
-  /** Writes a good copy of a block over a spoiled one. */
+  /** Overwrites a wrongly signed stored block with a valid copy. */
   replaceBlock(block: StoredBlock): void {
     this.#blocks.push(block);
     this.#replaces = true;
@@ -213,18 +213,18 @@ export class StepEffects {
   get deadline(): number {
     return this.#irreversibleDueAt;
   }
-  /** The engine waits for the record of the irreversible block. */
+  /** Shortens the delay of writing the irreversible height, because the engine waits for it. */
   recordSoon(): void {
     this.#irreversibleDueAt = Math.min(this.#irreversibleDueAt, this.#now() + AWAITED_RECORD_DELAY_MS);
   }
-  /** The replica is about to end: nothing waits any more. */
+  /** Writes the irreversible height without delay, because the replica or its engine is about to stop. */
   stopping(): void {
     if (this.#irreversible !== undefined) this.#irreversibleDueAt = this.#now();
   }
   persistEvidence(evidence: StoredEvidence): void {
     this.#evidence.push(evidence);
   }
-  /** Writes down that no irreversible block up to this height is a spoiled copy. */
+  /** Records that the signatures of all irreversible blocks up to this height are valid. */
   persistSignedUpTo(height: number): void {
     this.#signedUpTo = height;
   }
@@ -278,7 +278,7 @@ export class StepEffects {
     else this.#slowest = { since: now, ms, beforeMs: now < since + 2 * DISK_KNOWN_MS ? before : 0 };
   }
 
-  /** Takes the actions whose writes are on disk already. */
+  /** Removes and returns this step's waiting actions if no write is outstanding. */
   takeImmediate(): AfterPersist[] {
     if (this.#isDirty() || this.#token > this.#durableToken) return [];
     const after = this.#after;
@@ -341,7 +341,7 @@ export class StepEffects {
     return this.#effects.splice(0).filter(({ kind }) => kind === "halt" || kind === "log" || kind === "pauseLane");
   }
 
-  /** Ends a later step of a halted replica, in which only gossip goes on. What the halt has left unwritten stays so. */
+  /** Ends a step of a halted replica. It returns the effects of gossip, and writes no blocks or votes. */
   finishGossip(): Effect[] {
     return this.#effects.splice(0);
   }

@@ -4,13 +4,13 @@
  */
 import { BLOCK_MS, HEAD_OVERDUE_MS, STEP_MS } from "./constants.ts";
 
-/** After a new head, its votes come within this time on a quick network, and execution pauses for them this often, ms. */
+/** For `withinMs` after a new head, execution yields every `sliceMs`, so that the head's votes are handled promptly. */
 const VOTING = { withinMs: 15, sliceMs: 2 } as const;
 
 export class StepTime {
   readonly #now: () => number;
   readonly #nowWithin: () => number;
-  /** Time since which steps have left work towards the next head, ms; Infinity if none is left. */
+  /** Time since which execution towards the next head has been unfinished, ms; Infinity if none is. */
   #unfinishedSince = Number.POSITIVE_INFINITY;
   #headMovedAt = Number.NEGATIVE_INFINITY;
 
@@ -25,10 +25,10 @@ export class StepTime {
     return Math.max(0, this.#nowWithin() - this.#now());
   }
 
-  /** Is the rest of the work left for the next step? */
+  /** Whether this step has used its time, so that remaining work goes to the next step. */
   readonly isLong = (): boolean => this.lastedMs >= STEP_MS;
 
-  /** The same for the execution of a block, which each round of votes for its parent has to wait for. */
+  /** Whether the execution of a block must yield. Its slices are shorter while votes for the parent are expected. */
   readonly isSliceOver = (): boolean =>
     this.lastedMs >= (this.#now() < this.#headMovedAt + VOTING.withinMs ? VOTING.sliceMs : STEP_MS);
 

@@ -1,4 +1,4 @@
-/** Limits and times of sync. */
+/** Limits and timeouts of block sync. */
 
 /** Maximum size of the blocks on their way to one peer that its link has not sent yet. */
 export const SEND_BUDGET_BYTES = 8 * 1024 * 1024;
@@ -19,8 +19,8 @@ export const GRAFT_AFTER_MAX_MS = 4_000;
 /** Minimum time between two announcements to one peer, ms. Neighbours that both hear the leader need none. */
 export const ANNOUNCE_EVERY_MS = 50;
 /**
- * Time after a link has changed during which every block is announced, and every certificate sent, at once, ms. The
- * tree of links is built from these.
+ * Time after a change of the broadcast tree during which announcements and certificates are not throttled, ms. They
+ * rebuild the tree.
  */
 export const LINKS_SETTLE_MS = 1_000;
 
@@ -78,8 +78,7 @@ export const SYNC_LIMITS: SyncLimits = {
   // many signatures takes 20 ms, which is less than starting and ending a pull.
   farBehindBlocks: 256,
   rangeBlocks: 256,
-  // Reading this takes the sender 3 ms, and hashing it takes the receiver 10 ms. Consensus messages are handled in
-  // between.
+  // A range of this size takes 3 ms to read and 10 ms to hash. Consensus messages are handled between ranges.
   rangeBytes: 512 * 1024,
   // 32 MiB, or two seconds of work. So the ledger is not idle while a range is requested a second time.
   pullRanges: 64,
@@ -106,13 +105,19 @@ export const ANCHOR_PATIENCE_MS = 20_000;
 export const OFFERS_AWAITED_MS = 2_000;
 /** Number of missing blocks from which a node asks for a snapshot before it has measured its replay. */
 export const JOIN_BLOCKS = 4_096;
-/** Such a node takes the snapshot unless replay is cheaper by more than this, ms. The estimates are rough. */
+/**
+ * A node that lacks {@link JOIN_BLOCKS} blocks syncs by snapshot, unless replay is estimated to be faster by this much,
+ * ms.
+ */
 export const JOIN_TIE_MS = 1_000;
-/** Time that a snapshot must save any other node, ms. Its peers may be unable to send the skipped history. */
+/**
+ * Time that a snapshot must save a node that lacks fewer blocks, ms. Its peers may be unable to send the skipped
+ * history.
+ */
 export const JOIN_GAIN_MS = 30_000;
 /**
- * Cost of one part of a snapshot, as time of the chain, ms. Fetching it and writing it to a database takes a quarter of
- * that, and executing the blocks of so much time mostly takes less.
+ * Chain time that a snapshot must skip for each of its parts, ms. Fetching and installing a part takes a quarter of
+ * that, and replaying the blocks of that time mostly takes less.
  */
 export const PART_WORTH_MS = 200;
 /**
@@ -164,8 +169,8 @@ export const BULK_BUDGET_BYTES = 4 * 1024 * 1024;
 export const HISTORY_CHUNKS_A_STEP = 16;
 
 /**
- * Number of hellos of a peer that are read at once, and time after which one more is, ms. The answer to a hello is
- * larger than the hello.
+ * Rate limit for a peer's hellos: the burst, and the interval of further ones, ms. The answer to a hello is larger than
+ * the hello.
  */
 export const HELLOS_AT_ONCE = 8;
 export const HELLO_EVERY_MS = 250;

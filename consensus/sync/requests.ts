@@ -5,7 +5,7 @@
 import type { PeerKey } from "../../base/key.ts";
 import { ASKED_MAX } from "./constants.ts";
 
-/** How one kind of request is made. */
+/** The peers, timeouts and callbacks for one kind of request. */
 export interface RequestPolicy<Subject> {
   readonly now: () => number;
   /** Lists the neighbours that may have the answer, the best first. */
@@ -17,7 +17,7 @@ export interface RequestPolicy<Subject> {
   readonly asksAll?: boolean;
   /** Time for which a request that nobody has answered is not made again, ms. Default 0. */
   readonly pauseMs?: number;
-  /** Called when the neighbour whose turn it was has not answered in time. */
+  /** Called when the neighbour that is being asked times out. */
   onLate?(peer: PeerKey): void;
   /** Called when a request ends without an answer. */
   onUnanswered?(subject: Subject): void;
@@ -26,14 +26,14 @@ export interface RequestPolicy<Subject> {
 export interface OpenRequest<Subject> {
   readonly subject: Subject;
   readonly tried: Set<PeerKey>;
-  /** The neighbour whose turn it is; undefined during the pause, and when all were asked at once. */
+  /** The neighbour that is being asked; undefined during the pause, and when all were asked at once. */
   peer: PeerKey | undefined;
-  /** Time at which the turn or the pause ends, ms. */
+  /** Time at which the current attempt or the pause ends, ms. */
   dueAt: number;
   isPaused: boolean;
 }
 
-/** The owner bounds the number of requests. */
+/** Open requests to neighbours, with timeouts and failover. The caller bounds their number. */
 export class RequestTable<Subject> {
   readonly #policy: RequestPolicy<Subject>;
   readonly #open = new Map<string, OpenRequest<Subject>>();
@@ -57,7 +57,7 @@ export class RequestTable<Subject> {
 
   /**
    * Opens a request, unless one has this key.
-   * @param peer is asked at once, also beside others: Byzantine neighbours may have been first, to be the ones that are asked
+   * @param peer is asked at once even then, because the earlier peers may be Byzantine
    */
   request(key: string, subject: Subject, peer?: PeerKey): void {
     const known = this.#open.get(key);
@@ -85,7 +85,7 @@ export class RequestTable<Subject> {
     return [...this.#asked.values()].some((keys) => keys.has(key));
   }
 
-  /** Whether it is this neighbour's turn to answer. */
+  /** Whether the request with this key is waiting for this neighbour. */
   awaits(key: string, peer: PeerKey): boolean {
     return this.#open.get(key)?.peer === peer;
   }
@@ -95,13 +95,13 @@ export class RequestTable<Subject> {
     this.#open.delete(key);
   }
 
-  /** Ends the turn of a neighbour that has no answer, or a false one. */
+  /** Moves a request on to the next neighbour, after an empty or invalid response. */
   onRefused(key: string, peer: PeerKey): void {
     const request = this.#open.get(key);
     if (request?.peer === peer) this.#askNext(key, request);
   }
 
-  /** Ends all turns of a neighbour, without waiting for their timeouts. */
+  /** Moves all of a neighbour's requests on to other neighbours, without waiting for their timeouts. */
   endTurns(peer: PeerKey): void {
     for (const key of this.#open.keys()) this.onRefused(key, peer);
   }

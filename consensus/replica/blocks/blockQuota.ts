@@ -23,7 +23,7 @@ export function isFarAhead({ header }: Block, parent: BlockNode, time = TIME_MAX
 
 /** Whether a block stays out of the ledger. It can enter later, with a certificate of itself or of a descendant. */
 export function isSurplus(core: Core, bft: BftEngine, block: Block, parent: BlockNode): boolean {
-  // A view before that of the committed block has no future.
+  // A block of an earlier view than the committed block can never be committed.
   const mayCommit = block.header.view >= core.ledger.committed.view && bft.isWellOpened(block);
   const isTimely = !isFarAhead(block, parent, core.commonTime.agreed);
   if (isTimely && mayCommit && !isQuotaUsed(core, bft, block, parent)) return false;

@@ -1,4 +1,4 @@
-/** When the scheduled calls of the application need a block (docs/design/protocol.md, section 4, "Scheduled calls"). */
+/** Decides when scheduled calls need a block (docs/design/protocol.md, section 4, "Scheduled calls"). */
 import type { Core } from "../core.ts";
 
 /**

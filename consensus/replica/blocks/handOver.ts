@@ -32,12 +32,12 @@ export class HandOver {
     this.#engine().lead.transferLeadership();
   }
 
-  /** The next engine has to know, too, that this node is about to stop. */
+  /** Repeats a running leadership transfer on a newly started engine. */
   engineChanged(): void {
     if (this.#until !== undefined) this.#engine().lead.transferLeadership();
   }
 
-  /** Called at the end of every step. */
+  /** Ends the handover when it is complete or has timed out. Called at the end of every step. */
   proceed(): void {
     if (this.#until === undefined) return;
     const { mempool, effects } = this.#core;

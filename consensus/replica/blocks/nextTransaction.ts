@@ -1,4 +1,4 @@
-/** Moves the transaction whose turn it is from the mempool into the unfinished block, and charges its payer whatever the result. */
+/** Moves the next transaction from the mempool into the unfinished block, and charges its payer whatever the result. */
 import type { BlockBuilder } from "../../../chain/blockBuilder.ts";
 import { countFee } from "../../../chain/execution/cost.ts";
 import { STEPS_A_MS } from "../../../chain/execution/isolation.ts";
@@ -13,7 +13,7 @@ import type { TransactionPlace } from "../types.ts";
 
 /** Factor for the work of {@link UNPROVEN} on a private chain. Any member can use that account besides its own. */
 const UNPROVEN_WEIGHT = 3;
-/** Factor under BFT for work that a leader has stopped. A flooder can waste its own turns as well. */
+/** Weight under BFT of work that the leader had to interrupt. A flooding member can waste its own turns as well. */
 const STOPPED_WEIGHT = 2;
 
 /**
@@ -75,7 +75,7 @@ function setAside({ mempool, ledger, now }: Core, entry: PoolEntry, code: string
       mempool.putBack(entry, now());
       return code === "stopped" ? "passed" : code === "BLOCK_FULL" ? "full" : "crowded";
     case "EXPIRES_TOO_LATE":
-      // It expires too late for the time of this block, but perhaps not for a later one.
+      // The transaction's expiry is too far ahead for this block, but perhaps not for a later one.
       mempool.postpone(entry);
       return "passed";
     case "NOT_VOUCHED":

@@ -8,28 +8,28 @@ import { keptLongerAt } from "../../../chain/producers/producerSets.ts";
 export interface Needs {
   /** The newest block whose transactions have expired. The blocks above are needed to recognise repeated transactions. */
   readonly expired: number;
-  /** What sync and engine may still read (`Replica.lowestAsked`). */
+  /** Lowest height that sync and the engine may still read (`Replica.lowestAsked`). */
   readonly asked: number;
   /**
-   * The first block that goes with a proven snapshot of this node; undefined: it has none. A node that was away goes on
-   * from such a snapshot, and without one it needs the blocks [T5].
+   * First block that this node's proven snapshot needs; undefined without one. A peer that was away resumes from such a
+   * snapshot, or else needs all blocks [T5].
    */
   readonly proven: number | undefined;
 }
 
 /**
- * The lowest height whose block has to stay.
- * @param wanted the lowest one that the operator wants; a start executes again what lies above the newest state, so it is
- * not above that
+ * Returns the lowest height that must not be pruned.
+ * @param wanted the lowest height that the operator wants. A restart replays the blocks above the stored state, so it
+ * is not above that.
  */
 export function lowestKept(wanted: number, { expired, asked, proven = 0 }: Needs): number {
   return Math.min(wanted, expired, asked, proven);
 }
 
-/** Time of an irreversible block that is here. */
+/** Returns the timestamp of a stored irreversible block. */
 export type TimeAt = (height: number) => number | undefined;
 
-/** The newest block up to `high` that has left the duplicate window by this horizon; `low` when there is none. */
+/** Finds the newest block up to `high` that has left the duplicate window at `time`; `low` if there is none. */
 export function newestBefore(
   timeAt: TimeAt,
   longerMs: (height: number) => number,
@@ -56,7 +56,7 @@ export interface PruningHost extends Retention {
   readonly timeAt: TimeAt;
   /** The stored history of the producer sets, whose limits say how long each block is needed. */
   readonly producerSets: () => Parameters<typeof keptLongerAt>[0];
-  /** The first block that is there. */
+  /** Returns the height of the oldest stored block. */
   readonly firstHeight: () => number;
   /** See {@link Needs}. */
   readonly lowestAsked: () => number;
@@ -66,7 +66,7 @@ export interface PruningHost extends Retention {
 export class Pruning {
   readonly #host: PruningHost;
   readonly #stepBlocks: number;
-  /** The first block to be kept, and the first that is there. */
+  /** Heights of the first block to retain, and of the oldest stored block. */
   #target = 0;
   #first = 0;
   #deletedBelow: number | undefined;
@@ -79,8 +79,8 @@ export class Pruning {
   }
 
   /**
-   * Finds out how far blocks may go.
-   * @param applied height of the state that would survive a power loss now
+   * Recomputes the height below which blocks may be deleted.
+   * @param applied height of the durable state
    */
   look(applied: number): void {
     const { expiryAheadMs, timeAt, firstHeight, lowestAsked, lowestProven } = this.#host;
@@ -106,13 +106,13 @@ export class Pruning {
     });
   }
 
-  /** Height for the next write, which deletes the blocks below it; undefined: none are deleted. */
+  /** Returns the height below which the next write deletes blocks; undefined if it deletes none. */
   next(): number | undefined {
     if (this.#target <= this.#first) return undefined;
     return (this.#deletedBelow = this.#first = Math.min(this.#target, this.#first + this.#stepBlocks));
   }
 
-  /** Whether the operator wants a block. Nothing else needs the blocks in the archive. */
+  /** Whether the retention settings cover a block. Nothing else needs the blocks in the archive. */
   wants(block: DatedHeight): boolean {
     return this.#newest === undefined || wantsBlock(this.#host, block, this.#newest);
   }

@@ -18,9 +18,11 @@ import type { Core } from "../core.ts";
 import type { PeerScore } from "../peers/peerScore.ts";
 import type { TrustedRef } from "../start.ts";
 
-/** Time that a neighbour first gets for a page, and the most, ms. It doubles whenever that neighbour is late. */
+/**
+ * Initial and maximum timeout for a page of history, ms. It doubles for a neighbour whenever that neighbour is late.
+ */
 const PAGE_TIMEOUT_MS = { first: 3_000, max: 3_600_000 } as const;
-/** Weight of the time of a turn that brings no page, and the least time that such a turn counts, ms. */
+/** Penalty factor for the duration of a request that brings no page, and the minimum duration that is charged, ms. */
 const WASTED_WEIGHT = 16;
 const WASTED_MIN_MS = 50;
 /** Blocks that are checked in one step, which takes about 3 ms. */
@@ -28,16 +30,16 @@ const CHECKED_BLOCKS = 32;
 
 interface Source {
   /**
-   * Time that this neighbour has taken, ms. The one with the least is asked next, so a slow or Byzantine one takes no more
-   * time than an honest one.
+   * Total time spent on requests to this neighbour, ms. The neighbour with the least is asked next, so a slow or
+   * Byzantine one takes no more time than an honest one.
    */
   usedMs: number;
   readonly timeout: Backoff;
-  /** Time until which it is not asked, because its page has failed the check, ms. */
+  /** Time until which the neighbour is not asked, because it sent an invalid page, ms. */
   shunnedUntil?: number;
 }
 
-/** A neighbour's turn to send a page. */
+/** The download of one page of history from a neighbour. */
 interface Turn {
   readonly peer: PeerKey;
   readonly beganAt: number;
@@ -142,7 +144,7 @@ export class Backfill {
     if (this.#check?.next().done === false) return true;
     const wasChecking = this.#check !== undefined;
     this.#check = undefined;
-    // The shell takes the page first, and so knows the next one.
+    // The shell must receive the verified page before it can name the next wanted block.
     if (wasChecking) return true;
     const wanted = this.#core.start.history?.findWanted();
     for (const [key, { subject }] of this.#requests.open) {
@@ -171,7 +173,7 @@ export class Backfill {
   *#checkPage(peer: PeerKey, wanted: TrustedRef, bytes: Uint8Array): Generator<void, void, undefined> {
     const { start, effects } = this.#core;
     const refuse = (why: string): void => {
-      // A disk can have spoiled copies, and state.db has no checksums, so the neighbour may be honest.
+      // The neighbour may be honest: stored blocks can have wrong signatures, and state.db has no checksums.
       this.#peerScore.fault(peer, "refusedMessage", `history up to block ${wanted.height}: ${why}`);
       const source = this.#sources.get(peer);
       if (source !== undefined) source.shunnedUntil = this.#core.now() + GARBAGE_SHUN_MS;

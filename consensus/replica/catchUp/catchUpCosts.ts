@@ -2,13 +2,13 @@
 import type { BlockNode } from "../../../chain/forkDatabase.ts";
 import { countWanted, type DatedHeight, type Retention } from "../../../chain/history/retention.ts";
 
-/** Fetching and installing one part of a snapshot. */
+/** Estimated time to fetch and install one part of a snapshot, ms. */
 export const PART_MS = 50;
-/** Copying one block of history in the background. */
+/** Estimated time to backfill one block, ms. */
 const COPY_MS = 0.2;
-/** Fetching, checking and storing a block, without its transactions. */
+/** Estimated time to fetch, verify and store an empty block, ms. */
 const BLOCK_MS = 0.5;
-/** Executing a block, as long as nothing is measured. */
+/** Assumed execution time of a block until it has been measured, ms. */
 const ASSUMED_EXECUTION_MS = 0.5;
 const TRANSACTION_MS = 0.02;
 const BYTES_PER_MS = 50_000;
@@ -20,20 +20,23 @@ export function estimateReplayMs({ block, execution }: Pick<BlockNode, "block" |
   return BLOCK_MS + TRANSACTION_MS * block.transactions.count + block.body.length / BYTES_PER_MS + stepsMs;
 }
 
-/** The blocks that a node keeps. */
+/** A node's retention settings and oldest block. */
 export interface KeptHistory extends Retention {
-  /** The first block that it had at its start. */
+  /** Height of the node's oldest block when it started. */
   readonly firstHeight: number;
 }
 
-/** Estimates the copying after a snapshot: the wanted ones of the skipped blocks and of the node's own. */
+/**
+ * Estimates the backfill after a snapshot, ms. It covers the skipped and the node's own blocks, as far as they are
+ * retained.
+ */
 export function estimateCopyMs(kept: KeptHistory, snapshot: DatedHeight, genesisTime: number): number {
   return COPY_MS * Math.min(snapshot.height - kept.firstHeight, countWanted(kept, snapshot, genesisTime));
 }
 
 /** A longer pause between two samples is a migration or a stopped process, and says nothing about other blocks. */
 const SAMPLE_MAX_MS = 500;
-/** The pace is known after this much work. Beyond ten times as much, older samples fade. */
+/** Replay time after which the measured speed is trusted, ms. Beyond ten times as much, older samples decay. */
 const MEASURED_MS = 2_000;
 const MEASURED_BLOCKS_MIN = 8;
 

@@ -1,8 +1,8 @@
 /**
- * Replaces spoiled copies of blocks on this node's disk (docs/design/protocol.md, section 3, "Valid blocks"). Releases up to
- * 0.3.0 store ranges without checking the producers' signatures, and a restored backup may come from such a node. So the
- * blocks that the disk held at the start are checked once, a few at a time, and good copies are pulled as ranges. The disk
- * records how far that has got.
+ * Replaces stored blocks whose producer signature is wrong (docs/design/protocol.md, section 3, "Valid blocks").
+ * Releases up to 0.3.0 store ranges without checking it, and a restored backup may come from such a node. So the blocks
+ * that the disk held at the start are checked once, a few at a time, and valid copies are fetched as ranges. The disk
+ * records the progress.
  */
 import { blockBytes } from "../../../chain/block/block.ts";
 import { headerMessage } from "../../../chain/block/header.ts";
@@ -20,10 +20,10 @@ const CHECKED_BLOCKS = 32;
 const CHECK_EVERY_MS = 10;
 /** Number of good blocks after which the disk records the progress. A restart checks at most so many again. */
 export const RECORDED_EVERY_BLOCKS = 1_024;
-/** Most runs of spoiled copies that wait for good ones. At the bound, the check pauses. */
+/** Maximum number of ranges of wrongly signed blocks that wait for repair. At the bound, the check pauses. */
 export const SPOILED_RUNS_MAX = 1_024;
 
-/** Consecutive spoiled copies. The last one is the anchor: it is irreversible here, and proves those below. */
+/** Consecutive wrongly signed blocks. The last one is irreversible, and is the anchor that proves the replacements. */
 interface Run {
   from: number;
   anchor: Anchor;
@@ -31,7 +31,7 @@ interface Run {
 
 export class SignatureRepair {
   readonly #core: Core;
-  /** Pulls good copies for the first run. */
+  /** Fetches valid copies for the first range of wrongly signed blocks. */
   readonly pull: RangePull;
   readonly #runs: Run[] = [];
   /** Blocks above this height were checked when they came. */
@@ -49,7 +49,7 @@ export class SignatureRepair {
     this.#checked = this.#recorded = core.start.signedUpTo ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Number of runs of spoiled copies that are known and not replaced yet. */
+  /** Number of known ranges of wrongly signed blocks that are not replaced yet. */
   get runs(): number {
     return this.#runs.length;
   }
@@ -125,7 +125,7 @@ export class SignatureRepair {
     pull.giveUp();
     this.#runs.shift();
     if (run.from > to) return;
-    // No connected peer has a good copy. The other runs come first, because peers may have those.
+    // No connected peer has a valid copy, so this range moves to the back of the queue.
     this.#runs.push(run);
     this.#pullsAt = now() + LACKS_SHUN_MS;
   }

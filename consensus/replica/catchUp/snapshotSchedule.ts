@@ -6,23 +6,23 @@
  */
 import { PART_MS } from "./catchUpCosts.ts";
 
-/** A state of up to so many parts has a snapshot in each period. */
+/** A snapshot with at most this many parts is made in every period. */
 const SMALL_PARTS = 16;
 /** The longest span always ends with a snapshot, so that pruning goes on. */
 const LEVEL_MAX = 7;
 const SPAN_MAX_MS = 86_400_000;
 
-/** "maybe": other nodes may need this node's signature, and may as well make no snapshot. */
+/** Whether a snapshot is due. "maybe": other nodes may make one and need this node's signature. */
 export type Due = "yes" | "maybe" | "no";
 
 export class SnapshotSchedule {
   readonly #everyMs: number;
-  /** Replay that this node has seen in the running span of each level, ms. */
+  /** Estimated replay time of the blocks in the current span of each level, ms. */
   readonly #workMs: number[];
   #time: number;
-  /** The running spans from this level on began before the node's start, so it does not know all their work. */
+  /** Lowest level whose current span began before this node started, so that its replay time is unknown. */
   #unknownLevel = 0;
-  /** Level from which the end of a span repeats a snapshot that no quorum has signed. */
+  /** Lowest level whose span ends with another attempt if no quorum has signed the last snapshot. */
   #retryLevel = 0;
   /** Time of the first due snapshot since the last proven one, and height of the last due one. */
   #awaited: { readonly since: number; readonly height: number } | undefined;
@@ -40,7 +40,10 @@ export class SnapshotSchedule {
     return this.#time - (this.#awaited?.since ?? this.#time);
   }
 
-  /** Takes the next irreversible block. @param countParts gives the size of this node's newest snapshot, or 0 */
+  /**
+   * Adds the next irreversible block, and returns whether it gets a snapshot.
+   * @param countParts gives the size of this node's newest snapshot, or 0
+   */
   advance(time: number, replayMs: number, countParts: () => number): Due {
     const level = this.#workMs.findLastIndex((_, each) => {
       const spanMs = this.#everyMs * 2 ** each;

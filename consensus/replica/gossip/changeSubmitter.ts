@@ -24,7 +24,7 @@ const PASSING_REFUSALS: ReadonlySet<string> = new Set([
   "TRANSACTION_EXPIRED",
 ]);
 
-/** Takes the reason why the chain refuses a change for good. */
+/** Receives the reason why the chain has refused a change for good. */
 type Refuse = (why: string) => void;
 
 export class ChangeSubmitter {

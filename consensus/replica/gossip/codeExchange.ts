@@ -37,9 +37,9 @@ export interface CodeHost extends GossipHost {
 export class CodeExchange {
   readonly #host: CodeHost;
   readonly #peers = new Set<PeerKey>();
-  /** There is one request at a time. */
+  /** Requests for code files. Only one is open at a time. */
   readonly #requests: RequestTable<string>;
-  /** Hashes that are left in this round. */
+  /** Hashes of the missing files that this round has not requested yet. */
   #round: string[] = [];
   /** Neighbours that have not answered. They are not asked for the other files of this round. */
   readonly #silent = new Set<PeerKey>();
@@ -56,7 +56,7 @@ export class CodeExchange {
     });
   }
 
-  /** Number of files that are left in this round. */
+  /** Number of missing files that this round has not requested yet. */
   get size(): number {
     return this.#round.length;
   }

@@ -35,7 +35,7 @@ interface Around {
   readonly isSynced: () => boolean;
 }
 
-/** A protocol knows only the neighbours that list its feature. */
+/** A gossip protocol. It is told only about neighbours that support its feature. */
 interface Protocol {
   peerUp(peer: PeerKey): void;
   peerDown(peer: PeerKey): void;
@@ -143,7 +143,7 @@ export class Gossip {
     for (const protocol of Object.values(this.#protocols)) protocol.tick?.();
   }
 
-  /** Takes a message that the table of access lets in. */
+  /** Dispatches a gossip message that the access table has accepted. */
   receive(from: PeerKey, message: GossipMessage): void {
     switch (message.kind) {
       case "report":

@@ -3,14 +3,14 @@ import type { PeerKey } from "../../../base/key.ts";
 import type { FaultClass } from "../peers/faults.ts";
 import type { GossipFrame } from "./messages.ts";
 
-/** Interval of the work that no message causes, ms. */
+/** Interval of the gossip protocols' periodic work, ms. */
 export const GOSSIP_TICK_MS = 1_000;
 
 export interface GossipHost {
-  /** Time since any moment, ms, which never goes back. */
+  /** Monotonic time, ms. */
   readonly now: () => number;
   /** Sends a frame to a neighbour. A full lane drops it. */
   readonly send: (to: PeerKey, frame: GossipFrame) => void;
-  /** Adds to the score of a neighbour. */
+  /** Charges a fault to a neighbour's peer score. */
   readonly fault: (peer: PeerKey, what: FaultClass, detail: string) => void;
 }

@@ -50,7 +50,10 @@ export function optional<T>(shape: Shape<T>): Shape<T> & { readonly isOptional: 
   return { ...shape, isOptional: true };
 }
 
-/** @param others what becomes of an object that has other members, too */
+/**
+ * Describes a JSON object.
+ * @param others whether unknown members are refused or ignored
+ */
 export function object<M extends Members>(others: "refused" | "ignored", members: M): Shape<ObjectOf<M>> {
   const read = (value: unknown): ObjectOf<M> | undefined => {
     if (typeof value !== "object" || value === null || Array.isArray(value)) return undefined;

@@ -17,7 +17,7 @@ export type GossipMessage =
   /** `content` is JSON in {@link reportShape}. It is read only if its signer's reports are of interest. */
   | { readonly kind: "report"; readonly signer: PeerKey; readonly content: Uint8Array; readonly signature: Uint8Array }
   | { readonly kind: "codeRequest"; readonly code: string }
-  /** `file` is empty if the neighbour does not give it. */
+  /** `file` is empty if the neighbour does not serve that code. */
   | { readonly kind: "codeResponse"; readonly code: string; readonly file: Uint8Array }
   | { readonly kind: "position"; readonly position: string }
   | { readonly kind: "proposal"; readonly signed: SignedProposal };
@@ -39,7 +39,7 @@ const BY_FIRST_BYTE = new Map<number | undefined, Feature>(
 
 /** Maximum size of a frame with a report. */
 const REPORT_BYTES = 4 * 1024;
-/** Most payers in a report, and the digits of their keys that it has. More might not fit the frame. */
+/** Maximum number of payers in a report, and the length of their abbreviated keys. More might not fit the frame. */
 export const REPORTED_PAYERS = { count: 16, digits: 16 } as const;
 /** Maximum size of a frame with a position. */
 const POSITION_BYTES = 256;
@@ -54,7 +54,7 @@ const signature = text(86, (each) => /^[\w-]{86}$/.test(each));
 const signatures = list(object("refused", { producer: hash, signature }), PRODUCERS_MAX);
 const payer = object("ignored", { payer: text(REPORTED_PAYERS.digits), steps: count });
 
-/** Later releases may add members. `proto/gossip.proto` describes each. */
+/** The schema of a node's health report, which `proto/gossip.proto` describes. Later releases may add members. */
 export const reportShape = object("ignored", {
   at: count,
   name: text(64, isPrintable),

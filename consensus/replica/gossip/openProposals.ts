@@ -33,19 +33,22 @@ import { approvalsIn, isLive, proposalIn } from "./signedProposal.ts";
 export const TURN_MS = 3_000;
 /** Followers take their turns after the producers, spread over this many turns by their keys. */
 const FOLLOWER_TURNS = 16;
-/** Maximum number of log lines about proposals that are saved up. Each tick adds one, so a Byzantine producer fills no disk. */
+/**
+ * Burst size of the rate limit for log lines about proposals. Each tick allows one more, so a Byzantine producer fills
+ * no disk.
+ */
 const LOG_LINES_MAX = 8;
 
 export interface ProposalsHost extends GossipHost {
   readonly self: PeerKey;
-  /** The time that the node goes by, ms since the epoch. */
+  /** The common time of the cluster, ms since the epoch. */
   time(): number;
   chain(): ChainFacts;
   /** Whether this node is synced, and sees enough producers for a commit. */
   canCommit(): boolean;
   readonly verify: (claim: SignatureClaim) => boolean;
   readonly submitter: Pick<ChangeSubmitter, "isWaiting" | "submit">;
-  /** Has the board stored. If that fails, neighbours give the proposals back after a restart. */
+  /** Stores the proposals. If that fails, neighbours send them again after a restart. */
   keep(board: Board): void;
   log(level: "info" | "warn", message: string, fields: Readonly<Record<string, string>>): void;
 }
@@ -54,7 +57,7 @@ export class OpenProposals {
   readonly #host: ProposalsHost;
   readonly #exchange: ProposalExchange;
   #board: Board;
-  /** The board that was last given to the disk. */
+  /** The proposals as they were last stored. */
   #kept: Board;
   /** Since when an approved proposal has waited while the chain could commit, by {@link ProposalsHost.now}. */
   #dueSince: number | undefined;
@@ -71,7 +74,7 @@ export class OpenProposals {
     return this.#board.length;
   }
 
-  /** Whether there is a proposal for a position that the chain has not left. */
+  /** Whether there is a proposal for the current producer set. */
   get hasCurrent(): boolean {
     return this.#board.some(({ isPast }) => isPast !== true);
   }
@@ -81,7 +84,7 @@ export class OpenProposals {
     return this.#board.map((held) => viewOf(held, time));
   }
 
-  /** Hashes of the code that open and approved proposals name, by turns of their proposers. */
+  /** Lists the code hashes in open and approved proposals, round robin by proposer. */
   codes(): string[] {
     return byTurns(this.#live()).flatMap(({ difference }) => difference.code?.to ?? []);
   }
@@ -93,9 +96,9 @@ export class OpenProposals {
   }
 
   /**
-   * Judges what an operator has signed, and changes nothing. The shell stores the board, so that it can report a failure
-   * of the disk, and then feeds the input `proposalPublished`.
-   * @returns the board with it, unless nothing is new, and the proposal as it is held then; or why it is refused
+   * Validates an operator's signed proposal, and changes nothing. The shell stores the result, so that it can report a
+   * failure of the disk, and then feeds the input `proposalPublished`.
+   * @returns the updated board, unless nothing is new, and the proposal's state; or the reason for a refusal
    */
   judge(signed: SignedProposal, time: number): Result<{ readonly board?: Board; readonly view: HeldView }, string> {
     const took = taken(this.#board, signed, this.#host.chain(), this.#host.verify);
@@ -110,7 +113,7 @@ export class OpenProposals {
     );
   }
 
-  /** Takes what an operator has signed, and {@link judge} has let in. */
+  /** Adds and gossips an operator's signed proposal that the shell has validated and stored. */
   published(signed: SignedProposal): void {
     const judged = this.judge(signed, this.#host.time());
     const { board, view } = judged.ok ? judged.value : {};
@@ -119,7 +122,7 @@ export class OpenProposals {
     this.#kept = board;
     this.#change(board);
     this.#spread();
-    // The node that was handed the last approval has the first turn.
+    // The node that received the last approval from an operator submits the change first.
     if (view.state === "approved" && !wasApproved && this.#maySubmit()) this.#submit(view);
   }
 
@@ -132,12 +135,12 @@ export class OpenProposals {
     this.#exchange.peerDown(peer);
   }
 
-  /** Takes the position of a neighbour, which gets the proposals with the next tick. */
+  /** Records which producer set a neighbour has reached. It gets that set's proposals with the next tick. */
   positionTold(from: PeerKey, position: string): void {
     this.#exchange.positionTold(from, position);
   }
 
-  /** Takes a proposal of a neighbour. */
+  /** Merges a proposal from a neighbour, and relays it if anything is new. */
   receive(from: PeerKey, signed: SignedProposal): void {
     const before = this.#board;
     this.#exchange.receive(from, signed, (): Held | "forged" | undefined => {
@@ -166,7 +169,7 @@ export class OpenProposals {
     this.keep();
   }
 
-  /** Stores and passes on what is new, and submits when it is this node's turn. */
+  /** Stores and gossips changed proposals, and submits an approved one in this node's turn. */
   tick(): void {
     this.#logLinesLeft = Math.min(LOG_LINES_MAX, this.#logLinesLeft + 1);
     // A node that has just started may hold proposals that its chain has left behind.
@@ -175,7 +178,7 @@ export class OpenProposals {
     this.#exchange.tick();
     this.#spread();
     const approved = this.#live().find(({ state }) => state === "approved");
-    // Turns begin anew after a standstill, in which the transactions of all nodes would pile up.
+    // The wait to submit restarts after a stall. Otherwise the transactions of all nodes would pile up.
     if (approved === undefined || !this.#maySubmit()) {
       this.#dueSince = undefined;
       return;
@@ -184,7 +187,7 @@ export class OpenProposals {
     if (this.#host.now() >= this.#dueSince + this.#turn() * TURN_MS) this.#submit(approved);
   }
 
-  /** Has the board stored, if it has changed. */
+  /** Stores the proposals if they have changed. */
   keep(): void {
     if (this.#kept === this.#board) return;
     this.#kept = this.#board;

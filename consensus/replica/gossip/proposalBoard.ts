@@ -49,7 +49,7 @@ export function signerOf({ key, governanceKey }: Omit<NamedKey, "name">): string
   return governanceKey ?? key;
 }
 
-/** The end of a proposal that can no longer be approved. */
+/** The final outcome of a proposal. */
 interface End {
   readonly state: "accepted" | "withdrawn" | "expired" | "replaced" | "refused";
   /** Why the proposal was replaced or refused. */
@@ -61,18 +61,18 @@ interface End {
 export interface Held {
   readonly id: string;
   readonly signed: SignedProposal;
-  /** See {@link positionOf}. */
+  /** Hash of the producer set for which the proposal was made, and the number of changes before it. */
   readonly position: string;
   /** Irreversible height at which the node took the proposal. After a crash, its chain may be lower for a moment. */
   readonly height: number;
-  /** Hash of the configuration that the proposal brings. */
+  /** Hash of the proposed configuration. */
   readonly next: string;
   /** The set that approves the proposal, and the number of approvals that it needs. */
   readonly producers: readonly NamedKey[];
   readonly needed: number;
   readonly difference: ProducerDifference;
   readonly end?: End;
-  /** True once the chain has left the position. */
+  /** True once the chain has accepted any change after the proposal was made. */
   readonly isPast?: boolean;
 }
 export type Board = readonly Held[];
@@ -88,7 +88,7 @@ export interface HeldView extends Omit<End, "state">, Pick<Held, "id" | "needed"
   readonly missing: number;
 }
 
-/** The chain after its irreversible block. */
+/** The governance state of the chain after its irreversible block. */
 export interface ChainFacts {
   readonly chainId: string;
   readonly height: number;
@@ -100,7 +100,7 @@ export interface ChainFacts {
 
 export interface Refusal {
   readonly why: string;
-  /** True if no correct node passes this on, unless its stored proposals are damaged. */
+  /** True if a correct node would not relay the proposal, unless its stored copy is damaged. */
   readonly isForged?: boolean;
 }
 
@@ -159,7 +159,7 @@ function newlyHeld(
   const { openedAt, expiresAt } = signed;
   if (expiresAt > Math.min(openedAt + LIFETIME_MAX_MS, proposal.expiresAt ?? expiresAt))
     return err({ why: "it would be open for longer than 90 days, or than its approvals are valid", isForged: true });
-  // No clock decides what is held, so that nodes with different clocks hold the same.
+  // The proposal is validated at its own opening time, so that nodes with different clocks keep the same proposals.
   const next = judgeProposal(proposal, { ...chain.base, time: openedAt });
   if (!next.ok) return err({ why: `${CHANGE_REFUSALS[next.error]} (${next.error})` });
   const deciders = decidersOf(chain.base);
@@ -179,7 +179,7 @@ function newlyHeld(
   });
 }
 
-/** Signatures of producers of which none is known yet, one of each producer. */
+/** Returns one signature of each producer that has none in `known`. */
 function unknownOf(given: readonly SignatureJson[], known: readonly SignatureJson[]): SignatureJson[] {
   const seen = new Set(known.map(({ producer }) => producer));
   return given.filter(({ producer }) => !seen.has(producer) && seen.add(producer));
@@ -197,7 +197,7 @@ export interface AcceptedChange {
 }
 
 /**
- * Ends the proposals for a position that the chain has left. The board is the same object if there are none.
+ * Closes the proposals for a producer set that has since changed. Returns the same board if there are none.
  * @param accepted finds the changes in the blocks that have just become irreversible
  */
 export function settled(
@@ -218,13 +218,13 @@ export function settled(
     return { ...held, signed, end: { state: "accepted", transaction: change.transaction }, isPast: true };
   };
   const all = board.map((held) => (isLeft(held) ? ended(held) : held));
-  // Heights decide, because a proposer can name any time.
+  // Past proposals are ordered by height, because a proposer can claim any time.
   const past = all.filter(({ isPast }) => isPast === true).sort((one, other) => one.height - other.height);
   const forgotten = past.slice(0, -PAST_KEPT);
   return all.filter((held) => !forgotten.includes(held));
 }
 
-/** The end of a proposal for which no transaction was found. */
+/** Infers the outcome of a proposal for which no transaction was found. */
 function endOf(held: Held, { newest }: ChainFacts, time: number): End {
   const { state } = viewOf(held, time);
   if (state !== "open" && state !== "approved") return { state };
@@ -262,7 +262,7 @@ export function viewOf({ id, signed, producers, needed, difference, end }: Held,
   };
 }
 
-/** An open proposal that has lost its place on the later board. */
+/** Finds a live proposal that was evicted between two versions of the board. */
 export function displaced(before: Board, after: Board, time: number): Held | undefined {
   return before.find((held) => !after.some(({ id }) => id === held.id) && isLive(viewOf(held, time)));
 }

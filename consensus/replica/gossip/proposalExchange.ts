@@ -1,6 +1,6 @@
 /**
- * Neighbours tell each other the proposals that they hold (docs/design/network.md, "Proposals"). A node says at which position its
- * chain is, and gets everything for that position. So a node that was away, or far behind, needs no other repair.
+ * Gossips proposals between neighbours (docs/design/network.md, "Proposals"). A node announces its position, which is
+ * its producer set and number of changes, and gets all proposals for it. So a node that was away needs no other repair.
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import type { PeerKey } from "../../../base/key.ts";
@@ -18,15 +18,15 @@ const REPEAT_MS = 5_000;
 const REPEAT_MAX_MS = 600_000;
 
 interface Neighbour {
-  /** This node's position, as the neighbour knows it. */
+  /** The governance position (producer set and number of changes) that was last sent to the neighbour. */
   told?: string | undefined;
-  /** The neighbour's position. */
+  /** The governance position that the neighbour has announced. */
   position?: string;
   /** Number of signatures that the neighbour has of each proposal, by id. */
   readonly has: Map<string, number>;
   /** Proposers whose proposals were sent on this link, the one that has waited longest first. */
   readonly served: Set<PeerKey>;
-  /** Ids of the proposals that were sent on this link, in the same order. */
+  /** Ids of the proposals that were sent on this link, least recent first. */
   readonly sent: Set<string>;
   sentBytes: number;
   repeatAt: number;
@@ -38,7 +38,7 @@ interface Neighbour {
 export class ProposalExchange {
   readonly #host: GossipHost;
   readonly #neighbours = new Map<PeerKey, Neighbour>();
-  /** The board and the position that were last spread. */
+  /** The proposals and the governance position that were last gossiped. */
   #spread: { readonly board: Board; readonly position: string } | undefined;
 
   constructor(host: GossipHost) {
@@ -60,21 +60,21 @@ export class ProposalExchange {
     this.#neighbours.delete(peer);
   }
 
-  /** Lets each neighbour have further bytes. */
+  /** Renews each neighbour's byte budget, and schedules the periodic retransmission. */
   tick(): void {
     const now = this.#host.now();
     for (const neighbour of this.#neighbours.values()) {
       if (now >= neighbour.repeatAt) {
         neighbour.repeatAt = now + computeBackoffMs(REPEAT_MS, REPEAT_MAX_MS, ++neighbour.repeats);
         neighbour.has.clear();
-        // A neighbour that is told the position sends everything again.
+        // Announcing the position again makes the neighbour resend all its proposals.
         neighbour.told = undefined;
       }
       neighbour.sentBytes = 0;
     }
   }
 
-  /** Sends each neighbour what it lacks. */
+  /** Sends each neighbour the proposals and signatures that it lacks. */
   spread(board: Board, position: string): void {
     const isNews = this.#spread?.board !== board || this.#spread.position !== position;
     this.#spread = { board, position };
@@ -127,8 +127,8 @@ export class ProposalExchange {
   }
 
   /**
-   * Reads a proposal of a neighbour.
-   * @param take takes the proposal, and returns it as it is held then
+   * Handles a neighbour's proposal, unless that neighbour is muted.
+   * @param take merges the proposal, and returns its stored form
    */
   receive(from: PeerKey, signed: SignedProposal, take: () => Held | "forged" | undefined): void {
     const neighbour = this.#neighbours.get(from);

@@ -13,17 +13,17 @@ import { encodeGossip, type GossipFrame, type GossipOf, type NodeReport, reportS
 /** Interval of a node's reports, and the shortest time between two, ms. */
 const EVERY_MS = 10_000;
 const LEAST_MS = 1_000;
-/** The time in a report is this near to the receiver's, ms: others are replays. */
+/** Maximum difference between a report's time and the receiver's, ms. Beyond it the report counts as a replay. */
 const NEAR_MS = 60_000;
-/** Age above which a report says nothing about the present, ms. */
+/** Age at which a report is stale, ms. */
 export const CURRENT_MS = 3 * EVERY_MS;
 /** Age up to which the height in a report is compared with the height of the chain, ms. */
 const FRESH_MS = 1_000;
 /** Nodes that are not producers are forgotten after this time, ms. */
 const FORGOTTEN_MS = 3_600_000;
-/** Most nodes that are remembered and are not producers. */
+/** Maximum number of followers whose reports are remembered. */
 export const OTHER_REPORTS_MAX = 256;
-/** Growth of a leader's included steps at which it reports before its time. */
+/** Factor by which a leader's included steps must grow to trigger an early report. */
 export const REPORTED_USE_FACTOR = 1.25;
 
 /** A node's report on itself. The time is added when it signs. */
@@ -31,7 +31,7 @@ export type OwnReport = Omit<NodeReport, "at">;
 
 export interface KnownReport {
   readonly report: NodeReport;
-  /** Time since it came, ms. */
+  /** Time since the report arrived, ms. */
   readonly ageMs: number;
   /** Blocks that the node lacked when it reported; undefined if the report came too late to tell. */
   readonly lag: number | undefined;
@@ -42,7 +42,7 @@ export interface ReportsHost extends GossipHost {
   readonly self: PeerKey;
   readonly sign: (digest: Uint8Array) => Uint8Array;
   readonly verify: (claim: SignatureClaim) => boolean;
-  /** The time that the node goes by, ms since the epoch. */
+  /** The common time of the cluster, ms since the epoch. */
   readonly time: () => number;
   /** Height of the newest irreversible block that this node has or knows of. */
   readonly chainHeight: () => number;
@@ -67,10 +67,10 @@ export class Reports {
   #lastAt = 0;
   /** The newest report of this node. */
   #frame: GossipFrame | undefined;
-  /** Height at rest, vote, problems and code in the newest report. */
+  /** Fingerprint of the last sent report: idle height, voting status, problems and code. */
   #saidState: string | undefined;
   #saidSteps = 0;
-  /** Height at the last call of {@link observed}. */
+  /** This node's height at the previous check. */
   #height: number | undefined;
 
   constructor(host: ReportsHost) {
@@ -112,7 +112,7 @@ export class Reports {
     this.#saidSteps = steps;
     this.#sentAt = now();
     this.#saidState = state;
-    // Nobody has believed a report with a time far ahead, so its time need not be exceeded.
+    // Peers drop a report that is dated far ahead, so the next report need not be later than that one.
     const isBelieved = this.#lastAt <= time() + NEAR_MS;
     this.#lastAt = isBelieved ? Math.max(this.#lastAt + LEAST_MS, time()) : time();
     const content = utf8(JSON.stringify({ ...mine, at: this.#lastAt }));
@@ -122,14 +122,14 @@ export class Reports {
     this.#forgetOld();
   }
 
-  /** Takes a report of a neighbour, or one of a producer that the neighbour passes on. */
+  /** Handles a neighbour's own report, or a producer's report that the neighbour relays. */
   receive(from: PeerKey, message: GossipOf<"report">): void {
     const { chainId, self, now, time, verify, isProducer } = this.#host;
     const { signer, content, signature } = message;
     // The neighbour may have another set of producers for a moment.
     if (this.#muted.has(from) || signer === self || (signer !== from && !isProducer(signer))) return;
     const report = readJson(reportShape, content);
-    // The signer may be correct, and have a longer text to tell than reports allow.
+    // An unreadable report is a minor fault, because a correct node may exceed the length limit of a text.
     if (report === undefined) return this.#mute(from, "refusedMessage", "a report that cannot be read");
     const known = this.#held.get(signer)?.report.at ?? 0;
     if (report.at < known + LEAST_MS || Math.abs(report.at - time()) > NEAR_MS) return;
@@ -152,7 +152,7 @@ export class Reports {
     );
   }
 
-  /** Reports that tell of the present. */
+  /** The reports that are not stale. */
   get current(): (readonly [PeerKey, NodeReport])[] {
     return [...this.all].flatMap(([key, { report, ageMs }]) => (ageMs < CURRENT_MS ? [[key, report] as const] : []));
   }

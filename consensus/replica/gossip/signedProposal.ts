@@ -97,7 +97,7 @@ function withdrawalDigest(chainId: string, id: string): Uint8Array {
   return signingDigest("proposalWithdrawal", chainId, hexBytes(id));
 }
 
-/** Invalid text gives no bytes, which are neither a proposal nor a signature. */
+/** Decodes base64url. Invalid text gives an empty array, which is neither a valid proposal nor a signature. */
 function bytesOf(text: string): Uint8Array {
   return fromBase64Url(text) ?? new Uint8Array(0);
 }

@@ -34,7 +34,7 @@ export function classifyFrame(
   if (feature === "documents/1") return accounts.findFlow(from, "documents");
   if (feature !== undefined) return accounts.findFlow(from, lane === "urgent" ? "gossip" : lane);
   const kind = lane === "urgent" ? "relayedUrgent" : "relayedBulk";
-  // Anybody can make a producer send this reply, by asking in the name of another node.
+  // A read index reply is charged as relayed, because anybody can provoke one by asking in another node's name.
   if (isReadIndexReply(frame[envelopeBytes(frame) ?? 0])) return accounts.findFlow(from, kind);
   if (hasSource(frame, from)) return accounts.findFlow(from, lane);
   const { source = from, ttl = 0 } = decodeEnvelope(frame)?.envelope ?? {};
@@ -71,7 +71,7 @@ export class Backlog {
     const bytes = frame.length + FRAME_OVERHEAD_BYTES;
     if (queue.bytes + bytes > BACKLOG_BYTES[FLOWS[flow.kind].isRelayed ? "relayed" : "own"]) return false;
     if ((this.#linkBytes.get(flow.peer) ?? 0) + bytes > LINK_BACKLOG_BYTES) return false;
-    // A view would keep a larger buffer in memory.
+    // The frame is copied if it is a subarray, which would keep a larger buffer in memory.
     queue.incoming.push(frame.length < frame.buffer.byteLength ? new Uint8Array(frame) : frame);
     this.#addBytes(flow, queue, bytes);
     this.#queues.set(flow, queue);

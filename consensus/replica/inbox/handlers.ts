@@ -29,11 +29,11 @@ import type { Parts } from "../parts.ts";
 /** A valid frame, apart from the signatures in `claims`. */
 export interface Validated {
   readonly claims: readonly SignatureClaim[];
-  /** Takes the message from the node that sent it first. Absent if it is not for this node. */
+  /** Delivers the message, given its original sender. Absent if the message is not for this node. */
   readonly take?: ((source: PeerKey) => void) | undefined;
   /** Called in place of blaming the neighbour when a signature is not valid. */
   readonly takeForged?: (source: PeerKey) => void;
-  /** Whether the content of a message that was let in unchecked is still known. */
+  /** Whether a message that skipped verification as a duplicate is still a duplicate. */
   readonly isStillKnown?: () => boolean;
   /** Whether this node still waits for this answer, which then costs its sender nothing. */
   readonly isAwaited?: () => boolean;
@@ -43,7 +43,7 @@ export interface Validated {
   readonly isCertified?: boolean;
   /** The message, if it came on the chain lane. */
   readonly sync?: SyncMessage;
-  /** The envelope, if it goes on to others. */
+  /** The envelope, if it must be relayed to other nodes. */
   readonly onward?: Delivery;
   /** The node that sent the message first; undefined if that is the neighbour. */
   readonly source?: PeerKey;
@@ -58,13 +58,13 @@ export interface Validated {
 /** A frame that is dropped, silently or as a fault of its sender. */
 export type Refused = "drop" | { readonly fault: FaultClass; readonly detail: string };
 
-/** How a message came. */
+/** The route by which a message arrived. */
 interface Way {
-  /** The neighbour that brought it. */
+  /** The neighbour that delivered the message. */
   readonly from: PeerKey;
-  /** The node that sent it first. A relayed message only says so; where it matters, a signature proves it. */
+  /** The message's original sender. In a relayed message this is only a claim, unless a signature proves it. */
   readonly source: PeerKey;
-  /** Whether it goes on to others, whole. */
+  /** Whether the whole message is also relayed to other nodes. */
   readonly isForOthers: boolean;
 }
 
@@ -189,7 +189,7 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
         claims: rangeClaims(chainId, response),
         isAwaited: () => catchUp.isRangeDue(source, proof),
         take: () => catchUp.arrived(source, response),
-        // The neighbour may be honest: releases up to 0.3.0 store spoiled copies and serve them.
+        // The neighbour may be honest: releases up to 0.3.0 store and serve blocks with wrong signatures.
         takeForged: () => catchUp.arrived(source, { ...response, hasSpoiled: true }),
       };
     },
@@ -230,12 +230,12 @@ export function makeHandlers(parts: Parts, checks: Checks): Handlers {
   };
 }
 
-/** Hands a signed message to the engine, and notes what it tells of its signer. */
+/** Delivers a signed message to the engine, and records its signer's liveness and clock. */
 function hear(parts: Parts, message: ConsensusMessage, from: PeerKey): void {
   if (message.signer === parts.start.self) return parts.returned.received(message);
   if (parts.catchUp.mayBeSuperseded || !isHeard(message, parts)) return;
   if ("view" in message.content && ignoresView(parts, message.content.view)) return;
-  // What others pass on may be a replay. Notices tell of the producers that have no link with this node.
+  // A relayed message may be a replay, so only a direct one shows liveness. Notices cover the other producers.
   if (from === message.signer) {
     parts.watch.heard(from);
     if ("clock" in message.content && message.content.clock !== undefined)
@@ -249,12 +249,12 @@ function ignoresView({ catchUp, effects, engine }: Parts, view: number): boolean
   return catchUp.doubtsView(view) || (effects.isDiskBehind && view > engine.state.view);
 }
 
-/** Messages that keep others from replacing their leader. */
+/** Leader heartbeats, which suppress elections. */
 const OF_LEADERS: ReadonlySet<SignedContentKind> = new Set(["heartbeat", "commitNotice"] as const);
 
 /**
- * May the signer still say this? A producer that no longer votes raises no view and leads none. In the view in which it
- * made the last block, it may still hand over to the next leader [P3].
+ * Whether the signer may still send this message. A former producer can neither raise nor lead a view. In the view in
+ * which it made the last block, it may still hand over to the next leader [P3].
  */
 function isHeard({ kind, signer, content }: ConsensusMessage, { ledger, engine }: Parts): boolean {
   if (ledger.isVoter(signer) || !("view" in content)) return true;

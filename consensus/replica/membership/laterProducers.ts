@@ -24,13 +24,13 @@ import {
 } from "../../proofs/nextSigners.ts";
 
 /**
- * Size from which the tree takes no more proofs, since former producers can sign any number. A branch may still grow to its
- * share of this size, so that a false one cannot shut out the true one.
+ * Size at which the tree of producer changes accepts no more proofs, since former producers can sign any number. A
+ * branch may still grow to its share of this size, so that a false one cannot shut out the true one.
  */
 const TREE_MAX_BYTES = 64 * 1024 * 1024;
-/** Memory of a stage beside its proofs. */
+/** Memory overhead of one node in the tree of producer changes, without its proofs. */
 const STAGE_BYTES = 1024;
-/** Maximum number of branches of the tree. */
+/** Maximum number of branches in the tree of producer changes. */
 const BRANCHES_MAX = 4;
 
 export const producersStepMessage = message("ProducersStep", {
@@ -42,14 +42,16 @@ export const producersStepMessage = message("ProducersStep", {
 });
 export type ProducersStep = Decoded<typeof producersStepMessage>;
 
-/** A proven change, or the producers after the node's own irreversible block. */
+/**
+ * A node in the tree of producer changes: a proven change, or at the root the producers after the irreversible block.
+ */
 interface Stage {
   readonly height: number;
   /** The only set, or the old and the new set. */
   readonly sets: readonly Configuration[];
   readonly known: KnownSigners;
   readonly children: Stage[];
-  /** Size of the stages from the root to this one. */
+  /** Total size of the tree's nodes from the root to this one. */
   pathBytes: number;
   /** Proofs that the change has begun, and that it has ended. */
   readonly begin?: ProducersStep;
@@ -59,9 +61,9 @@ interface Stage {
 export class LaterProducers {
   readonly #decoderOf: CertificateDecoder;
   #ownSets: ProducerSets;
-  /** The stage of the node's own chain, and the proven stages by height. */
+  /** The tree's nodes: the root, which is this node's own chain, and then the proven changes by height. */
   #stages: [Stage, ...Stage[]];
-  /** The last stage of each branch. */
+  /** The last proven change of each branch. */
   #tips: Stage[];
   #bytes = 0;
 
@@ -73,7 +75,7 @@ export class LaterProducers {
     this.#tips = [...this.#stages];
   }
 
-  /** Whether any proof is held. */
+  /** Whether a change of the producers above this node's chain is proven. */
   get isAhead(): boolean {
     return this.#stages.length > 1 || this.#stages[0].end !== undefined;
   }
@@ -104,7 +106,10 @@ export class LaterProducers {
     for (const step of steps) this.add(step, () => true);
   }
 
-  /** Moves the root along the only branch, without reading its proofs again. @returns false if it is not on one */
+  /**
+   * Moves the tree's root along its only branch, without decoding proofs again.
+   * @returns false if the tree must be rebuilt
+   */
   #moveRoot(root: Stage): boolean {
     const stages = this.#stages;
     const isReached = (at: number): boolean => stages[at]?.sets.at(-1)?.hash === root.sets.at(-1)?.hash;
@@ -119,7 +124,7 @@ export class LaterProducers {
   }
 
   /**
-   * Takes a proof. Its signatures are checked only if it tells something new.
+   * Adds a proof of a change of the producers. Its signatures are verified only if it is new.
    * @returns "useless" also for a proof by unknown producers, which may be true
    */
   add(step: ProducersStep, verify: (claim: SignatureClaim) => boolean): "new" | "useless" | "forged" {
@@ -160,10 +165,10 @@ export class LaterProducers {
     return "new";
   }
 
-  /** Finds the last stage below a proof whose producers may have signed it. */
+  /** Finds the newest known change below a proof whose producers may have signed that proof. */
   #findSigning({ height, certificate }: ProducersStep, next: Configuration | undefined): Stage | undefined {
     let named: string | undefined;
-    // The decoder asks for the sets that the certified header names.
+    // The decoder runs only to capture the hash of the producer sets in the certified header.
     this.#decoderOf((hash) => void (named = hash))(certificate);
     if (named === undefined) return undefined;
     for (let at = countBelow(this.#stages, height) - 1; at >= 0; at--) {

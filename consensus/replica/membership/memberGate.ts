@@ -17,11 +17,11 @@ import { Members, type MembersHost, RECENT_STEPS_BYTES } from "./members.ts";
 const HANDSHAKE_BYTES = 8 * 1024 * 1024;
 /** Size at which a page of proofs ends. A change of four producers takes less than 1 KB. */
 const PAGE_BYTES = 64 * 1024;
-/** Size of the proofs that are written down. A node that starts again gets later ones from its peers. */
+/** Maximum size of the stored proofs. A restarted node gets later ones from its peers. */
 const KEPT_STEPS_BYTES = 4 * 1024 * 1024;
 /** Number of peers whose unfinished proofs can go on in their next connection. */
 const CURSORS_KEPT = 256;
-/** Size with which a smaller frame counts towards that maximum. */
+/** Minimum size with which a frame counts towards {@link HANDSHAKE_BYTES}. */
 const FRAME_MIN_BYTES = 256;
 /**
  * Maximum number of changes of one producer's list between two ticks. Each change is written to the disk and sent to all
@@ -34,7 +34,7 @@ const FORGED = "a proof or a list of followers has a wrong signature";
 export const gateFrameMessage = message("GateFrame", {
   step: optional(nested(1, producersStepMessage)),
   list: optional(nested(2, followerListMessage)),
-  /** Present in the last frame of those that are sent together. True if the sender admits the receiver. */
+  /** Present only in the last frame of a batch. True if the sender admits the receiver. */
   admits: optional(bool(3)),
   /** True if the sender wants all lists again, because it has learned of other producers. */
   asks: bool(4),
@@ -48,9 +48,9 @@ export const gateFrameMessage = message("GateFrame", {
 export type GateFrame = Decoded<typeof gateFrameMessage>;
 
 export interface MemberGateHost extends MembersHost {
-  /** Frames that {@link keep} got before the node started. */
+  /** The frames that were stored before the node started. */
   readonly kept: readonly Uint8Array[];
-  /** Writes down what the node must still know after a restart, before its links bring more blocks. */
+  /** Stores the proofs and follower lists that the node needs to admit peers after a restart. */
   readonly keep: (frames: readonly Uint8Array[]) => void;
   /** Number of proofs at which a page ends; default: only its size counts. */
   readonly pageSteps?: number | undefined;
@@ -62,14 +62,14 @@ interface Connection {
   isAdmitted: boolean;
   hasPassed: boolean;
   handshakeBytes: number;
-  /** The stage and the lists that the peer was told. */
+  /** The version of the producer proofs, and the follower lists, that the peer was last sent. */
   stage: string | undefined;
   readonly told: Map<PeerKey, FollowerList>;
-  /** Height up to which the peer was told the changes on this node's disk. */
+  /** Height up to which the peer was sent this node's stored changes of the producers. */
   toldHeight: number;
   /** Height above which the next page begins, while the peer has to ask for it. */
   nextPage: number | undefined;
-  /** The producers whose lists this node has taken from the peer. */
+  /** Hash of the producers for which this node has received the peer's follower lists. */
   producersHash: string;
   hasAsked: boolean;
   /** The peer's newest lists of producers whose lists have changed too often since the last tick. */
@@ -82,9 +82,9 @@ export class MemberGate implements Gate {
   readonly #connections = new Set<Connection>();
   /** Number of changes of each producer's list since the last tick. */
   readonly #listChanges = new Map<PeerKey, number>();
-  /** Height of the last proof of each peer that has more. A long proof outlasts the time of one handshake. */
+  /** Height of the last proof from each peer that has more pages. A long proof can span several handshakes. */
   readonly #cursors = new RecentMap<PeerKey, number>(CURSORS_KEPT);
-  /** Versions of the members that the connections and the disk have. */
+  /** Versions of the membership that were last applied to the connections, and last stored. */
   #version = 0;
   #keptVersion: number;
 
@@ -134,7 +134,9 @@ export class MemberGate implements Gate {
     };
   }
 
-  /** Follows the ledger. To be called after each step of the replica, before its messages are sent. */
+  /**
+   * Updates the membership from the ledger. To be called after each step of the replica, before its messages are sent.
+   */
   look(): void {
     const { members } = this;
     members.look();
@@ -160,7 +162,7 @@ export class MemberGate implements Gate {
     this.look();
   }
 
-  /** Takes deferred lists, and answers the peers that have asked for the lists. To be called every second. */
+  /** Applies rate-limited follower lists, and answers requests for the lists. To be called every second. */
   tick(): void {
     this.#listChanges.clear();
     for (const connection of this.#connections) {
@@ -182,7 +184,7 @@ export class MemberGate implements Gate {
     connection.handshakeBytes += Math.max(bytes.length, FRAME_MIN_BYTES);
     if (!connection.hasPassed && connection.handshakeBytes > HANDSHAKE_BYTES)
       return this.#close(connection, "misbehaviour", "more proofs and lists than a node can have");
-    // A proof that is kept is a view of its frame, and the bytes of a link may be part of a larger buffer.
+    // The frame is copied, because a retained proof would keep the link's larger buffer in memory.
     const frame = gateFrameMessage.decode(new Uint8Array(bytes));
     if (!frame.ok) return this.#close(connection, "undecodable", `a frame of the gate: ${frame.error.detail}`);
     if (!this.#learn(frame.value, connection)) return this.#close(connection, "misbehaviour", FORGED);
@@ -207,7 +209,7 @@ export class MemberGate implements Gate {
   }
 
   #requestPage({ link, isAdmitted, hasPassed, handshakeBytes }: Connection): void {
-    // The handshake then runs out of time, and the next one goes on.
+    // At the size limit the handshake times out, and the next connection resumes from the cursor.
     if (!hasPassed && handshakeBytes > HANDSHAKE_BYTES / 2) return;
     // A stranger is not told the height of this node.
     const own = isAdmitted ? this.#host.replica.ledger.irreversible.height : 0;
@@ -228,12 +230,12 @@ export class MemberGate implements Gate {
     return takePage(this.members.proveAbove(above), PAGE_BYTES, this.#host.pageSteps);
   }
 
-  /** @returns false if a signature is wrong */
+  /** Applies the proof and the follower list of a frame. @returns false if a signature is wrong */
   #learn({ step, formerList, list = formerList }: GateFrame, from?: Connection): boolean {
     return (step === undefined || this.members.addStep(step)) && (list === undefined || this.#learnList(list, from));
   }
 
-  /** @returns false if a signature is wrong */
+  /** Applies a follower list, or defers it at the rate limit. @returns false if a signature is wrong */
   #learnList(list: FollowerList, from: Connection | undefined): boolean {
     const { members } = this;
     members.applySteps();

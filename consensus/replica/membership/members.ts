@@ -58,24 +58,24 @@ export class Members {
   #nextList: FollowerList | undefined;
   /** The newest proofs that the disk has, their size, and the height of the last proof before them. */
   readonly #recent = { steps: [] as ProducersStep[], bytes: 0, above: 0 };
-  /** The keys of all sets on the disk. A set with the keys of the one before is left out. */
+  /** The keys of all stored producer sets. Consecutive sets with equal keys appear once. */
   readonly #storedKeys: (readonly PeerKey[])[] = [];
   #hasNewSteps = false;
-  /** The parts of the ledger for which the fields below were computed. */
+  /** The ledger's blocks and sets from which the membership was last computed. */
   #seen: readonly unknown[] = [];
   #isPrivate = false;
   #isAhead = false;
-  /** The newest producers, whose lists count. */
+  /** The newest known producers. Only their follower lists admit nodes. */
   #producers: ReadonlySet<PeerKey> = new Set();
   #producersHash = "";
   /** Nodes that the producers have barred, whoever admits them. */
   #barred: ReadonlySet<PeerKey> = new Set();
-  /** Former producers whose lists are kept for their successors, and the sets from which that follows. */
+  /** Former producers whose follower lists are retained for their successors, and the history of producer sets. */
   #former: readonly PeerKey[] = [];
   #history: SetHistory = [];
   /** Producers of a change that waits, or whose first block is not irreversible yet. */
   #newcomers: readonly PeerKey[] = [];
-  /** The producers that admit each follower, as of a version. */
+  /** Cache of the producers that admit each follower, with the membership version for which it is valid. */
   #admitters = { version: 0, byFollower: new Map<PeerKey, PeerKey[]>() };
   #stage = "";
   #version = 0;
@@ -99,11 +99,11 @@ export class Members {
   get keptVersion(): number {
     return this.#keptVersion;
   }
-  /** A text that changes whenever {@link proveAbove} proves more than before. */
+  /** A fingerprint that changes whenever {@link proveAbove} proves more than before. */
   get stage(): string {
     return this.#stage;
   }
-  /** A text that changes with the producers whose lists count. */
+  /** A fingerprint of the newest known producer sets. */
   get producersHash(): string {
     return this.#producersHash;
   }
@@ -114,10 +114,14 @@ export class Members {
   get formerLists(): FollowerList[] {
     return [...this.#lists.values()].filter(({ producer }) => !this.#producers.has(producer));
   }
-  /** The lists for other nodes, which may know that this node's next key is a producer. */
+  /**
+   * The follower lists that are sent to peers. They include that of this node's next key, which peers may know as a
+   * producer.
+   */
   get shownLists(): FollowerList[] {
     const former = this.#producers.has(this.#host.self) ? this.formerLists : [];
-    // A successor needs the revocations before anybody can use what it has signed without them.
+    // Former producers' lists come first, so that a successor learns their revocations before its own admissions
+    // spread.
     return [...former, ...this.lists, ...(this.#nextList === undefined ? [] : [this.#nextList])];
   }
   /** Proofs of changes that this node's own chain does not have yet. */
@@ -155,7 +159,7 @@ export class Members {
     return `the chain is private, and node ${key.slice(0, 12)} ${why}`;
   }
 
-  /** Follows the ledger. This costs nearly nothing while the ledger has not moved. */
+  /** Recomputes the membership if the ledger has moved. The check alone is cheap. */
   look(): void {
     const { ledger, newestCertificate } = this.#host.replica;
     const { irreversible, head } = ledger;
@@ -186,9 +190,9 @@ export class Members {
   }
 
   /**
-   * Takes the new decisions of a producer's list. Only a producer is believed about the list of a former one, whose key
-   * anybody may have.
-   * @param from the sender; undefined: this node's own disk
+   * Merges the new decisions of a follower list. A former producer's list is accepted only from a current producer,
+   * because its key may be stolen.
+   * @param from the sender; undefined for this node's own disk
    * @returns false if a signature is wrong
    */
   addList({ producer, decisions }: FollowerList, from?: PeerKey): boolean {
@@ -199,7 +203,7 @@ export class Members {
     const isSigned = (decision: SignedDecision): boolean =>
       verify({ key: producer, digest: decisionDigest(genesis.chainId, decision), signature: decision.signature });
     if (!news.every(isSigned)) return false;
-    // A view of the frame would keep the whole frame in memory.
+    // Signatures are copied, because a subarray would keep the whole frame in memory.
     this.#merge(
       producer,
       news.map((decision) => ({ ...decision, signature: new Uint8Array(decision.signature) })),
@@ -209,7 +213,7 @@ export class Members {
     return true;
   }
 
-  /** Reads the new changes on the disk. @returns the heights between which the proofs in memory lie */
+  /** Loads newly stored changes of the producers. @returns the range of heights whose proofs are cached */
   readStored(): { readonly above: number; readonly height: number } {
     const recent = this.#recent;
     const { steps } = recent;
@@ -313,7 +317,7 @@ export class Members {
     this.#isAhead = isAhead;
     const hash = newest.map((sets) => sets.map((set) => set.hash).join("+")).join();
     const stage = this.#isAhead ? hash : `${hash} ${certified}`;
-    // A proof has overtaken the changes that this node's own chain knows.
+    // The own chain's pending producers are obsolete once a later change is proven.
     const newcomers = this.#isAhead ? [] : this.#readNewcomers();
     if (stage === this.#stage && newcomers.join() === this.#newcomers.join()) return;
     this.#stage = stage;
@@ -349,6 +353,6 @@ export class Members {
 }
 
 function stepOf(height: number, certificate: Uint8Array, next: Configuration | undefined): ProducersStep {
-  // A view of the block would keep the whole block in memory.
+  // The certificate is copied, because a subarray would keep the whole block in memory.
   return { height, certificate: new Uint8Array(certificate), producers: next && contentOf(next) };
 }

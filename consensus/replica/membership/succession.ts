@@ -1,6 +1,6 @@
 /**
- * What a producer's key takes over from the keys before it. Its operator's file may be an old copy, so their revocations
- * count, too. Their admissions do not, because a thief may have signed them.
+ * A producer's new key inherits the follower revocations of its earlier keys, because the operator's file may be an old
+ * copy. It does not inherit their admissions, which a thief may have signed.
  */
 import type { PeerKey } from "../../../base/key.ts";
 import { type Decision, DECISIONS_MAX, mergeDecisions } from "./followerList.ts";
@@ -15,7 +15,7 @@ export const CLOCK_AHEAD_MS = 86_400_000;
 /** The keys of each producer set of a chain, oldest first. */
 export type SetHistory = readonly (readonly PeerKey[])[];
 
-/** The keys that have left the producers last. */
+/** Lists the most recently removed producers. */
 export function formerProducers(history: SetHistory, current: ReadonlySet<PeerKey>): PeerKey[] {
   return [...new Set(history.flat().reverse())].filter((key) => !current.has(key)).slice(0, FORMER_LISTS_MAX);
 }
@@ -26,7 +26,10 @@ export function replacedBy(history: SetHistory, key: PeerKey): PeerKey[] {
   return (history[joined - 1] ?? []).filter((each) => !history[joined]?.includes(each));
 }
 
-/** The keys whose operator a key may have. One that replaced nobody may belong to any member that had left before. */
+/**
+ * Lists the earlier keys that may belong to a key's operator: those that it replaced, or else recently removed
+ * producers.
+ */
 export function predecessorsOf(history: SetHistory, key: PeerKey): PeerKey[] {
   const replaced = replacedBy(history, key);
   const joined = history.findIndex((set) => set.includes(key));
@@ -52,7 +55,8 @@ export function withRevocations(
   };
   for (const list of earlier) {
     for (const { key, name, at, admitted } of list) if (!admitted) take({ key, name, at, admitted });
-    // Admissions are renewed before they leave a full list, so one that is older than all of it was revoked.
+    // An admission that is older than every entry of a full list was revoked, because valid ones are renewed before
+    // eviction.
     const oldestAt = list[DECISIONS_MAX - 1]?.at ?? 0;
     for (const each of own)
       if (each.admitted && each.at < oldestAt && !list.some(({ key }) => key === each.key))

@@ -38,7 +38,7 @@ import type { ProducerWatch } from "./producerWatch.ts";
 
 interface Neighbour {
   readonly scope: AddressScope;
-  /** Number of its records that may still be checked. */
+  /** Token bucket for checks of the neighbour's address records: the tokens left, and the time of the last refill. */
   left: number;
   at: number;
   /** True once the neighbour's own record was passed on to others. */
@@ -117,7 +117,7 @@ export class Discovery {
     return this.#core.ledger.head.setsAfter.members;
   }
 
-  /** Infinity while this node has no addresses to tell, knows none, and spares no producer. */
+  /** Time of the next tick, ms; Infinity while this node has and knows no addresses, and avoids no producer. */
   get deadline(): number {
     const isIdle = this.#own === undefined && this.#book.size === 0 && this.#outbound.spared === 0;
     if (isIdle) return Number.POSITIVE_INFINITY;
@@ -150,7 +150,7 @@ export class Discovery {
     if (hasEnough && this.#producers.includes(peer)) this.#outbound.sentAway(peer);
   }
 
-  /** Links that must stay free for others when this peer wants one. */
+  /** Returns the number of connection slots that this peer may not take, because they are reserved for others. */
   reserved(peer: PeerKey): number {
     return this.#followers.reserved(peer);
   }
@@ -172,7 +172,7 @@ export class Discovery {
     return worth;
   }
 
-  /** Takes in records whose signatures are valid. */
+  /** Adds verified address records to the address book. */
   receive(from: PeerKey, records: readonly AddressRecord[]): void {
     const neighbour = this.#neighbours.get(from);
     if (neighbour === undefined) return;
@@ -197,7 +197,7 @@ export class Discovery {
     if (this.#changedAt !== undefined && now >= this.#keepsAt()) this.keep();
   }
 
-  /** Writes the known addresses down, if they have changed. */
+  /** Saves the address book if it has changed. */
   keep(): void {
     if (this.#changedAt === undefined) return;
     this.#changedAt = undefined;
@@ -223,15 +223,14 @@ export class Discovery {
   }
 
   /**
-   * True if this record of the node itself is newer than the one that it signed: it is of an earlier run, when the
-   * clock was ahead.
+   * Whether a record is this node's own from an earlier run, with a higher sequence number because the clock was ahead.
    */
   #isOwnFromBefore({ node, sequence }: AddressRecord): boolean {
     if (node !== this.#core.start.self || this.#own === undefined) return false;
     return sequence > this.#own.sequence && sequence <= this.#core.time() + ADDRESSES_AHEAD_MS;
   }
 
-  /** False for a record that is to be renewed, also because this machine's clock was wrong when it was signed. */
+  /** Whether the own address record needs no renewal: it is neither too old nor dated in the future. */
   #isOfToday({ sequence }: AddressRecord): boolean {
     const time = this.#core.time();
     return sequence > time - ADDRESSES_RENEWED_MS && sequence <= time + ADDRESSES_AHEAD_MS;
@@ -240,7 +239,7 @@ export class Discovery {
   /** Signs the addresses of this node with a sequence number above `above`, and tells all neighbours. */
   #announce(addresses: readonly string[], above: number): void {
     const { start } = this.#core;
-    // Nobody has taken a record with a time far ahead, so its number need not be exceeded.
+    // Peers drop a record that is dated far ahead, so the next record need not exceed its sequence number.
     const before = this.#own !== undefined && this.#isOfToday(this.#own) ? this.#own.sequence : 0;
     const sequence = Math.max(Math.floor(this.#core.time()), before + 1, above + 1);
     this.#own = makeAddressRecord(start.self, sequence, addresses, (content) =>
@@ -258,14 +257,14 @@ export class Discovery {
       this.#tell(peer, scope, this.#sample(peer, scope, RECORDS_NOW_AND_THEN - 1));
   }
 
-  /** Tells a peer this node's own record, if it is of use to it, and some records of others. */
+  /** Sends a peer some address records, and this node's own if the peer can reach one of its addresses. */
   #tell(peer: PeerKey, scope: AddressScope, others: readonly AddressRecord[]): void {
     const own = this.#own?.addresses.some((address) => isTellable(address, scope)) === true ? this.#own : undefined;
     const records = own === undefined ? others : [own, ...others];
     if (records.length > 0) this.#send(peer, records);
   }
 
-  /** Does this node know enough followers that the neighbour could use in place of a producer? */
+  /** Whether this node knows enough followers that a neighbour could connect to instead of a producer. */
   #knowsOthers(peer: PeerKey): boolean {
     const neighbour = this.#neighbours.get(peer);
     if (neighbour === undefined) return false;

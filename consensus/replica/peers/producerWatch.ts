@@ -20,9 +20,9 @@ import type { Core } from "../core.ts";
 import type { ProducerState } from "../types.ts";
 
 interface Watched {
-  /** Time of its last signed message, ms. */
+  /** Time of the producer's last signed message, ms. */
   heardAt: number;
-  /** Time in its newest notice. An older notice is a replay. */
+  /** Timestamp in the producer's newest notice. An older notice is a replay. */
   announcedAt: number;
   state: ProducerState["state"];
   /** Time at which the state began, ms. */
@@ -54,10 +54,7 @@ export class ProducerWatch {
     this.producersChanged();
   }
 
-  /**
-   * Watches the members of the first producer set, or of another one. New members have as much time to be heard as
-   * silent ones, and former members are not watched.
-   */
+  /** Updates the monitored producers. A new one gets a full timeout before it counts as silent. */
   producersChanged(): void {
     const { start, ledger } = this.#core;
     const { self } = start;
@@ -90,7 +87,7 @@ export class ProducerWatch {
     }));
   }
 
-  /** A link came up. A producer that has just started says so to everyone; the others soon say that they are there. */
+  /** Schedules a presence notice after a new link. A producer that has just started announces its start at once. */
   peerUp(): void {
     const now = this.#core.now();
     this.#presenceAt = now;
@@ -138,10 +135,7 @@ export class ProducerWatch {
     return at > announcedAt || announcedAt > time + NOTICE_NEAR_MS;
   }
 
-  /**
-   * Takes in a notice whose signature is valid.
-   * @returns whether it was news
-   */
+  /** Applies a verified notice. @returns whether it was new */
   receive(notice: Notice): boolean {
     if (!this.isNews(notice)) return false;
     const { kind, signer, at } = notice;
@@ -158,7 +152,7 @@ export class ProducerWatch {
     return true;
   }
 
-  /** Evidence names this producer: it is faulty for as long as this process lives. */
+  /** Marks a producer as faulty until this process ends, because there is evidence against it. */
   accuse(producer: PeerKey, what: string): void {
     const watched = this.#watched.get(producer);
     if (watched === undefined || watched.evidence !== undefined) return;
@@ -175,7 +169,7 @@ export class ProducerWatch {
   #announce(kind: NoticeKind): void {
     const { start, commonTime } = this.#core;
     const time = commonTime.now;
-    // Nobody has believed a notice with a time far ahead, so its time need not be exceeded.
+    // Peers drop a notice that is dated far ahead, so the next notice need not be later than that one.
     const isBelieved = this.#lastAt <= time + NOTICE_NEAR_MS;
     this.#lastAt = isBelieved ? Math.max(this.#lastAt + 1, time) : time;
     const notice = { kind, signer: start.self, at: this.#lastAt, clock: commonTime.reading };

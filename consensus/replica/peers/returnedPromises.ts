@@ -15,7 +15,7 @@ import { isPromise } from "../../record/voteRecord.ts";
 export class ReturnedPromises {
   readonly #self: string;
   readonly #engine: () => Engine;
-  /** One promise of each kind. */
+  /** This node's newest returned promise of each kind. */
   readonly #newest = new NewestPromises<ConsensusMessage>();
 
   constructor(self: string, engine: () => Engine) {
@@ -23,7 +23,7 @@ export class ReturnedPromises {
     this.#engine = engine;
   }
 
-  /** Takes a message that this node has signed. */
+  /** Handles a message that this node has signed and a peer has returned. */
   received(message: ConsensusMessage): void {
     if (!isPromise(message) || !("view" in message.content)) return;
     this.#newest.heard(this.#self, message.kind, message.content, message);

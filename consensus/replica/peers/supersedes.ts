@@ -8,7 +8,7 @@ import type { Lane } from "../../../net/types.ts";
 import { envelopeBytes } from "../../../net/transport/envelope.ts";
 import { isHello, supersededKind } from "../../messages.ts";
 
-/** A message replaces older ones with the same key; undefined: it replaces none. */
+/** Returns the key by which a queued message replaces older ones; undefined if it replaces none. */
 export function supersedingKey(lane: Lane, frame: Uint8Array): string | undefined {
   switch (lane) {
     case "urgent": {

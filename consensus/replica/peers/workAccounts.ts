@@ -13,12 +13,14 @@ import { hasCaps } from "../requests/vouchers.ts";
 import type { PeerWork } from "../types.ts";
 import { findPayer } from "./payers.ts";
 
-/** Fees in steps, for work that is not measured: the link's for a frame and a byte in either direction, and a read of the disk. */
+/**
+ * Fixed fees in steps for unmeasured work: a frame and a byte on a link, in either direction, and a read of the disk.
+ */
 export const WORK_FEES = { frame: 800, byte: 0.25, request: 8_000 } as const;
 
-/** Shares of this node's time with which an account fills on a busy and on an idle chain, and with which a reserve fills. */
+/** Refill rates as shares of this node's time: of an account on a busy and on an idle chain, and of a reserve. */
 const WORK_SHARES = { busy: 0.06, idle: 0.4, reserve: 0.01 } as const;
-/** Content of a full account, and of a full reserve, ms. */
+/** Capacity of a work account and of a reserve, ms. */
 const ACCOUNT_MS = 200;
 const RESERVE_MS = 100;
 /** Time for which a chain counts as busy after a block with transactions, ms. */
@@ -27,10 +29,13 @@ const BUSY_MS = 5_000;
 const BLOCK_BYTE_INCOME = 2;
 /** Steps for reading, checking and counting a vote. */
 const VOTE_STEPS = 1.25 * FEES.signature;
-/** Longest measured time that counts, ms, and the bytes that allow one more. A longer time is a standstill of the process. */
+/**
+ * Cap on a measured duration in ms, and the input bytes that raise it by 1 ms. A longer duration means that the process
+ * was paused.
+ */
 const MEASURED_MAX_MS = 20;
 const MEASURED_BYTES_A_MS = 1_024;
-/** Signature checks over which the speed of this node is averaged, and the most by which it counts as slower than usual. */
+/** Number of signature checks over which this node's speed is averaged, and the maximum slowdown that is assumed. */
 const SPEED_CHECKS = 500;
 const SLOWDOWN_MAX = 10;
 /** Weight of a slowed peer's work in the fair queue. */
@@ -53,7 +58,7 @@ export interface Flow {
   readonly peer: PeerKey;
   readonly kind: FlowKind;
   account: Account;
-  /** Pays before the account does, so that a flood of other flows does not delay this one. */
+  /** A token bucket that is charged before the account, so that a flood in other flows does not delay this flow. */
   reserve: Bucket | undefined;
   /** Virtual time of fair queueing, in steps. */
   position: number;
@@ -63,9 +68,9 @@ interface Account {
   readonly bucket: Bucket;
   readonly reserves: Map<string, Bucket>;
   readonly waiting: Set<Flow>;
-  /** Position of the flow that has had the last turn. */
+  /** Virtual time of the flow that was served last. */
   position: number;
-  /** Steps since the start. */
+  /** Total steps charged to the account since the start. */
   steps: number;
 }
 
@@ -73,7 +78,7 @@ interface Account {
 class Bucket {
   readonly #capacity: () => number;
   readonly #income: { readonly steps: number };
-  /** Sum of the income at which this bucket is full. */
+  /** Cumulative income at which this bucket is full again. */
   #fullAt = 0;
 
   constructor(capacity: () => number, income: { readonly steps: number }) {
@@ -168,7 +173,8 @@ export class WorkAccounts {
 
   enqueue(flow: Flow): void {
     const { account } = flow;
-    // A flow saves nothing up while it is quiet, and its work in a time without a queue counts only in part.
+    // An idle flow earns no credit in the fair queue, and the work that it caused without contention counts only up to
+    // a bound.
     if (!isWaiting(flow))
       flow.position = Math.min(Math.max(flow.position, account.position), account.position + ACCOUNT_MS * STEPS_A_MS);
     account.waiting.add(flow);
@@ -201,19 +207,20 @@ export class WorkAccounts {
     this.#addIncome();
     const { account, reserve } = flow;
     account.steps += steps;
-    // An overdrawn reserve owes its debt itself, or its flow could keep the account empty for all others.
+    // A reserve is overdrawn instead of spilling into the account, which its flow could otherwise keep empty for all
+    // others.
     if (reserve !== undefined && reserve.balance > 0) return reserve.charge(steps);
     account.bucket.charge(steps);
     flow.position += this.#isSlowed(flow.peer) ? SLOWED_WEIGHT * steps : steps;
   }
 
-  /** Takes steps from a flow's account while it is open whether they are owed. @returns the function that gives them back */
+  /** Charges a refundable deposit to a flow's account. @returns the function that refunds it */
   takeDeposit({ account: { bucket } }: Flow, steps: number): () => void {
     bucket.charge(steps);
     return () => bucket.charge(-steps);
   }
 
-  /** Returns the cost of work that a block has needed anyway. */
+  /** Refunds the cost of work that a block has needed anyway. */
   refund({ account, reserve }: Flow, steps: number): void {
     const toReserve = Math.min(steps, reserve?.debt ?? 0);
     reserve?.charge(-toReserve);
@@ -240,7 +247,7 @@ export class WorkAccounts {
     return this.#stepsAMs * Math.min(ms, MEASURED_MAX_MS + bytes / MEASURED_BYTES_A_MS);
   }
 
-  /** Learns the speed of this node. A node that is short of CPU time would otherwise give a flood all that it has. */
+  /** Updates the estimate of this node's speed. A node short of CPU would otherwise spend all of it on a flood. */
   onChecksTimed(checks: number, ms: number): void {
     this.#checkMs += (Math.min(ms, SLOWDOWN_MAX * MEASURED_MAX_MS) - checks * this.#checkMs) / SPEED_CHECKS;
   }
@@ -249,7 +256,7 @@ export class WorkAccounts {
     return Math.min(STEPS_A_MS, Math.max(STEPS_A_MS / SLOWDOWN_MAX, FEES.signature / this.#checkMs));
   }
 
-  /** Does some work at the cost of a flow. */
+  /** Runs a function, and charges its measured cost to a flow. */
   bill<T>(flow: Flow, work: () => T, bytes = 0): T {
     return this.measure(bytes, work, (steps) => this.charge(flow, steps));
   }

@@ -1,6 +1,6 @@
 /**
- * Keeps transactions that no block may hold for their cap from counting as work, so that they cause neither empty blocks nor
- * view changes. Submitted ones are refused or held. Forwarded ones are dropped, and their node sends them again.
+ * Keeps transactions whose payer has exhausted its cap from counting as work, so that they cause neither empty blocks
+ * nor view changes. Submitted ones are refused or held. Forwarded ones are dropped, and their node sends them again.
  */
 import { RecentMap } from "../../../base/recentMap.ts";
 import type { Voucher } from "../../../chain/block/bill.ts";
@@ -16,19 +16,28 @@ import type { Core } from "../core.ts";
 import type { SubmitAnswer } from "../types.ts";
 import { hasCaps, listSponsors, switchVoucher } from "./vouchers.ts";
 
-/** Time for which a cap recovers before transactions try again, ms. Otherwise all would travel for each one that fits. */
+/**
+ * Time for which an exhausted cap recovers before held transactions are retried, ms. Otherwise all would be sent for
+ * each one that fits.
+ */
 const RECOVERY_MS = 250;
 
-/** Least time between two batches, ms. A voucher for each transaction would cost the leader more than a member's work account has. */
+/**
+ * Minimum interval between forwarded batches under caps, ms. One voucher per transaction would exhaust the member's
+ * work account at the leader.
+ */
 const BATCH_MS = 4;
 
-/** Authors whose last submission is remembered, and held transactions up to which a quiet author may add one. */
+/**
+ * Number of authors whose last submission is remembered, and number of held transactions up to which an infrequent
+ * author may add one.
+ */
 const AUTHORS_KEPT = 1_024;
 const HELD_MAX = 64;
 
 export class CapGate {
   readonly #core: Core;
-  /** The accounts that were opened last. */
+  /** Cache of the cap accounts for one head and time. */
   #opened: { readonly head: string; readonly time: number; readonly accounts: Map<number, CapAccount> } | undefined;
   /** Capped producers whose vouchers may be in the mempool. */
   readonly #signers = new Set<string>();
@@ -65,7 +74,8 @@ export class CapGate {
     if (!hasCaps(this.#core) || isProducerChange(payload) || expiresAt < time) return undefined;
     const account = this.#findOwnAccount(time, waiting);
     if (account === undefined) return undefined;
-    // A retry loop would take each bit of the cap as it recovers. So held transactions go first, and a quiet author joins them.
+    // A client's retry loop would consume the cap as fast as it recovers. So held transactions go first, and only
+    // infrequent authors may join them.
     const [waitMs, { size }] = [account.findWaitMs(waiting), this.#core.mempool.held];
     if (waitMs === 0 && size === 0) return undefined;
     const isQuiet = this.#core.now() >= (this.#acceptedAt.get(author) ?? Number.NEGATIVE_INFINITY) + INCLUSION_MS;
@@ -89,7 +99,7 @@ export class CapGate {
       mempool.hold(entry);
   }
 
-  /** Whether this node submits a follower's transaction at present. */
+  /** Whether this node pays for a follower's transaction: it admits the follower, and its cap has room. */
   sponsors(follower: string, transaction: Transaction): boolean {
     const isOwn = listSponsors(this.#core, follower).includes(this.#core.start.self);
     return isOwn && this.findRefusal("", transaction, NO_COST) === undefined;

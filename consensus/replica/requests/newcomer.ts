@@ -23,7 +23,7 @@ import type { OtherKey } from "../start.ts";
 import type { Submissions } from "./submissions.ts";
 import { lackToVote } from "../../../chain/execution/code.ts";
 
-/** Interval at which an awaited node looks whether it can confirm, or has to do so again, ms. */
+/** Interval at which a proposed producer checks whether to submit its confirmation, ms. */
 const LOOK_EVERY_MS = 500;
 /** Lifetime of a confirmation, ms. It is short, so that the node was able to vote not long before the change begins. */
 const LIFETIME_MS = 10_000;
@@ -40,7 +40,9 @@ export class Newcomer {
   readonly #engine: () => Engine;
   /** The irreversible block whose state was read last. */
   #readAt: BlockNode | undefined;
-  /** The confirmation that this state waits for; undefined if it waits for none that this node can give. */
+  /**
+   * The confirmation that a pending change needs from this node; undefined if it needs none that this node can give.
+   */
   #wanted: Confirmation | undefined;
   #known: { readonly stored: Uint8Array; readonly record: ProducerSetRecord } | undefined;
   #lookAt = 0;
@@ -88,7 +90,7 @@ export class Newcomer {
     const { setsAfter: sets } = ledger.irreversible;
     if (versionsOf(sets, start.genesis.versions).rules < NEWCOMER_RULES) return undefined;
     const stored = ledger.read(PRODUCER_SET_KEY, "irreversible");
-    // Every node comes here with each block, and the record rarely changes.
+    // The decoded record is cached, because it is read for every block and rarely changes.
     if (this.#known === undefined || !equalBytes(this.#known.stored, stored ?? EMPTY_BYTES))
       this.#known = { stored: Uint8Array.from(stored ?? EMPTY_BYTES), record: readProducerSetRecord(stored) };
     const { record } = this.#known;
@@ -110,7 +112,7 @@ export class Newcomer {
     const expiresAt = Math.floor(
       this.#core.time() + Math.min(LIFETIME_MS, this.#core.ledger.nextLimits.expiryAheadMs / 2),
     );
-    // The expiry makes each attempt another transaction.
+    // The nonce is fixed, because the expiry already gives each attempt its own transaction id.
     const { digest, encode } = unsignedOf(
       genesis.chainId,
       { payload, nonce: new Uint8Array(NONCE_BYTES), expiresAt },

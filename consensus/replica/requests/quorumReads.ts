@@ -14,7 +14,7 @@ import type { Core } from "../core.ts";
 import type { ReadRefusal } from "../types.ts";
 
 export interface Read {
-  /** The number of the shell's request, or the function that a part of the replica waits with. */
+  /** The id of the shell's read, or the callback of a read from within the replica. */
   readonly request: number | ((isReadable: boolean) => void);
   /** Time at which the read is refused, ms. */
   readonly until: number;
@@ -22,9 +22,9 @@ export interface Read {
 
 interface Question {
   readonly number: number;
-  /** Reads that arrived before the question was sent, in order of arrival. Never empty. */
+  /** Reads that arrived before the request was sent, oldest first. Never empty. */
   reads: readonly Read[];
-  /** Lowest height that each producer has named since the question was sent. */
+  /** Lowest height that each producer has reported since the request was sent. */
   readonly heights: Map<PeerKey, number>;
 }
 
@@ -33,9 +33,9 @@ export class QuorumReads {
   readonly #transport: Transport;
   readonly #engine: () => Engine;
   readonly #drawNumber: () => number;
-  /** Open questions, oldest first. */
+  /** Open read requests, oldest first. */
   #questions: Question[] = [];
-  /** Times at which the newest question was first sent, and at which it is repeated, ms. */
+  /** Times at which the newest request was first sent, and at which it is sent again, ms. */
   #askedAt = Number.NEGATIVE_INFINITY;
   #againAt = Number.POSITIVE_INFINITY;
 
@@ -47,18 +47,18 @@ export class QuorumReads {
     this.#drawNumber = drawNumber;
   }
 
-  /** Number of open questions. */
+  /** Number of open read requests. */
   get size(): number {
     return this.#questions.length;
   }
 
-  /** Time at which a read expires or a question is repeated, ms. */
+  /** Time at which a read expires or a request is sent again, ms. */
   get deadline(): number {
     const first = this.#questions[0]?.reads[0];
     return first === undefined ? Number.POSITIVE_INFINITY : Math.min(first.until, this.#againAt);
   }
 
-  /** Earliest time of the next question, ms. Each one costs every producer a signature. */
+  /** Earliest time of the next read request, ms. Each one costs every producer a signature. */
   get mayAskAt(): number {
     return this.#askedAt + (this.size === 0 ? READ_QUESTION_EVERY_MS : READ_QUESTION_OVERLAP_MS);
   }
@@ -70,14 +70,16 @@ export class QuorumReads {
     this.#send(question);
   }
 
-  /** Takes a signed answer. It was given after all earlier questions were sent, so it answers those, too. */
+  /**
+   * Records a producer's signed reply. It also answers all earlier requests, because it was given after they were sent.
+   */
   receive(producer: PeerKey, number: number, height: number): void {
     const answered = this.#questions.findIndex((question) => question.number === number);
     for (const { heights } of this.#questions.slice(0, answered + 1))
       heights.set(producer, Math.min(height, heights.get(producer) ?? height));
   }
 
-  /** Removes the reads that may look at the irreversible state now, and returns them. */
+  /** Removes and returns the reads that can be served from the irreversible state. */
   takeReadable(): Read[] {
     const newest = this.#questions.at(-1);
     if (newest === undefined) return [];
@@ -92,7 +94,7 @@ export class QuorumReads {
     return this.#questions.splice(0).flatMap(({ reads }) => reads);
   }
 
-  /** Refuses the reads whose time is over, and repeats the newest question. */
+  /** Refuses the reads that have timed out, and resends the newest request. */
   tick(refuse: (reads: readonly Read[], why: ReadRefusal) => void): void {
     const now = this.#core.now();
     for (const question of this.#questions) {
@@ -107,7 +109,7 @@ export class QuorumReads {
     if (newest !== undefined && this.#againAt <= now) this.#send(newest);
   }
 
-  /** Whether nothing above the irreversible block was committed when the question was sent. */
+  /** Whether a quorum confirms that nothing above the irreversible block was committed when the request was sent. */
   #isConfirmed(question: Question): boolean {
     return hasQuorum(this.#core.ledger.irreversible.setsAfter, (key) => this.#isReached(question, key));
   }

@@ -20,7 +20,7 @@ import type { Core } from "../core.ts";
 import { encodeForward } from "./vouchers.ts";
 import { nameSource, NO_SOURCE } from "../peers/payers.ts";
 
-/** Size above which a reminder is not repeated before the next one for overdue transactions. */
+/** Size above which a rebroadcast of transactions is repeated only once they are overdue. */
 const LARGE_BYTES = FORWARD_BYTES / 16;
 
 export class Reminders {
@@ -32,7 +32,7 @@ export class Reminders {
   /** Time since which transactions wait and no block has come, ms; undefined while none waits. */
   #silentSince: number | undefined;
   #headId = "";
-  /** Times of the next reminder for that silence, and of the next one for overdue transactions, ms. */
+  /** Times of the next rebroadcast because no block has come, and of the next one for overdue transactions, ms. */
   #silenceAt = Number.POSITIVE_INFINITY;
   #overdueAt = Number.POSITIVE_INFINITY;
   #wasLarge = false;
@@ -49,7 +49,7 @@ export class Reminders {
     return Math.min(this.#silenceAt, this.#overdueAt);
   }
 
-  /** Sends the reminder that is due, if any. Called at the end of every step. */
+  /** Rebroadcasts waiting transactions if that is due. Called at the end of every step. */
   proceed(): void {
     const { ledger, mempool } = this.#core;
     const { head } = ledger;
@@ -72,7 +72,7 @@ export class Reminders {
     const isOverdue = now >= this.#overdueAt;
     const isSilent = now >= this.#silenceAt;
     if (isOverdue) this.#overdueAt = now + networkMs;
-    // The pauses double, until the reminders for overdue transactions take over.
+    // The interval doubles, until the periodic rebroadcast of overdue transactions takes over.
     const silentMs = now - this.#silentSince;
     if (isSilent) this.#silenceAt = 2 * silentMs < networkMs ? now + silentMs : Number.POSITIVE_INFINITY;
     if (isOverdue || !this.#wasLarge) this.#remind(isSilent ? now : now - networkMs, isOverdue);
@@ -94,7 +94,8 @@ export class Reminders {
       const followers = isBatch ? [...this.#sync.connections().keys()].filter((key) => !producers.includes(key)) : [];
       const all = [...producers, ...followers];
       this.#transport.forward({ source, payload, onward: all.filter((key) => key !== source), ttl: HOPS_MAX }, "bulk");
-      // The source may have lost them in a crash, and it takes no frame that bears its own name.
+      // The source gets an anonymous copy: it may have lost the transactions in a crash, and drops frames in its own
+      // name.
       if (all.includes(source))
         this.#transport.forward({ source: NO_SOURCE, payload, onward: [source], ttl: HOPS_MAX }, "bulk");
     }

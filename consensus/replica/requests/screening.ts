@@ -10,11 +10,14 @@ import { SLOW_STEPS } from "../../mempool/shares.ts";
 import type { Core } from "../core.ts";
 import { judgePayload } from "./transactionCheck.ts";
 
-/** Time for which an admitted transaction is next before it is checked again, ms. Most are in a block by then. */
+/** Time after which the first waiting transaction is checked again, ms. Most are in a block by then. */
 const CHECK_AGAIN_MS = 100;
 /** Most waiting transactions that are set aside in one step. */
 const REFUSALS_A_STEP = 250;
-/** Part of its time that a node spends on checking waiting transactions, and the time for which it may do so in advance, ms. */
+/**
+ * Share of its time that a node spends on rechecking waiting transactions, and the window in ms for which it may spend
+ * in advance.
+ */
 const REVIEW_SHARE = 1 / 50;
 const REVIEW_RESERVE_MS = 1_000;
 
@@ -24,8 +27,9 @@ export function countSteps({ start }: Pick<Core, "start">): number {
 }
 
 /**
- * Asks the application about a waiting transaction.
- * @param time of the next block. An expired transaction is not checked: its submitter waits for the block that proves the expiry.
+ * Runs the application's admission check on a waiting transaction.
+ * @param time of the next block. An expired transaction is not checked: its submitter waits for the block that proves
+ * the expiry.
  * @param stepsMax steps after which the check is stopped without a verdict
  */
 export function screenEntry(
@@ -64,7 +68,8 @@ export class Screening {
     const { mempool, start, ledger, stepTime } = this.#core;
     const refused: PoolEntry[] = [];
     if (mempool.pendingCount === 0 || start.application.screen === undefined) return refused;
-    // A check reads the executed blocks above the head, too. If they never become the head, nothing takes its refusal back.
+    // No check runs while blocks above the head execute. It would read their state, and its refusal would stand if they
+    // were undone.
     if (!ledger.isIdle) return refused;
     do {
       const first = mempool.firstPending;

@@ -3,8 +3,8 @@ import { toBinaryString } from "../../../base/bytes.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 
 /**
- * Steps of an operation that has not run yet: at least, and for each byte. The former is several times the usual, so that a burst
- * of a heavy one still ends in time.
+ * Assumed steps of an operation that has not run yet: the minimum, and the steps per byte. The minimum is several times
+ * the usual cost, so that a burst of heavy operations still ends in time.
  */
 const UNTRIED = { steps: 250_000, stepsAByte: 1_500 };
 /** Operations that are remembered, and the weight of the last run in their averages. */
@@ -16,7 +16,7 @@ const COLON = 0x3a;
 export class StepEstimates {
   readonly #averages = new Map<string, number>();
 
-  /** The result is a whole number, so that sums of costs stay exact. */
+  /** Estimates the steps of a payload, as a whole number so that sums of costs stay exact. */
   estimate(payload: Uint8Array): number {
     const untried = Math.min(CALL_STEPS_MAX, Math.max(UNTRIED.steps, UNTRIED.stepsAByte * payload.length));
     return Math.ceil(this.#averages.get(nameKind(payload)) ?? untried);
@@ -34,7 +34,7 @@ export class StepEstimates {
   }
 }
 
-/** Names the first operation of a payload in JSON, and the power of two of its size. */
+/** Returns the key for a payload's estimate: the name of its first operation in JSON, and its size class. */
 function nameKind(payload: Uint8Array): string {
   const start = payload.subarray(0, NAME_BYTES);
   return toBinaryString(start.subarray(0, start.indexOf(COLON) + 1)) + Math.clz32(payload.length);

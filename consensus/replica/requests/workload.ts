@@ -14,14 +14,17 @@ import { SLOW_STEPS } from "../../mempool/shares.ts";
 import type { Core } from "../core.ts";
 import { StepEstimates } from "./stepEstimates.ts";
 
-/** Steps of checks after which the rest of a batch is left, so that votes get their turn. */
+/** Steps of admission checks after which the rest of a batch is refused, so that votes are not delayed. */
 export const BATCH_STEPS_MAX = BLOCK_STEPS_MAX;
 
-/** Part of its life that a transaction is expected to wait at most. A member's rate can fall to a sixth when others get busy. */
+/**
+ * Maximum expected wait of a transaction, as a share of its lifetime. A member's rate can fall to a sixth when others
+ * get busy.
+ */
 const LIFE_SHARE = 1 / 8;
 /** Part of a node's speed that isolated code is expected to get, until the chain has shown more. */
 const ISOLATED_SHARE = 1 / 6;
-/** Cost that may wait however slow the chain is: some dozens of ordinary operations. */
+/** Backlog in steps that is accepted however slow the chain is: some dozens of ordinary operations. */
 const ROOM_MIN = 4_000_000;
 /** Time in which a measurement fades to 1/e, ms. */
 const FADE_MS = 10_000;
@@ -34,7 +37,7 @@ const RETRY_MIN_MS = 50;
 interface Waiting {
   readonly author: string;
   readonly cost: number;
-  /** Kept only for the estimates of steps, because each view that waits burdens the garbage collector. */
+  /** The payload, kept only if steps are estimated, because each retained subarray burdens the garbage collector. */
   readonly payload: Uint8Array | undefined;
 }
 
@@ -47,16 +50,19 @@ export class Workload {
   readonly #untried = new Set<PoolEntry>();
   #waitingCost = 0;
   #waitingBytes = 0;
-  /** Undefined unless the application counts steps. */
+  /** Estimates of the steps of operations; undefined unless the application counts steps. */
   readonly #steps: StepEstimates | undefined;
-  /** Cost of checks and blocks over the time that they took here. */
+  /** This node's execution speed: the cost of checks and blocks over the time that they took. */
   readonly #speed = new Rate(FADE_MS);
   readonly #recentSpeed = new Rate(FADE_MS / 20);
   /** Cost of the submitters' finished transactions over the time in which some were under way. */
   readonly #finished = new Rate(FADE_MS);
   #countedAt = 0;
   #executedMs = 0;
-  /** True from a late transaction to a prompt one. The chain is slower than this node then, so only its own rate counts. */
+  /**
+   * Set when a transaction commits late, and cleared when one commits promptly. Meanwhile only the chain's measured
+   * throughput counts.
+   */
   #isCongested = false;
 
   constructor(core: Pick<Core, "start" | "now" | "time">) {
@@ -95,7 +101,10 @@ export class Workload {
     return Math.max(finished, ISOLATED_SHARE * speed) * Math.min(1, (1.5 * this.#recentSpeed.blendWith(speed)) / speed);
   }
 
-  /** @param checkSteps those of its check, which the leader repeats */
+  /**
+   * Counts an accepted transaction as waiting.
+   * @param checkSteps steps of its admission check, which the leader repeats
+   */
   add(entry: PoolEntry, { author = "", payload }: Transaction, checkSteps = 0): void {
     if (this.#waiting.size === 0) this.#countedAt = this.#core.now();
     const cost = countFee(entry.bytes) + Math.max(checkSteps, this.#steps?.estimate(payload) ?? 0);
@@ -123,7 +132,7 @@ export class Workload {
     return true;
   }
 
-  /** Checks tell the speed of a node that has not executed a block yet. */
+  /** Samples this node's speed from an admission check, so that it is known before the first block. */
   onChecked(steps: number, ms: number): void {
     if (steps > 0) this.#measureSpeed(steps, ms);
   }
@@ -173,7 +182,7 @@ class Rate {
     this.#fadeMs = fadeMs;
   }
 
-  /** Cost in a millisecond. Few samples count little against the expected value. */
+  /** Returns the cost per millisecond, weighted towards `expected` while there are few samples. */
   blendWith(expected: number): number {
     return (this.cost + NOMINAL_MS * expected) / (this.ms + NOMINAL_MS);
   }

@@ -1,7 +1,7 @@
 /** Messages by which a node fetches history pages (docs/design/protocol.md, section 8, "History"). */
 import { bytes, type Decoded, message, uint } from "../../../base/codec.ts";
 
-/** Feature in the Init of a node that answers these requests. */
+/** The feature that a node lists in its Init if it serves history pages. */
 export const HISTORY_FEATURE = "history/1";
 
 /** Maximum size of a piece. Only a page of one large block needs more than one. */

@@ -38,7 +38,7 @@ export function readEntries(source: PageSource, to: number, limits: SyncLimits):
   return entries.reverse();
 }
 
-/** Answers a request. @returns undefined if the history tree has more to read first */
+/** Reads the requested piece of a history page. @returns undefined if the history tree must be extended first */
 export function readPiece(
   source: PageSource,
   tree: HistoryTree,

@@ -22,7 +22,7 @@ export interface RangeServerHost {
   readonly limits: SyncLimits;
   readonly chain: BestChain;
   readonly log: RangeLog;
-  /** @returns number of bytes sent */
+  /** Sends a range response. @returns the number of bytes sent */
   send(peer: PeerKey, blocks: readonly BlockParts[], proof: RangeProof): number;
 }
 

@@ -96,7 +96,7 @@ export class SnapshotPull {
     const { kind } = this.#state;
     return kind === "opening" || kind === "parts" || kind === "done" ? this.#offer : undefined;
   }
-  /** The neighbour that offered it first. */
+  /** The neighbour whose offer was chosen. */
   get teller(): PeerKey | undefined {
     return this.#teller;
   }
@@ -104,7 +104,7 @@ export class SnapshotPull {
   get done(): SnapshotOffer | undefined {
     return this.#state.kind === "done" ? this.#offer : undefined;
   }
-  /** Progress; undefined while no snapshot is being fetched. */
+  /** Progress of the snapshot download; undefined while there is none. */
   get progress(): { height: number; parts: number; held: number; peers: number } | undefined {
     const state = this.#state;
     if (this.#offer === undefined || state.kind === "idle" || state.kind === "asking") return undefined;
@@ -174,7 +174,7 @@ export class SnapshotPull {
     } else if (state.kind === "parts") {
       const late = [...state.asked].filter(([, { deadline }]) => now >= deadline);
       for (const [, { peer }] of late) this.#sources.late(peer);
-      // A neighbour that is as slow would only send a copy, in place of a part that is missing.
+      // A late part is reassigned only if a faster neighbour exists. An equally slow one would only send a duplicate.
       const hasFaster = [...this.#holders].some((peer) => this.#sources.isFast(peer));
       for (const [index, { peer }] of late) {
         const name = nameOf(this.#height, PIECE.parts + index);
@@ -207,7 +207,7 @@ export class SnapshotPull {
     return this.#sources.owes(peer, nameOf(height, piece));
   }
 
-  /** Takes an offer whose signatures were checked; undefined if the neighbour has no snapshot. */
+  /** Handles a verified snapshot offer; undefined if the neighbour has no snapshot. */
   offered(peer: PeerKey, request: PieceName, offer: SnapshotOffer | undefined): void {
     if (!this.#sources.answered(peer, nameOf(request.height, request.piece)))
       return this.#host.fault(peer, "unrequested", "an offer");
@@ -355,7 +355,7 @@ export class SnapshotPull {
 
   #ask(peer: PeerKey, height: number, piece: number): Asked {
     const name = nameOf(height, piece);
-    // An offer is small, and a second answer may have a newer one.
+    // Only a request for an offer is repeated while in flight. An offer is small, and a second one may be newer.
     const deadline = piece === PIECE.offer ? undefined : this.#sources.awaitedUntil(peer, name);
     if (deadline !== undefined) return { peer, deadline };
     this.#host.request(peer, { height, piece, above: piece === PIECE.offer ? this.#host.expectOffer(peer) : 0 });

@@ -28,13 +28,13 @@ import { PeerKnowledge } from "./peerKnowledge.ts";
 export type SyncPhase =
   /** No matched pair of hellos yet. */
   | "start"
-  /** Their chain is better. They stream, and this node waits. */
+  /** The peer's chain is better. The peer streams, and this node waits. */
   | "initLow"
-  /** My chain is better. The search for the common ancestor continues. */
+  /** This node's chain is better. The search for the common ancestor continues. */
   | "initHigh"
-  /** This node sends the blocks that they lack, or they pull them. */
+  /** This node streams the blocks that the peer lacks, or the peer pulls them. */
   | "syncing"
-  /** They lack nothing, or get it over other links. New blocks are pushed or announced. */
+  /** The peer lacks nothing, or gets it over other links. New blocks are pushed or announced. */
   | "idle";
 
 /** The complete state of a connection, for tests. */
@@ -48,9 +48,9 @@ export interface ConnectionState {
   /** Newest block that this node announced, and newest one that the peer announced. */
   readonly announced: string | undefined;
   readonly theirAnnounced: BlockRef | undefined;
-  /** A block that they announced and that is still missing here. */
+  /** A block that the peer has announced and this node still lacks. */
   readonly missing: BlockRef | undefined;
-  /** Blocks that the peer is known to have: my irreversible chain up to a height, and some blocks above it. */
+  /** Blocks that the peer is known to have: the irreversible chain up to a height, and some blocks above it. */
   readonly sharedHeight: number | undefined;
   readonly tips: readonly BlockRef[];
   readonly budgetBytes: number;
@@ -68,13 +68,13 @@ export interface ConnectionOutput {
    */
   block(block: RawBlock, requested: boolean): number | undefined;
   announce(block: BlockRef): void;
-  /** The certificate for the certified block in my hellos. */
+  /** Returns the certificate that this node's hellos carry. */
   newestCertificate(): Uint8Array | undefined;
   /** Whether blocks are streamed over this link. Otherwise they are announced. */
   isActive(): boolean;
   /** Whether a block is in the ledger or on its way there. */
   isKnown(id: string): boolean;
-  /** Whether this node would drop their stream if they have more irreversible blocks. */
+  /** Whether this node would drop the stream of a peer that has more irreversible blocks. */
   wantsNoStream?(): boolean;
   /** Reports that both sides have different irreversible blocks at one height. */
   finalityConflict(height: number, theirs: string, mine: string): void;
@@ -91,7 +91,7 @@ export class Connection {
   #lastReceived: BlockRef | undefined;
   /** The last block that this node announced. */
   #announced: string | undefined;
-  /** The block of their last vote. */
+  /** The block for which the peer has last voted. */
   #voted: BlockRef | undefined;
   readonly #awaited: AnnouncedBlocks;
   readonly #known: PeerKnowledge;
@@ -99,11 +99,14 @@ export class Connection {
   readonly #requested = new Set<string>();
   #budgetBytes = SEND_BUDGET_BYTES;
   #hasMore = false;
-  /** They are so far behind that they pull ranges of blocks, so nothing is streamed. */
+  /** Whether the peer is so far behind that it pulls ranges, so that nothing is streamed to it. */
   #isPulled = false;
-  /** My last hello showed a chain far behind theirs. They stream nothing until a newer hello shows progress. */
+  /** Whether this node's last hello was far behind the peer, which then streams nothing until a newer hello. */
   #pulls = false;
-  /** My hellos do not echo their newest one. Without a matched pair they begin no stream, which this node would drop. */
+  /**
+   * Whether this node withholds the echo of the peer's newest hello, so that the peer starts no stream that would be
+   * dropped.
+   */
   #withholdsEcho = false;
   #progressAt: number;
 
@@ -161,7 +164,7 @@ export class Connection {
   get peerIrreversible(): number {
     return this.#theirs === undefined ? 0 : this.#chain.irreversibleIn(this.#theirs);
   }
-  /** True if their chain is so far ahead that this node pulls it. */
+  /** Whether the peer's chain is so far ahead that this node pulls it in ranges. */
   get isFarAhead(): boolean {
     const certified = this.#theirs?.certified;
     return this.#phase === "initLow" && certified !== undefined && this.#chain.isFarAhead(certified);
@@ -183,21 +186,19 @@ export class Connection {
     this.#sendHello();
   }
 
-  /**
-   * Sends a new hello after a time without progress.
-   * @returns a block of theirs that should have arrived but did not
-   */
+  /** Sends a new hello after a time without progress. @returns a block that the peer should have sent by now */
   tick(now: number): BlockRef | undefined {
     if (now < this.#stallsAt()) return undefined;
     this.#progressAt = now;
     this.#sendHello();
-    // Without an echo they stream nothing, and a block that this node would drop only takes the link from its ranges.
+    // No block is requested while the echo is withheld. This node would drop it, and it would delay the ranges on that
+    // link.
     return this.#phase === "initLow" && !this.isFarAhead && !this.#withholdsEcho ? this.#theirHead() : undefined;
   }
 
   /**
-   * Sends a new hello after a pull, so that they stream the remaining blocks and show their certificate.
-   * @returns the last block of their stream if it was dropped here, because they do not stream it again
+   * Sends a new hello after range sync, so that the peer streams the remaining blocks and shows its certificate.
+   * @returns the last streamed block if this node dropped it, because the peer does not stream it again
    */
   pulled(now: number): BlockRef | undefined {
     const last = this.#lastReceived;
@@ -216,7 +217,7 @@ export class Connection {
     this.#sendHello();
   }
 
-  /** Takes a hello. Its certificate was checked and taken in before [H2]. */
+  /** Handles a hello whose certificate was already verified and applied [H2]. */
   receiveHello(hello: Hello, now: number): void {
     const before = this.#theirs;
     if (before !== undefined && hello.seq < before.seq) return;
@@ -228,7 +229,7 @@ export class Connection {
     this.#peerView = Math.max(this.#peerView, hello.head.view);
     this.#progressAt = now;
     if (before === undefined || hello.seq > before.seq) {
-      // Only `openStream` ends the waiting: within a step, the node may be about to begin a pull.
+      // Only `openStream` releases a withheld echo, because this step may still start a range sync.
       const wantsNoStream = this.#withholdsEcho || this.#out.wantsNoStream?.() === true;
       this.#withholdsEcho = this.#chain.hasMoreIrreversible(hello) && wantsNoStream;
       this.#answer(hello, before);
@@ -236,17 +237,14 @@ export class Connection {
     if (hello.echo === this.#mine?.seq) this.#takeRoles(this.#mine, hello);
   }
 
-  /** Reports a block from their stream. They have it and all its ancestors. */
+  /** Reports a streamed block. The peer has it and all its ancestors. */
   blockReceived(block: BlockRef, now: number): void {
     this.#learnAgain();
     this.#lastReceived = refOf(block);
     this.#progressAt = now;
   }
 
-  /**
-   * Reports that a block which they sent earlier has been accepted only now. Their stream may have continued with
-   * blocks that are not accepted yet.
-   */
+  /** Reports the late acceptance of a block that the peer sent earlier. Its stream may have continued since. */
   sentBefore(block: BlockRef, now: number): void {
     this.#learnAgain();
     this.#known.learn(block);
@@ -254,14 +252,14 @@ export class Connection {
     this.#progressAt = now;
   }
 
-  /** Reports that they announced a block. They have it and its ancestors, and stream it after a graft. */
+  /** Reports a block announcement. The peer has the block and its ancestors, and streams them after a graft. */
   announcementReceived(block: BlockRef, now: number): void {
     this.#learnAgain();
     this.#awaited.announced(refOf(block), now);
     if (this.#isCalm()) this.#progressAt = now;
   }
 
-  /** Reports that they voted for a block. They have it and its ancestors. */
+  /** Reports the peer's vote for a block. The peer has the block and its ancestors. */
   onVote(block: BlockRef): void {
     if (block.id === this.#voted?.id) return;
     if (this.#voted !== undefined) this.#known.learn(this.#voted);
@@ -282,7 +280,7 @@ export class Connection {
     return this.#awaited.asks;
   }
 
-  /** Reports that my head moved. */
+  /** Reports that this node's head has moved. */
   headMoved(now: number): void {
     this.#awaited.review(now);
     // While this node searches or waits, progress with other peers does not count as progress with this one.
@@ -326,7 +324,7 @@ export class Connection {
     this.push();
   }
 
-  /** Sends the blocks that they lack, as far as the budget allows. */
+  /** Sends the blocks that the peer lacks, as far as the budget allows. */
   push(): void {
     this.#hasMore = false;
     if (!this.#isCalm() || this.#isPulled) return;
@@ -338,7 +336,7 @@ export class Connection {
       if (this.#hasMore) return;
       const known = this.#knownHeight();
       if (this.#fallsFarBehind(known)) return;
-      // The child of the highest block on my best chain that the peer is known to have [H3].
+      // The next block is the child of the highest block on the best chain that the peer is known to have [H3].
       const next = known === undefined ? undefined : this.#chain.blockAt(known + 1);
       if (next === undefined) {
         this.#phase = "idle";
@@ -346,7 +344,8 @@ export class Connection {
       }
       this.#phase = "syncing";
       const bytes = this.#out.block(next, false);
-      // This copy is spoiled, so the stream waits until it is replaced, or they have the block from another peer.
+      // The stored block's signature is wrong. The stream waits until it is repaired, or the peer gets the block
+      // elsewhere.
       if (bytes === undefined) return;
       this.#budgetBytes -= bytes;
       this.#lastSent = refOf(next);
@@ -355,7 +354,7 @@ export class Connection {
   }
 
   /**
-   * Announces my head instead of streaming. `lastSent` stays as it is, because another link may have delivered the
+   * Announces the head instead of streaming. `lastSent` stays as it is, because another link may have delivered the
    * blocks.
    */
   #announce(): void {
@@ -369,8 +368,8 @@ export class Connection {
   }
 
   /**
-   * Whether a block is missing here. Comparing it with my head would not show this, because their certified block may
-   * be above mine.
+   * Whether this node lacks a block. A comparison with the head would not show that, because the peer's certified block
+   * may be higher.
    */
   #lacks(block: BlockRef): boolean {
     return block.height > this.#chain.irreversibleHeight && !this.#out.isKnown(block.id);
@@ -381,7 +380,7 @@ export class Connection {
     return this.#hasMore;
   }
 
-  /** Ends the stream if it cannot keep up with my chain. A hello tells them to pull. */
+  /** Ends the stream if the peer has fallen far behind. A hello tells the peer to pull ranges. */
   #fallsFarBehind(known: number | undefined): boolean {
     if (known === undefined || !this.#chain.isFarBehind(known)) return false;
     this.#phase = "syncing";
@@ -390,13 +389,13 @@ export class Connection {
     return true;
   }
 
-  /** Updates what the peer is known to have. Blocks that they named earlier may have arrived here since. */
+  /** Updates the blocks that the peer is known to have. Blocks that it named earlier may have arrived since. */
   #learnAgain(): void {
     const toldOf = [this.#lastReceived, this.#theirs?.head, this.#awaited.newest, this.#voted];
     for (const block of toldOf) if (block !== undefined) this.#known.learn(block);
   }
 
-  /** Height of the highest block on my best chain that the peer is known to have. */
+  /** Returns the height of the highest block on the best chain that the peer is known to have. */
   #knownHeight(): number | undefined {
     this.#learnAgain();
     return this.#known.height();
@@ -407,7 +406,7 @@ export class Connection {
     const mine = this.#mine;
     if (mine === undefined) return this.#sendHello();
     const current = { head: this.#chain.head, certified: this.#chain.certified };
-    // With equal heads only a hello can show them a certificate that they lack.
+    // With equal heads, only a hello can bring the peer a certificate that it lacks.
     const lackCertificate = theirs.head.id === current.head.id && compareChains(current, theirs) > 0;
     const stale =
       !this.#chain.extends(mine.head) ||
@@ -424,8 +423,7 @@ export class Connection {
   }
 
   /**
-   * True if their stream has passed the head in their hello. Then no new hello is needed: it would be outdated when it
-   * arrives, and so would the next one.
+   * Whether the peer's stream has passed the head in its hello. A new hello would then always be outdated on arrival.
    */
   #hasPassed(theirHead: BlockRef): boolean {
     const received = this.#lastReceived;
@@ -444,14 +442,16 @@ export class Connection {
     this.push();
   }
 
-  /** My chain is better: streams from the nearest common ancestor, or searches for it. */
+  /**
+   * Streams to a peer with a worse chain from the nearest common ancestor, or continues the search for that ancestor.
+   */
   #takeHigh(mine: Hello, theirs: Hello): void {
     const known = this.#chain.highestAncestorOf(theirs.head.id);
     if (known !== undefined) return this.#takeSyncing(mine, known);
     const interval = this.#locate(theirs);
     if (interval === undefined) {
-      // Their irreversible block is above mine, or below all blocks that are kept here. The ancestor cannot be found,
-      // so this node waits for their hellos.
+      // No common ancestor can be found: the peer's irreversible block is above this node's, or below its oldest stored
+      // block. This node waits for further hellos.
       this.#phase = "initHigh";
       return;
     }
@@ -461,13 +461,13 @@ export class Connection {
     this.#sendHello(this.#narrowed(interval));
   }
 
-  /** Starts the stream. The peer has my chain up to `told` or further. If it is far behind, it pulls instead. */
+  /** Starts the stream to a peer that has this chain at least up to `told`. A peer that is far behind pulls instead. */
   #takeSyncing(mine: Hello, told: number): void {
-    // My stream may already be further.
+    // The stream may already have passed the height in the peer's hello.
     const known = Math.max(told, this.#knownHeight() ?? told);
     this.#phase = "syncing";
     this.#isPulled = this.#chain.isFarBehind(known);
-    // My certified block shows them that they are far behind, unless it was lower in my last hello.
+    // The peer needs a new hello if the last one did not show it that it is far behind.
     if (this.#isPulled && !this.#sawFarBehind(mine, known)) this.#sendHello();
   }
 
@@ -475,18 +475,18 @@ export class Connection {
     return this.#chain.isFarBehind(known + (this.#chain.irreversibleHeight - certified.height));
   }
 
-  /** Ends the waiting when their chain has arrived, from them or from others. */
+  /** Stops waiting for the peer's better chain once that chain has arrived, from any peer. */
   #leaveLow(): void {
     const head = this.#theirHead();
     const certified = this.#theirs?.certified;
-    // Their hello is old after a pull, and this node would send them their own blocks.
+    // While the echo is withheld, the peer's hello is stale, and this node would stream the peer its own blocks.
     if (head === undefined || certified === undefined || this.#withholdsEcho) return;
-    // The greatest block that came from them may be on a branch that they have left, so their own head must be here,
-    // too. Descendants of my head are only waiting for execution.
+    // The highest block from the peer may be on a branch that it has left, so the head in its hello must be present,
+    // too. Descendants of this node's head only wait for execution.
     const leadsOn = this.#chain.precedes(this.#chain.head, head);
     if ((leadsOn || this.#chain.extends(head)) && this.#chain.extends(this.#theirs!.head)) {
       this.#phase = "idle";
-      // Other peers were faster. This one has sent nothing newer, because this node seemed to pull.
+      // A new hello restarts the stream of a peer that still assumes that this node pulls ranges.
       if (this.#pulls || this.#isHeadAwaited) this.#sendHello();
     } else if (leadsOn) return;
     else if (compareChains({ head: this.#chain.head, certified: this.#chain.certified }, { head, certified }) > 0) {
@@ -496,7 +496,8 @@ export class Connection {
   }
 
   /**
-   * Whether a leader may wait for a hello with my head: it lies many uncommitted views up, and my last hello was below.
+   * Whether a leader may be waiting for a hello with this node's head, which is in a new view after many uncommitted
+   * ones.
    */
   get #isHeadAwaited(): boolean {
     const { head, certified } = this.#chain;
@@ -504,7 +505,8 @@ export class Connection {
   }
 
   /**
-   * Head of their own chain. Blocks that this node has sent do not count, because they may not be on their best chain.
+   * Returns the peer's own head. Blocks that this node has sent do not count, because they may not be on its best
+   * chain.
    */
   #theirHead(): BlockRef | undefined {
     return [this.#lastReceived, this.#awaited.newest].reduce(greater, this.#theirs?.head);
@@ -535,7 +537,7 @@ export class Connection {
     this.#out.hello(this.#mine);
   }
 
-  /** Sends the last hello again, with the echo of their newest one. */
+  /** Sends the last hello again, with the echo of the peer's newest one. */
   #repeatHello(): void {
     if (this.#mine === undefined || this.#withholdsEcho) return;
     this.#mine = { ...this.#mine, echo: this.#theirs?.seq ?? 0 };
