@@ -3,7 +3,7 @@
  * since it has checked them against their own version. Types are gone here, so migrations and handlers run on stand-ins that
  * note what is used. A branch that the stand-ins do not reach can only be suspected.
  */
-import type { Lineage } from "./define.ts";
+import type { Lineage } from "./definition/description.ts";
 import { keptOf } from "./parts.ts";
 import { jsonSchemaOf } from "./schema.ts";
 

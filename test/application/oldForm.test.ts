@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { accounts, allow, approvedBy } from "../../src/accounts/v2/index.ts";
-import type { Lineage } from "../../src/application/define.ts";
+import type { Lineage } from "../../src/application/definition/description.ts";
 import { application, collection, fail } from "../../src/application/index.ts";
 import { findOldForm } from "../../src/application/oldForm.ts";
 

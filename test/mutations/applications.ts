@@ -123,7 +123,7 @@ export const APPLICATIONS: readonly MutationSpec[] = [
   {
     tag: "inputs",
     name: "a strict application takes unknown fields",
-    file: "src/application/define.ts",
+    file: "src/application/definition/admission.ts",
     find: 'if (unknown !== undefined) return err({ code: "UNKNOWN_FIELD", message: unknown });',
     replace: "",
     tests: ["test/application/inputs.test.ts"],

@@ -1,6 +1,6 @@
 /** Tells the packer what only running code can tell. `../packing/examination.ts` is the other side. No packed file has this. */
 import type { Application } from "../../../chain/execution/application.ts";
-import type { Lineage } from "../define.ts";
+import type { Lineage } from "../definition/description.ts";
 import { findOldForm } from "../oldForm.ts";
 import { isPromise, type Schema } from "../schema.ts";
 import { isOwnFrame, listCallers } from "./callers.ts";

@@ -3,7 +3,7 @@ import { createRequire } from "node:module";
 import { types } from "node:util";
 import { err, ok, type Result } from "../../../base/result.ts";
 import { messageOf } from "../../system/systemError.ts";
-import type { Lineage } from "../define.ts";
+import type { Lineage } from "../definition/description.ts";
 import { encodePacked } from "../loading/packedFile.ts";
 import { findOldForm, type OldFormUse } from "../oldForm.ts";
 import { bundleApplication, type PackedApplication } from "../packing/bundle.ts";

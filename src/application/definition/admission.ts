@@ -1,0 +1,189 @@
+/** Checks a transaction before it enters a block. */
+import { fromUtf8 } from "../../../base/bytes.ts";
+import { repeatedName } from "../../../base/jsonText.ts";
+import { err, ok, type Result } from "../../../base/result.ts";
+import type {
+  ApplicationRefusal,
+  Checked,
+  ScreenContext,
+  StateView,
+  TrimmedPayload,
+} from "../../../chain/execution/application.ts";
+import { NOT_ADMITTED } from "../failureCode.ts";
+import { JOB_OPERATION, NO_STATE } from "../jobs/progress.ts";
+import { refusePiece } from "../jobs/runJob.ts";
+import { DEPTH_MAX, encodePayload, findNonJson, type NamedValue, readOperations } from "../json.ts";
+import { NOT_JSON, parseJson } from "../parseJson.ts";
+import { KnownAuthor, type Operation } from "../running/operations.ts";
+import { validate } from "../schema.ts";
+import { isSurelyKept } from "../shortcuts.ts";
+import { dropUnknownFields, fieldsText } from "../unknownFields.ts";
+import { isSettled, MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
+import { Definition } from "./definition.ts";
+import { getMigrator } from "./upgrades.ts";
+
+/** An operation of a transaction that has passed its schema. */
+interface ParsedOperation {
+  readonly name: string;
+  readonly operation: Operation;
+  /** Output of the schema. */
+  readonly input: unknown;
+}
+
+/** A transaction that has passed the schemas. Its `json` lacks the unknown fields. */
+interface ParsedTransaction {
+  readonly json: unknown;
+  readonly operations: readonly ParsedOperation[];
+  /** Description of the unknown fields; undefined if there are none. */
+  readonly unknown: string | undefined;
+  /** Description of a name that an object has twice. Its first value can be any data, and no operation sees it. */
+  readonly repeated: string | undefined;
+}
+
+export function checkTransaction(
+  definition: Definition,
+  payload: Uint8Array,
+  read: StateView,
+  version: number,
+): Checked {
+  const migration = version > 1 && read.get(MIGRATION_KEY);
+  const inForce = definition.findInForce(migration ? getMigrator(definition).open(read, migration) : version);
+  if (!(inForce instanceof Definition)) return inForce.check(payload, read, version);
+  const transaction = parseTransaction(definition, payload, inForce, !!migration);
+  const checked = transaction.ok ? checkHiddenData(definition, transaction.value) : transaction;
+  return checked.ok || migration ? checked : retryWithStoredVersion(definition, checked, payload, read, version);
+}
+
+/** Until the first block of a version, accepts the transactions of the earlier version if that may go on serving. */
+function retryWithStoredVersion(
+  definition: Definition,
+  refusal: Checked,
+  payload: Uint8Array,
+  read: StateView,
+  version: number,
+): Checked {
+  const stored = version > 1 ? readStateVersion(read) : version;
+  if (stored >= version || definition.findHandWritten()) return refusal;
+  const earlier = checkTransaction(definition, payload, read, stored);
+  return earlier.ok && getMigrator(definition).mayBeginBuilding(read, version) ? earlier : refusal;
+}
+
+/** Whether any version checks more than its schemas. */
+export function needsScreening(definition: Definition): boolean {
+  const screens = (each: Definition): boolean =>
+    each.isStrict ||
+    each.admits.length > 0 ||
+    [...each.operations.values()].some(({ guard }) => guard?.admit !== undefined);
+  const [found] = definition.listVersions((later) => !screens(later));
+  return screens(found) || found.previous?.screen !== undefined;
+}
+
+export function screenTransaction(
+  definition: Definition,
+  payload: Uint8Array,
+  read: StateView,
+  context: ScreenContext,
+): Checked {
+  const isUnsettled = context.version > 1 && !isSettled(read, context.version);
+  const migration = isUnsettled && read.get(MIGRATION_KEY);
+  const inForce = definition.findInForce(migration ? getMigrator(definition).open(read, migration) : context.version);
+  if (!(inForce instanceof Definition))
+    return inForce.screen?.(payload, read, context) ?? inForce.check(payload, read, context.version);
+  const transaction = parseTransaction(definition, payload, inForce, !!migration);
+  const checked = transaction.ok ? checkHiddenData(definition, transaction.value) : transaction;
+  if (!transaction.ok || !checked.ok)
+    return migration ? checked : retryWithStoredVersion(definition, checked, payload, read, context.version);
+  // The checks cannot read a state that awaits its migration, and only a block brings the migration.
+  if (isUnsettled && readStateVersion(read) < inForce.version) return checked;
+  const { operations } = transaction.value;
+  const state = inForce.states.getView(migration ? getMigrator(definition).state : read);
+  const known = new KnownAuthor(context);
+  try {
+    if (inForce.admits.length > 0) {
+      const names = operations.map(({ name }) => name);
+      for (const admit of inForce.admits) admit(names, state as never, known);
+    }
+    for (let i = 0; i < operations.length; i++) {
+      const each = operations[i] as ParsedOperation;
+      each.operation.guard?.admit?.(each.input, state, known);
+    }
+    return checked;
+  } catch (error) {
+    const { name, code = name, message } = Object(error) as Readonly<Record<string, string | undefined>>;
+    // A failure of the disk says nothing about the transaction.
+    if (name === "StateReadError") throw error;
+    return err({ code: NOT_ADMITTED, message: `${code}: ${message}` });
+  }
+}
+
+export function trimTransaction(
+  definition: Definition,
+  payload: Uint8Array,
+  version: number,
+): TrimmedPayload | undefined {
+  const inForce = definition.findInForce(version);
+  if (definition.isStrict || !(inForce instanceof Definition)) return undefined;
+  const transaction = parseTransaction(definition, payload, inForce);
+  if (!transaction.ok || transaction.value.unknown === undefined) return undefined;
+  const { json, unknown } = transaction.value;
+  return { payload: encodePayload(json), warning: `${unknown}; the node has left it out` };
+}
+
+/** Reads a payload by the schemas of the version in force. */
+function parseTransaction(
+  definition: Definition,
+  payload: Uint8Array,
+  inForce: Definition,
+  isMigrating = false,
+): Result<ParsedTransaction, ApplicationRefusal> {
+  const text = fromUtf8(payload) ?? "";
+  const parsed = parseJson(text);
+  if (!parsed.ok && parsed.error !== NOT_JSON)
+    return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON ${parsed.error}` });
+  const json = parsed.ok ? parsed.value : undefined;
+  const named = readOperations(json);
+  if (!named.ok) return err({ code: "NOT_AN_OPERATION", message: named.error.message });
+  // Parsing has refused numbers that are not finite, and each level of nesting takes two characters.
+  const lost = text.length > 2 * DEPTH_MAX ? findNonJson(json) : undefined;
+  if (lost !== undefined) return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON${lost}` });
+  const repeated = text === JSON.stringify(json) ? undefined : repeatedName(text)?.message;
+  const operations: ParsedOperation[] = [];
+  let unknown: string | undefined;
+  for (let i = 0; i < named.value.length; i++) {
+    const { name, value } = named.value[i] as NamedValue;
+    const operation = inForce.operations.get(name);
+    const isChanged =
+      inForce !== definition && definition.operations.has(name) && definition.operations.get(name) !== operation;
+    if (operation === undefined) {
+      if (name === JOB_OPERATION) return err(refusePiece(inForce.parts, inForce.states.getView(NO_STATE), value));
+      const why = isChanged
+        ? ` yet. ${definition.explainNotInForce("has it", inForce.version, isMigrating)}`
+        : `, it has ${[...inForce.operations.keys()].join(", ")}`;
+      return err({
+        code: "UNKNOWN_OPERATION",
+        message: `${name}: ${definition.application.name} has no such operation${why}`,
+      });
+    }
+    const later = isChanged
+      ? ` (${definition.explainNotInForce("changes this operation", inForce.version, isMigrating)})`
+      : "";
+    const input = validate(operation.schema, value);
+    if ("problem" in input) return err({ code: "INVALID_INPUT", message: `${name}: ${input.problem}${later}` });
+    operations.push({ name, operation, input: input.value });
+    if (isSurelyKept(value, input.value)) continue;
+    const fields = dropUnknownFields(operation.schema, value, input.value);
+    if (fields.length > 0) unknown ??= `${name}: its schema does not have ${fieldsText(fields)}${later}`;
+  }
+  return ok({ json, operations, unknown, repeated });
+}
+
+/** Refuses data that no operation sees if the application is strict, and warns of it otherwise. */
+function checkHiddenData(definition: Definition, { unknown, repeated }: ParsedTransaction): Checked {
+  const twice = repeated && `the transaction's JSON ${repeated}`;
+  if (!definition.isStrict) {
+    const hidden = unknown ?? twice;
+    return ok(hidden && `${hidden}; no operation sees it, but the block keeps it for ever`);
+  }
+  if (unknown !== undefined) return err({ code: "UNKNOWN_FIELD", message: unknown });
+  return twice === undefined ? ok(undefined) : err({ code: "NOT_AN_OPERATION", message: twice });
+}

@@ -1,0 +1,87 @@
+/** Describes an application: for clients by its schemas, and for the packer by its functions. */
+import type { ApplicationDescription } from "../../../chain/execution/application.ts";
+import { historyKeyNamesIn, versionedIn } from "../history/declarations.ts";
+import { historyName } from "../history/versions.ts";
+import type { Kept } from "../indexes.ts";
+import { listJobParts } from "../jobs/definition.ts";
+import { eventSchemasIn, keptOf, keyNamesIn, type Parts } from "../parts.ts";
+import type { Operation } from "../running/operations.ts";
+import { jsonSchemaOf, type Schema } from "../schema.ts";
+import { Definition, type Query } from "./definition.ts";
+
+/** The parts and functions of a version, linked to the versions from which it inherits. */
+export interface Lineage {
+  readonly version: number;
+  readonly parts: Parts;
+  readonly calls: readonly (Operation & { readonly title: string })[];
+  readonly migrate: ((state: never) => Iterator<unknown>) | undefined;
+  readonly previous: Lineage | undefined;
+}
+
+export function describeLineage(definition: Definition): Lineage {
+  const listCalls = (what: string, all: ReadonlyMap<string, Operation | Query>): Lineage["calls"] =>
+    Array.from(all, ([name, call]) => ({ ...(call as Operation), title: `${what} ${name}` }));
+  let lineage: Lineage | undefined;
+  for (const each of definition.listVersions((later) => later.inherited !== undefined))
+    lineage = {
+      version: each.version,
+      parts: each.parts,
+      calls: [
+        ...listCalls("operation", each.operations),
+        ...listCalls("query", each.queries),
+        ...listCalls("job", listJobParts(each.parts)),
+      ],
+      migrate: each.migrate,
+      previous: lineage,
+    };
+  return lineage as Lineage;
+}
+
+export function describeApplication(definition: Definition, version: number): ApplicationDescription {
+  const inForce = definition.findInForce(version);
+  let earlier: ApplicationDescription | undefined;
+  if (inForce !== definition)
+    earlier = inForce instanceof Definition ? describeApplication(inForce, version) : inForce.describe?.(version);
+  const toJsonSchemas = (all: ReadonlyMap<string, { readonly schema: Schema }>) =>
+    Object.fromEntries([...all].map(([name, { schema }]) => [name, jsonSchemaOf(schema) ?? {}]));
+  const { collections, keyNames, versioned } = describeCollections(
+    definition.listVersions().map((each) => each.parts),
+    definition.findHandWritten()?.describe?.(),
+  );
+  const versionedNow = earlier === undefined ? versioned : (earlier.versioned ?? []);
+  return {
+    operations: earlier?.operations ?? toJsonSchemas(definition.operations),
+    queries: earlier?.queries ?? toJsonSchemas(definition.queries),
+    events: earlier?.events ?? eventSchemasIn(definition.parts),
+    failures: earlier?.failures ?? [...definition.codes],
+    collections,
+    keyNames,
+    ...(versionedNow.length > 0 && { versioned: versionedNow }),
+    indexes:
+      earlier?.indexes ??
+      listCollections(definition.parts).flatMap((name) => listIndexNames(name, keptOf(definition.parts, name))),
+  };
+}
+
+function listCollections(parts: Parts): string[] {
+  return Object.keys(parts).filter((name) => parts[name]?.kind === "collection");
+}
+
+/**
+ * Describes the collections of all versions, since the state can still have entries of each.
+ * @param versions the parts of each version, oldest first
+ * @param before the description of a hand-written version before them
+ */
+function describeCollections(versions: readonly Parts[], before: Partial<ApplicationDescription> = {}) {
+  let { collections = [], keyNames = {}, versioned = [] } = before;
+  for (const parts of versions) {
+    versioned = [...new Set([...versionedIn(parts), ...versioned])];
+    collections = [...new Set([...listCollections(parts), ...versioned.map(historyName), ...collections])];
+    keyNames = { ...keyNames, ...keyNamesIn(parts), ...historyKeyNamesIn(parts) };
+  }
+  return { collections, keyNames, versioned };
+}
+
+function listIndexNames(collection: string, { indexes, isCounted }: Kept): string[] {
+  return [...Object.keys(indexes), ...(isCounted ? ["count()"] : [])].map((name) => `${collection}.${name}`);
+}

@@ -1,0 +1,112 @@
+/** Executes a transaction with the version of the application that serves. */
+import type { ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
+import { isJobOperation, runJobOperation } from "../jobs/runJob.ts";
+import { decodeJson, findNonJson, readNamed, readOperations } from "../json.ts";
+import { prepareCall, refuse, running, type Scope } from "../running/operations.ts";
+import { encodeReceipt } from "../running/receipt.ts";
+import { watchRollbacks } from "../running/rollbacks.ts";
+import { isSurelyJson } from "../shortcuts.ts";
+import { MIGRATION_CALL, MIGRATION_KEY } from "../upgrading/progress.ts";
+import { Definition, replaceVersion } from "./definition.ts";
+import { getMigrator } from "./upgrades.ts";
+
+export function executeTransaction(
+  definition: Definition,
+  payload: Uint8Array,
+  access: StateAccess,
+  context: ExecutionContext,
+): Uint8Array {
+  const migration = context.version > 1 && context.rules >= PIECE_RULES && access.get(MIGRATION_KEY);
+  if (migration) return executeMigrating(definition, decodeJson(payload), access, context, migration);
+  const inForce = definition.findInForce(context.version);
+  if (!(inForce instanceof Definition)) return inForce.execute(payload, access, context);
+  return executeJson(inForce, decodeJson(payload), access, context);
+}
+
+function executeMigrating(
+  definition: Definition,
+  json: unknown,
+  access: StateAccess,
+  context: ExecutionContext,
+  migration: Uint8Array,
+): Uint8Array {
+  const migrator = getMigrator(definition);
+  if (context.isScheduled && readNamed(json)?.name === MIGRATION_CALL.name) {
+    migrator.runPiece(access, migration, context);
+    return encodeReceipt(undefined, []);
+  }
+  const version = migrator.open(access, migration);
+  // A write can change the migration's record, of which the opened state has a copy.
+  const reopen = () => migrator.open(access, access.get(MIGRATION_KEY) as Uint8Array);
+  const serving = watchRollbacks(replaceVersion(context, version), reopen);
+  return executeJson(definition.findInForce(version) as Definition, json, migrator.state, serving);
+}
+
+function executeJson(
+  definition: Definition,
+  json: unknown,
+  access: StateAccess,
+  context: ExecutionContext,
+): Uint8Array {
+  const operations = readOperations(json);
+  // The message gives no reason: another release of the schema library may word it differently.
+  if (!operations.ok || findNonJson(json) !== undefined)
+    return refuse("NOT_AN_OPERATION", `no transaction of ${definition.application.name}`);
+  const scope = beginTransaction(definition, access, context);
+  let isDone = false;
+  definition.watcher?.begins(operations.value);
+  running.state = scope.state;
+  try {
+    const isAlone = operations.value.length === 1;
+    const results = operations.value.map((each) =>
+      context.isScheduled && isJobOperation(each.name)
+        ? runJobOperation({ scope, parts: definition.parts, access, events: definition.states.events }, each)
+        : prepareCall(scope, each.name, isAlone)(each.value),
+    );
+    const receipt = encodeReceipt(Array.isArray(json) ? results : results[0], definition.states.events);
+    isDone = true;
+    return receipt;
+  } finally {
+    running.state = undefined;
+    definition.watcher?.ends(isDone);
+  }
+}
+
+function beginTransaction(definition: Definition, access: StateAccess, context: ExecutionContext): Scope {
+  const { application, operations, states } = definition;
+  const { recorder } = states;
+  const events = (states.events = []);
+  recorder.begin(context);
+  const state = states.getState(access, context.rules);
+  const scope = { name: application.name, operations, recorder, state, events, context, principal: undefined };
+  return (states.scope = scope);
+}
+
+/**
+ * Does the work of transactions and queries that needs no payload, for the runtime's image.
+ * @returns the function that executes one transaction, once `context` has its facts
+ */
+export function prepareExecution(
+  definition: Definition,
+  access: StateAccess,
+  context: ExecutionContext,
+): (payload: Uint8Array) => Uint8Array {
+  const scope = beginTransaction(definition, access, context);
+  definition.states.cacheView(access);
+  const calls = new Map(Array.from(definition.operations.keys(), (name) => [name, prepareCall(scope, name, true)]));
+  const isUpgrade = definition.previous !== undefined;
+  if (isUpgrade)
+    for (const each of definition.listVersions().slice(-2)) each.states.cacheMigrating(getMigrator(definition).state);
+  return (payload) => {
+    if (context.version < definition.version) return executeTransaction(definition, payload, access, context);
+    const json = decodeJson(payload);
+    const migration = isUpgrade && context.rules >= PIECE_RULES && access.get(MIGRATION_KEY);
+    if (migration) return executeMigrating(definition, json, access, context, migration);
+    const only = readNamed(json);
+    const call = only && calls.get(only.name);
+    running.state = scope.state;
+    if (call && isSurelyJson(only.value)) return encodeReceipt(call(only.value), definition.states.events);
+    return executeJson(definition, json, access, context);
+  };
+}

@@ -1,0 +1,80 @@
+/** Answers a query with the version of the application that serves. */
+import { err, ok, type Result } from "../../../base/result.ts";
+import type { ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
+import { HISTORY_QUERY, VersionedCollection } from "../history/versionedCollection.ts";
+import type { VersionRange } from "../history/versions.ts";
+import { findNonJson } from "../json.ts";
+import type { Key } from "../key.ts";
+import { refuse, running } from "../running/operations.ts";
+import { isPromise, validate } from "../schema.ts";
+import { isSettled, MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
+import { type Definition, replaceVersion } from "./definition.ts";
+import { getMigrator } from "./upgrades.ts";
+
+export function answerQuery(
+  definition: Definition,
+  name: string,
+  input: unknown,
+  view: StateView,
+  context: QueryContext,
+): Result<unknown, ApplicationRefusal> {
+  if (!definition.previous || isSettled(view, definition.version))
+    return runQuery(definition, name, input, view, context);
+  const migration = view.get(MIGRATION_KEY);
+  if (!migration) return runQuery(definition, name, input, view, context, readStateVersion(view));
+  const version = getMigrator(definition).open(view, migration);
+  return runQuery(
+    definition,
+    name,
+    input,
+    getMigrator(definition).state,
+    replaceVersion(context, version),
+    version,
+    true,
+  );
+}
+
+function runQuery(
+  definition: Definition,
+  name: string,
+  input: unknown,
+  view: StateView,
+  context: QueryContext,
+  serving = definition.version,
+  isMigrating = false,
+): Result<unknown, ApplicationRefusal> {
+  const { application, states } = definition;
+  if (name === application.upgradeHook?.query) {
+    const now = { time: context.now, version: readStateVersion(view) };
+    return ok(
+      application.upgradeHook.forecast(application as never, input as never, states.getView(view) as never, now),
+    );
+  }
+  // The stored state still has the earlier version's form, which only that version can read.
+  if (serving < definition.version && definition.previous?.ask !== undefined) {
+    const answer = definition.earlier
+      ? runQuery(definition.earlier, name, input, view, context, serving, isMigrating)
+      : definition.previous.ask(name, input, view, context);
+    if (answer.ok || answer.error.code !== "UNKNOWN_QUERY" || !definition.queries.has(name)) return answer;
+    const why = definition.explainNotInForce("has it", serving, isMigrating);
+    return err({ code: "UNKNOWN_QUERY", message: `${name}: ${application.name} has no such query yet. ${why}` });
+  }
+  const query = definition.queries.get(name);
+  if (query === undefined) {
+    if (name === HISTORY_QUERY) {
+      const { collection, key, ...range } = Object(input) as { collection: string; key: Key } & VersionRange;
+      const entries = states.getView(view)[collection];
+      if (entries instanceof VersionedCollection) return ok(entries.readPage(key, range));
+    }
+    const known = [...definition.queries.keys()].join(", ") || "none";
+    return err({ code: "UNKNOWN_QUERY", message: `${name}: ${application.name} has no such query, it has ${known}` });
+  }
+  const read = validate(query.schema, input);
+  if ("problem" in read) return err({ code: "INVALID_INPUT", message: `${name}: ${read.problem}` });
+  running.operations = definition.operations;
+  const answer = query.run(read.value as never, states.getView(view) as never, context);
+  const lost = isPromise(answer) ? " comes later" : findNonJson(answer);
+  if (lost === undefined) return ok(answer);
+  const remedy = /Generator$|Iterator\b/.test(lost) ? "; return a list, such as [...tickets.values()]" : "";
+  return refuse("NOT_JSON", `what it returns${lost}${remedy}`);
+}

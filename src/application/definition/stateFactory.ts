@@ -1,0 +1,93 @@
+/** Creates the objects through which one version of an application uses a state: collections, jobs and event functions. */
+import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
+import { StoredCollection } from "../collection.ts";
+import { isVersioned } from "../history/declarations.ts";
+import type { Forms } from "../history/forms.ts";
+import { Recorder } from "../history/recorder.ts";
+import { VersionedCollection } from "../history/versionedCollection.ts";
+import type { DefinedJob } from "../jobs/definition.ts";
+import { type JobScope, StoredJob } from "../jobs/storedJob.ts";
+import type { NamedValue } from "../json.ts";
+import { keptOf, type Parts } from "../parts.ts";
+
+type State = Readonly<Record<string, unknown>>;
+
+interface Declarations {
+  readonly parts: Parts;
+  /** The changes of form in the histories; undefined in the first version. */
+  readonly forms: Forms | undefined;
+}
+
+export class StateFactory {
+  /** The events of the running transaction. */
+  events: NamedValue[] = [];
+  /** The transaction or the `setUp` that is running, in which jobs schedule their calls. */
+  scope: JobScope | undefined;
+  readonly recorder = new Recorder();
+  readonly #declarations: Declarations;
+  /** The last result of {@link getState}, which serves many transactions. */
+  #bound: { readonly access: StateAccess; readonly state: State } | undefined;
+  #viewed: { readonly access: StateView; readonly view: State } | undefined;
+  #migrating: { readonly access: StateAccess; readonly state: State; readonly view: State } | undefined;
+
+  constructor(declarations: Declarations) {
+    this.#declarations = declarations;
+  }
+
+  /** Only the runtime may cache a view, because there a call cannot leave anything in it for the next call. */
+  cacheView(access: StateView): void {
+    this.#viewed = { access, view: this.getView(access) };
+  }
+
+  /** Caches the state and the view that the runtime uses during a migration. */
+  cacheMigrating(access: StateAccess): void {
+    this.#migrating = { access, state: this.createState(access, PIECE_RULES), view: this.getView(access) };
+  }
+
+  /** Returns the state as queries see it. */
+  getView(access: StateView): State {
+    if (this.#viewed?.access === access) return this.#viewed.view;
+    if (this.#migrating?.access === access) return this.#migrating.view;
+    const view: Record<string, unknown> = {};
+    for (const [name, part] of Object.entries(this.#declarations.parts)) {
+      const { kind } = part;
+      if (kind === "collection") view[name] = this.#createCollection(name, access, true);
+      else if (kind === "job") view[name] = new StoredJob(name, part as DefinedJob, access);
+    }
+    return view;
+  }
+
+  /** Returns the state as operations see it. The rules must stay the same as long as `access` does. */
+  getState(access: StateAccess, rules: number): State {
+    if (this.#migrating?.access === access) return this.#migrating.state;
+    if (this.#bound?.access !== access) this.#bound = { access, state: this.createState(access, rules) };
+    return this.#bound.state;
+  }
+
+  /** @param unindexed names of the collections whose writes update no indexes */
+  createState(
+    access: StateAccess,
+    rules: number,
+    findRecorder: (name: string) => Recorder | undefined = () => this.recorder,
+    unindexed: readonly string[] = [],
+  ): State {
+    const state: Record<string, unknown> = {};
+    for (const [name, part] of Object.entries(this.#declarations.parts)) {
+      const { kind } = part;
+      if (kind === "collection")
+        state[name] = this.#createCollection(name, access, !unindexed.includes(name), rules, findRecorder(name));
+      else if (kind === "job") state[name] = new StoredJob(name, part as DefinedJob, access, () => this.scope);
+      else state[name] = (data: unknown = null) => void this.events.push({ name, value: data });
+    }
+    return state;
+  }
+
+  #createCollection(name: string, access: StateView, isIndexed: boolean, rules?: number, recorder?: Recorder): object {
+    const { parts, forms } = this.#declarations;
+    const kept = isIndexed ? keptOf(parts, name) : undefined;
+    return isVersioned(parts[name])
+      ? new VersionedCollection(name, access, kept, rules, recorder, forms && (forms.get(name) ?? []))
+      : new StoredCollection(name, access, kept, rules);
+  }
+}

@@ -1,0 +1,133 @@
+/** Writes the initial state of an application, and brings a state to a later version. */
+import { utf8 } from "../../../base/bytes.ts";
+import type { Application, MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
+import { PIECE_RULES } from "../../../chain/versions.ts";
+import { versionedIn } from "../history/declarations.ts";
+import { Recorder } from "../history/recorder.ts";
+import { VERSION_KEY } from "../indexes.ts";
+import type { Parts } from "../parts.ts";
+import { validate } from "../schema.ts";
+import { Migrator } from "../upgrading/migrator.ts";
+import { MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
+import { migrateInOneStep, runSteps, type Upgrade } from "../upgrading/upgrade.ts";
+import type { Definition } from "./definition.ts";
+
+export function initializeState(
+  definition: Definition,
+  initialState: unknown,
+  access: StateAccess,
+  version: number,
+): void {
+  if (version < definition.version) return getPrevious(definition, version).initialize(initialState, access, version);
+  const [first, ...heirs] = definition.listVersions(
+    (later) => later.inherited !== undefined && later.genesis === undefined,
+  );
+  if (heirs.length > 0) {
+    // A second migration would convert the entries of earlier lines twice.
+    const repeated = heirs.findLast((each) => readStateVersion(access) >= each.version);
+    if (repeated !== undefined)
+      throw new Error(
+        `an initial state of several lines needs a genesis() in version ${repeated.version} of ${definition.application.name}`,
+      );
+    initializeState(first, initialState, access, first.version);
+    for (const each of heirs) for (const _ of upgradeState(each, access, 1, { height: 0 }, initialState));
+    return;
+  }
+  if (definition.previous !== undefined) access.put(VERSION_KEY, utf8(String(version)));
+  definition.states.scope = undefined;
+  definition.states.recorder.begin({ height: 0, version });
+  for (const name of versionedIn(definition.parts)) definition.states.recorder.beginHistory(access, name, true);
+  const state = definition.states.getState(access, 1);
+  for (const each of definition.listVersions((later) => later.inherited !== undefined))
+    for (const run of each.setUps) run(state, initialState);
+  if (definition.genesis === undefined) return;
+  const read = validate(definition.genesis.schema, initialState);
+  if ("problem" in read) throw new Error(`genesis initialState: ${read.problem}`);
+  definition.genesis.run(read.value as never, state as never, undefined as never);
+}
+
+export function prepareState(
+  definition: Definition,
+  access: StateAccess,
+  version: number,
+  rules = 1,
+  place?: MigrationPlace,
+): Iterator<unknown> | undefined {
+  if (definition.previous === undefined) return undefined;
+  if (
+    rules >= PIECE_RULES &&
+    place &&
+    !definition.findHandWritten() &&
+    definition.findInForce(version).version === version
+  )
+    return getMigrator(definition).prepare(access, version, rules, place);
+  if (version < definition.version) return getPrevious(definition, version).prepare?.(access, version, rules, place);
+  return readStateVersion(access) >= version ? undefined : upgradeState(definition, access, rules, place);
+}
+
+function* upgradeState(
+  definition: Definition,
+  access: StateAccess,
+  rules: number,
+  place: MigrationPlace | undefined,
+  initialState?: unknown,
+): Generator<void, void, undefined> {
+  yield* runSteps(definition.previous?.prepare?.(access, definition.previous.version, rules, place));
+  yield* migrateInOneStep(describeUpgrade(definition, initialState), access, rules, place);
+}
+
+/** Returns the previous version. Throws if the application has skipped the number `version`. */
+function getPrevious(definition: Definition, version: number): Application {
+  const previous = definition.previous as Application;
+  if (version <= previous.version) return previous;
+  throw new Error(
+    `${definition.application.name} has no version ${version}: ${definition.version} follows ${previous.version}`,
+  );
+}
+
+/** Returns the state as this version sees it during a migration; undefined if an earlier version serves. */
+export function openServingState(definition: Definition, access: StateAccess): StateAccess | undefined {
+  const migration = access.get(MIGRATION_KEY);
+  if (migration === undefined) return access;
+  return getMigrator(definition).open(access, migration) === definition.version
+    ? getMigrator(definition).state
+    : undefined;
+}
+
+export function getMigrator(definition: Definition): Migrator {
+  if (definition.cachedMigrator) return definition.cachedMigrator;
+  const upgraded = definition.listVersions().slice(1);
+  return (definition.cachedMigrator = new Migrator(upgraded.map((each) => describeUpgrade(each))));
+}
+
+function describeUpgrade(definition: Definition, initialState?: unknown): Upgrade {
+  const { application, version, parts, converters, states } = definition;
+  return {
+    version,
+    before: definition.earlier?.parts ?? {},
+    parts,
+    migrate: definition.migrate?.bind(application),
+    converters,
+    findEarlierPart: (name) => findEarlierPart(definition, name),
+    isNewPart: (name) => !definition.findHandWritten() && findEarlierPart(definition, name) === undefined,
+    makeState: (...given) => {
+      states.scope = undefined;
+      return states.createState(...given);
+    },
+    setUp: (access, rules, place) => {
+      const recorder = new Recorder(place && { ...place, version });
+      const createState = () => states.createState(access, rules, () => recorder);
+      states.scope =
+        place?.time === undefined ? undefined : { context: { ...place, time: place.time, version, rules } };
+      for (const run of definition.setUps) run(createState(), initialState);
+      if (place?.scheduler) application.upgradeHook?.onSwitch(application as never, createState() as never);
+    },
+  };
+}
+
+/** Finds a part as an earlier version has defined it last. */
+function findEarlierPart(definition: Definition, name: string): Parts[string] | undefined {
+  const hasPart = (each: Definition): boolean => each !== definition && Object.hasOwn(each.parts, name);
+  const [found] = definition.listVersions((later) => !hasPart(later));
+  return hasPart(found) ? found.parts[name] : undefined;
+}
