@@ -40,7 +40,7 @@ function build() {
   rmSync(stamp, { force: true });
   run("node_modules/typescript/bin/tsc", "-p", "tsconfig.build.json");
   writeRelease();
-  run("scripts/build-engine.mjs");
+  run("scripts/build-runtime.mjs");
   run("scripts/build-browser.mjs", "--quiet");
   run("scripts/build-playground.mjs", "--quiet");
   run("scripts/build-command.mjs");

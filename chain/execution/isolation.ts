@@ -1,10 +1,10 @@
 /**
- * The rules for isolated applications (docs/design/isolation.md). A step is a call or a loop iteration in the code of the engine
- * itself, so work in built-in functions and packages counts, too. Results depend on the engine and on all limits.
+ * The rules for isolated applications (docs/design/isolation.md). A step is a call or a loop iteration in the code of the runtime
+ * itself, so work in built-in functions and packages counts, too. Results depend on the runtime and on all limits.
  */
 
-/** SHA-256 of the engine: `quickjs.wasm` of the package quickjs-wasi 3.7.1, as `src/application/isolation/engine.ts` rewrites it. */
-export const ENGINE_HASH = "089a8e0ebbad70ce6438e79ca53f3438a9165b48e8032f907047d4d7e53b6613";
+/** SHA-256 of the runtime: `quickjs.wasm` of the package quickjs-wasi 3.7.1, as `src/application/isolation/runtime.ts` rewrites it. */
+export const RUNTIME_HASH = "089a8e0ebbad70ce6438e79ca53f3438a9165b48e8032f907047d4d7e53b6613";
 
 /** Steps of a transaction, a query, a check, or a migration from one `yield` to the next. */
 export const CALL_STEPS_MAX = 100_000_000;

@@ -32,7 +32,7 @@ const TRANSACTION = {
   NOT_DETERMINISTIC: "The application has used something that differs among nodes, such as a random number.",
   TOO_MANY_STEPS: "The application has exceeded its limit of steps.",
   TOO_MUCH_MEMORY: "Isolated code has exceeded its limit of memory.",
-  ENGINE_FAULT: "Isolated code cannot be loaded, has crashed its engine, or has given the node invalid data.",
+  ENGINE_FAULT: "Isolated code cannot be loaded, has crashed the runtime, or has given the node invalid data.",
   TOO_DEEP: "Calls are nested too deeply, or a call has too many arguments.",
   RESERVED_KEY: "The application has accessed the state key that the chain reserves for itself.",
   RESERVED_RECEIPT: "The application's receipt begins like a receipt of the chain itself.",

@@ -67,7 +67,7 @@ export const ISOLATION: readonly MutationSpec[] = [
     tag: "isolation",
     name: "a variable outlives its transaction",
     file: `${FOLDER}/machine.ts`,
-    find: "    engine.reset();\n",
+    find: "    runtime.reset();\n",
     replace: "",
     tests: ["test/application/isolation/limits.test.ts"],
   },

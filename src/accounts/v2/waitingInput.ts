@@ -5,7 +5,7 @@ import { refuse } from "./state.ts";
 const BYTES_MAX = 16_384;
 /** Deepest nesting. An answer has 100 levels, and needs some around the input. */
 const LEVELS_MAX = 64;
-/** Range of the numbers other than 0. The engine takes tens of thousands of steps to read or write one such as 5e-324. */
+/** Range of the numbers other than 0. The runtime takes tens of thousands of steps to read or write one such as 5e-324. */
 const [NUMBER_MIN, NUMBER_MAX] = [1e-40, 1e40];
 
 export function requireListable(input: unknown): void {

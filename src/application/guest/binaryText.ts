@@ -1,4 +1,4 @@
-/** Conversions between text, bytes and binary strings, by built-in functions: loops are slow in the engine. */
+/** Conversions between text, bytes and binary strings, by built-in functions: loops are slow in the runtime. */
 
 /** Bytes that one call of `String.fromCharCode` gets. */
 const CHUNK = 4_096;

@@ -89,7 +89,7 @@ function listApplications(exports: Exports): object[] {
   });
 }
 
-/** Code cannot catch a stop of the engine. So the host counts the attempts, and says which of them are left out. */
+/** Code cannot catch a stop of the runtime. So the host counts the attempts, and says which of them are left out. */
 function tryInherited(application: unknown): unknown {
   const { lineage } = application as { readonly lineage?: Lineage };
   if (lineage === undefined) return [];
@@ -98,7 +98,7 @@ function tryInherited(application: unknown): unknown {
   });
 }
 
-/** While modules load, the engine gives packages a fixed time and fixed random numbers. In own files, using them is a mistake. */
+/** While modules load, the runtime gives packages a fixed time and fixed random numbers. In own files, using them is a mistake. */
 function guardGlobals(): void {
   const guard = <F extends (...given: never[]) => unknown>(original: F, what: string): F =>
     new Proxy(original, {

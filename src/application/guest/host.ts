@@ -1,6 +1,6 @@
 /**
- * The functions of the node, as code in the engine sees them (`../isolation/border.ts`). This folder is packed with each isolated
- * application. It runs only in the engine, where a value of the state is its JSON text.
+ * The functions of the node, as code in the runtime sees them (`../isolation/border.ts`). This folder is packed with each isolated
+ * application. It runs only in the runtime, where a value of the state is its JSON text.
  */
 interface Host {
   readonly get: (key: string) => string | undefined;

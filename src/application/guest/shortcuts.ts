@@ -1,6 +1,6 @@
 /**
- * Takes the place of `../shortcuts.ts` in the engine. A function that begins with `try` gives the result of the library's
- * general code, or undefined. The engine interprets each instruction, and iterators, closures and patterns take it many steps.
+ * Takes the place of `../shortcuts.ts` in the runtime. A function that begins with `try` gives the result of the library's
+ * general code, or undefined. The runtime interprets each instruction, and iterators, closures and patterns take it many steps.
  */
 import { binaryOfText } from "./binaryText.ts";
 

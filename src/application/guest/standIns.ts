@@ -1,5 +1,5 @@
 /**
- * Takes the place of the library's functions that handle bytes, or that need Node.js. In the engine, UTF-8 bytes are their
+ * Takes the place of the library's functions that handle bytes, or that need Node.js. In the runtime, UTF-8 bytes are their
  * text. `../packing/guestLibrary.ts` lists the modules that this one replaces.
  */
 import { err, ok, type Result } from "../../../base/result.ts";

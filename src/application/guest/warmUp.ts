@@ -1,5 +1,5 @@
 /**
- * Libraries and the engine do much of their work at the first use of a schema or a built-in object. Whatever is not done before
+ * Libraries and the runtime do much of their work at the first use of a schema or a built-in object. Whatever is not done before
  * the node takes the image of the memory is done again in every call.
  */
 import { jsonSchemaOf, type Schema, validate } from "../schema.ts";

@@ -20,7 +20,7 @@ import { findNonJson } from "../json.ts";
 import { isEncodedKey } from "../key.ts";
 import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
 import { MEMORY_BYTES } from "./meter.ts";
-import { engineFault, notDeterministic, tooMuchMemory } from "./stops.ts";
+import { createFault, notDeterministic, tooMuchMemory } from "./stops.ts";
 
 /** Most entries of one call of `range`. */
 const RANGE_MAX = 100;
@@ -75,9 +75,9 @@ export function jsonFrom(text: string): unknown {
     value = JSON.parse(text);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
-    throw engineFault("the application has given text that is not JSON");
+    throw createFault("the application has given text that is not JSON");
   }
-  if (findNonJson(value) !== undefined) throw engineFault("the application has given JSON that cannot be kept");
+  if (findNonJson(value) !== undefined) throw createFault("the application has given JSON that cannot be kept");
   return value;
 }
 
@@ -95,7 +95,7 @@ export function hostOf(
   };
   const need = <N extends keyof Reach>(name: N, by: HostFunction): NonNullable<Reach[N]> => {
     const found = reach[name];
-    if (found === undefined) throw engineFault(`the application may not call ${by} here`);
+    if (found === undefined) throw createFault(`the application may not call ${by} here`);
     return found;
   };
   return (name, first, second) => {
@@ -156,7 +156,7 @@ function schedule(scheduler: Scheduler, key: string, call: string, hasPieces: bo
   const end = call.indexOf("\n");
   const { at, steps, party, kind, repeats } = Object(jsonFrom(call.slice(0, end))) as Readonly<Record<string, unknown>>;
   if (typeof at !== "number" || typeof (steps ?? 0) !== "number" || typeof (party ?? "") !== "string")
-    throw engineFault("a call has a time, and may have a number of steps and the name of a party");
+    throw createFault("a call has a time, and may have a number of steps and the name of a party");
   // The scheduler checks the kind.
   const terms = { steps: steps ?? undefined, party: party ?? undefined, kind, repeats } as CallTerms;
   return JSON.stringify(scheduler.schedule(key, at, call.slice(end + 1), terms) ?? null);
@@ -164,13 +164,13 @@ function schedule(scheduler: Scheduler, key: string, call: string, hasPieces: bo
 
 function bytesFrom(text: string): string {
   for (let i = 0; i < text.length; i++)
-    if (text.charCodeAt(i) > 0xff) throw engineFault("a binary string consists of bytes");
+    if (text.charCodeAt(i) > 0xff) throw createFault("a binary string consists of bytes");
   return text;
 }
 
 function keyFrom(value: unknown): string {
   if (typeof value === "string" && value.length <= KEY_MAX_BYTES) return bytesFrom(value);
-  throw engineFault(`a key of the state is text of at most ${KEY_MAX_BYTES} bytes`);
+  throw createFault(`a key of the state is text of at most ${KEY_MAX_BYTES} bytes`);
 }
 
 /** Only keys that a collection can have are stored, because routes, clients and tools decode them. */
@@ -181,7 +181,7 @@ function storedKeyFrom(value: string, hasPieces: boolean): string {
   const [start, ofIndex] = KEY_START.exec(key) ?? [];
   const rest = key.slice(start?.length);
   const isValid = start === undefined ? key === VERSION_KEY : rest === "" ? ofIndex !== undefined : isEncodedKey(rest);
-  if (!isValid) throw engineFault("no collection has such a key");
+  if (!isValid) throw createFault("no collection has such a key");
   return key;
 }
 
@@ -196,7 +196,7 @@ function valueFrom(text: string): Uint8Array {
 function range(state: StateView, asked: unknown, charge: (steps: number) => void): string {
   const [start, end, limit, reverse] = Array.isArray(asked) ? (asked as unknown[]) : [];
   if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > RANGE_MAX)
-    throw engineFault(`a range has 1 to ${RANGE_MAX} entries`);
+    throw createFault(`a range has 1 to ${RANGE_MAX} entries`);
   const rows = state.range(keyFrom(start), end === null ? undefined : keyFrom(end), limit, reverse === true);
   const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
   charge(HOST_CALL_STEPS * rows.length + bytes);
@@ -215,13 +215,13 @@ function producersText(set: ExecutionContext["producers"]): string {
 function keysFrom(value: unknown): string[] {
   const isKey = (key: unknown): key is string => typeof key === "string" && key.length === 64 && !!fromHex(key);
   if (Array.isArray(value) && value.length <= 2 * PRODUCERS_MAX && value.every(isKey)) return value;
-  throw engineFault("producers are a list of public keys, each of 64 hex digits");
+  throw createFault("producers are a list of public keys, each of 64 hex digits");
 }
 
 /** @param data `t` and text, or `b` and a binary string @param salt hex; empty for a plain SHA-256 */
 function hash(data: string, salt: string): string {
   const key = fromHex(salt);
-  if (key === undefined) throw engineFault("a salt consists of hex digits");
+  if (key === undefined) throw createFault("a salt consists of hex digits");
   const content = data.startsWith("b") ? fromBinaryString(bytesFrom(data.slice(1))) : data.slice(1);
   return (salt === "" ? createHash("sha256") : createHmac("sha256", key)).update(content).digest("hex");
 }

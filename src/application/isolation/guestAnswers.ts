@@ -3,7 +3,7 @@ import { z } from "zod";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { PLAIN_SUCCESS, RECEIPT_MAX_BYTES, readNamed } from "../json.ts";
 import { jsonFrom } from "./border.ts";
-import { engineFault } from "./stops.ts";
+import { createFault } from "./stops.ts";
 
 /** Length to which codes, messages and stacks are cut. */
 const TEXT_MAX = 2_000;
@@ -48,7 +48,7 @@ const ANSWERS = {
 export function readAnswer<K extends keyof typeof ANSWERS>(kind: K, result: string): z.output<(typeof ANSWERS)[K]> {
   const read =
     kind === "described" && result.length > DESCRIPTION_MAX ? undefined : ANSWERS[kind].safeParse(jsonFrom(result));
-  if (read?.success !== true) throw engineFault("the answer of the application has a wrong shape");
+  if (read?.success !== true) throw createFault("the answer of the application has a wrong shape");
   return read.data as z.output<(typeof ANSWERS)[K]>;
 }
 
@@ -69,8 +69,8 @@ export function resultOf(answer: string): string {
 /** Throws Stopped unless a text is the receipt of a successful transaction. */
 export function requireReceipt(receipt: string): void {
   if (receipt === PLAIN_SUCCESS) return;
-  if (Buffer.byteLength(receipt) > RECEIPT_MAX_BYTES) throw engineFault("the receipt is too large");
+  if (Buffer.byteLength(receipt) > RECEIPT_MAX_BYTES) throw createFault("the receipt is too large");
   const { ok, result: _, events = [], ...others } = Object(jsonFrom(receipt)) as Readonly<Record<string, unknown>>;
   if (ok !== true || Object.keys(others).length > 0 || !Array.isArray(events) || !events.every(readNamed))
-    throw engineFault("the receipt has a wrong shape");
+    throw createFault("the receipt has a wrong shape");
 }

@@ -1,7 +1,7 @@
-/** The modules of an isolated application, as its engine finds them. No import leads out of the packed file. */
+/** The modules of an isolated application, as its runtime finds them. No import leads out of the packed file. */
 import { posix } from "node:path";
 import type { Modules } from "./machine.ts";
-import { engineFault } from "./stops.ts";
+import { createFault } from "./stops.ts";
 
 export interface GuestModule {
   readonly path: string;
@@ -27,11 +27,11 @@ export function modulesOf(entry: string, modules: readonly GuestModule[]): Modul
           ? posix.join(posix.dirname(importer), specifier)
           : pathOfPackage(specifier);
       if (byPath.has(path)) return path;
-      throw engineFault(`${importer} imports ${specifier}, which isolated code does not have`);
+      throw createFault(`${importer} imports ${specifier}, which isolated code does not have`);
     },
     text(path) {
       const found = byPath.get(path);
-      if (found === undefined) throw engineFault(`the packed file lacks ${path}`);
+      if (found === undefined) throw createFault(`the packed file lacks ${path}`);
       return found.text;
     },
   };

@@ -35,7 +35,7 @@ export class ImageCache {
   readonly #build: string;
   readonly #maxBytes: number;
 
-  /** @param build names the engine, and the program that loads code into it */
+  /** @param build names the runtime, and the program that loads code into it */
   constructor(folder: string, build: string, maxBytes = CACHE_MAX_BYTES) {
     this.#folder = folder;
     this.#build = build;

@@ -1,4 +1,4 @@
-/** Puts an application that runs in the engine behind the chain's interface. `src/application/guest/serve.ts` is the other side. */
+/** Puts an application that runs in the runtime behind the chain's interface. `src/application/guest/serve.ts` is the other side. */
 import { exactText, utf8 } from "../../../base/bytes.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import {
@@ -23,7 +23,7 @@ import { initializeTimeless } from "./genesisClock.ts";
 import { readAnswer, requireReceipt, resultOf } from "./guestAnswers.ts";
 import { cacheResult, type IsolatedCode, machineOf } from "./loadMachine.ts";
 import type { Host, Machine } from "./machine.ts";
-import { engineFault, Stopped, tooManySteps } from "./stops.ts";
+import { createFault, Stopped, tooManySteps } from "./stops.ts";
 import { FOUNDER_ROOM } from "./meter.ts";
 
 /** A payload whose unknown fields take longer to find stays as it is. The check that follows warns of them. */
@@ -42,7 +42,7 @@ export interface IsolationOptions {
   readonly memo?: CallMemo | undefined;
 }
 
-/** A line of `console`, or the place at which the engine has stopped a call. */
+/** A line of `console`, or the place at which the runtime has stopped a call. */
 export type Output = string | Pick<Stopped, "code" | "message" | "stack">;
 
 /** Makes the options that collect the output of calls, for {@link Isolate.emit}. */
@@ -93,7 +93,7 @@ export function isolatedApplication(isolated: IsolatedCode, options: IsolationOp
   } catch (error) {
     if (error instanceof NodeFault) throw error;
     const unfit = `the isolated application cannot be loaded: ${(error as Error).message}`;
-    const refusal = engineFault("the application cannot be loaded");
+    const refusal = createFault("the application cannot be loaded");
     const fail = (): never => {
       throw refusal;
     };
@@ -180,7 +180,7 @@ class Isolated implements Isolate {
     const { name, version, code } = this.#isolated;
     const outline = readAnswer("outline", this.#call("outline", "", [], {}));
     if (outline.name !== name || outline.version !== version)
-      throw engineFault(`it has another name or version than its first line, which says ${version} of ${name}`);
+      throw createFault(`it has another name or version than its first line, which says ${version} of ${name}`);
     const application: Application & { readonly [ISOLATE]: Isolate } = {
       name,
       version,
@@ -364,7 +364,7 @@ class Isolated implements Isolate {
   }
 }
 
-/** The host looks for numbers and nesting that JSON would lose, because that takes long in the engine. */
+/** The host looks for numbers and nesting that JSON would lose, because that takes long in the runtime. */
 function submittedText(payload: Uint8Array): string {
   const text = exactText(payload) ?? "";
   const loss = findLoss(text);

@@ -1,6 +1,6 @@
 /** Loads isolated code into a machine. */
 import { join } from "node:path";
-import { CALL_STEPS_MAX, ENGINE_HASH } from "../../../chain/execution/isolation.ts";
+import { CALL_STEPS_MAX, RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
 import { VERSION } from "../../node/release.ts";
 import { hostOf } from "./border.ts";
 import { loadProgram, type Program } from "./deepLoading.ts";
@@ -28,7 +28,7 @@ function openCache(): ImageCache | undefined {
   const { NODE_COMPILE_CACHE: folder, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
   const user = process.geteuid?.();
   if (!folder || disabled !== undefined || user === undefined || VERSION.endsWith("+source")) return undefined;
-  return new ImageCache(join(folder, `images-${user}`), `${VERSION} ${ENGINE_HASH}`);
+  return new ImageCache(join(folder, `images-${user}`), `${VERSION} ${RUNTIME_HASH}`);
 }
 
 /** Makes this thread load all code itself, so that a check of a node's results does not depend on that node's images. */

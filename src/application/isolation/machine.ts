@@ -1,14 +1,14 @@
 /**
- * An instance of the engine with an application in it. Every call begins with the same memory, the image, so its result and its
- * steps depend only on its input and on the answers of the host. Only text crosses the border. The engine's memory may be
- * corrupt, so each address from it is checked. Each call into the engine counts as steps: their order is part of the rules.
+ * An instance of the runtime with an application in it. Every call begins with the same memory, the image, so its result and its
+ * steps depend only on its input and on the answers of the host. Only text crosses the border. The runtime's memory may be
+ * corrupt, so each address from it is checked. Each call into the runtime counts as steps: their order is part of the rules.
  */
 import { isUtf8 } from "node:buffer";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { LOAD_STEPS_MAX } from "../../../chain/execution/isolation.ts";
-import { type Address, type EngineExports, engineModule } from "./engine.ts";
+import { type Address, type RuntimeExports, compileRuntime } from "./runtime.ts";
 import { CHAIN_ROOM, imageStart, LIMIT, PAGE_BYTES, type Room } from "./meter.ts";
-import { engineFault, notDeterministic, Stopped, tooDeep, tooManySteps, tooMuchMemory } from "./stops.ts";
+import { createFault, notDeterministic, Stopped, tooDeep, tooManySteps, tooMuchMemory } from "./stops.ts";
 import { type Imports, Instance, Module, RuntimeError } from "./webAssembly.ts";
 
 /** Functions that an application finds in the global object `cairnHost`. Each takes up to two texts. */
@@ -44,7 +44,7 @@ export const HOST_CALL_STEPS = 500;
 const BYTE_STEPS = 2;
 /** Steps for each `,`, `[` or `{` in a text from the application: the host may parse it as JSON. */
 const ELEMENT_STEPS = 100;
-/** Memory that a call may allocate before the engine looks for unreachable cycles. */
+/** Memory that a call may allocate before the runtime looks for unreachable cycles. */
 const GARBAGE_BYTES = 4 * 1024 * 1024;
 const EVALUATE_MODULE = 1;
 const FULFILLED = 1;
@@ -58,7 +58,7 @@ interface Places {
   /** The global function `cairnGuest`, and the value `undefined`. */
   readonly guest: Address;
   readonly nothing: Address;
-  /** Room for a length that the engine writes, and for the arguments of a call. */
+  /** Room for a length that the runtime writes, and for the arguments of a call. */
   readonly length: Address;
   readonly list: Address;
 }
@@ -74,7 +74,7 @@ export class Machine {
   /** Steps of the last call. */
   usedSteps = 0;
   readonly #room: Room;
-  readonly #engine: EngineExports;
+  readonly #runtime: RuntimeExports;
   readonly #memory: Buffer;
   readonly #image: Buffer;
   #places: Places = { guest: 0, nothing: 0, length: 0, list: 0 };
@@ -88,17 +88,17 @@ export class Machine {
 
   private constructor(room: Room) {
     this.#room = room;
-    this.#engine = instanceWith(room, (module) => this.#importsFor(module));
-    this.#memory = Buffer.from(this.#engine.memory.buffer);
-    this.#image = Buffer.from(this.#engine.shadow.buffer, imageStart(room));
+    this.#runtime = instanceWith(room, (module) => this.#importsFor(module));
+    this.#memory = Buffer.from(this.#runtime.memory.buffer);
+    this.#image = Buffer.from(this.#runtime.shadow.buffer, imageStart(room));
   }
 
-  #importsFor(engine: object): Imports {
+  #importsFor(runtime: object): Imports {
     const refused = (name: string) => (): never => {
-      throw engineFault(`the engine has called ${name}`);
+      throw createFault(`the engine has called ${name}`);
     };
     const imports: Imports = {};
-    for (const { module, name } of Module.imports(engine)) (imports[module] ??= {})[name] = refused(name);
+    for (const { module, name } of Module.imports(runtime)) (imports[module] ??= {})[name] = refused(name);
     Object.assign(imports["env"] as object, {
       host_get_timezone_offset: () => 0,
       host_call: (name: Address, _: number, __: Address, count: number, list: Address) =>
@@ -112,7 +112,7 @@ export class Machine {
           return at;
         }),
     });
-    // The engine seeds its hash tables when it starts, and packages may do the same.
+    // The runtime seeds its hash tables when it starts, and packages may do the same.
     Object.assign(imports["wasi_snapshot_preview1"] as object, {
       clock_time_get: (_: number, __: bigint, at: Address) => {
         if (this.#modules === undefined) throw notDeterministic("new Date()");
@@ -146,7 +146,7 @@ export class Machine {
   static loadOnto(image: Image, modules: Modules, host: Host): Machine {
     const machine = Machine.#beginWith(image, CHAIN_ROOM);
     machine.#modules = modules;
-    machine.#limited(LOAD_STEPS_MAX, host, () => machine.#evaluate(modules, machine.#engine.qjs_get_global()));
+    machine.#limited(LOAD_STEPS_MAX, host, () => machine.#evaluate(modules, machine.#runtime.qjs_get_global()));
     machine.#modules = undefined;
     machine.#takeImage();
     return machine;
@@ -156,8 +156,8 @@ export class Machine {
     const machine = new Machine(room);
     machine.#places = places;
     machine.#memory.set(memory);
-    machine.#engine.pages.value = memory.length / PAGE_BYTES;
-    machine.#engine.__stack_pointer.value = stackPointer;
+    machine.#runtime.pages.value = memory.length / PAGE_BYTES;
+    machine.#runtime.__stack_pointer.value = stackPointer;
     return machine;
   }
 
@@ -186,21 +186,21 @@ export class Machine {
   }
 
   #callGuest(texts: readonly string[]): string {
-    const engine = this.#engine;
+    const runtime = this.#runtime;
     const { guest, nothing, list } = this.#places;
     const values = texts.map((text) => this.#valueOf(text));
     for (const [index, value] of values.entries()) this.#setNumber(list + ADDRESS_BYTES * index, value);
-    const answer = engine.qjs_call(guest, nothing, values.length, list);
+    const answer = runtime.qjs_call(guest, nothing, values.length, list);
     const text = this.#textOf(answer);
     // A migration goes on in this memory.
-    for (const value of [answer, ...values]) engine.qjs_free_value(value);
+    for (const value of [answer, ...values]) runtime.qjs_free_value(value);
     return text;
   }
 
-  /** The stack of the application after a stop, if the interrupted engine can still tell it. It may run the application's code. */
+  /** The stack of the application after a stop, if the interrupted runtime can still tell it. It may run the application's code. */
   stoppedAt(): string {
     try {
-      return this.#limited(STACK_TRACE_STEPS, undefined, () => this.#memberOf(this.#engine.qjs_new_error(), "stack"));
+      return this.#limited(STACK_TRACE_STEPS, undefined, () => this.#memberOf(this.#runtime.qjs_new_error(), "stack"));
     } catch (error) {
       if (!(error instanceof Stopped)) throw error;
       return "";
@@ -209,34 +209,34 @@ export class Machine {
 
   /** The beginning of a text in an object; empty if the member is no text. */
   #memberOf(object: Address, name: string): string {
-    const value = this.#engine.qjs_get_prop_string(object, this.#write(name).at);
-    return this.#engine.qjs_is_string(value) ? this.#textOf(value).slice(0, TEXT_MAX) : "";
+    const value = this.#runtime.qjs_get_prop_string(object, this.#write(name).at);
+    return this.#runtime.qjs_is_string(value) ? this.#textOf(value).slice(0, TEXT_MAX) : "";
   }
 
   /** Puts the memory back to the image. */
   reset(): void {
-    const engine = this.#engine;
+    const runtime = this.#runtime;
     // Some CPUs write a part of a store that crosses the end of the memory, before they trap.
-    engine.mark(this.#memory.length - 1, 1);
-    engine.reset();
-    engine.pages.value = this.#imagePages;
-    engine.__stack_pointer.value = this.#imageStackPointer;
+    runtime.mark(this.#memory.length - 1, 1);
+    runtime.reset();
+    runtime.pages.value = this.#imagePages;
+    runtime.__stack_pointer.value = this.#imageStackPointer;
   }
 
   /** Makes the present memory the image. Throws Stopped. */
   keep(): void {
-    const engine = this.#engine;
+    const runtime = this.#runtime;
     this.#limited(LOAD_STEPS_MAX, undefined, () => {
-      engine.qjs_run_gc();
-      engine.qjs_set_gc_threshold(engine.pages.value * PAGE_BYTES + GARBAGE_BYTES);
+      runtime.qjs_run_gc();
+      runtime.qjs_set_gc_threshold(runtime.pages.value * PAGE_BYTES + GARBAGE_BYTES);
     });
     this.#takeImage();
   }
 
   #takeImage(): void {
-    const engine = this.#engine;
-    this.#imagePages = engine.pages.value;
-    this.#imageStackPointer = engine.__stack_pointer.value;
+    const runtime = this.#runtime;
+    this.#imagePages = runtime.pages.value;
+    this.#imageStackPointer = runtime.__stack_pointer.value;
     this.#memory.copy(this.#image, 0, 0, this.#imagePages * PAGE_BYTES);
     this.reset();
   }
@@ -247,85 +247,87 @@ export class Machine {
   }
 
   #start(modules: Modules): void {
-    const engine = this.#engine;
-    engine._initialize();
-    engine.qjs_init();
-    engine.qjs_set_module_loader(1);
-    const [nothing, length, list] = [engine.qjs_get_undefined(), engine.malloc(4), engine.malloc(3 * ADDRESS_BYTES)];
+    const runtime = this.#runtime;
+    runtime._initialize();
+    runtime.qjs_init();
+    runtime.qjs_set_module_loader(1);
+    const [nothing, length, list] = [runtime.qjs_get_undefined(), runtime.malloc(4), runtime.malloc(3 * ADDRESS_BYTES)];
     this.#places = { guest: nothing, nothing, length, list };
-    const [global, host] = [engine.qjs_get_global(), engine.qjs_new_object()];
+    const [global, host] = [runtime.qjs_get_global(), runtime.qjs_new_object()];
     for (const [index, name] of HOST_FUNCTIONS.entries()) {
-      const hostFunction = engine.qjs_new_host_function(this.#write(String(index)).at, 1, 2);
-      engine.qjs_set_prop_string(host, this.#write(name).at, hostFunction);
+      const hostFunction = runtime.qjs_new_host_function(this.#write(String(index)).at, 1, 2);
+      runtime.qjs_set_prop_string(host, this.#write(name).at, hostFunction);
     }
-    engine.qjs_set_prop_string(global, this.#write("cairnHost").at, host);
+    runtime.qjs_set_prop_string(global, this.#write("cairnHost").at, host);
     this.#evaluate(modules, global);
   }
 
   #evaluate(modules: Modules, global: Address): void {
-    const engine = this.#engine;
+    const runtime = this.#runtime;
     const source = this.#write(modules.text(modules.entry));
-    const evaluated = engine.qjs_eval(source.at, source.length, this.#write(modules.entry).at, EVALUATE_MODULE);
-    if (engine.qjs_is_exception(evaluated)) throw this.#notLoaded(engine.qjs_get_exception());
-    while (engine.qjs_is_job_pending()) engine.qjs_execute_pending_job();
-    if (engine.qjs_promise_state(evaluated) !== FULFILLED) throw this.#notLoaded(engine.qjs_promise_result(evaluated));
-    this.#places = { ...this.#places, guest: engine.qjs_get_prop_string(global, this.#write("cairnGuest").at) };
+    const evaluated = runtime.qjs_eval(source.at, source.length, this.#write(modules.entry).at, EVALUATE_MODULE);
+    if (runtime.qjs_is_exception(evaluated)) throw this.#notLoaded(runtime.qjs_get_exception());
+    while (runtime.qjs_is_job_pending()) runtime.qjs_execute_pending_job();
+    if (runtime.qjs_promise_state(evaluated) !== FULFILLED)
+      throw this.#notLoaded(runtime.qjs_promise_result(evaluated));
+    this.#places = { ...this.#places, guest: runtime.qjs_get_prop_string(global, this.#write("cairnGuest").at) };
   }
 
   #notLoaded(error: Address): Stopped {
     const [name, message, stack] = ["name", "message", "stack"].map((member) => this.#memberOf(error, member));
     const place = /at .*/.exec(stack ?? "")?.[0] ?? "";
-    return engineFault(name === "" ? "it does not finish loading" : `${name}: ${message} ${place}`.trimEnd());
+    return createFault(name === "" ? "it does not finish loading" : `${name}: ${message} ${place}`.trimEnd());
   }
 
   #limited<T>(steps: number, host: Host | undefined, run: () => T, stack = STACK_MAX): T {
-    const engine = this.#engine;
-    engine.steps.value = this.#stepsMax = steps;
-    engine.stack.value = stack;
-    engine.limit.value = LIMIT.none;
+    const runtime = this.#runtime;
+    runtime.steps.value = this.#stepsMax = steps;
+    runtime.stack.value = stack;
+    runtime.limit.value = LIMIT.none;
     this.#host = host;
     try {
       return run();
     } catch (error) {
       if (error instanceof RuntimeError) throw this.#causeOfTrap();
       // V8 has run out of stack or memory. That concerns only this node, so it must not become a receipt.
-      if (error instanceof RangeError) throw new NodeFault(`the engine cannot run: ${error.message}`, { cause: error });
+      if (error instanceof RangeError)
+        throw new NodeFault(`the runtime cannot run: ${error.message}`, { cause: error });
       throw error;
     } finally {
-      this.usedSteps = steps - Math.max(0, engine.steps.value);
+      this.usedSteps = steps - Math.max(0, runtime.steps.value);
       this.#host = undefined;
     }
   }
 
   #causeOfTrap(): Stopped {
-    const { limit, __stack_pointer: stackPointer } = this.#engine;
+    const { limit, __stack_pointer: stackPointer } = this.#runtime;
     if (limit.value === LIMIT.steps) return tooManySteps(this.#stepsMax);
     if (limit.value === LIMIT.memory) return tooMuchMemory(this.#memory.length);
-    // The stack of the engine's C code ends at address 0.
-    return limit.value === LIMIT.stack || stackPointer.value < 0 ? tooDeep() : engineFault("the engine has crashed");
+    // The stack of the runtime's C code ends at address 0.
+    return limit.value === LIMIT.stack || stackPointer.value < 0 ? tooDeep() : createFault("the engine has crashed");
   }
 
   /** Gives the running call all its steps again. No block may be executed so. */
   renewSteps(): void {
-    this.#engine.steps.value = this.#stepsMax;
+    this.#runtime.steps.value = this.#stepsMax;
   }
 
   /** Steps that the running call has taken. */
   get stepsSoFar(): number {
-    return this.#stepsMax - this.#engine.steps.value;
+    return this.#stepsMax - this.#runtime.steps.value;
   }
 
   /** Takes steps for work of the host. */
   charge(steps: number): void {
     if (steps === 0 || !this.#room.countsSteps) return;
-    const left = this.#engine.steps.value - steps;
-    this.#engine.steps.value = Math.max(0, left);
+    const left = this.#runtime.steps.value - steps;
+    this.#runtime.steps.value = Math.max(0, left);
     if (left < 0) throw tooManySteps(this.#stepsMax);
   }
 
   #asHost<T>(run: (host: Host) => T): T {
     const host = this.#host;
-    if (host === undefined) throw engineFault("the host is called at the wrong time");
+    if (host === undefined) throw createFault("the host is called at the wrong time");
     this.#host = undefined;
     this.charge(HOST_CALL_STEPS);
     const result = run(host);
@@ -335,21 +337,21 @@ export class Machine {
 
   #answer(host: Host, nameAt: Address, count: number, list: Address): Address {
     const name = HOST_FUNCTIONS[(this.#memory[nameAt] ?? 0) - 0x30];
-    if (name === undefined) throw engineFault("the host has no such function");
+    if (name === undefined) throw createFault("the host has no such function");
     const first = count > 0 ? this.#textOf(this.#numberAt(list)) : "";
     const second = count > 1 ? this.#textOf(this.#numberAt(list + ADDRESS_BYTES)) : "";
     const answer = host(name, first, second);
-    return answer === undefined ? this.#engine.qjs_get_undefined() : this.#valueOf(answer);
+    return answer === undefined ? this.#runtime.qjs_get_undefined() : this.#valueOf(answer);
   }
 
   #loading(): Modules {
-    if (this.#modules === undefined) throw engineFault("modules are imported only while the application is loaded");
+    if (this.#modules === undefined) throw createFault("modules are imported only while the application is loaded");
     return this.#modules;
   }
 
   /** Returns the address if so many bytes from there lie within the memory. */
   #within(at: Address, length: number): Address {
-    if (at <= 0 || at + length > this.#memory.length) throw engineFault("the engine has given a wrong address");
+    if (at <= 0 || at + length > this.#memory.length) throw createFault("the engine has given a wrong address");
     return at;
   }
 
@@ -359,13 +361,13 @@ export class Machine {
 
   #setNumber(at: Address, value: number): void {
     this.#memory.writeInt32LE(value, this.#within(at, ADDRESS_BYTES));
-    this.#engine.mark(at, ADDRESS_BYTES);
+    this.#runtime.mark(at, ADDRESS_BYTES);
   }
 
   /** Reads a string that ends with a zero byte. */
   #nameAt(at: Address): string {
     const length = this.#memory.subarray(this.#within(at, 1), at + TEXT_MAX).indexOf(0);
-    if (length < 0) throw engineFault("the name of a module is too long");
+    if (length < 0) throw createFault("the name of a module is too long");
     return this.#decode(at, length);
   }
 
@@ -374,8 +376,8 @@ export class Machine {
     const length = typeof data === "string" ? Buffer.byteLength(data) : data.length;
     if (length >= this.#memory.length) throw tooMuchMemory(this.#memory.length);
     this.charge(BYTE_STEPS * length);
-    const at = this.#within(this.#engine.malloc(length + 1), length + 1);
-    this.#engine.mark(at, length + 1);
+    const at = this.#within(this.#runtime.malloc(length + 1), length + 1);
+    this.#runtime.mark(at, length + 1);
     if (typeof data === "string") this.#memory.write(data, at, length);
     else this.#memory.set(data, at);
     this.#memory[at + length] = 0;
@@ -384,28 +386,28 @@ export class Machine {
 
   #valueOf(data: string | Uint8Array): Address {
     const { at, length } = this.#write(data);
-    const value = this.#engine.qjs_new_string(at, length);
-    this.#engine.free(at);
+    const value = this.#runtime.qjs_new_string(at, length);
+    this.#runtime.free(at);
     return value;
   }
 
   /** Anything but a string is refused, because converting it would run code of the application. */
   #textOf(value: Address): string {
-    const engine = this.#engine;
-    if (!engine.qjs_is_string(value)) throw engineFault("the application has given something else than text");
-    const at = engine.qjs_get_string_len(value, this.#places.length);
+    const runtime = this.#runtime;
+    if (!runtime.qjs_is_string(value)) throw createFault("the application has given something else than text");
+    const at = runtime.qjs_get_string_len(value, this.#places.length);
     const length = this.#numberAt(this.#places.length) >>> 0;
     this.charge(BYTE_STEPS * length);
     this.charge(ELEMENT_STEPS * elementsIn(this.#memory, this.#within(at, length), length));
     const text = this.#decode(at, length);
-    engine.qjs_free_cstring(at);
+    runtime.qjs_free_cstring(at);
     return text;
   }
 
   #decode(at: Address, length: number): string {
     const text = this.#memory.toString("utf8", at, at + length);
     if (text.includes("\ufffd") && !isUtf8(this.#memory.subarray(at, at + length)))
-      throw engineFault("the application has given text that is not well-formed Unicode");
+      throw createFault("the application has given text that is not well-formed Unicode");
     return text;
   }
 }
@@ -417,12 +419,12 @@ function elementsIn(memory: Uint8Array, from: Address, length: number): number {
   return count;
 }
 
-/** Whatever keeps the engine from starting concerns only this node. */
-function instanceWith(room: Room, imports: (module: object) => Imports): EngineExports {
+/** Whatever keeps the runtime from starting concerns only this node. */
+function instanceWith(room: Room, imports: (module: object) => Imports): RuntimeExports {
   try {
-    const module = engineModule(room);
-    return new Instance(module, imports(module)).exports as EngineExports;
+    const module = compileRuntime(room);
+    return new Instance(module, imports(module)).exports as RuntimeExports;
   } catch (error) {
-    throw new NodeFault(`the engine for isolated code cannot start: ${(error as Error).message}`, { cause: error });
+    throw new NodeFault(`the runtime for isolated code cannot start: ${(error as Error).message}`, { cause: error });
   }
 }

@@ -1,4 +1,4 @@
-/** The ways in which the engine ends a call. Receipts contain these texts, so they stay the same in all releases. */
+/** The ways in which the runtime ends a call. Receipts contain these texts, so they stay the same in all releases. */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 import { MEMORY_BYTES } from "./meter.ts";
 
@@ -32,5 +32,8 @@ const REMEDIES = {
 export const notDeterministic = (what: keyof typeof REMEDIES): Stopped =>
   new Stopped("NOT_DETERMINISTIC", `${what} differs among nodes; ${REMEDIES[what]}`);
 
-/** The engine has crashed, or the application has given the node something that the interface does not allow. */
-export const engineFault = (what: string): Stopped => new Stopped("ENGINE_FAULT", what);
+/**
+ * Creates the stop for a crash of the runtime, or for a value that the interface does not allow. Receipts contain the
+ * code and the message, so both keep the word "engine" for the runtime.
+ */
+export const createFault = (what: string): Stopped => new Stopped("ENGINE_FAULT", what);

@@ -1,4 +1,4 @@
-/** Types for the part of the global `WebAssembly` that the engine uses. TypeScript has them only among those of browsers. */
+/** Types for the part of the global `WebAssembly` that the runtime uses. TypeScript has them only among those of browsers. */
 
 export interface Global {
   value: number;

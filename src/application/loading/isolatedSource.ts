@@ -13,9 +13,9 @@ import { withStepLimit } from "../trusted/sandbox.ts";
 import { repeatInNode } from "./repeatInNode.ts";
 
 export interface Reports {
-  /** Is told once that a debugger does not see what the engine has executed. */
+  /** Is told once that a debugger does not see what the runtime has executed. */
   readonly warn: (text: string) => void;
-  /** Is told where the engine has stopped a call. */
+  /** Is told where the runtime has stopped a call. */
   readonly stopped?: (text: string) => void;
 }
 
@@ -58,7 +58,7 @@ export function isDebuggedOrCovered(): boolean {
   return inspector.url() !== undefined || Boolean(process.env["NODE_V8_COVERAGE"]);
 }
 
-/** Gives an error from the engine its built-in class, and the whole paths of the application's files. */
+/** Gives an error from the runtime its built-in class, and the whole paths of the application's files. */
 function completeError(error: Error, folder: string): void {
   const { prototype } = ERROR_CLASSES.find(({ name }) => name === error.name) ?? {};
   if (prototype !== undefined) Object.setPrototypeOf(error, prototype);

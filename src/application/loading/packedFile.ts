@@ -12,7 +12,7 @@
  * unless they are relative paths within the packed file.
  *
  * Format 1 is trusted code. The application's own files are there as they were written, so a node rewrites them as it rewrites
- * unpacked files, and counts the same steps. Format 2 is isolated code: the engine runs its modules as they are (guestLibrary.ts).
+ * unpacked files, and counts the same steps. Format 2 is isolated code: the runtime runs its modules as they are (guestLibrary.ts).
  * Format 3 is format 2 with a deeper stack while loading. Release 0.4.0 would find such code unfit, so it must not read the file.
  */
 import { isUtf8 } from "node:buffer";
@@ -45,7 +45,7 @@ export interface PackedModule {
 export interface PackedContent {
   readonly name: string;
   readonly version: number;
-  /** Whether it runs in the engine. Otherwise it is trusted code, which can do whatever the node can. */
+  /** Whether it runs in the runtime. Otherwise it is trusted code, which can do whatever the node can. */
   readonly isIsolated: boolean;
   /** Whether isolated code may propose producers, which needs no approvals. Trusted code always may. */
   readonly changesProducers?: true | undefined;

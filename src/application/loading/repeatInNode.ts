@@ -1,5 +1,5 @@
 /**
- * The engine has no debugger. So for a user who asks for one, each call runs in the engine, which decides, and then in Node.js,
+ * The runtime has no debugger. So for a user who asks for one, each call runs in the runtime, which decides, and then in Node.js,
  * where breakpoints and coverage work.
  */
 import inspector from "node:inspector";
@@ -33,7 +33,7 @@ function outcomeOf<T>(run: () => T): Outcome<T> {
   }
 }
 
-/** The part of an outcome that is the same in every engine. The messages of JavaScript's own errors are not. */
+/** The part of an outcome that is the same in every runtime. The messages of JavaScript's own errors are not. */
 function textOf(outcome: Outcome<unknown>): string {
   if ("value" in outcome)
     return (outcome.value instanceof Uint8Array ? fromUtf8(outcome.value) : JSON.stringify(outcome.value)) ?? "";
@@ -41,7 +41,7 @@ function textOf(outcome: Outcome<unknown>): string {
   return name === "TransactionFailed" ? `${code}: ${message}` : (name ?? "");
 }
 
-/** Whether the engine has ended a call. A check gives that as a refusal. */
+/** Whether the runtime has ended a call. A check gives that as a refusal. */
 function wasStopped(outcome: Outcome<unknown>): boolean {
   if ("error" in outcome) return outcome.error instanceof Stopped;
   const { error } = Object(outcome.value) as { readonly error?: { readonly code: string } };
@@ -137,9 +137,9 @@ class Pair {
     );
   }
 
-  #compared<T>(tape: Tape, inEngine: () => T, inNode: () => T): T {
-    const first = outcomeOf(inEngine);
-    // Node.js may never end what the engine or a budget has stopped.
+  #compared<T>(tape: Tape, inRuntime: () => T, inNode: () => T): T {
+    const first = outcomeOf(inRuntime);
+    // Node.js may never end what the runtime or a budget has stopped.
     const isStopped = tape.hasThrown || wasStopped(first);
     const second = isStopped && inspector.url() === undefined ? first : outcomeOf(inNode);
     const isSame = tape.finish() && textOf(first) === textOf(second);

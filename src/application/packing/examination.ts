@@ -1,4 +1,4 @@
-/** Runs an application in the engine before it is packed. `../guest/examine.ts` is the other side, whose answers are untrusted. */
+/** Runs an application in the runtime before it is packed. `../guest/examine.ts` is the other side, whose answers are untrusted. */
 import { z } from "zod";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
 import { hostOf } from "../isolation/border.ts";
@@ -37,7 +37,7 @@ const oldFormSchema = z.array(
 );
 
 export interface Examination extends z.output<typeof exportsSchema> {
-  /** Gives undefined if the engine stops too many attempts. */
+  /** Gives undefined if the runtime stops too many attempts. */
   readonly findOldForm: (exported: string) => OldFormUse[] | undefined;
   readonly loadsDeeply: Program["loadsDeeply"];
   /** Lists the operations, queries and jobs whose schemas always answer with a promise. */

@@ -1,4 +1,4 @@
-/** Packs source files as isolated code. Nothing of the application or of its packages runs outside the engine. */
+/** Packs source files as isolated code. Nothing of the application or of its packages runs outside the runtime. */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { deserialize } from "node:v8";

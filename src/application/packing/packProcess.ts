@@ -47,7 +47,7 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   const packed = encodePacked(await isolate({ name, version, entry, modules, loadsDeeply }, exported));
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
-  // The caller loads the result next, which is faster here, where V8 has compiled the engine.
+  // The caller loads the result next, which is faster here, where V8 has compiled the runtime.
   cacheImage(packed.value);
   return ok({ packed: packed.value, exported, packages, outside, oldForm });
 }

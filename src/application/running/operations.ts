@@ -47,7 +47,7 @@ export function refuse(code: string, message: string): never {
 }
 
 /**
- * Makes the objects that one call of an operation needs, apart from the call, so that the engine's image can hold them.
+ * Makes the objects that one call of an operation needs, apart from the call, so that the runtime's image can hold them.
  * @returns the function that makes the call with the JSON of its input. It may be used once
  */
 export function prepareCall(

@@ -89,7 +89,7 @@ interface Derived {
   readonly oldCounts: number[];
 }
 
-/** Writes the rows and numbers of one pass. Its loops count, because an iterator takes the engine many steps. */
+/** Writes the rows and numbers of one pass. Its loops count, because an iterator takes the runtime many steps. */
 class Builder {
   readonly #state: StateAccess;
   readonly #record: MigrationRecord;

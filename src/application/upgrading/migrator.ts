@@ -27,7 +27,7 @@ const SMALL = { entries: 500, bytes: 1024 * 1024 } as const;
 const PAGE = 8;
 
 export class Migrator {
-  /** The state of the last {@link open}. It is always the same object, so the engine's image can hold collections for it. */
+  /** The state of the last {@link open}. It is always the same object, so the runtime's image can hold collections for it. */
   readonly state: StateAccess = {
     get: (key) => this.#opened.get(key),
     range: (start, end, limit, reverse) => this.#opened.range(start, end, limit, reverse),

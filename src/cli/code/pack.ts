@@ -1,7 +1,7 @@
 /** `cairn pack`: makes a packed application. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { expectFewCalls } from "../../application/isolation/engine.ts";
+import { expectFewCalls } from "../../application/isolation/runtime.ts";
 import { APPLICATION_NAMES } from "../../application/loading/applicationByName.ts";
 import { loadPacked, resolveSource } from "../../application/loading/loadApplication.ts";
 import type { OldFormUse } from "../../application/oldForm.ts";

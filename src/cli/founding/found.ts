@@ -5,7 +5,7 @@ import { err } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import { STATE_FILE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
-import { expectFewCalls } from "../../application/isolation/engine.ts";
+import { expectFewCalls } from "../../application/isolation/runtime.ts";
 import { initialRecord } from "../../directory/directory.ts";
 import { findApplication } from "../../directory/findApplication.ts";
 import { type GenesisFile, genesisFileText, type GenesisProducer } from "../../directory/genesisFile.ts";

@@ -160,7 +160,7 @@ it("A node prints a limited number of lines a minute", () => {
   expect(lines.slice(LINES_A_MINUTE - 1)).toEqual(["odd: a", expect.stringContaining("prints too much"), "odd: b"]);
 });
 
-it("A range whose values exceed the engine's memory fails the call, and not the node", () => {
+it("A range whose values exceed the runtime's memory fails the call, and not the node", () => {
   const large = { get: () => undefined, range: () => [{ key: "a", value: new Uint8Array(95e6) }] };
   const reading = utf8(JSON.stringify(`host.range('["",null,1]')`));
   expect(evaluating.check(reading, large, 1)).toMatchObject({ error: { code: "TOO_MUCH_MEMORY" } });

@@ -1,4 +1,4 @@
-/** The engine gives the receipts, states and answers of plain Node.js. */
+/** The runtime gives the receipts, states and answers of plain Node.js. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -14,7 +14,7 @@ const LIBRARY = new URL("../../../src/application/index.ts", import.meta.url).hr
 const dir = scratchDirectory();
 let files = 0;
 
-/** The application in the engine, and in Node.js. */
+/** The application in the runtime, and in Node.js. */
 async function both(source: string): Promise<readonly [Application, Application]> {
   const file = join(dir, `${++files}.mjs`);
   writeFileSync(file, HEAD.replace("cairn-ledger/application", LIBRARY) + source);
@@ -31,10 +31,10 @@ function run(application: Application, transactions: readonly unknown[]) {
 
 async function expectSame(bodies: readonly string[]): Promise<readonly string[]> {
   const transactions = bodies.map((_, index) => ({ run: index }));
-  const [inEngine, inNode] = (await both(sourceOfBodies(bodies))).map((each) => run(each, transactions));
+  const [inRuntime, inNode] = (await both(sourceOfBodies(bodies))).map((each) => run(each, transactions));
   for (const [index, body] of bodies.entries())
-    expect.soft(inEngine?.receipts[index], body).toBe(inNode?.receipts[index]);
-  expect(inEngine?.state).toEqual(inNode?.state);
+    expect.soft(inRuntime?.receipts[index], body).toBe(inNode?.receipts[index]);
+  expect(inRuntime?.state).toEqual(inNode?.state);
   return inNode?.receipts ?? [];
 }
 
@@ -120,7 +120,7 @@ it("Failures have the same receipts", async () => {
 });
 
 it("Checks and queries give the same answers", async () => {
-  const [inEngine, inNode] = (
+  const [inRuntime, inNode] = (
     await both(`export default application("odd", { rows: collection() })
       .operation("put", { "~standard": { version: 1, vendor: "none", validate: ({ key }) => (key ? { value: { key } } : { issues: [{ message: "no key" }] }) } }, () => {})
       .query("times", any, (input, _, { time, now, height }) => [input, time, now, height])
@@ -146,7 +146,7 @@ it("Checks and queries give the same answers", async () => {
       application.describe?.(),
     ];
   });
-  expect(inEngine).toEqual(inNode);
+  expect(inRuntime).toEqual(inNode);
 });
 
 const text = fc.oneof(
@@ -188,7 +188,7 @@ it("Generated programs give the same receipts and the same state", async () => {
   expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(1_000);
 });
 
-/** Expressions at the edges of the shortcuts, which only the engine takes. */
+/** Expressions at the edges of the shortcuts, which only the runtime takes. */
 const ODD =
   String.raw`""; "a"; "a b"; "%00"; "%41"; "%u0041 "; "a\0b"; "\x7f"; "\x80"; "ÿ"; "🧀"; "\ud800"; "a\udc00"; "\ufeffa"; "\u2028\"\\";
   "__proto__"; "a".repeat(600); "a".repeat(1022); "a".repeat(1023); "ä".repeat(511); "ä".repeat(512); 0; -0; 1; -1; 0.1; 1e21; 5e-324;
@@ -223,7 +223,7 @@ it("Odd keys, values, results and events give the same receipts and the same sta
 });
 
 it("Odd payloads have the same checks and receipts, also behind a guard that runs its operation twice", async () => {
-  const [inEngine, inNode] = (
+  const [inRuntime, inNode] = (
     await both(`const keep = (value) => Array.isArray(value) ? value.slice(0, 1).map(keep) : value?.a ? { a: keep(value.a) } : value;
       const twice = { run: (call, _, context, next) => [call.isAlone, next({ first: 1 }, { author: "other" }), next({}), context.author] };
       export default application("odd", {}).strict().operation("put", { "~standard": { validate: (value) => ({ value: keep(value) }) } },
@@ -249,7 +249,7 @@ it("Odd payloads have the same checks and receipts, also behind a guard that run
       .map(utf8)
       .map((payload) => [application.screen?.(payload, newState(), BLOCK), outcomeOf(application, payload)]);
   });
-  expect(inEngine).toEqual(inNode);
+  expect(inRuntime).toEqual(inNode);
   const result = [true, ["object", "other", 1], ["object", BLOCK.author, null], BLOCK.author];
   expect(inNode?.[0]?.[1]).toBe(JSON.stringify({ ok: true, result }));
   expect(inNode?.at(-3)?.[0]).toMatchObject({ error: { message: "the transaction's JSON is nested deeper than 100" } });

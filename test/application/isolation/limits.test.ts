@@ -1,4 +1,4 @@
-/** The engine ends whatever goes on for too long, and nothing of a call stays. */
+/** The runtime ends whatever goes on for too long, and nothing of a call stays. */
 import { describe, expect, it } from "vitest";
 import type { Scheduler } from "../../../chain/execution/application.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolation.ts";
@@ -110,7 +110,7 @@ describe("the stack of V8", () => {
   const recur = (body: string) => () =>
     application.execute(encodePayload({ run: BODIES.indexOf(body) }), newState(), BLOCK);
 
-  it("Every recursion reaches the engine's limit, even if a third of the stack is in use", () => {
+  it("Every recursion reaches the runtime's limit, even if a third of the stack is in use", () => {
     const depth = Math.floor(fullDepth() / 3);
     for (const body of RECURSIONS)
       expect(() => below(depth, recur(body)), body).toThrow(expect.objectContaining({ code: "TOO_DEEP" }));
@@ -143,7 +143,7 @@ describe("the other calls of isolated code", () => {
     expect(outcomeOf(looping, { byAdmit: 0 })).toBe('{"ok":true,"result":1}');
   });
 
-  it("An application with 1,000 versions stays within the steps and the stack of the engine", async () => {
+  it("An application with 1,000 versions stays within the steps and the stack of the runtime", async () => {
     const source = `let newest = application("odd", { rows: collection().versioned() }).operation("add", any, () => 1);
       for (let version = 2; version <= 1000; version++) newest = newest.nextVersion();
       export default newest;`;
@@ -189,7 +189,7 @@ describe("a scheduled call", () => {
     cancel: () => false,
   });
 
-  it("The terms of a call cross the border, and the engine stops the call at its steps", async () => {
+  it("The terms of a call cross the border, and the runtime stops the call at its steps", async () => {
     const source = `const guard = { run: (_, __, ___, next) => next({}, { author: "a", party: "north" }) };
 export default application("odd", {}).operation("run", any, guard, (count, _, { schedule }) => {
   for (let i = 0; i < count; i++);

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
-import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
-import { engineBinary } from "../../../src/application/isolation/engine.ts";
+import { RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
+import { buildRuntime } from "../../../src/application/isolation/runtime.ts";
 import {
   CHAIN_ROOM,
   imageStart,
@@ -30,8 +30,8 @@ function metered(...body: Code[]) {
   return exports;
 }
 
-it("The pinned package and the meter give the engine that the rules name", () => {
-  expect(sha256Hex(engineBinary())).toBe(ENGINE_HASH);
+it("The pinned package and the meter give the runtime that the rules name", () => {
+  expect(sha256Hex(buildRuntime())).toBe(RUNTIME_HASH);
 });
 
 it.each([

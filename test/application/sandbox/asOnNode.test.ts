@@ -49,7 +49,7 @@ it("An application that several modules define is found, and the test can go on 
   expect((await import(pathToFileURL(join(folder, "later.js")).href)).default).toBeGreaterThan(0);
 });
 
-it("Of two exports with one name and version, the engine runs the one that the test has given", async () => {
+it("Of two exports with one name and version, the runtime runs the one that the test has given", async () => {
   const other =
     'export const other = application("odd", {})\n  .query("it", any, it)\n  .operation("it", any, () => globalThis.process ?? 2);';
   const folder = write(dir, { "main.js": `${sourceWith("return 1")}\n${other}` });
@@ -61,7 +61,7 @@ it("Of two exports with one name and version, the engine runs the one that the t
   ).toBe(2);
 });
 
-it("An error from the engine has its class, file and line, and a code that failures() lacks is a mistake", async () => {
+it("An error from the runtime has its class, file and line, and a code that failures() lacks is a mistake", async () => {
   const source = sourceWith('input.code ? fail(input.code, "no") : input.a.b').replace("sha256", "fail");
   const { it: call } = testChain(await imported({ "main.js": source.replace(/;$/, '.failures("NAMED");') })).as();
   expect(() => call({})).toThrow(TypeError);

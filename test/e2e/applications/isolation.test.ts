@@ -67,11 +67,11 @@ test("Zod, Valibot, decimal.js, date-fns, CommonJS and JSON give the same result
     ...["19.99", "0.1", "12345678901234567890.55", "x"].map((net) => ({ bill: { net, mail: "a@b.example" } })),
     ...[due, { ...due, link: "no link" }].map((each) => ({ due: each })),
   ];
-  const [inEngine, inNode] = [isolated, trusted].map((application) => {
+  const [inRuntime, inNode] = [isolated, trusted].map((application) => {
     const state = newState();
     return transactions.map((each) => outcomeOf(application, each, state));
   });
-  expect(inEngine).toEqual(inNode);
+  expect(inRuntime).toEqual(inNode);
   expect(inNode.map((each) => each.startsWith('{"ok":true'))).toEqual([true, true, true, false, true, false]);
   expect(outcomeOf(isolated, { due: { ...due, lines: Array(500_000).fill(1) } })).toMatch(
     /^TOO_(MANY_STEPS|MUCH_MEMORY)/,
@@ -91,7 +91,7 @@ const chain = testChain(odd, { trusted: process.argv[2] === "trusted" }).as("ann
 for (const call of [chain.count, chain.count, ...(process.argv[2] ? [] : [() => chain.match("a".repeat(99) + "!")])])
   try { console.log(call().result); } catch (error) { console.log(error.stack); }`;
 
-test("testChain gives the results of the engine, warns in a debugger where trusted code differs, and gives those results on request", async () => {
+test("testChain gives the results of the runtime, warns in a debugger where trusted code differs, and gives those results on request", async () => {
   const node = project("odd", ODD, { "check.js": CHECK });
   const printed = await node("check.js");
   expect(printed).toMatch(/^1\n1\nTOO_MANY_STEPS[^]*odd.application\.ts:6:/);

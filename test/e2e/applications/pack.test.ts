@@ -141,7 +141,7 @@ test("a missing package is named with the remedy, and pack overwrites only packe
   expect([status, err]).toEqual([2, expect.stringContaining("is not a packed application")]);
 });
 
-test("the engine finds the members of a CommonJS package that Node.js finds, also those that the application adds", async () => {
+test("the runtime finds the members of a CommonJS package that Node.js finds, also those that the application adds", async () => {
   const root = project({
     ...FLAT,
     "src/count.ts": 'import * as all from "common"; all.default.added = new all.Refusal(); export const count = 1;',
@@ -168,7 +168,7 @@ test.each([
   expect(await answerOf(["pack"], root)).toMatchObject({ status: 2, err: expect.stringMatching(why) });
 });
 
-test("pack finds an inherited use of a removed field, although the engine stops the trial of another operation", async () => {
+test("pack finds an inherited use of a removed field, although the runtime stops the trial of another operation", async () => {
   const source = `${HEAD}export default application("work", { rows: collection() })
     .operation("deep", any, function deep() { return deep() + 1; })
     .query("old", any, (id, { rows }) => rows.get(id).kg)

@@ -70,7 +70,7 @@ import supply from "./src/application.ts";
 test("the tests of the example pass", async () => {
   const printed = await run(process.execPath, "--test");
   expect(printed).toContain("fail 0");
-  // The tests warn where the engine and Node.js differ.
+  // The tests warn where the runtime and Node.js differ.
   expect(printed).not.toContain("is not isolated");
 }, 400_000);
 

@@ -30,7 +30,7 @@ test("The example has at most 200 lines, compiles, and passes its tests", async 
   await run(join(REPOSITORY, "node_modules", ".bin", "tsc"), "-p", ".");
   const printed = await run(process.execPath, "--test");
   expect(printed).toContain("fail 0");
-  // The tests warn where the engine and Node.js differ.
+  // The tests warn where the runtime and Node.js differ.
   expect(printed).not.toContain("is not isolated");
 }, 300_000);
 

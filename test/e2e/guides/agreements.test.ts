@@ -1,4 +1,4 @@
-/** The pages on accounts, scheduled calls and agreements. Each has an application, and a program that tries it in the engine. */
+/** The pages on accounts, scheduled calls and agreements. Each has an application, and a program that tries it in the runtime. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -28,7 +28,7 @@ for (const [file, guide, written, tried] of PAGES) {
 }
 
 test.each(PAGES)("The program that tries %s prints exactly what its page shows", async (file, guide, _, tried) => {
-  // The numbers matter here, and a warning would say that the results in the engine differ.
+  // The numbers matter here, and a warning would say that the results in the runtime differ.
   expect(`$ node try-${file}\n${await guide.follow(tried)}`).toBe(guide.text(tried, "console"));
 });
 

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
-import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
+import { RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
 import { CAIRN } from "../../../tools/network/processes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -14,8 +14,8 @@ const VECTORS = join(import.meta.dirname, "../../vectors");
 const run = promisify(execFile);
 const listImages = (dir: string): string[] => globSync(join(dir, "**/*.image")).sort();
 
-test("The build has the engine that the rules name", () => {
-  expect(sha256Hex(readFileSync(join(CAIRN, "../../dist/src/application/isolation/engine.wasm")))).toBe(ENGINE_HASH);
+test("The build has the runtime that the rules name", () => {
+  expect(sha256Hex(readFileSync(join(CAIRN, "../../dist/src/application/isolation/runtime.wasm")))).toBe(RUNTIME_HASH);
 });
 
 test("Processes that fill the cache together, and one that only reads it, give the pinned results and steps", async () => {

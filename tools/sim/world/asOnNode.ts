@@ -1,6 +1,6 @@
 /**
  * Runs an application that a test has imported as a node would. Node.js has evaluated the imported module as it is, so the
- * module is evaluated once more: in the engine, or in the sandbox of trusted code.
+ * module is evaluated once more: in the runtime, or in the sandbox of trusted code.
  */
 import { readFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -132,7 +132,7 @@ function withoutClocks(application: Application): Application {
   };
 }
 
-/** An error loses its class when it leaves the engine, so its stack has to show that `fail` has thrown it. */
+/** An error loses its class when it leaves the runtime, so its stack has to show that `fail` has thrown it. */
 function isFromFail(error: unknown): error is TransactionFailed {
   if (!(error instanceof TransactionFailed)) return false;
   return error.stack?.includes(" at fail (node_modules/cairn-ledger/") === true || error instanceof ApplicationFailed;

@@ -1,17 +1,17 @@
-/** The engine of isolated applications: QuickJS as WebAssembly, from a pinned package, with the meter built in. */
+/** The runtime of isolated applications: QuickJS as WebAssembly, from a pinned package, with the meter built in. */
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { setFlagsFromString } from "node:v8";
 import { sha256Hex } from "../../../base/hash.ts";
-import { ENGINE_HASH } from "../../../chain/execution/isolation.ts";
+import { RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
 import { CHAIN_ROOM, meter, type MeterExports, type Room } from "./meter.ts";
 import { patched } from "./patches.ts";
 import { type Global, type Memory, Module } from "./webAssembly.ts";
 
-/** Address in the engine's memory. A value of JavaScript is known by the address of its handle. */
+/** Address in the runtime's memory. A value of JavaScript is known by the address of its handle. */
 export type Address = number;
 
-export interface EngineExports extends MeterExports {
+export interface RuntimeExports extends MeterExports {
   readonly memory: Memory;
   readonly __stack_pointer: Global;
   _initialize(): void;
@@ -43,15 +43,15 @@ export interface EngineExports extends MeterExports {
   qjs_free_value(value: Address): void;
 }
 
-export function engineBinary(room = CHAIN_ROOM): Uint8Array {
+export function buildRuntime(room = CHAIN_ROOM): Uint8Array {
   return meter(patched(readFileSync(createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm"))), room);
 }
 
-/** The build writes the result of {@link engineBinary} here. */
-export const BUILT_ENGINE = new URL("engine.wasm", import.meta.url);
+/** The build writes the result of {@link buildRuntime} here. */
+export const METERED_FILE = new URL("runtime.wasm", import.meta.url);
 
 /**
- * Makes V8 optimize only those parts of the engine that run for long. In a command that makes a few short calls, optimizing takes
+ * Makes V8 optimize only those parts of the runtime that run for long. In a command that makes a few short calls, optimizing takes
  * more time than the calls. Modules that are loaded afterwards cannot use their compiled code.
  */
 export function expectFewCalls(): void {
@@ -60,21 +60,21 @@ export function expectFewCalls(): void {
 
 let compiled: object | undefined;
 
-/** Throws if the installed package gives another engine than the rules name. */
-export function engineModule(room: Room = CHAIN_ROOM): object {
+/** Throws if the installed package gives another runtime than the rules name. */
+export function compileRuntime(room: Room = CHAIN_ROOM): object {
   const checked = checkedModule();
-  return room === CHAIN_ROOM ? checked : new Module(engineBinary(room));
+  return room === CHAIN_ROOM ? checked : new Module(buildRuntime(room));
 }
 
 function checkedModule(): object {
   if (compiled !== undefined) return compiled;
-  const built = existsSync(BUILT_ENGINE) ? readFileSync(BUILT_ENGINE) : undefined;
-  if (built !== undefined && sha256Hex(built) === ENGINE_HASH) return (compiled = new Module(built));
-  const binary = engineBinary();
+  const built = existsSync(METERED_FILE) ? readFileSync(METERED_FILE) : undefined;
+  if (built !== undefined && sha256Hex(built) === RUNTIME_HASH) return (compiled = new Module(built));
+  const binary = buildRuntime();
   const hash = sha256Hex(binary);
-  if (hash !== ENGINE_HASH)
+  if (hash !== RUNTIME_HASH)
     throw new Error(
-      `the package quickjs-wasi gives the engine ${hash}, and the rules name ${ENGINE_HASH}; install cairn-ledger again`,
+      `the package quickjs-wasi gives the runtime ${hash}, and the rules name ${RUNTIME_HASH}; install cairn-ledger again`,
     );
   return (compiled = new Module(binary));
 }
