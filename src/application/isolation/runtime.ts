@@ -1,6 +1,7 @@
-/** The runtime of isolated applications: QuickJS as WebAssembly, from a pinned package, with the meter built in. */
+/** The runtime of isolated applications: QuickJS as WebAssembly, with the meter built in. */
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { fileURLToPath } from "node:url";
 import { setFlagsFromString } from "node:v8";
 import { sha256Hex } from "../../../base/hash.ts";
 import { RUNTIME_HASH } from "../../../chain/execution/isolation.ts";
@@ -43,12 +44,20 @@ export interface RuntimeExports extends MeterExports {
   qjs_free_value(value: Address): void;
 }
 
-export function buildRuntime(room = CHAIN_ROOM): Uint8Array {
-  return meter(patched(readFileSync(createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm"))), room);
-}
-
+/** The build copies QuickJS here, because old blocks depend on its bytes. Unbuilt sources read it from its npm package. */
+export const QUICKJS_FILE = new URL("quickjs.wasm", import.meta.url);
 /** The build writes the result of {@link buildRuntime} here. */
 export const METERED_FILE = new URL("runtime.wasm", import.meta.url);
+
+function locateQuickJs(): string {
+  return import.meta.url.endsWith(".ts")
+    ? createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm")
+    : fileURLToPath(QUICKJS_FILE);
+}
+
+export function buildRuntime(room = CHAIN_ROOM): Uint8Array {
+  return meter(patched(readFileSync(locateQuickJs())), room);
+}
 
 /**
  * Makes V8 optimize only those parts of the runtime that run for long. In a command that makes a few short calls, optimizing takes
@@ -60,7 +69,7 @@ export function expectFewCalls(): void {
 
 let compiled: object | undefined;
 
-/** Throws if the installed package gives another runtime than the rules name. */
+/** Throws if the installed files give another runtime than the rules name. */
 export function compileRuntime(room: Room = CHAIN_ROOM): object {
   const checked = checkedModule();
   return room === CHAIN_ROOM ? checked : new Module(buildRuntime(room));
@@ -74,7 +83,7 @@ function checkedModule(): object {
   const hash = sha256Hex(binary);
   if (hash !== RUNTIME_HASH)
     throw new Error(
-      `the package quickjs-wasi gives the runtime ${hash}, and the rules name ${RUNTIME_HASH}; install cairn-ledger again`,
+      `${locateQuickJs()} gives the runtime ${hash}, and the rules name ${RUNTIME_HASH}; install cairn-ledger again`,
     );
   return (compiled = new Module(binary));
 }

@@ -1,6 +1,16 @@
 /** The built program shares images between its processes. */
 import { execFile } from "node:child_process";
-import { chmodSync, globSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  cpSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
@@ -14,8 +24,22 @@ const VECTORS = join(import.meta.dirname, "../../vectors");
 const run = promisify(execFile);
 const listImages = (dir: string): string[] => globSync(join(dir, "**/*.image")).sort();
 
-test("The build has the runtime that the rules name", () => {
-  expect(sha256Hex(readFileSync(join(CAIRN, "../../dist/src/application/isolation/runtime.wasm")))).toBe(RUNTIME_HASH);
+test("The build has the runtime that the rules name, with its licence, and needs no npm package for it", async () => {
+  const dir = scratchDirectory();
+  for (const folder of ["base", "chain", "src/application/isolation"])
+    cpSync(join(CAIRN, "../../dist", folder), join(dir, folder), { recursive: true });
+  writeFileSync(join(dir, "package.json"), '{"type":"module"}');
+  const cwd = join(dir, "src/application/isolation");
+  expect(sha256Hex(readFileSync(join(cwd, "runtime.wasm")))).toBe(RUNTIME_HASH);
+  expect(readFileSync(join(cwd, "quickjs.LICENSE"), "utf8")).toContain("Permission is hereby granted");
+  const script = 'process.stdout.write(require("./runtime.js").buildRuntime())';
+  const { stdout } = await run(process.execPath, ["-e", script], {
+    cwd,
+    env: {},
+    encoding: "buffer",
+    maxBuffer: 2 ** 24,
+  });
+  expect(sha256Hex(stdout)).toBe(RUNTIME_HASH);
 });
 
 test("Processes that fill the cache together, and one that only reads it, give the pinned results and steps", async () => {
