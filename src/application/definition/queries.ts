@@ -22,16 +22,9 @@ export function answerQuery(
     return runQuery(definition, name, input, view, context);
   const migration = view.get(MIGRATION_KEY);
   if (!migration) return runQuery(definition, name, input, view, context, readStateVersion(view));
-  const version = getMigrator(definition).open(view, migration);
-  return runQuery(
-    definition,
-    name,
-    input,
-    getMigrator(definition).state,
-    replaceVersion(context, version),
-    version,
-    true,
-  );
+  const migrator = getMigrator(definition);
+  const version = migrator.open(view, migration);
+  return runQuery(definition, name, input, migrator.state, replaceVersion(context, version), version, true);
 }
 
 function runQuery(
@@ -44,11 +37,10 @@ function runQuery(
   isMigrating = false,
 ): Result<unknown, ApplicationRefusal> {
   const { application, states } = definition;
-  if (name === application.upgradeHook?.query) {
+  const hook = application.upgradeHook;
+  if (name === hook?.query) {
     const now = { time: context.now, version: readStateVersion(view) };
-    return ok(
-      application.upgradeHook.forecast(application as never, input as never, states.getView(view) as never, now),
-    );
+    return ok(hook.forecast(application as never, input as never, states.getView(view) as never, now));
   }
   // The stored state still has the earlier version's form, which only that version can read.
   if (serving < definition.version && definition.previous?.ask !== undefined) {

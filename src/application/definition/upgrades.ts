@@ -9,7 +9,7 @@ import type { Parts } from "../parts.ts";
 import { validate } from "../schema.ts";
 import { Migrator } from "../upgrading/migrator.ts";
 import { MIGRATION_KEY, readStateVersion } from "../upgrading/progress.ts";
-import { migrateInOneStep, runSteps, type Upgrade } from "../upgrading/upgrade.ts";
+import { migrateInOneStep, runSteps, type Steps, type Upgrade } from "../upgrading/upgrade.ts";
 import type { Definition } from "./definition.ts";
 
 export function initializeState(
@@ -18,6 +18,7 @@ export function initializeState(
   access: StateAccess,
   version: number,
 ): void {
+  const { application, states, genesis } = definition;
   if (version < definition.version) return getPrevious(definition, version).initialize(initialState, access, version);
   const [first, ...heirs] = definition.listVersions(
     (later) => later.inherited !== undefined && later.genesis === undefined,
@@ -27,39 +28,35 @@ export function initializeState(
     const repeated = heirs.findLast((each) => readStateVersion(access) >= each.version);
     if (repeated !== undefined)
       throw new Error(
-        `an initial state of several lines needs a genesis() in version ${repeated.version} of ${definition.application.name}`,
+        `an initial state of several lines needs a genesis() in version ${repeated.version} of ${application.name}`,
       );
     initializeState(first, initialState, access, first.version);
     for (const each of heirs) for (const _ of upgradeState(each, access, 1, { height: 0 }, initialState));
     return;
   }
   if (definition.previous !== undefined) access.put(VERSION_KEY, utf8(String(version)));
-  definition.states.scope = undefined;
-  definition.states.recorder.begin({ height: 0, version });
-  for (const name of versionedIn(definition.parts)) definition.states.recorder.beginHistory(access, name, true);
-  const state = definition.states.getState(access, 1);
+  states.scope = undefined;
+  states.recorder.begin({ height: 0, version });
+  for (const name of versionedIn(definition.parts)) states.recorder.beginHistory(access, name, true);
+  const state = states.getState(access, 1);
   for (const each of definition.listVersions((later) => later.inherited !== undefined))
     for (const run of each.setUps) run(state, initialState);
-  if (definition.genesis === undefined) return;
-  const read = validate(definition.genesis.schema, initialState);
+  if (genesis === undefined) return;
+  const read = validate(genesis.schema, initialState);
   if ("problem" in read) throw new Error(`genesis initialState: ${read.problem}`);
-  definition.genesis.run(read.value as never, state as never, undefined as never);
+  genesis.run(read.value as never, state as never, undefined as never);
 }
 
 export function prepareState(
   definition: Definition,
   access: StateAccess,
   version: number,
-  rules = 1,
+  rules: number,
   place?: MigrationPlace,
 ): Iterator<unknown> | undefined {
   if (definition.previous === undefined) return undefined;
-  if (
-    rules >= PIECE_RULES &&
-    place &&
-    !definition.findHandWritten() &&
-    definition.findInForce(version).version === version
-  )
+  const canUseMigrator = rules >= PIECE_RULES && place && !definition.findHandWritten();
+  if (canUseMigrator && definition.findInForce(version).version === version)
     return getMigrator(definition).prepare(access, version, rules, place);
   if (version < definition.version) return getPrevious(definition, version).prepare?.(access, version, rules, place);
   return readStateVersion(access) >= version ? undefined : upgradeState(definition, access, rules, place);
@@ -71,7 +68,7 @@ function* upgradeState(
   rules: number,
   place: MigrationPlace | undefined,
   initialState?: unknown,
-): Generator<void, void, undefined> {
+): Steps {
   yield* runSteps(definition.previous?.prepare?.(access, definition.previous.version, rules, place));
   yield* migrateInOneStep(describeUpgrade(definition, initialState), access, rules, place);
 }
@@ -89,9 +86,8 @@ function getPrevious(definition: Definition, version: number): Application {
 export function openServingState(definition: Definition, access: StateAccess): StateAccess | undefined {
   const migration = access.get(MIGRATION_KEY);
   if (migration === undefined) return access;
-  return getMigrator(definition).open(access, migration) === definition.version
-    ? getMigrator(definition).state
-    : undefined;
+  const migrator = getMigrator(definition);
+  return migrator.open(access, migration) === definition.version ? migrator.state : undefined;
 }
 
 export function getMigrator(definition: Definition): Migrator {
