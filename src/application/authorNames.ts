@@ -16,7 +16,7 @@ export function authorNameKey(author: string): string {
   return collectionPrefix(AUTHOR_NAMES) + encodeKey(author);
 }
 
-/** The name in the value of an entry; undefined if there is none. */
+/** Reads the name from an entry of `authorNames`; undefined if it has no valid one. */
 export function nameIn(value: unknown): string | undefined {
   const { name } = Object(value instanceof Uint8Array ? decodeJson(value) : value) as { readonly name?: unknown };
   return typeof name === "string" && name.length <= NAME_MAX ? name : undefined;

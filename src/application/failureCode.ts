@@ -1,7 +1,9 @@
 /** The code that an application gave to `fail`. The receipt of the chain has it at the beginning of its message. */
 
 const FAILED = "TRANSACTION_FAILED";
-/** Code of a transaction that the application has refused before a block. Its message has the same form. */
+/**
+ * Code of a transaction that the application refuses before it enters a block. The message begins with its own code.
+ */
 export const NOT_ADMITTED = "NOT_ADMITTED";
 
 export interface FailureText {

@@ -6,7 +6,7 @@ export function findLost(value: unknown): string | undefined {
   return (findNonJson(value) ?? findChanged(value))?.replace(/^[. ]/, "");
 }
 
-/** Finds what JSON changes silently. `findNonJson` allows it, since it also judges what blocks contain. */
+/** Finds unsafe integers and undefined array elements. `findNonJson` must allow these, because blocks depend on it. */
 function findChanged(value: unknown): string | undefined {
   // JavaScript writes larger numbers with an exponent, so nobody takes them for exact ones.
   if (typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) < 1e21)

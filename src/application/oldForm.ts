@@ -1,28 +1,28 @@
 /**
- * Finds inherited operations, with their guards, and queries that use a field or an index which a later version has removed. The compiler cannot,
- * since it has checked them against their own version. Types are gone here, so migrations and handlers run on stand-ins that
- * note what is used. A branch that the stand-ins do not reach can only be suspected.
+ * Finds inherited operations, guards and queries that use a field or index which a later version has removed. The
+ * compiler misses these, because it checks them against their own version. So migrations and handlers run on stubs that
+ * record accesses. Uses in branches that the stubs do not reach are only suspected.
  */
 import type { Lineage } from "./definition/description.ts";
 import { keptOf } from "./parts.ts";
 import { jsonSchemaOf } from "./schema.ts";
 
 export interface OldFormUse {
-  /** Such as "query lightest". */
+  /** The kind and name of the handler, such as "query lightest". */
   readonly call: string;
   readonly collection: string;
   readonly kind: "field" | "index";
   readonly name: string;
-  /** The version that has removed it. */
+  /** The application version that has removed the field or index. */
   readonly version: number;
-  /** False for a suspicion: the handler's text names it, or the handler reads the collection and no trial gets to its end. */
+  /** False if the use is only suspected: the source names it, or no probe that reads the collection runs to its end. */
   readonly isSeen: boolean;
 }
 
 type Removed = Omit<OldFormUse, "call" | "isSeen">;
 type Handler = Lineage["calls"][number];
 
-/** Number of uses of stand-ins after which a function is stopped, since it may loop while they are true. */
+/** Number of stub accesses after which a probe is stopped, because a loop on a stub may never end. */
 const USES_MAX = 10_000;
 
 /** @param limited runs code of the application, and throws if that takes too long */
@@ -32,7 +32,7 @@ export function findOldForm(newest: Lineage, limited: (run: () => void) => void)
     try {
       limited(run);
     } catch {
-      // Stand-ins make most code fail somewhere, and what it has used until then counts.
+      // Most code eventually throws on stubs. The accesses until then still count.
     }
   };
   const found: OldFormUse[] = [];
@@ -124,7 +124,7 @@ function use(): void {
   if (++uses > USES_MAX) throw new RangeError("the stand-ins are used up");
 }
 
-/** Stands for any value. It equals itself, so that a check of an entry's owner against the author passes. */
+/** A stub for any value. It equals itself, so that a check of an entry's owner against the author passes. */
 const ANY: never = new Proxy(() => undefined, {
   get(_, name) {
     use();
@@ -136,7 +136,7 @@ const ANY: never = new Proxy(() => undefined, {
   set: () => true,
 }) as never;
 
-/** Stands for an object with any fields, of which `listed` can be enumerated. */
+/** Creates a stub for an object with any fields, of which `listed` can be enumerated. */
 function recordOf(listed: readonly string[], onRead: (field: string) => unknown): object {
   const deleted = new Set<string | symbol>();
   return new Proxy(Object.fromEntries(listed.map((field) => [field, ANY])), {
@@ -157,7 +157,7 @@ interface Watch {
 
 function collectionOf(entry: object, hasEntry: boolean, watch: Watch = {}): object {
   const one = <T>(value: T) => (use(), hasEntry ? [value] : []).values();
-  // An event is a function, and a collection is an object.
+  // The stub is callable, so that it serves as an event and as a collection.
   const collection = Object.assign(() => undefined, {
     get: () => one(entry).next().value,
     has: () => one(entry).next().done !== true,

@@ -11,7 +11,7 @@ const DEPTH_MAX = 101;
 
 export const NOT_JSON = "is not JSON";
 
-/** The value, or why there is none. The reason follows a name of the text, such as "the body". */
+/** Parses JSON strictly. An error is the end of a sentence whose subject the caller adds, such as "the body". */
 export function parseJson(text: string): Result<unknown, string> {
   const fault = findLoss(text);
   if (fault !== undefined) return err(fault);
@@ -22,7 +22,7 @@ export function parseJson(text: string): Result<unknown, string> {
   }
 }
 
-/** Finds what could not be kept. Looks at brackets and numbers only. Nothing is parsed; strings are skipped. */
+/** Scans JSON text for inexact numbers and excessive nesting, without parsing it. */
 export function findLoss(text: string): string | undefined {
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
@@ -65,17 +65,17 @@ function endOfDigits(text: string, start: number): number {
   return end;
 }
 
-/** Every number with at most so many digits is kept, unless it is out of range. */
+/** Number of decimal digits that a double always preserves, within its range. */
 const SAFE_DIGITS = 15;
 /** Smallest number that has all bits of precision. */
 const NORMAL_MIN = 2 ** -1022;
-/** Digits to which a number can be written. */
+/** The highest precision that `toPrecision` accepts. */
 const DIGITS_MAX = 100;
 const SHOWN = 40;
 
 /**
- * The number at this place, if it is another one when it is written with as many digits again. So 9007199254740993 is
- * lost, and 0.10000000000000001 is not: some languages write 0.1 like this.
+ * Returns the number literal at an offset if a double cannot preserve its digits. So 9007199254740993 is inexact, but
+ * not 0.10000000000000001, which is how some languages write 0.1.
  */
 function lostNumber(text: string, at: number): string | undefined {
   const number = /[\d.]+(?:e[+-]?\d+)?/iy;
@@ -92,7 +92,7 @@ function lostNumber(text: string, at: number): string | undefined {
   return literal.length > SHOWN ? `${literal.slice(0, SHOWN)}...` : literal;
 }
 
-/** Significant digits and exponent: `1234e-2` for 12.340. */
+/** Normalizes a number to its significant digits and exponent: `1234e-2` for 12.340. */
 function digitsOf(number: string): string {
   const [, whole = "", fraction = "", exponent = "0"] = /^(\d+)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(number) ?? [];
   const all = (whole + fraction).replace(/^0+/, "");

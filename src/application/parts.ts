@@ -204,7 +204,7 @@ export type Migration<Old, New> =
       readonly [N in keyof ViewOf<New>]: Migrating<N extends keyof Old ? Old[N] : undefined, New[N & keyof New]>;
     }) => Iterator<unknown>);
 
-/** Indexes and numbers of a collection. */
+/** Returns a collection's indexes, and whether it has counters. */
 export function keptOf(parts: Parts, name: string): Kept {
   return (parts[name] as Partial<CollectionPart<unknown, Key>> | undefined)?.kept ?? NOTHING_KEPT;
 }

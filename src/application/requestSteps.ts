@@ -35,8 +35,8 @@ const ENDINGS: readonly unknown[] = ["executed", "declined", "withdrawn", "expir
 const fieldsOf = (value: unknown) => Object(value) as Readonly<Record<string, unknown>>;
 
 /**
- * The steps of requests in the JSON of a receipt. A transaction that opens a request and ends it without an execution has
- * both steps: its operation must not pass for one that has run.
+ * Reads from a receipt which requests wait or have ended. A transaction that opens a request and ends it without an
+ * execution has both steps: its operation must not pass for one that has run.
  */
 export function requestStepsOf(receipt: unknown): RequestStep[] {
   const { events } = fieldsOf(receipt);
@@ -47,7 +47,7 @@ export function requestStepsOf(receipt: unknown): RequestStep[] {
   return [...new Map(steps.map((step) => [placeOf(step), step])).values()];
 }
 
-/** Ids of the requests that have a step in the JSON of a receipt. */
+/** Lists the ids of the approval requests that a receipt opens, approves or ends. */
 export function requestsIn(receipt: unknown): string[] {
   return [...new Set(requestStepsOf(receipt).map(({ request }) => request))];
 }
@@ -79,7 +79,7 @@ export function readSigners(record: unknown): Signers {
   return { ...(isNames(approvedBy) && { approvedBy }), ...(isNames(declinedBy) && { declinedBy }) };
 }
 
-/** Gives up to two phrases: "approved by north/ann, north/bob" and "declined by south/sam". */
+/** Describes a request's signers: "approved by north/ann, north/bob" and "declined by south/sam". */
 export function describeSigners(record: unknown): string[] {
   return Object.entries(readSigners(record)).flatMap(([field, names]) =>
     names.length === 0 ? [] : `${field.replace("By", " by")} ${names.join(", ")}`,
@@ -106,7 +106,7 @@ export function waitingIn(receipt: unknown): { readonly waiting?: readonly Waiti
   return waiting.length === 0 ? {} : { waiting };
 }
 
-/** Tells what a step means for its operation: "has not run: it needs 1 more approval". */
+/** Formats the state of a requested operation: "has not run: it needs 1 more approval". */
 export function stepText(step: RequestStep): string {
   if (step.status === "waiting")
     return `has not run: it needs ${step.missing} more approval${step.missing === 1 ? "" : "s"}`;
@@ -114,7 +114,10 @@ export function stepText(step: RequestStep): string {
   return `will not run: its request ${ENDING_TEXTS[step.status]}`;
 }
 
-/** Tells a step in a line of its own: "waiting: transfer has not run: it needs 1 more approval (request 4f0c...)". */
+/**
+ * Formats the state of a request as a line: "waiting: transfer has not run: it needs 1 more approval (request
+ * 4f0c...)".
+ */
 export function stepLine(step: RequestStep): string {
   const line = `${step.operation} ${stepText(step)} (request ${step.request})`;
   if (step.status === "waiting") return `waiting: ${line}`;

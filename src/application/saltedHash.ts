@@ -6,7 +6,7 @@ import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 as digest } from "@noble/hashes/sha2.js";
 import { fromHex, toHex, utf8 } from "../../base/bytes.ts";
 
-/** A shorter salt could be found by trying. */
+/** Minimum length of a salt, below which brute force could find it. */
 export const SALT_BYTES = 16;
 
 /** SHA-256 of bytes, or of a string in UTF-8, as 64 hex digits. Anybody who guesses the data can confirm the guess. */

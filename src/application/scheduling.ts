@@ -7,7 +7,7 @@ import { type Schema, validate } from "./schema.ts";
 
 /** The `source` of the guard `repeating`. */
 export const REPEATING = "cairn/repeating";
-/** The key of a failed run also has its time. */
+/** Longest key of a repeating call. It leaves room for the time, which is appended to the key of a failed run. */
 const REPEATING_KEY_BYTES = 240;
 
 interface Call {
@@ -42,13 +42,13 @@ export function scheduleCall(context: ExecutionContext, operation: CalledOperati
   const hasKinds = rules >= PIECE_RULES;
   const kind = !hasKinds || (deadline === undefined && !repeats) ? undefined : deadline ? "deadline" : "flexible";
   let refusal = scheduler.schedule(key, at, payload, { steps, party, kind });
-  // Code that was written for rules 6 relies on the priority of a call without the option, so only a lack of room ends that.
+  // Code for rules 6 relies on calls being deadlines by default, so a call becomes flexible only if there is no room.
   if (hasKinds && kind === undefined && refusal?.code === "TOO_MANY_SCHEDULED")
     refusal = scheduler.schedule(key, at, payload, { steps, party, kind: "flexible" });
   if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
 }
 
-/** Whether an application may use a key. The others are those of jobs and migrations. */
+/** Whether an application may use the key of a scheduled call. Jobs and migrations reserve the prefix `cairn/`. */
 export function isOwnKey({ rules }: ExecutionContext, key: unknown): boolean {
   return typeof key === "string" && (rules < PIECE_RULES || !key.startsWith("cairn/"));
 }

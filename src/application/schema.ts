@@ -57,7 +57,7 @@ function runSchema(schema: Schema, value: unknown): Read {
   return { value: (checked as { readonly value: unknown }).value };
 }
 
-/** Checks at run time, since older versions of a library may not implement the interface. */
+/** Whether a value implements Standard Schema, which older versions of schema libraries do not. */
 export function isSchema(value: unknown): value is Schema {
   return typeof (value as Partial<Schema> | undefined)?.["~standard"]?.validate === "function";
 }

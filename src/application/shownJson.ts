@@ -8,10 +8,10 @@ import type { JsonForm } from "../../chain/execution/application.ts";
 import { decodeJson } from "./json.ts";
 import { type ProducerChangeJson, producerChangeJson } from "./producerChangeJson.ts";
 
-/** Applications take 100 levels. The list of operations, or the version of an entry, adds one. */
+/** Deepest nesting that is shown: an application's 100 levels, and one for the operation list or history version. */
 const DEPTH_MAX = 101;
 
-/** Saved proofs contain these words, so they cannot change. */
+/** The reasons why bytes are not shown as JSON. Saved proofs contain these words, so they cannot change. */
 const REASONS = {
   otherForm: "not in the application's format",
   tooDeep: "nested deeper than 100 levels",
@@ -45,7 +45,7 @@ export function showValue(value: Uint8Array): unknown {
   return json.ok ? json.value : { base64url: toBase64Url(value), undecoded: json.error };
 }
 
-/** Puts the reason before encoded bytes, for people. Nodes up to release 0.4.0 give no reason. */
+/** Formats undecoded bytes with the reason. Nodes up to release 0.4.0 give no reason. */
 export function describeBytes(encoded: string, undecoded: string | undefined): string {
   return undecoded === undefined ? encoded : `bytes (${undecoded}) ${encoded}`;
 }
@@ -62,7 +62,7 @@ function decodeSafely<T>(decode: () => T | undefined): Result<T, string> {
   }
 }
 
-/** Returns undefined for parsed JSON that every reader can take. */
+/** Returns the reason why parsed JSON is unsafe to print or store; undefined if it is safe. */
 export function findReasonNotToShow(json: unknown, depth = 0): string | undefined {
   if (typeof json === "number") return Number.isFinite(json) ? undefined : REASONS.outOfRange;
   if (typeof json !== "object" || json === null) return undefined;

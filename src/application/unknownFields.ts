@@ -21,7 +21,7 @@ interface Suspect {
   readonly name: string;
   /** Place in the input, such as `lines.2.note`. */
   readonly path: string;
-  /** Text that is equal for fields which the schema treats alike. */
+  /** Grouping key, which is equal for fields that the schema treats alike. */
   readonly kind: string;
 }
 
@@ -78,7 +78,7 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
       }
     }
   }
-  // Each of two fields may be dispensable only as long as the other is there.
+  // The fields are checked together once more, because a schema may need any one of two fields.
   if (unknown.length === 0 || !areIgnored(unknown)) return [];
   assign(unknown, undefined);
   return unknown.map(({ path }) => path);

@@ -28,19 +28,19 @@ export function codeFoldersIn(dir: string): string[] {
   return Object.values(FOLDERS).map((folder) => join(dir, folder));
 }
 
-/** The hash by which a file is named, if it is named by one. */
+/** Extracts the hash from a file name of the form `HASH.cairn`; undefined for other names. */
 export function parseCodeName(name: string): string | undefined {
   return /^([0-9a-f]{64})\.cairn$/.exec(name)?.[1];
 }
 
-/** Lists the hashes of the files, without looking at any file. */
+/** Lists the hashes of a node's packed files, from their names alone. */
 export function listCodes(dir: string, state: CodeState): string[] {
   const folder = join(dir, FOLDERS[state]);
   if (!existsSync(folder)) return [];
   return readdirSync(folder).flatMap((name) => parseCodeName(name) ?? []);
 }
 
-/** Hashes of the files, the oldest file first. */
+/** Lists the hashes of a node's packed files, the oldest file first. */
 export function codesIn(dir: string, state: CodeState): string[] {
   return listCodes(dir, state)
     .map((code) => ({ code, at: statSync(codeFile(dir, state, code), { throwIfNoEntry: false })?.mtimeMs ?? 0 }))
@@ -48,7 +48,7 @@ export function codesIn(dir: string, state: CodeState): string[] {
     .map(({ code }) => code);
 }
 
-/** Reads a file, and checks its hash. */
+/** Reads a packed file, and checks its hash. */
 export function readCode(dir: string, state: CodeState, code: string): Result<Packed, string> {
   const file = codeFile(dir, state, code);
   const packed = readPacked(file);
@@ -57,14 +57,14 @@ export function readCode(dir: string, state: CodeState, code: string): Result<Pa
     : packed;
 }
 
-/** An intact file with this hash, whether it is installed or not. */
+/** Finds an intact packed file by its hash, whether installed or only received. */
 export function findCode(dir: string, code: string): Packed | undefined {
   const installed = readCode(dir, "installed", code);
   const found = installed.ok ? installed : readCode(dir, "received", code);
   return found.ok ? found.value : undefined;
 }
 
-/** Writes a file, which is on disk when this returns. Throws the system's error. */
+/** Stores a packed file durably. Throws the system's error. */
 export function writeCode(dir: string, state: CodeState, packed: Packed): void {
   writeCodeTo(join(dir, FOLDERS[state]), packed);
 }
@@ -79,7 +79,9 @@ export function removeCode(dir: string, state: CodeState, code: string): void {
   rmSync(codeFile(dir, state, code), { force: true });
 }
 
-/** Moves an intact file to the other folder, unless another process is faster. Throws the system's error. */
+/**
+ * Moves an intact packed file between installed and received, unless another process has. Throws the system's error.
+ */
 export function moveCode(dir: string, to: CodeState, code: string): void {
   const from = to === "installed" ? "received" : "installed";
   if (!readCode(dir, from, code).ok) return;
@@ -92,13 +94,13 @@ export function moveCode(dir: string, to: CodeState, code: string): void {
   }
 }
 
-/** Hashes in a list; undefined until the node has written it. */
+/** Reads a list of code hashes; undefined until the node has written it. */
 export function listedIn(dir: string, list: keyof typeof LISTS): string[] | undefined {
   const file = join(dir, LISTS[list]);
   return existsSync(file) ? (readLossyText(file).match(/[0-9a-f]{64}/g) ?? []) : undefined;
 }
 
-/** Throws the system's error. */
+/** Replaces a list of code hashes. Throws the system's error. */
 export function writeList(dir: string, list: keyof typeof LISTS, codes: readonly string[]): void {
   makeDirectory(join(dir, CODE_FOLDER));
   writeWhole(join(dir, LISTS[list]), codes.map((code) => `${code}\n`).join(""));

@@ -23,12 +23,12 @@ import {
   readCode,
 } from "./codeFiles.ts";
 
-/** Packed files, each of which may run for the blocks for which the chain names it. */
+/** A source of packed applications. Each may execute the blocks for which the chain names its hash. */
 export interface CodeSource {
-  /** Their hashes, the oldest file first. */
+  /** Lists the hashes of the packed files, the oldest file first. */
   codes(): readonly string[];
   read(code: string): Result<Packed, string>;
-  /** The first line of a file, if that is cheaper than {@link read}. No hash vouches for it. */
+  /** Reads only a packed file's header, without verifying its hash. */
   readHead?(code: string): PackedHead | undefined;
   /** Whether a file may run in the place of a missing earlier one. A file contains all earlier versions. */
   mayStandIn(code: string): boolean;
@@ -68,7 +68,7 @@ export function openNodeCode(dir: string, module: string | undefined): CodeSourc
   };
 }
 
-/** A packed file in a folder. Its name and its first line are taken at their word until {@link readListed} has read it. */
+/** A packed file in a folder. Its name and its first line are unverified until {@link readListed} has read it. */
 export interface ListedFile extends PackedHead {
   readonly path: string;
   readonly code: string;
@@ -88,7 +88,6 @@ export function listPacked(folders: readonly string[]): ListedFile[] {
   });
 }
 
-/** A packed file and its path. */
 export interface PackedAt {
   readonly path: string;
   readonly packed: Packed;
@@ -104,7 +103,7 @@ export function readListed(files: readonly ListedFile[], code: string | undefine
   return undefined;
 }
 
-/** A folder that is missing or cannot be listed has no names. */
+/** Lists a folder; empty if it is missing or unreadable. */
 function namesIn(folder: string): string[] {
   try {
     return readdirSync(folder);
@@ -118,7 +117,7 @@ export function codeFolderOf(file: string): string {
   return `${file}.${CODE_FOLDER}`;
 }
 
-/** The packed files that come with some files: beside them, in the node's directory that holds them, or in their own folders. */
+/** Lists the packed files in the folders of the given files, and in the code folders that belong to them. */
 export function packedBeside(files: readonly (string | undefined)[]): ListedFile[] {
   const folders = files.flatMap((file) =>
     file === undefined ? [] : [dirname(file), ...codeFoldersIn(dirname(file)), codeFolderOf(file)],
@@ -126,7 +125,7 @@ export function packedBeside(files: readonly (string | undefined)[]): ListedFile
   return listPacked([...new Set(folders.map((folder) => resolve(folder)))]);
 }
 
-/** The file with this hash among those that come with some files. */
+/** Finds a packed file by its hash in the folders that {@link packedBeside} searches. */
 export function findBeside(files: readonly (string | undefined)[], code: string): PackedAt | undefined {
   const listed = packedBeside(files);
   const named = listed.filter((each) => each.code === code);
@@ -148,7 +147,7 @@ interface OfferedFiles {
   readonly advice?: CodeSource["advice"];
 }
 
-/** Makes the source of a command that has no node's directory. */
+/** Creates the code source for a command that runs without a node's directory. */
 export function offerFiles({
   files = [],
   given,

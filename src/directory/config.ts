@@ -143,7 +143,7 @@ export function loadConfig(dir: string, sources: ConfigSources = {}): Result<Loa
   }
   const loaded = resolveConfig(text, file, sources);
   if (!loaded.ok || text.trim() !== "") return loaded;
-  // A full disk or a crash may have emptied it. Ports, token and peers of the node may have been in it.
+  // A full disk or a crash may have emptied the file, and so lost the node's ports, token and peers.
   const warning = `${file} is empty, so all settings have their defaults; restore the file if it had settings`;
   return ok({ ...loaded.value, warnings: [warning, ...loaded.value.warnings] });
 }
@@ -175,7 +175,7 @@ export function resolveConfig(text: string, file: string, sources: ConfigSources
   return ok({ config, file, settings, warnings: environment.warnings });
 }
 
-/** Leaves out the lines that the parser quotes, because they may have tokens. */
+/** Formats a TOML error without the lines that the parser quotes, because they may have tokens. */
 function describeTomlError(error: unknown): string {
   const [reason = ""] = messageOf(error).split("\n");
   return error instanceof TomlError ? `line ${error.line}, column ${error.column}: ${reason}` : reason;
@@ -230,7 +230,7 @@ function leaves(table: Readonly<Record<string, unknown>>, prefix = ""): Map<stri
     const name = `${prefix}${key}`;
     const isTable = typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Date);
     const inner = isTable && !settingOf(name) ? leaves(value as Record<string, unknown>, `${name}.`) : undefined;
-    // An empty section is right, since the template has them. Any other empty table is an unknown name.
+    // An empty section is valid, since the template has them. Any other empty table is an unknown name.
     if (inner === undefined || (inner.size === 0 && !isSection(name))) found.set(name, value);
     else for (const [innerName, innerValue] of inner) found.set(innerName, innerValue);
   }
@@ -243,7 +243,6 @@ function isSection(name: string): boolean {
   return SECTIONS.has(name);
 }
 
-/** The message for an unknown name. */
 export function unknownSetting(name: string, where: string): string {
   return `${where}: there is no setting ${JSON.stringify(name)}${didYouMean(nearestSetting(name))}`;
 }
@@ -329,7 +328,9 @@ function checked(
   return err(`${where}${path === "" ? "" : path}: ${message}`);
 }
 
-/** The value in the text of a flag or variable, a list with commas. Text of the wrong type stays, and the schema refuses it. */
+/**
+ * Parses the value of a flag or environment variable; lists use commas. Invalid text is left for the schema to refuse.
+ */
 export function fromText(setting: Setting, text: string): unknown {
   const { default: example } = setting;
   if (typeof example === "number") return /^-?\d+$/.test(text) ? Number(text) : text;
@@ -431,7 +432,7 @@ export function hasToken({ token, tokens }: Config["http"]): boolean {
   return token !== undefined || tokens.length > 0;
 }
 
-/** Why a token is needed: without one, anybody who reaches the port could write. Undefined on loopback. */
+/** Returns an error message if HTTP listens beyond loopback without a token, so that anybody could write. */
 function needsToken({ http }: Config, settings: readonly ResolvedSetting[]): string | undefined {
   if (hasToken(http) || LOOPBACK.test(http.host)) return undefined;
   const listen = settings.find(({ setting }) => setting.name === "http.listen");

@@ -29,7 +29,7 @@ export const FOLLOWERS_FILE = "followers.json";
 const LAST_FILE = "followers.last.json";
 export const ADMISSIONS_FILE = "admissions.json";
 
-/** Longest file. The largest lists of 200 producers and the longest proof are shorter. */
+/** Maximum size of a file of admissions. The largest lists of 200 producers and the longest proof are shorter. */
 const FILE_MAX_BYTES = 16 * 1024 * 1024;
 
 export function isFollowerName(name: string): boolean {
@@ -97,11 +97,11 @@ export function writeDecisions(dir: string, decisions: readonly OwnDecision[]): 
   try {
     writeWhole(join(dir, LAST_FILE), text);
   } catch {
-    // The decisions are made. Without the copy, a restore leaves them to the signed lists.
+    // The main file is written, so the decisions hold. Without the copy, a restore relies on the signed lists.
   }
 }
 
-/** Reads the frames that the node's gate has kept; none if there is no file. The gate checks their signatures. */
+/** Reads the stored admission frames; none if there is no file. The caller must verify their signatures. */
 export function readAdmissions(dir: string): Result<Uint8Array[], string> {
   const read = readJson(join(dir, ADMISSIONS_FILE), admissionsSchema);
   return read.ok ? ok((read.value?.frames ?? []).flatMap((text) => fromBase64Url(text) ?? [])) : read;
@@ -112,7 +112,7 @@ export function writeAdmissions(dir: string, frames: readonly Uint8Array[]): voi
   writeWhole(join(dir, ADMISSIONS_FILE), jsonFileText({ frames: frames.map(toBase64Url) }, FILE_MAX_BYTES));
 }
 
-/** The lists of the producers, or of former producers, as the node has last written them down. */
+/** Reads the stored follower lists of the present or the former producers. */
 export function readFollowerLists(dir: string, kind: "list" | "formerList" = "list"): Result<FollowerList[], string> {
   const read = readAdmissions(dir);
   if (!read.ok) return read;

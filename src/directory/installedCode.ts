@@ -22,7 +22,9 @@ interface Listed extends Pick<Packed, "code" | "name" | "version"> {
 export const LOADED_MAX = 8;
 
 export class InstalledCode {
-  /** Stands for all of this code. Blocks choose theirs by `withCode`; anything else goes to {@link current}. */
+  /**
+   * A facade over all installed code. Blocks choose their code by `withCode`; anything else goes to {@link current}.
+   */
   readonly application: Application;
   /** Chooses the application that checks transactions and answers queries. Default: {@link newest}. */
   current: () => Found = () => this.newest();
@@ -37,7 +39,7 @@ export class InstalledCode {
   #lastUsed: string | undefined;
   /** Hashes of all files that were ever loaded. */
   readonly #evaluated = new Set<string>();
-  /** The source's answers about received files since the folder was last read. */
+  /** Cached lookups of received files, which {@link refresh} clears. */
   readonly #received = new Map<string, Packed | undefined>();
   /** Files that a command has fetched from a node. */
   readonly #fetched = new Map<string, Packed>();
@@ -69,7 +71,7 @@ export class InstalledCode {
     return this.codes.filter((code) => this.#evaluated.has(code)).flatMap((code) => this.file(code) ?? []);
   }
 
-  /** An intact installed file. */
+  /** Finds an intact installed file by its hash. */
   file(code: string): Packed | undefined {
     if (this.#files.get(code)?.ok !== true) return undefined;
     return this.#loaded.get(code)?.file ?? this.#read(code);
@@ -100,21 +102,23 @@ export class InstalledCode {
     return this.#received.get(code) ?? this.#fetched.get(code);
   }
 
-  /** Like {@link runnable}, but asks another place for a file that is not here. */
+  /** Like {@link runnable}, but downloads isolated code that is missing. */
   async fetch(code: string, download: (code: string) => Promise<Packed | undefined>): Promise<Packed | undefined> {
     const fetched = this.mayRun(code) ? undefined : keepIsolated(await download(code));
     if (fetched !== undefined) this.#fetched.set(fetched.code, fetched);
     return this.runnable(code);
   }
 
-  /** Makes an application that leaves to this store the blocks whose files it has, and executes the others with given code. */
+  /**
+   * Returns an application that executes blocks with stored code if there is any, and otherwise with the given code.
+   */
   withFallback(given: Application): Application {
     const withCode: Application["withCode"] = (code, version) =>
       code !== undefined && this.mayRun(code) ? this.withCode(code, version) : ok(given);
     return { ...given, withCode };
   }
 
-  /** Whether this code was ever needed in vain. */
+  /** Whether a block has ever needed this code while it was unavailable. */
   wasMissed(code: string): boolean {
     return this.#missed.has(code);
   }
@@ -140,7 +144,7 @@ export class InstalledCode {
       if (each?.ok === true) listener(each.value);
   }
 
-  /** See {@link Application.withCode}. */
+  /** Loads the code that a block names, or a later version that may replace it. */
   withCode(code: string | undefined, version: number): Found {
     if (code === undefined) return this.#unnamed(version);
     const loaded = this.#loaded.get(code);
@@ -156,7 +160,7 @@ export class InstalledCode {
     return err(`the chain names the application code ${code}, and ${why}. ${this.#source.advice(code)}`);
   }
 
-  /** The application of the highest version, among the files that may stand in for others. */
+  /** Loads the highest application version among the files that may replace earlier ones. */
   newest(): Found {
     const file = this.#readFirst(this.#standIns().reverse());
     return file === undefined ? this.#unnamed(1) : this.#load(file);
@@ -170,7 +174,7 @@ export class InstalledCode {
     return file === undefined ? this.#module : this.#load(file);
   }
 
-  /** The files that may stand in for others, the lowest version first. */
+  /** Lists the files that may run in place of a missing earlier one, the lowest version first. */
   #standIns(): Listed[] {
     return this.#packed()
       .filter(({ code }) => this.#source.mayStandIn(code))
@@ -202,7 +206,7 @@ export class InstalledCode {
 
   #load(file: Packed): Found {
     const loaded = this.#loaded.get(file.code) ?? { file, found: this.#evaluate(file) };
-    // Each step asks several times, and moving an entry to the end of a map allocates.
+    // This runs several times per step, so the LRU order, whose update allocates, changes only for other code.
     if (this.#lastUsed !== file.code) this.#loaded.delete(file.code);
     this.#loaded.set(file.code, loaded);
     this.#lastUsed = file.code;
@@ -222,7 +226,7 @@ export class InstalledCode {
     return found;
   }
 
-  /** Tells a submitter of an installed later version. The file is not evaluated for that, since no block needs it yet. */
+  /** Adds a hint to an UNKNOWN_ error if a later version is installed. That version is not evaluated. */
   #withHint(answer: Answer, { version }: Application): Answer {
     if (answer.ok || !answer.error.code.startsWith("UNKNOWN_")) return answer;
     const newest = Math.max(...this.#packed().map((each) => each.version));
@@ -282,7 +286,7 @@ function keepIsolated(file: Packed | undefined): Packed | undefined {
   return file?.isIsolated === true ? file : undefined;
 }
 
-/** The application that stands for all of this code, if its newest file can be loaded. */
+/** Returns the facade over all installed code, or an error if the newest file cannot be loaded. */
 export function facadeOf(installed: InstalledCode): Found {
   const newest = installed.newest();
   return newest.ok ? ok(installed.application) : newest;

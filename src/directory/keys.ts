@@ -34,7 +34,7 @@ export interface KeyError {
 const SEED_BYTES = 32;
 export const KEY_FILE_MAX_BYTES = 16 * 1024;
 const OTHERS = 0o077;
-/** All rights of others, except that the group reads. */
+/** The permission bits of group and others, except the group's read bit. */
 const OTHERS_THAN_READING_GROUP = 0o037;
 
 /** Makes a new Ed25519 key for a node, in memory. */
@@ -42,7 +42,7 @@ export function generateNodeKey(): NodeKey {
   return nodeKeyOf(generateKeyPairSync("ed25519").privateKey);
 }
 
-/** Makes the key that replaces another one. It is encrypted like that one. */
+/** Generates a replacement for a node key, with the same passphrase. */
 export function successorOf({ passphrase }: NodeKey): NodeKey {
   return { ...generateNodeKey(), ...(passphrase && { passphrase }) };
 }
@@ -53,7 +53,7 @@ export function nodeKeyFromSeed(seed: Uint8Array): NodeKey {
   return nodeKeyOf(createPrivateKey({ key: pkcs8Of(seed), format: "der", type: "pkcs8" }));
 }
 
-/** A key as PKCS #8 in PEM. */
+/** Encodes a key as PKCS #8 in PEM, encrypted if it has a passphrase. */
 export function nodeKeyPem(key: NodeKey): string {
   const der = pkcs8Of(key.seed);
   if (key.passphrase !== undefined) return encryptedPem(der, key.publicKey, key.passphrase);
@@ -112,7 +112,7 @@ const DECRYPTED_KEYS_MAX = 16;
 
 function decrypted(file: string, text: string, passphraseOf: PassphraseSource): Result<NodeKey, KeyError> {
   const known = decryptedKeys.get(text);
-  // A source that a caller has chosen is always put to the test.
+  // A passphrase that the caller supplies is always verified, even for a cached key.
   if (known !== undefined && passphraseOf === passphraseOfUser) return ok(known);
   const locked = (why: string) => err({ code: "KEY_LOCKED", file, message: `${file} is encrypted: ${why}` } as const);
   const passphrase = passphraseOf(file);

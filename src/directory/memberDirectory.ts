@@ -21,7 +21,7 @@ export function memberFileName(member: GenesisProducer): string {
   return `${member.name.replaceAll(/[^\p{L}\w-]/gu, "-").replace(/^-/, "_")}.member.json`;
 }
 
-/** @returns the path of the member file */
+/** Creates a member's directory, with its key and settings. @returns the path of the member file */
 export function createMemberDirectory(
   dir: string,
   member: Member,
@@ -41,13 +41,13 @@ export function createMemberDirectory(
 }
 
 export interface UnusedKey {
-  /** The entry that the member has handed out. */
+  /** The content of the member file that was given to the others. */
   readonly member: Member;
-  /** False for a copy of the directory. */
+  /** Whether the key file is the one that `cairn member` wrote, and not a copy. */
   readonly isOriginal: boolean;
 }
 
-/** Reads what `cairn member` has noted about a key; undefined if nothing shows that the key is unused. */
+/** Reads the marker that `cairn member` has written; undefined if nothing proves that the key is unused. */
 export function readUnusedKey(dir: string, { publicKey }: NodeKey): UnusedKey | undefined {
   try {
     const { member, keyFile } = unusedKeySchema.parse(readJsonValue(join(dir, UNUSED_KEY_FILE)));
@@ -57,7 +57,7 @@ export function readUnusedKey(dir: string, { publicKey }: NodeKey): UnusedKey | 
   }
 }
 
-/** Lets `rewrite` replace a key file. If it was the original that `cairn member` has made, the new file counts as that. */
+/** Runs `rewrite`, which replaces a key file, and transfers a valid marker of an unused key to the new file. */
 export function keepingUnusedKey(keyFile: string, key: NodeKey, rewrite: () => void): void {
   const dir = dirname(keyFile);
   const unused = readUnusedKey(dir, key);

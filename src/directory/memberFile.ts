@@ -36,7 +36,7 @@ export function readMemberFile(file: string): Result<GenesisProducer, string> {
   return member.ok ? ok(producerOf(member.value)) : member;
 }
 
-/** Reads all of a member file. */
+/** Reads a member file, including its organisation. */
 export function readMember(file: string): Result<Member, string> {
   let value: unknown;
   try {

@@ -1,6 +1,6 @@
 /** Finds the name that somebody probably meant. */
 
-/** The candidate with the fewest edits to `name`, if they are few for its length. */
+/** Finds the candidate with the smallest edit distance; undefined if none is close. */
 export function nearestName(name: string, candidates: readonly string[]): string | undefined {
   let best: string | undefined;
   let fewest = Math.max(2, Math.floor(name.length / 3)) + 1;

@@ -13,24 +13,24 @@ import {
 
 export interface ChainPlan {
   readonly name: string;
-  /** Milliseconds since the epoch. */
+  /** Time of the genesis, in ms since the epoch. */
   readonly time: number;
   readonly engine: EngineName;
   readonly producers: readonly GenesisProducer[];
-  /** Default: the built-in application. */
+  /** The chain's application. Default: the built-in one. */
   readonly application?: ChosenApplication | undefined;
-  /** Default: the initial state that comes with the application. */
+  /** Replaces the initial state that comes with the application. */
   readonly initialState?: unknown;
   /** The content of `genesis.state`, in place of an initial state. */
   readonly stateFile?: StateFile | undefined;
   /** Limits that differ from the defaults. They are checked here. */
   readonly limits?: Readonly<Record<string, unknown>> | undefined;
-  /** Default: the first version, so that older releases can take part. */
+  /** Version of the chain's rules. Default: the first version, so that older releases can take part. */
   readonly rules?: number | undefined;
   readonly isPrivate?: boolean;
 }
 
-/** The genesis names all limits, so that other defaults of a later release do not change the chain. */
+/** Creates a genesis that names all limits, so that other defaults of a later release do not change the chain. */
 export function newGenesis(plan: ChainPlan): Result<GenesisFile, GenesisError> {
   const { name, time, engine, producers, stateFile, rules } = plan;
   const needed = plan.application?.packed?.loadsDeeply ? DEEP_LOADING_RULES : ISOLATION_RULES;

@@ -53,7 +53,7 @@ export class OperatorList {
     this.#ids = ids;
   }
 
-  /** Throws StorageError for a damaged file, since no decision may be forgotten by mistake. */
+  /** Loads a list. Throws StorageError for a damaged file, since no decision may be forgotten by mistake. */
   static open(kind: ListKind, dir: string): OperatorList {
     const file = join(dir, kind.file);
     const list = z.array(z.string().regex(/^[0-9a-f]{64}$/)).max(kind.max);
@@ -77,11 +77,11 @@ export class OperatorList {
     return this.#ids.size >= this.#kind.max;
   }
 
-  /** Adds an entry, which is on disk when this returns. Throws NotKeptError if nothing has changed. */
+  /** Adds an entry durably. Throws NotKeptError if the write fails. */
   add(id: string): void {
     this.#write(new Set([...this.#ids, id]));
   }
-  /** Removes an entry in the same way. */
+  /** Removes an entry durably. Throws NotKeptError if the write fails. */
   remove(id: string): void {
     this.#write(new Set([...this.#ids].filter((each) => each !== id)));
   }

@@ -23,7 +23,10 @@ export interface StoredOtherKey {
   readonly key: NodeKey;
 }
 
-/** Reads the second key; undefined if there is none. The error says why a file that exists cannot be used. */
+/**
+ * Reads the next or previous key of a rotation; undefined if there is none. The error says why a file that exists
+ * cannot be used.
+ */
 export function readOtherKey(dir: string, own: NodeKey): Result<StoredOtherKey | undefined, string> {
   for (const role of ["next", "former"] as const) {
     const file = join(dir, OTHER_KEY_FILES[role]);
@@ -41,7 +44,7 @@ export function makeNextKey(dir: string, own: NodeKey): Result<NodeKey, string> 
   const [present, file] = [join(dir, NODE_FILES.key), join(dir, OTHER_KEY_FILES.next)];
   const unfinished = `${file}.${process.pid}.new`;
   try {
-    // The switch needs a link to the present key, which fails for a key that is mounted from elsewhere.
+    // Switching keys needs a hard link to the present key, which fails for a key that is mounted from elsewhere.
     linkSync(present, unfinished);
     rmSync(unfinished);
   } catch (error) {
@@ -78,7 +81,10 @@ export function formerKeyFile(dir: string, { publicKey }: NodeKey): string {
   return join(dir, `former-${publicKey.slice(0, 12)}.key`);
 }
 
-/** Puts the second key away. Throws the system's error. @returns its new file */
+/**
+ * Renames the next or previous key of a rotation to `former-....key`. Throws the system's error.
+ * @returns its new file
+ */
 export function retireKey(dir: string, { role, key }: StoredOtherKey): string {
   const file = formerKeyFile(dir, key);
   renameSync(join(dir, OTHER_KEY_FILES[role]), file);

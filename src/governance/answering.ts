@@ -1,10 +1,10 @@
 /** Asks several nodes at once. */
 import { type CairnClient, ClientError } from "../client/index.ts";
 
-/** Time for one answer. A silent node must not hold up the checks. */
+/** Timeout of each request, so that an unresponsive node does not delay the checks. */
 const ANSWER_MS = 3_000;
 
-/** The answers of the nodes. A node that does not answer is left out. */
+/** Sends a request to all nodes in parallel, and returns the successful responses. */
 export async function answersOf<T>(
   clients: readonly CairnClient[],
   ask: (client: CairnClient, options: { readonly timeoutMs: number }) => Promise<T>,

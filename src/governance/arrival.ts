@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 const ARRIVES_WITHIN_MS = 5_000;
 const LOOK_EVERY_MS = 100;
 
-/** Looks for a file until a node has had the time to fetch it. Undefined if the file has not arrived by then. */
+/** Polls for a packed file while a node fetches it; undefined after the timeout. */
 export async function onceArrived<T>(look: () => T | undefined | Promise<T | undefined>): Promise<T | undefined> {
   for (const until = Date.now() + ARRIVES_WITHIN_MS; ; await sleep(LOOK_EVERY_MS)) {
     const found = await look();

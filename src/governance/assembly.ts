@@ -10,7 +10,7 @@ import type { Asked } from "./checks.ts";
 import { merged, type ProposalFile, readProposal } from "./proposalFile.ts";
 import { entriesOf } from "./published.ts";
 
-/** The node that is asked, with its proposals; they are undefined if it runs an earlier release. */
+/** The queried node with its proposals; they are undefined if it runs an earlier release. */
 export interface Known extends Asked {
   readonly listed: Proposals | undefined;
   /** The node's time, ms since the epoch. */
@@ -21,7 +21,7 @@ export interface NamedFile extends ProposalFile {
   readonly name: string;
 }
 
-/** The proposal of a draft, or else of the files, with the approvals of the files. Throws a Failure. */
+/** Merges a draft and proposal files into one proposal with all their approvals. Throws a Failure. */
 export function proposalOf(
   files: readonly NamedFile[],
   known: Known,
@@ -55,7 +55,7 @@ export function proposalOf(
   );
 }
 
-/** The proposal of a file or of the network that differs from a draft only in its expiry, so that approvals add up. */
+/** Replaces a draft with an existing proposal that differs only in its expiry, so that approvals add up. */
 function joined(
   draft: ProducerProposal,
   files: readonly ProposalFile[],

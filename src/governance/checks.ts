@@ -23,7 +23,7 @@ import {
 } from "./readiness.ts";
 import { type NamedClient, trialConcerns } from "./trials.ts";
 
-/** The node that is asked, and its answers. */
+/** A node's client, with the status and the producers that the node has reported. */
 export interface Asked {
   readonly client: CairnClient;
   readonly status: NodeStatus;
@@ -33,14 +33,14 @@ export interface Asked {
 export interface CheckOptions {
   /** Nodes that are asked about themselves and their neighbours. */
   readonly nodes: readonly NamedClient[];
-  /** Nodes that try an upgrade. */
+  /** Nodes that run a trial of a proposed upgrade. */
   readonly triers: readonly NamedClient[];
   readonly signers: readonly Signer[];
   /** An engine to check the set under, if the proposal brings none. */
   readonly engine?: EngineName | undefined;
   /** The proxy through which this machine dials nodes. */
   readonly proxy?: ProxyOptions | undefined;
-  /** The operator insists, so the new producers are not looked for. */
+  /** Skips the checks that new producers are reachable and can vote. */
   readonly force?: boolean | undefined;
 }
 
@@ -83,7 +83,7 @@ export async function* concernsOf(
       options.proxy !== undefined || now.producers.some(({ key, address }) => key === node.key && address === "");
     const mayBeUnseen = isShielded && rules >= NEWCOMER_RULES && proposal.force !== true;
     if (absent.length > 0) yield { code: mayBeUnseen ? "PRODUCERS_UNSEEN" : "PRODUCERS_ABSENT", faults: absent };
-    // Chains with earlier rules would depend on such a producer at once.
+    // Under earlier rules, a producer that cannot vote would count towards the quorum at once.
     const unfit = unfitProducers(running, await problemsOf(client, statuses));
     if (unfit.length > 0) yield { code: "PRODUCERS_UNFIT", faults: unfit };
   }

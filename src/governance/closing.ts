@@ -5,7 +5,7 @@ import type { CairnClient } from "../client/index.ts";
 import { answersOf } from "./answering.ts";
 import type { Concern, CutOff } from "./concern.ts";
 
-/** Checks that the rules of the chain know private chains. */
+/** Checks that the chain's rules support private chains. */
 export async function* closingConcerns(
   { versions }: Producers,
   clients: readonly CairnClient[],

@@ -16,7 +16,7 @@ import { onceArrived } from "./arrival.ts";
 /** A producer that is about to sign a proposal, and so consents to its code. */
 export interface Signer {
   readonly dir: string;
-  /** Key of the node in that directory, if it has one. */
+  /** Public key of the signer's node; undefined if the directory has no node key. */
   readonly key: string | undefined;
 }
 
@@ -62,7 +62,7 @@ export async function* codeConcerns(
   if (have + coming < needed) yield { code: "CODE_LACKS_QUORUM", needed, have };
 }
 
-/** A node's word about a file; undefined if it lacks the file, or does not answer. */
+/** Asks a node about a packed file; undefined if it lacks the file, or does not answer. */
 async function heldAt(
   client: CairnClient,
   hash: string,

@@ -12,7 +12,9 @@ import { printable } from "../system/shownText.ts";
 export const NAME_KINDS = ["operations", "queries", "collections"] as const;
 type NameKind = (typeof NAME_KINDS)[number];
 
-/** The names come from the code, so they are untrusted text. They are absent if either code does not describe itself here. */
+/**
+ * The names that proposed code adds, removes or changes. They are untrusted, and absent if a description is missing.
+ */
 export type CodeChange = {
   readonly isolated: boolean;
   /** Isolated code may replace the producers without their approval. */
@@ -56,7 +58,7 @@ export function codeChangeOf(dir: string, proposed: Packed, difference: Producer
 }
 
 /**
- * A migration fills only the indexes and histories that a later version adds. So the version in force has to keep its own.
+ * Refuses code that adds indexes or changes histories of the version in force, which no migration would fill.
  * @param after that version as the proposed code has it
  */
 function requireFilled(before: ApplicationDescription, after: ApplicationDescription, version: number): void {
@@ -74,7 +76,7 @@ function requireFilled(before: ApplicationDescription, after: ApplicationDescrip
   throw new Failure("refused", `${lacking}. ${remedy}. Add indexes and counted() with nextVersion`);
 }
 
-/** Only code that the directory's node may run is evaluated. */
+/** Describes the code in force; undefined unless the directory's node may run it. */
 function describedBefore(
   dir: string,
   proposed: Packed,

@@ -30,9 +30,9 @@ export type Concern =
   | { readonly code: "TRIED"; readonly trials: readonly Tried[] }
   | { readonly code: "NO_QUORUM"; readonly faults: readonly string[] }
   | { readonly code: "PRODUCERS_ABSENT"; readonly faults: readonly string[] }
-  /** They are not found, from a site that cannot reach every node. */
+  /** New producers were not found, but the check ran at a site that cannot reach every node. */
   | { readonly code: "PRODUCERS_UNSEEN"; readonly faults: readonly string[] }
-  /** They run, and do not answer at their addresses. */
+  /** New producers are running, but do not answer at their proposed addresses. */
   | { readonly code: "PRODUCERS_HIDDEN"; readonly producers: readonly ProducerEntry[] }
   | { readonly code: "PRODUCERS_UNFIT"; readonly faults: readonly string[] }
   /** `outdated` are the nodes that lack the rules of private chains. */
@@ -79,7 +79,7 @@ export interface LackingVersion {
   readonly names: readonly string[];
 }
 
-/** A node that was asked for a trial. `untried` says why there was none. */
+/** The result of an upgrade trial at one node. `untried` says why no trial ran. */
 export interface Tried {
   readonly node: string;
   readonly trial?: UpgradeTrial;

@@ -14,7 +14,7 @@ import { type CodeChange, codeChangeOf } from "./codeChange.ts";
 import { proposalsAt } from "./published.ts";
 import { genesisIn } from "./signer.ts";
 
-/** Throws a Failure. */
+/** Reads the packed file of `--application`. Throws a Failure. */
 export function readPackedFile(file: string): Packed {
   if (isPackedFile(file)) return orFail(readPacked(file), "invalid");
   throw new Failure("invalid", `--application ${file} is not a packed application; cairn pack makes such a file`);
@@ -29,12 +29,12 @@ export interface NewConsent {
 export interface ConsentSteps<T> {
   /** A packed file with the proposed code. Default: the file that a node has received. */
   readonly application?: string | undefined;
-  /** Absent if nothing here knows the code in force. */
+  /** The proposal's effect on the chain; absent if the code in force is unknown. */
   readonly difference?: ProducerDifference | undefined;
   readonly check: () => Promise<T>;
-  /** Gets the names in the code: those of isolated code before the confirmation, and those of trusted code after it. */
+  /** Shows the changes of the code: before the confirmation for isolated code, and after it for trusted code. */
   readonly show: (change: CodeChange) => void;
-  /** Rejects if the operator declines. */
+  /** Asks the operator for confirmation, and rejects on a refusal. */
   readonly confirm: (consent: NewConsent | undefined) => Promise<void>;
 }
 
@@ -76,7 +76,7 @@ export async function withConsent<T extends object>(
   }
 }
 
-/** Makes an installed file a received one. */
+/** Moves an installed file back to `code/received`, unless the genesis names it. */
 function takeConsentBack(dir: string, code: string): void {
   if (genesisIn(dir).terms.code !== code) moveCode(dir, "received", code);
 }

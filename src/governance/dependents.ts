@@ -19,7 +19,7 @@ export interface LosingFollower {
   readonly name: string;
   /** Name or key of the leaving producer that admits it; absent if the proposal bars the follower. */
   readonly producer?: string;
-  /** True if that producer stays under a new key, which can admit the follower again. */
+  /** True if the admitting producer stays under a new key, which can admit the follower again. */
   readonly hasNewKey: boolean;
 }
 
@@ -33,7 +33,7 @@ export interface Dependents {
 
 export interface Sources {
   readonly client: CairnClient | undefined;
-  /** A node's directory. It knows the followers if no node tells them. */
+  /** A node's directory, from which the followers are read if no node answers. */
   readonly dir: string | undefined;
 }
 
@@ -83,7 +83,7 @@ async function admissionsAt({ client, dir }: Sources): Promise<readonly Admissio
   return lists.ok ? admissionsIn(lists.value) : undefined;
 }
 
-/** Every proposal names the set that it replaces, so the first one that takes effect voids the others. */
+/** Fetches the other open proposals, which become void when this one replaces the producer set. */
 async function otherProposals(proposal: ProducerProposal, client: CairnClient): Promise<Dependents["proposals"]> {
   const own = encodedProposal(proposal);
   return ((await proposalsAt(client))?.proposals ?? [])
@@ -106,7 +106,7 @@ const pageSchema = z.union([
   requestsSchema.transform((requests) => ({ requests, next: requests[PAGE - 1]?.request })),
 ]);
 
-/** An application without accounts lacks the query, or answers something else, and has no such requests. */
+/** Fetches the waiting approval requests. An application without accounts has none. */
 async function pendingRequests(client: CairnClient): Promise<{ list: Dependents["requests"]; isAll: boolean }> {
   const list: Dependents["requests"][number][] = [];
   let after: string | undefined;

@@ -19,7 +19,7 @@ import { type ClauseChanges, proposedClauses } from "./proposedClauses.ts";
 import { proposedSet, type SetChanges } from "./proposedSet.ts";
 
 export interface Wanted extends SetChanges, ClauseChanges {
-  /** A packed file. */
+  /** Path of the packed application to propose. */
   readonly application?: string;
   readonly upgrade?: boolean;
   readonly engine?: EngineName;
@@ -27,10 +27,10 @@ export interface Wanted extends SetChanges, ClauseChanges {
   readonly force?: boolean;
 }
 
-/** Fields of a proposal besides its set that change something. */
+/** The fields by which a proposal changes something other than the producers. */
 type Decisions = Pick<ProducerProposal, "rulesVersion" | "applicationVersion" | "engine" | "private" | "code">;
 
-/** Whether any change is wanted. Otherwise only files can name one. */
+/** Whether the flags request any change. If not, the change must come from a proposal file. */
 export function namesChange(wanted: Wanted): boolean {
   return wanted.upgrade === true || wanted.cancelWaiting === true || namesMoreThanUpgrade(wanted);
 }
@@ -45,7 +45,7 @@ function namesMoreThanUpgrade(wanted: Wanted): boolean {
 }
 
 /**
- * The proposal for a wanted change. Throws a Failure.
+ * Drafts the proposal for the requested changes. Throws a Failure.
  * @param expiresAt ms since the epoch, by the node's clock
  * @param first limits of the genesis, if it is at hand
  */
@@ -83,7 +83,7 @@ export function draftOf(
   };
 }
 
-/** The field `private` of a proposal, if another value is wanted than the chain has. */
+/** Returns the field `private` of a proposal, if the requested value differs from the chain's. */
 function accessOf({ terms = {} }: Producers, wanted: Wanted): Pick<Decisions, "private"> {
   const isPrivate = wanted.private ?? (wanted.open === true ? false : undefined);
   return isPrivate === undefined || isPrivate === termsOf(terms).private ? {} : { private: isPrivate };

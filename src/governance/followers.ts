@@ -44,7 +44,7 @@ import { whyNotWritten } from "../system/systemError.ts";
 const SIGNED_WITHIN_MS = 15_000;
 const LOOK_EVERY_MS = 50;
 
-/** The files about admitted nodes in a node's directory. */
+/** The producers and follower admissions, as read from a node's directory. */
 export interface Known {
   readonly dir: string;
   readonly self: string;
@@ -69,7 +69,7 @@ export interface Follower {
   readonly producer: { readonly key: string; readonly name: string };
   /** Time of the admission, ms since the epoch. */
   readonly since: number;
-  /** True if the producers have barred it, so that the admission has no effect. */
+  /** True if the producers have barred the follower, so that the admission has no effect. */
   readonly barred?: true;
 }
 
@@ -147,7 +147,7 @@ export async function revokeFollower(dir: string, text: string, node = text): Pr
   throw new Failure("refused", `${node} ${why}`);
 }
 
-/** Writes a decision down, and waits until a running producer has signed it. */
+/** Stores an admission or a revocation, and waits until a running producer has signed it. */
 async function decide(known: Known, content: Omit<Decision, "at">): Promise<AccessChange> {
   const { key, name, admitted } = content;
   const decision: OwnDecision = { ...content, at: nextTime(known, [key]), height: known.height };
@@ -160,7 +160,7 @@ async function decide(known: Known, content: Omit<Decision, "at">): Promise<Acce
   return { key, name, admitted, inForce, alsoAdmittedBy, private: known.isPrivate, isProducer: isMember };
 }
 
-/** A time that is later than the decisions about these keys, although a clock may have been set back since. */
+/** Returns a timestamp after all earlier decisions about these keys, even if the clock was set back. */
 export function nextTime(known: Known, keys: readonly string[]): number {
   const now = Date.now();
   // A decision that is older than all the others would find no room in a full list.
@@ -168,14 +168,14 @@ export function nextTime(known: Known, keys: readonly string[]): number {
   return Math.min(Number.MAX_SAFE_INTEGER, Math.max(now, ...before.map(({ at }) => at + 1)));
 }
 
-/** Writes decisions down, and waits until a running producer has signed them. Rejects with a Failure. */
+/** Stores admissions and revocations, and waits until a running producer has signed them. Rejects with a Failure. */
 export async function record(
   known: Known,
   decisions: readonly OwnDecision[],
 ): Promise<{ readonly current: Known; readonly inForce: boolean }> {
   const { dir, inFile } = known;
   const own = ownDecisions(known);
-  // The oldest decision leaves a full list, and that must not be an admission.
+  // A full list evicts its oldest decision, so admissions get a new timestamp.
   const isStillAdmitted = (each: Decision): boolean =>
     each.admitted &&
     decisions.every(({ key }) => key !== each.key) &&
@@ -184,7 +184,7 @@ export async function record(
   const isFull = own.length + decisions.length > DECISIONS_MAX;
   const made = isFull ? decisions.map((each) => ({ ...each, at: Math.max(at, each.at) })) : decisions;
   const renewed = isFull ? inFile.filter(isStillAdmitted).map((each) => ({ ...each, at })) : [];
-  // The file catches up with the revocations that this key has signed.
+  // Revocations that this key has signed are copied into `followers.json` if it lacks them.
   const revoked = own.filter(
     ({ key, admitted }) => !admitted && inFile.some((each) => each.key === key && each.admitted),
   );

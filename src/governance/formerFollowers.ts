@@ -49,7 +49,9 @@ export function unlistedFollowers(dir: string): Decision[] {
   return toKeep(known, []).filter(({ key }) => !known.inFile.some((each) => each.key === key && each.admitted));
 }
 
-/** The directory's own key counts, too, since `followers.json` may have lost what it has signed. */
+/**
+ * Selects the admissions to keep. It includes those that the own key has signed, which `followers.json` may have lost.
+ */
 function toKeep(known: Known, former: readonly Decision[]): Decision[] {
   const admitted = mergeDecisions(
     ownDecisions(known),
@@ -63,7 +65,7 @@ function toKeep(known: Known, former: readonly Decision[]): Decision[] {
   );
 }
 
-/** A follower that the operator has admitted again under the present key stays. */
+/** Selects the former key's admissions to revoke, except followers that the present key has admitted again. */
 function toDrop(known: Known, former: readonly Decision[]): Decision[] {
   const own = ownDecisions(known);
   return former.filter(
@@ -78,7 +80,7 @@ function broughtAlong({ self, history, inFile }: Known): Decision[] {
   return inFile.filter(({ height = 0 }) => height + 1 < joined);
 }
 
-/** The next key of a rotation admits the present one, which must not outlast the rotation. */
+/** Whether a key is this node's, a producer's, or a rotated one, whose admission must end with its rotation. */
 function needsNoAdmission({ self, producers, lists, formerLists }: Known, key: string): boolean {
   const isSigned = ({ key: about, at }: Decision): boolean => about === key && at === ROTATED_KEY_AT;
   return (
@@ -110,7 +112,7 @@ function namedKey(known: Known, text: string): string {
   throw new Failure("invalid", `${printable(text)} ${why}${choices(known)}`);
 }
 
-/** Lines with the keys that have followers. */
+/** Formats one line for each present or former producer that has followers. */
 function choices({ producers, lists, formerLists }: Known): string {
   return [...formerLists, ...lists]
     .map(({ producer, decisions }) => {

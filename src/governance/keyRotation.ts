@@ -97,10 +97,7 @@ function lockUnlessRunning(dir: string): Lock | undefined {
   }
 }
 
-/**
- * The entry of the producer with this key; undefined: it is none. Throws a Failure if the others could not commit the
- * change, since they are too few without it.
- */
+/** Finds the producer with a key; undefined for a follower. Throws a Failure if the others are no quorum without it. */
 function producerOf(
   dir: string,
   key: string,

@@ -30,7 +30,7 @@ import { existsSync, statSync } from "node:fs";
 
 const PROPOSAL_FORMAT = "cairn-producer-proposal-1";
 
-/** Longest proposal. One of 200 producers with all approvals is far shorter. */
+/** Maximum size of a proposal file. A proposal of 200 producers with all approvals is far shorter. */
 export const PROPOSAL_MAX_BYTES = 256 * 1024;
 
 export interface ProposalFile {
@@ -137,7 +137,7 @@ export function parseProposal(text: string): Result<ProposalFile, string> {
   return ok({ chainId, proposal, approvals: [...byProducer.values()] });
 }
 
-/** Adds the approval of a key. */
+/** Signs a proposal, and adds that approval. */
 export function approved(file: ProposalFile, key: Signer): ProposalFile {
   const signature = Uint8Array.from(key.sign(approvalDigest(file.chainId, file.proposal)));
   const others = file.approvals.filter(({ producer }) => producer !== key.publicKey);
@@ -157,7 +157,7 @@ export function payloadOf({ proposal, approvals }: ProposalFile): Uint8Array {
   return encodeProducerChange({ proposal, approvals });
 }
 
-/** Throws a Failure. */
+/** Reads a proposal file, and verifies its approvals. Throws a Failure. */
 export function readProposal(file: string): ProposalFile {
   let text: string;
   try {

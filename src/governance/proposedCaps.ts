@@ -1,4 +1,4 @@
-/** The caps that result from wanted changes. */
+/** Computes the members' caps for a proposal from `--cap-rate` and `--cap-bytes`. */
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 import { type Cap, CAP_MAX, readCaps } from "../../chain/producers/caps.ts";
 import { CAP_RULES } from "../../chain/versions.ts";
@@ -7,7 +7,7 @@ import { Failure } from "../system/failure.ts";
 import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
 
 export interface CapChanges {
-  /** `PRODUCER=AMOUNT` or `PRODUCER=none`. */
+  /** Caps to set, each as `PRODUCER=AMOUNT` or `PRODUCER=none`. */
   readonly capRate?: readonly string[];
   readonly capBytes?: readonly string[];
   readonly private?: boolean;
@@ -45,7 +45,7 @@ export function proposeCaps(now: Producers, set: readonly ProposedEntry[], chang
       const former = { stepsPerSecond: null, bytesPerDay: null, ...caps.get(key) };
       if (former[limit] === amount)
         throw new Failure("refused", `${flag} ${text}: the producer has this value already`);
-      // Waiting calls name their account, so a changed cap keeps it, and a new one gets one that nobody has had.
+      // Scheduled calls refer to a cap's account, so a changed cap keeps its account, and a new cap gets an unused one.
       const account = former.account ?? now.changes * PRODUCERS_MAX + set.findIndex((each) => each.key === key);
       caps.set(key, { ...former, account, [limit]: amount });
     }

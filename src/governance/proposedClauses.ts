@@ -21,17 +21,17 @@ import { type CapChanges, proposeCaps } from "./proposedCaps.ts";
 import { assignmentIn, memberOf, type ProposedEntry } from "./proposedSet.ts";
 
 export interface ClauseChanges extends CapChanges {
-  /** `NAME=VALUE`. */
+  /** Chain limits to change, each as `NAME=VALUE`. */
   readonly limit?: readonly string[];
-  /** `PRODUCER=KEY` with a public key or a key file, or `PRODUCER=none`. */
+  /** Governance keys to set, each as `PRODUCER=KEY` with a public key or a key file, or as `PRODUCER=none`. */
   readonly governanceKey?: readonly string[];
-  /** Node keys. */
+  /** Public keys of the nodes to bar, and to allow again. */
   readonly bar?: readonly string[];
   readonly unbar?: readonly string[];
 }
 
 /**
- * The field `clauses` of a proposal, unless they stay. Throws a Failure.
+ * Returns the field `clauses` of a proposal; empty if they do not change. Throws a Failure.
  * @param set the producers that the proposal brings
  * @param first limits of the genesis, to which a limit can always return
  */

@@ -11,22 +11,22 @@ import { asHex } from "../system/shownText.ts";
 import { isKeyText, isPublicKey, NOT_PUBLIC } from "../directory/signing/publicKey.ts";
 
 export interface SetChanges {
-  /** A member file, `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. */
+  /** Producers to add, each as a member file, `KEY`, `KEY,NAME` or `KEY,NAME,ADDRESS`. */
   readonly add?: readonly string[];
-  /** A name, a key, or the first digits of one. */
+  /** Producers to remove, each as a name, a key or a key prefix. */
   readonly remove?: readonly string[];
-  /** `OLD=NEW`: as in `remove`, and as in `add`. */
+  /** Producers to replace, each as `OLD=NEW`, with OLD as in `remove` and NEW as in `add`. */
   readonly replace?: readonly string[];
-  /** `PRODUCER=NAME`. */
+  /** New names, each as `PRODUCER=NAME`. */
   readonly rename?: readonly string[];
-  /** `PRODUCER=ADDRESS`. */
+  /** New addresses, each as `PRODUCER=ADDRESS`. */
   readonly move?: readonly string[];
 }
 
 export interface ProposedEntry extends ProducerEntry {
-  /** The governance key that its member file names. */
+  /** The governance key that the producer's member file names. */
   readonly governanceKey?: string | undefined;
-  /** The producer whose place it takes. */
+  /** The producer that this entry replaces. */
   readonly replaces?: ProducerEntry;
 }
 
@@ -37,7 +37,7 @@ export function assignmentIn(text: string, flag: string, form: string): [name: s
   return [text.slice(0, at), text.slice(at + 1)];
 }
 
-/** The set that these changes make of the present one. Throws a Failure. */
+/** Applies the requested changes to the current producer set. Throws a Failure. */
 export function proposedSet(current: readonly ProducerEntry[], changes: SetChanges): ProposedEntry[] {
   let set: ProposedEntry[] = [...current];
   const edits = [
@@ -106,7 +106,7 @@ function checkedEntry(entry: ProposedEntry, text: string, flag: string): Propose
   return entry;
 }
 
-/** The producer with this name or key, or with a key that begins so. Throws a Failure. */
+/** Finds a producer by its name, key or key prefix. Throws a Failure unless exactly one matches. */
 export function memberOf(set: readonly ProducerEntry[], text: string, flag: string): ProducerEntry {
   const digits = asHex(text);
   const byKey = /^[0-9a-f]{8,64}$/.test(digits) ? set.filter(({ key }) => key.startsWith(digits)) : [];

@@ -32,7 +32,7 @@ export async function proposalsAt(client: CairnClient): Promise<Proposals | unde
   }
 }
 
-/** The proposal whose id begins so, and its change, decoded from the bytes that the id covers. Throws a Failure. */
+/** Fetches a proposal by a prefix of its id, and verifies its content against the id. Throws a Failure. */
 export async function findProposal(
   client: CairnClient,
   chainId: string,
@@ -65,13 +65,13 @@ export function publish(client: CairnClient, signed: SignedProposal): Promise<Pr
   return call(client, publishProposalRoute, { json: signed });
 }
 
-/** The node's entries with exactly this change, oldest first. */
+/** Lists a node's proposals that encode exactly this change, oldest first. */
 export function entriesOf(listed: Proposals | undefined, proposal: ProducerProposal): ProposalView[] {
   const encoded = encodedProposal(proposal);
   return listed?.proposals.filter(({ signed }) => signed.proposal === encoded) ?? [];
 }
 
-/** The entry of a change that has collected enough approvals in the network, so that the nodes submit it, or have. */
+/** Finds an equal proposal that has enough approvals, so that the nodes submit it themselves or already have. */
 export function submittedByNodes(listed: Proposals | undefined, proposal: ProducerProposal): ProposalView | undefined {
   return entriesOf(listed, proposal).find(
     ({ state, transaction }) => state === "approved" || (state === "accepted" && transaction?.byNode !== false),

@@ -20,7 +20,7 @@ export interface NetworkView {
   readonly ownStatuses: ReadonlyMap<string, EngineStatus>;
 }
 
-/** A producer that is further behind has to catch up before it takes part in commits. */
+/** Lag beyond which a new producer does not count as available for commits. */
 const BEHIND_BLOCKS = 1_000;
 
 /**
@@ -41,7 +41,7 @@ export function runningSet({ producers: next, force }: ProducerProposal, now: Pr
 }
 
 /**
- * Why a change would leave no quorum that is up. Until it has ended both sets vote, so both need one.
+ * Explains why a change would lack a live quorum. Both the old and the new set need one during the change.
  * @param engine engine of the new set
  */
 export function quorumFaults(
@@ -53,10 +53,7 @@ export function quorumFaults(
   return [...present, ...faultOf("of the new set", next, { ...view, engine })];
 }
 
-/**
- * Producers of a new set that are new in it, or have another address than before, and have to be dialed to know whether the
- * others will reach them. The node that is asked has dialed some already.
- */
+/** Lists the producers with a new key or address that the queried node has not dialed itself. */
 export function toBeDialed(next: readonly ProducerEntry[], { producers, peers }: NetworkView): ProducerEntry[] {
   return next.filter(({ key, address }) => {
     const isAsBefore = producers.producers.some((each) => each.key === key && each.address === address);
@@ -70,7 +67,7 @@ function sameAddress(one: string, other: string): boolean {
   return one === other || (isAddress(one) && isAddress(other) && parseAddress(one).text === parseAddress(other).text);
 }
 
-/** Producers that were dialed in vain, and that run all the same: the asked node has a link with them, or hears them. */
+/** Finds the producers that could not be dialed, although the queried node sees them running. */
 export function hiddenProducers(
   { producers, peers }: NetworkView,
   dialed: readonly ProducerEntry[],
@@ -105,7 +102,7 @@ export function absentProducers(
 }
 
 /**
- * New producers that say of themselves that they could not vote.
+ * Describes the proposed producers that report having no vote record.
  * @param problems codes of the problems that nodes report, by key
  */
 export function unfitProducers(

@@ -11,8 +11,8 @@ import { Failure } from "../system/failure.ts";
 import { shortId } from "../system/shownText.ts";
 
 /**
- * The node's answer, with keys, engine, versions, terms and limits that its hash vouches for. Names and addresses stay the
- * node's word. Nobody approves during a change, so that answer is not checked. Throws a Failure.
+ * Verifies a node's report of keys, engine, versions, terms and limits against the set's hash. Names and addresses are
+ * not covered. Nothing is verified during a change, when nobody approves. Throws a Failure.
  */
 export function checkedSet(now: Producers, genesis: GenesisFile): Producers {
   if (now.change !== null) return now;
@@ -32,7 +32,9 @@ export function checkedSet(now: Producers, genesis: GenesisFile): Producers {
   };
 }
 
-/** The configurations of which a node gives this answer. A term with the value of the genesis may have been changed back. */
+/**
+ * Lists the configurations that fit a node's report. A term that equals the genesis may be unset, or set explicitly.
+ */
 function candidatesFor(now: Producers, genesis: GenesisFile): Configuration[] {
   const keys = now.producers.map(({ key }) => key);
   if (keys.length === 0 || new Set(keys).size < keys.length) return [];

@@ -16,7 +16,7 @@ export function genesisIn(dir: string): GenesisFile {
   return orFail(readGenesisFile(join(dir, NODE_FILES.genesis)));
 }
 
-/** Throws a Failure if the directory is of another chain. */
+/** Reads a directory's genesis. Throws a Failure if it belongs to another chain. */
 export function genesisFor(dir: string, chainId: string): GenesisFile {
   const genesis = genesisIn(dir);
   if (genesis.chainId === chainId) return genesis;
@@ -49,7 +49,7 @@ export function governedProducers({ producers, terms }: Governing): (ProducerEnt
   });
 }
 
-/** Throws a Failure for the node key of a producer whose governance key decides. */
+/** Throws a Failure if a producer signs with its node key although it has a governance key. */
 export function requireDeciding(keys: readonly Pick<Signer, "publicKey">[], now: Governing): void {
   for (const producer of governedProducers(now)) {
     if (producer.governanceKey === undefined || !keys.some(({ publicKey }) => publicKey === producer.key)) continue;
@@ -58,7 +58,7 @@ export function requireDeciding(keys: readonly Pick<Signer, "publicKey">[], now:
   }
 }
 
-/** Calls a function that needs one signature at once, for a key that takes its time. */
+/** Adapts an asynchronous signer: `make` runs once to learn the digest, and again with the signature. */
 export async function signedBy<T>(signer: Signer, make: (key: PromptSigner) => T): Promise<T> {
   const { publicKey } = signer;
   let digest: Uint8Array = new Uint8Array(0);

@@ -8,14 +8,14 @@ import { type CairnClient, ClientError } from "../client/index.ts";
 import { printable } from "../system/shownText.ts";
 import type { Concern, Tried } from "./concern.ts";
 
-/** A little longer than the longest trial. */
+/** Timeout of a trial request, slightly above the longest trial. */
 const TRIAL_MS = 250_000;
-/** Half of the time after which producers look for another leader, by default. */
+/** Duration of a migration step that causes a warning: half of the default election timeout. */
 const STEP_MS = 300;
 
 type TrialQuery = Sent<typeof tryUpgradeRoute, "query">;
 
-/** A node that can be asked. `name` stands for it until it has told its own name. */
+/** A node's client, with the name to show until the node reports its own. */
 export interface NamedClient {
   readonly name: string;
   readonly client: CairnClient;
@@ -27,7 +27,7 @@ export async function* trialConcerns(
   nodes: readonly NamedClient[],
 ): AsyncGenerator<Concern> {
   let trials: readonly Tried[] = [];
-  // Nodes with earlier rules do not know this parameter.
+  // Nodes with earlier rules do not know the parameter `rules`.
   const rules = rulesVersion >= PIECE_RULES && { rules: rulesVersion };
   if (code !== undefined) trials = await tryAtEach(nodes, { code, ...rules });
   else if (applicationVersion !== undefined)

@@ -1,4 +1,4 @@
-/** The part that `use` adds to an application: operations and queries for organisations, accounts and requests. */
+/** The extension that adds the operations and queries for organisations, accounts and approval requests. */
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { SOURCE as VERSION_1 } from "../v1/approvals.ts";
 import { object, optional, record, someOf, text } from "../v1/shapes.ts";
@@ -213,7 +213,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
       .failures(...FAILURES)
       .setUp((state, initialState) => {
         requireNoEarlierGuards(application.guardedBy(VERSION_1));
-        // The moment is the very beginning of this version, so the requests that it does not keep have expired before it.
+        // The removal counts from the start of this version, so requests that the upgrade does not keep expire first.
         for (const each of options.removedOrganisations ?? [])
           if (state.organisations.has(each)) removeOrganisation(state, each, { time: 0, version: application.version });
         setUp(state, options.organisations ?? foundersIn(initialState), adminApprovals);
@@ -343,7 +343,7 @@ export function accounts<const Role extends string = never, const Inbox extends 
   return extend as never;
 }
 
-/** An administrator who asks for a change stays one, with a key that works. So no change locks everybody out. */
+/** Refuses a change of the requester's own account, so that one administrator with a working key always remains. */
 function requireOther(changed: string, requester: Caller): void {
   if (changed === requester.name)
     refuse("OWN_ACCOUNT", `another administrator than ${changed} has to ask for this change`);

@@ -15,7 +15,7 @@ const BECH32_GENERATOR = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a14
 /** The prefix `age`, as the checksum covers it. */
 const BECH32_PREFIX = [3, 3, 3, 0, 1, 7, 5];
 
-/** The tag is the end of a key, with its checksum. */
+/** Returns the last characters of an encryption key, which include its checksum. */
 export function tagKey(encryptionKey: string): string {
   return encryptionKey.slice(-10);
 }

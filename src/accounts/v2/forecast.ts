@@ -22,6 +22,7 @@ export interface RequestCounts extends Pick<ForecastPage, "arePartiesChecked"> {
 }
 
 /**
+ * Counts the waiting requests that an upgrade ends, and those that it keeps.
  * @param ask asks the new code, on the state after the migration's first step and before any call
  * @returns undefined if that code has no accounts that can tell
  */

@@ -97,7 +97,7 @@ export type Policy<P, Input> =
 
 /** The accounts behind an operation. The outermost guard finds them, and the guards of nested calls take them from there. */
 class Identity implements Principal {
-  /** The first is the account for which the operation runs. */
+  /** The operation runs for the first of these signers. */
   declare readonly signers: readonly Signer[];
   declare readonly author: string;
   /** An organisation can make any number of accounts and keys, so its scheduled calls count together. */
@@ -225,7 +225,7 @@ interface Numbered {
 class Approving implements Numbered {
   readonly id: string;
   readonly request: OpenRequest;
-  /** Whether a guard of approvals has got the note. */
+  /** Whether an `approvedBy` guard has received this approval. */
   isReceived = false;
   constructor(id: string, request: OpenRequest) {
     this.id = id;
@@ -256,7 +256,8 @@ export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Ap
         register(id, request, state);
       }
       if (missing === 0 && hasInbox(state)) {
-        // The end names all approvers. Without a second event, a hundred executions fit into a receipt.
+        // The event `requestEnded` names all approvers. Without `approvalGiven`, a hundred executions fit into a
+        // receipt.
         if (approving === undefined) state.requestInputs.set(id, { input: call.sent });
         end(id, request, "executed", state, context);
       } else if (approving !== undefined || missing > 0) {
@@ -272,7 +273,7 @@ export function guardOf<Input>(rule: Rule<Input>): Guard<AccountParts, Input, Ap
   };
 }
 
-/** Takes a call as an approval of the equal request. If the request has no use for it, the call only waits with it. */
+/** Counts a call as an approval of an equal waiting request, if the request still needs that signer. */
 function join({ id, request }: Numbered, signer: Signer, state: State, context: CallContext): Approval | Voided {
   const parties = partiesLeft(request, state);
   const approvals = approvalsOf(request, parties, state);
@@ -292,7 +293,7 @@ function requireFirstParty(caller: Caller, { parties }: Terms): void {
   refuse(code, `${first.account ?? partyText(first)} has to ask for this, and not ${caller.name}`);
 }
 
-/** The code that says why the policy does not give the terms of a request any more; undefined if it does. */
+/** Returns a failure code if the policy has ceased to name a request's parties, and otherwise undefined. */
 function changeOfTerms<Input>(
   request: Terms,
   rule: Rule<Input>,
@@ -383,7 +384,7 @@ function findEqualRequest(digest: string, state: State, context: CallContext): N
 
 function requireCanWait(call: GuardedCall<unknown>, request: OpenRequest, state: State, context: CallContext): void {
   if (!canComplete(request, state)) refuse("NO_ORGANISATION", "an organisation that has to approve was removed");
-  // The calling operation would go on as if this one had run.
+  // A nested call cannot wait for approvals, because its caller would go on as if it had run.
   if (call.isNested)
     refuse("APPROVALS_MISSING", `${call.name} needs more approvals than the operation that calls it has`);
   requireListable(call.sent);
@@ -438,7 +439,9 @@ export const approver: Guard<AccountParts, unknown, { readonly isAlone: boolean 
     anyAccount.run(call, state, context, (_, identity) => next({ isAlone: call.isAlone }, identity)),
 };
 
-/** A failed transaction records nothing. So an approval that finds other parties succeeds, and ends the request. */
+/**
+ * Approves a request. If its parties have changed, this voids it instead of failing, because a failure records nothing.
+ */
 export function approve(
   id: string,
   signer: Signer,

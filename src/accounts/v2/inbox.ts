@@ -96,7 +96,10 @@ function approveEach(
   });
 }
 
-/** The missing approvals come from the author and other real accounts, because operations and nested guards read them. */
+/**
+ * Runs a request in a dry run as if it were approved. The missing approvals come from the author and other real
+ * accounts, because operations and nested guards read them.
+ */
 function previewRequest(id: string, state: State, context: CallContext): Approval | Voided {
   if (findExecution(context).isDryRun !== true) fail("ONLY_DRY_RUN", "previewRequest works only in a dry run");
   const request = waitingRequest(id, state, context);
@@ -108,7 +111,7 @@ function previewRequest(id: string, state: State, context: CallContext): Approva
   const author = signerOf(state, context.author);
   if (isWanted(author, parties, approvals)) approvals.push(author);
   for (const party of parties) {
-    // Among this many accounts of a party, enough have no other seat.
+    // Trying `needed` accounts of a party finds enough that do not already count for another party.
     const tried = new Set<string>();
     for (const signer of listSigners(party, state)) {
       if (isComplete() || tried.add(signer.name).size > request.needed) break;

@@ -49,7 +49,7 @@ export function callerOf(signer: Signer): Caller {
   return { name: signer.name, organisation: signer.organisation, roles: signer.roles };
 }
 
-/** The roles of a signer that its account has held ever since; undefined if its key does not sign any more. */
+/** Returns the roles that a signer has held ever since it signed; undefined if its key is not valid any more. */
 export function rolesKept(state: View, { name, key, roles, demotions }: Signer): string[] | undefined {
   if (findSigner(state, key) === undefined) return undefined;
   const lost = new Map(Object.entries(accountOf(state, name).lostRoles ?? {}));
@@ -131,7 +131,9 @@ export function requireRemovable(state: View, name: string): void {
     refuse("LAST_ORGANISATION", `${name} is the only organisation; add another first`);
 }
 
-/** The accounts stay as they are stored, since there can be too many for one transaction. Every lookup checks their organisation. */
+/**
+ * Removes an organisation but not its accounts, which may be too many. Every account lookup checks the organisation.
+ */
 export function removeOrganisation(state: State, name: string, now: Moment): void {
   requireRemovable(state, name);
   state.organisations.delete(name);

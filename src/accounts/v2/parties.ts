@@ -43,7 +43,10 @@ export function requireCount(what: string, count: number, most: number): void {
     throw new TypeError(`${what} must be a whole number from 1 to ${most}`);
 }
 
-/** @param atLeast undefined if all parties have to approve */
+/**
+ * Resolves a policy into the parties of a request, and the number of approvals needed.
+ * @param atLeast undefined if all parties have to approve
+ */
 export function termsOf(
   given: readonly Party[],
   atLeast: ApprovalOptions["atLeast"],
@@ -126,10 +129,10 @@ export function countApprovals(parties: readonly NamedParty[], signers: readonly
   if (signers.length <= 1) return 1;
   const findParties = indexParties(parties);
   const holders = new Map(parties.map((party) => [party, [] as NamedParty[][]]));
-  // A search that has failed would fail again, until somebody has got a seat.
+  // A party without an augmenting path is not searched again until the matching grows.
   const tried = new Set<NamedParty>();
   const getHolders = (party: NamedParty) => holders.get(party) as NamedParty[][];
-  /** Seats an account, for which the list of its parties stands. */
+  /** Matches an account to one of the parties that it belongs to, and moves other accounts if necessary. */
   const seat = (fitting: NamedParty[]): boolean => {
     const free = fitting.find((party) => getHolders(party).length < party.count - (party === parties[0] ? 1 : 0));
     if (free !== undefined) return getHolders(free).push(fitting) > 0;

@@ -1,5 +1,5 @@
 /**
- * The life of a request. It waits, and ends once.
+ * The lifecycle of an approval request, which waits and then ends exactly once.
  *
  * Some ends are not written when they happen: no transaction marks an expiry, and an organisation can have too many requests
  * for the transaction that removes it. These ends follow from facts that never change back, so they are final, too.
@@ -30,9 +30,9 @@ import {
 
 /** Most requests of one account that wait, without the option `inbox`. */
 const REQUESTS_MAX = 20;
-/** With that option, the most requests that a change of their account reads. A job reads the others. */
+/** With the option `inbox`, the most requests that a change of an account checks at once. A job checks the rest. */
 const SETTLED_AT_ONCE = 5;
-/** Expired requests whose ends a new request of their account records. With more than one, a backlog shrinks. */
+/** Number of expired requests that each new request of an account cleans up. Above 1, a backlog shrinks. */
 const SWEPT_AT_ONCE = 2;
 /** Most organisations and roles in the parties of a request. The removal of its requester has to read them all. */
 const NAMES_MAX = 500;
@@ -107,7 +107,7 @@ export function statusOf(request: OpenRequest, state: View, now: Moment): "waiti
   return hasInbox(state) && !standing(request.approvals[0] as Signer, request.parties, state) ? "void" : "waiting";
 }
 
-/** The request with this id. Fails unless it waits. */
+/** Returns a request by its id, and fails the transaction unless the request is waiting. */
 export function waitingRequest(id: string, state: View, now: Moment): OpenRequest {
   const request = state.operationRequests.get(id) ?? refuse("NO_REQUEST", "there is no such request");
   const status = request.status === "waiting" ? statusOf(request, state, now) : request.status;
@@ -132,7 +132,7 @@ export function approvalsOf(request: OpenRequest, parties: readonly NamedParty[]
   return ofParties.flatMap((signer) => standing(signer, findNamed(signer), state) ?? []);
 }
 
-/** Whether the approval of an account brings a request nearer to its end. */
+/** Whether an account's approval would raise the number of approvals that count. */
 export function isWanted(caller: Caller, parties: readonly NamedParty[], approvals: readonly Caller[]): boolean {
   if (approvals.some(({ name }) => name === caller.name)) return false;
   return countApprovals(parties, [...approvals, caller]) > countApprovals(parties, approvals);
@@ -158,7 +158,10 @@ export function listNames({ approvals, declines }: OpenRequest): Record<"approve
   return { approvedBy: approvals.map(({ name }) => name), declinedBy: declines.map(({ name }) => name) };
 }
 
-/** An operation runs for its requester, so calls of different organisations are never equal. */
+/**
+ * Computes the digest by which equal calls find one request. An operation runs for its requester, so calls of different
+ * organisations are never equal.
+ */
 export function hashCall(operation: string, input: unknown, { organisation }: Caller, terms: Terms): string {
   return sha256(JSON.stringify([operation, organisation, terms.parties, terms.needed]) + sortedJson(input));
 }
@@ -185,7 +188,9 @@ export function endIfOver(id: string, request: OpenRequest, state: State, block:
   return status !== "waiting";
 }
 
-/** Has a job record the ends of the requests of an account or an organisation. They are void without it, too. */
+/**
+ * Starts a job that records the voided requests of an account or an organisation. They are void even before it runs.
+ */
 export function voidInBackground(name: string, state: State): void {
   if (!hasInbox(state)) return;
   try {
@@ -197,7 +202,7 @@ export function voidInBackground(name: string, state: State): void {
   }
 }
 
-/** Records the ends of an account's requests. @returns the number of those that still wait */
+/** Ends an account's expired and void requests. @returns the number of those that still wait */
 function settle(requester: string, state: State, block: Block): number {
   let waiting = 0;
   for (const [id, request] of [...state.operationRequests.by("requester", requester).entries()] as Entry[]) {
@@ -228,7 +233,7 @@ export function requireRoom(request: OpenRequest, state: State, block: Block): v
   }
 }
 
-/** Reads only the oldest requests of a quota, so the work does not depend on how many wait. */
+/** Fails if a quota is full, after ending expired requests. It reads only the oldest, so its cost is bounded. */
 function makeRoom(request: OpenRequest, state: State & InboxState, block: Block): void {
   const index = state.operationRequests.by("quota");
   const endById = (id: string) => endIfOver(id, state.operationRequests.get(id) as OpenRequest, state, block);
@@ -352,8 +357,8 @@ export interface PendingPage {
 }
 
 /**
- * A page ends by the work that it takes, and not by the requests that it shows. Its `next` names a place in the index, so that
- * a requester cannot break the list by ending a request.
+ * Lists waiting requests. A page is limited by the entries read, not by those returned. Its cursor is an index
+ * position, so it stays valid when a request ends.
  */
 export function pending(
   { organisation, account, after, limit = PAGE }: PendingFilter,

@@ -43,7 +43,7 @@ export function requireSealed(sealed: Sealed, { by, about, to = [] }: SealedTerm
   if (state !== undefined && hasInbox(state)) requirePresentKeys(sealed, state);
 }
 
-/** A value without tags comes from another program than `seal`. It passes while no recipient has replaced a key. */
+/** Fails if a value was sealed for a replaced key. A value without key tags passes until a recipient replaces a key. */
 function requirePresentKeys({ to, age }: Sealed, { organisations }: View): void {
   const tags = readKeyTags(age);
   for (const [at, name] of to.entries()) {

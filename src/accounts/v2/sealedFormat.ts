@@ -49,14 +49,14 @@ export function isSealed(value: unknown): value is Sealed {
 
 type Subject = Pick<Sealed, "by" | "about">;
 
-/** The hash covers the sealer and the subject, so a copy under another name or for another purpose has no disclosure. */
+/** Hashes a value with its sealer and purpose, so that a copy under another name or purpose cannot be disclosed. */
 export function hashOf({ by, about }: Subject, { value, salt }: Disclosure): string {
   return saltedHash(salt, sortedJson([by, about, value]));
 }
 
-/** Whether this is the value behind the hash of a sealed value. */
+/** Whether a disclosure matches the hash of a sealed value. */
 export function isDisclosureOf(sealed: Subject & Pick<Sealed, "hash">, disclosure: Disclosure): boolean {
-  // A schema may have made a date or the like of the value, and all of these would have one hash.
+  // A schema may have turned the value into an object such as a Date, and all such objects would hash alike.
   if (findNonJson(disclosure.value) !== undefined) return false;
   return matches(disclosure.salt, /^(?:[0-9a-f]{2}){16,32}$/) && hashOf(sealed, disclosure) === sealed.hash;
 }

@@ -140,9 +140,9 @@ export interface EndedRequest extends Requested {
 
 /** The requests that the upgrade to a version has kept. */
 export interface KeptRequests {
-  /** The version before. */
+  /** The application version before the upgrade. */
   readonly from: number;
-  /** Absent for all operations. */
+  /** The operations whose requests are kept; absent if all are. */
   readonly operations?: readonly string[];
 }
 
@@ -194,12 +194,15 @@ export const ANY_PARTY = "";
 
 /** A limit on the waiting requests of an organisation, which can make any number of accounts. */
 export interface Quota {
-  /** Says which requests count, such as `of north to south`. */
+  /** Name of the group of requests that the quota covers, such as `of north to south`. */
   readonly name: string;
   readonly most: number;
 }
 
-/** The quotas that a request counts towards. Administration has its own, so that an account cannot keep off its removal. */
+/**
+ * The quotas that a request counts towards. Administration has its own, so that an account cannot block its own
+ * removal.
+ */
 export function quotasOf({ approvals, parties, requester, isAdministration, digest }: OpenRequest): Quota[] {
   const own = (approvals[0] as Signer).organisation;
   const quotas: Quota[] = [];
@@ -269,7 +272,7 @@ export type InboxState = StateOf<typeof INBOX_PARTS> & {
   readonly $voidRequests: Job<{ name: string }, undefined>;
 };
 
-/** Whether the version that has this state, or these parts, uses the option `inbox`. No application has a part of this name. */
+/** Whether a state or a set of parts belongs to a version with the option `inbox`, whose job has a reserved name. */
 export function hasInbox<T extends object>(state: T): state is T & InboxState {
   return "$voidRequests" in state;
 }

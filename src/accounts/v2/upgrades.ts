@@ -21,7 +21,7 @@ import {
 type Defined = DefinedApplication<{}, {}, {}>;
 
 const KEPT = { keptRequests: collection<KeptRequests, number>({ key: "version" }) };
-/** Requests in one query of a forecast. Each can take a schema and a policy. */
+/** Number of requests per page of a forecast. Checking each can run a schema and a policy. */
 const FORECAST_PAGE = 10;
 
 /** The decisions of {@link keepRequests}, for a forecast that is made before the state has them. */
@@ -57,7 +57,7 @@ export function keepRequests(operations?: readonly string[]): <A>(application: A
   }) as never;
 }
 
-/** Has an application, and its later versions, look after the waiting requests in upgrades. */
+/** Registers the hook and the job that review waiting requests in every upgrade of an application. */
 export function reviewInUpgrades(application: Defined): Defined {
   application.upgradeHook = { query: FORECAST_QUERY, forecast: forecastRequests, onSwitch };
   application.job("$requests", object({}), {
@@ -67,13 +67,13 @@ export function reviewInUpgrades(application: Defined): Defined {
   return application;
 }
 
-/** Starts the job, in place of that of the upgrade before. */
+/** Starts the job that reviews waiting requests, and cancels the job of the previous upgrade. */
 function onSwitch({ version, previous }: Defined, state: State & { readonly $requests: Job<object, undefined> }): void {
   state.$requests.cancel(`version ${previous?.version}`);
   if (state.operationRequests.by("requester").count({ limit: 1 }) > 0) state.$requests.start(`version ${version}`, {});
 }
 
-/** Records the end of a request of an earlier version, or makes it one of the present version. */
+/** Ends a request of an earlier version, or carries it over to the present version. */
 function reviewRequest(id: string, request: OpenRequest, state: State, context: CallContext): void {
   if (request.version === context.version && !lacksDigest(request, state)) return;
   const status = statusOf(request, state, context);
@@ -98,7 +98,7 @@ function lacksDigest(request: OpenRequest, state: State): boolean {
   return request.digest === undefined && hasInbox(state);
 }
 
-/** Tells for some requests whether they outlast the upgrade. @param now has the version of the state */
+/** Predicts for a page of requests whether each survives the upgrade. @param now has the version of the state */
 function forecastRequests(
   application: Defined,
   { from, after }: ForecastQuestion,

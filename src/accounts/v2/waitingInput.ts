@@ -1,9 +1,9 @@
 /** Limits on the input of a waiting request. The list of another organisation shows it, so no input may make that query fail. */
 import { refuse } from "./state.ts";
 
-/** Longest JSON, in bytes. The receipt of the last approval repeats the input. */
+/** Maximum size of a waiting input as JSON. The receipt of the last approval repeats the input. */
 const BYTES_MAX = 16_384;
-/** Deepest nesting. An answer has 100 levels, and needs some around the input. */
+/** Maximum nesting of a waiting input. A query result may have 100 levels, and needs some of them around the input. */
 const LEVELS_MAX = 64;
 /** Range of the numbers other than 0. The runtime takes tens of thousands of steps to read or write one such as 5e-324. */
 const [NUMBER_MIN, NUMBER_MAX] = [1e-40, 1e40];

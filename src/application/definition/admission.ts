@@ -26,7 +26,7 @@ import { getMigrator } from "./upgrades.ts";
 interface ParsedOperation {
   readonly name: string;
   readonly operation: Operation;
-  /** Output of the schema. */
+  /** The operation's input as its schema has returned it. */
   readonly input: unknown;
 }
 
@@ -36,7 +36,7 @@ interface ParsedTransaction {
   readonly operations: readonly ParsedOperation[];
   /** Description of the unknown fields; undefined if there are none. */
   readonly unknown: string | undefined;
-  /** Description of a name that an object has twice. Its first value can be any data, and no operation sees it. */
+  /** Describes a duplicate JSON key, whose first value no operation sees; undefined if there is none. */
   readonly repeated: string | undefined;
 }
 

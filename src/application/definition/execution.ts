@@ -50,7 +50,7 @@ function executeJson(
   context: ExecutionContext,
 ): Uint8Array {
   const operations = readOperations(json);
-  // The message gives no reason: another release of the schema library may word it differently.
+  // The receipt gives no reason, because another release might word it differently.
   if (!operations.ok || findNonJson(json) !== undefined)
     return refuse("NOT_AN_OPERATION", `no transaction of ${definition.application.name}`);
   const scope = beginTransaction(definition, access, context);

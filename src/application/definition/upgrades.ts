@@ -24,7 +24,7 @@ export function initializeState(
     (later) => later.inherited !== undefined && later.genesis === undefined,
   );
   if (heirs.length > 0) {
-    // A second migration would convert the entries of earlier lines twice.
+    // An initial state may come in several lines, and migrating after each would convert earlier entries twice.
     const repeated = heirs.findLast((each) => readStateVersion(access) >= each.version);
     if (repeated !== undefined)
       throw new Error(
@@ -121,7 +121,7 @@ function describeUpgrade(definition: Definition, initialState?: unknown): Upgrad
   };
 }
 
-/** Finds a part as an earlier version has defined it last. */
+/** Finds the newest definition of a collection, event or job among the earlier versions. */
 function findEarlierPart(definition: Definition, name: string): Parts[string] | undefined {
   const hasPart = (each: Definition): boolean => each !== definition && Object.hasOwn(each.parts, name);
   const [found] = definition.listVersions((later) => !hasPart(later));

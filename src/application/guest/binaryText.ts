@@ -8,7 +8,7 @@ export function binaryOfText(text: string): string {
   return unescape(encodeURIComponent(text.toWellFormed()));
 }
 
-/** Undefined if the binary string is not UTF-8. */
+/** Decodes a binary string as UTF-8; undefined if it is invalid. */
 export function textOfBinary(binary: string): string | undefined {
   try {
     return decodeURIComponent(escape(binary));

@@ -6,7 +6,10 @@ export function listCallers(): string[] {
   return frames.filter((each) => each !== "" && !/\(native\)|node_modules\/cairn-ledger\//.test(each));
 }
 
-/** Packages in sloppy mode are evaluated from text, and their frames name no file. */
+/**
+ * Whether a stack frame is in the application's own files. Packages in sloppy mode are evaluated from text, and their
+ * frames name no file.
+ */
 export function isOwnFrame(frame: string | undefined): boolean {
   return frame !== undefined && !/node_modules\/|<input>/.test(frame);
 }

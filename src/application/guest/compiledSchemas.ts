@@ -34,7 +34,7 @@ interface Definition extends Readonly<Record<"element" | "keyType" | "valueType"
 const INVALID = Symbol.for("zod.compile.invalid");
 const parsers = new WeakMap<Schema, Parser>();
 
-/** Work that may still be done. Each schema within a compiled one takes a unit. */
+/** The remaining budget for compiling. Each nested schema costs one unit. */
 interface Budget {
   left: number;
 }
@@ -71,19 +71,19 @@ function isDeclarative(schema: ZodSchema, outer: readonly ZodSchema[], budget: B
 
 function isCustom(definition: object, type: string): boolean {
   const { check, fn, pattern } = definition as Readonly<Record<string, unknown>>;
-  // Zod's own `trim` and `toLowerCase` are of this kind.
+  // Zod's built-in `trim` and `toLowerCase` are checks of the kind "overwrite".
   if (check === "overwrite") return type !== "string";
-  // A format such as `hex` is a function around a pattern. With these flags, the pattern has a state.
+  // A format such as `hex` is a function around a pattern. A global or sticky pattern is stateful.
   if (fn !== undefined) return !(pattern instanceof RegExp) || pattern.global || pattern.sticky;
   return check === "custom" || check === "property" || check === "properties";
 }
 
-/** A compiled check relies on the type of its value. */
+/** The schema types whose checks may be compiled, because a compiled check assumes the type of its value. */
 const CHECKED = /^(?:string|number|array)$/;
 const LEAF = /^(?:string|number|boolean|null|undefined|void|never|any|unknown|literal|enum|template_literal)$/;
 const WRAPPER = /^(?:optional|nonoptional|nullable|default|readonly)$/;
 
-/** Returns undefined for a kind of schema that is not compiled. */
+/** Lists the schemas nested in a schema; undefined if its type is never compiled. */
 function listInnerSchemas(def: Definition): readonly ZodSchema[] | undefined {
   if (def.type === "object") return Object.values(def.shape).concat(def.catchall ?? []);
   if (def.type === "array") return [def.element];

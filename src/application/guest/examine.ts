@@ -1,4 +1,7 @@
-/** Tells the packer what only running code can tell. `../packing/examination.ts` is the other side. No packed file has this. */
+/**
+ * Inspects a loaded application for the packer, inside the runtime. `../packing/examination.ts` is the other side.
+ * Packed files omit this module.
+ */
 import type { Application } from "../../../chain/execution/application.ts";
 import type { Lineage } from "../definition/description.ts";
 import { findOldForm } from "../oldForm.ts";
@@ -52,7 +55,9 @@ export async function examine(loadApplication: Loader, loadPackages: readonly Lo
   });
 }
 
-/** Leaves out instances of classes without `toJSON`, in which a package may note a time for itself. */
+/**
+ * Serializes plain data. Class instances without `toJSON` are omitted, because packages may store timestamps in them.
+ */
 function stringifyData(data: unknown): string | undefined {
   try {
     return JSON.stringify(data, (_, value: unknown) => {
@@ -89,7 +94,7 @@ function listApplications(exports: Exports): object[] {
   });
 }
 
-/** Code cannot catch a stop of the runtime. So the host counts the attempts, and says which of them are left out. */
+/** Probes inherited operations for removed fields. A stop cannot be caught, so the host says which probes to skip. */
 function tryInherited(application: unknown): unknown {
   const { lineage } = application as { readonly lineage?: Lineage };
   if (lineage === undefined) return [];
@@ -98,7 +103,7 @@ function tryInherited(application: unknown): unknown {
   });
 }
 
-/** While modules load, the runtime gives packages a fixed time and fixed random numbers. In own files, using them is a mistake. */
+/** Makes the clock and `Math.random` throw in the application's own files during loading. Packages get fixed values. */
 function guardGlobals(): void {
   const guard = <F extends (...given: never[]) => unknown>(original: F, what: string): F =>
     new Proxy(original, {

@@ -1,7 +1,7 @@
 /** Failures that end a call even if the code catches them. Date packages would turn them into invalid dates. */
 import { TransactionFailed } from "../../../chain/execution/application.ts";
 
-/** `serve.ts` looks at this after loading, and after each call. */
+/** The first uncatchable failure. `serve.ts` checks it after loading and after each call. */
 export const refusal: { error: Error | undefined } = { error: undefined };
 
 export function refuseCall(why: string): never {

@@ -21,11 +21,11 @@ import { refusal, refuseCall } from "./refusals.ts";
 import { warmUp } from "./warmUp.ts";
 
 type Defined = DefinedApplication<never, never, never>;
-/** The version in force, and more numbers and texts that depend on the kind of the call. */
+/** The context of a call: the application version, and then values that depend on the kind of call. */
 type Facts = readonly [version: number, ...more: never[]];
 
 const { parse, stringify } = JSON;
-/** Text stands for its bytes here. */
+/** Casts a string to bytes, because the library represents UTF-8 data as strings inside the runtime. */
 const asBytes = (text: string): Uint8Array => text as never;
 
 const state: StateAccess = {
@@ -162,7 +162,7 @@ function callsOf(
     warmUp: () => {
       const { operations, queries } = application.schemas;
       warmUp(operations, queries, zods);
-      // This stop discards the warm-up, in which a package may have cached the failure.
+      // Stopping the call discards the warm-up, in which a package may have cached the failure.
       if (refusal.error) host.refuse("Math.random()");
       execute = application.prepareExecution(state, block);
       return "";
@@ -209,7 +209,7 @@ function readTime(kind: string, facts: Facts): number {
   }
 }
 
-/** The node then repeats the call at another time (`../isolation/genesisClock.ts`). */
+/** Whether `initialize` has read the clock, so that the node must repeat it (`../isolation/genesisClock.ts`). */
 let isGenesisTimeRead = false;
 
 function readGenesisTime(): number {
@@ -226,7 +226,7 @@ function errorText(error: unknown): string {
   return stringify({ ...texts, code: code === undefined ? undefined : String(code as string) });
 }
 
-/** Makes an application the one that the node calls. */
+/** Installs `cairnGuest`, the entry point through which the node calls an application. */
 export function serve(application: unknown, zods: readonly Zod[]): void {
   if (!(application instanceof DefinedApplication) || !application.isAllDefined)
     throw new TypeError("every version of isolated code is made by application() of cairn-ledger/application");

@@ -24,7 +24,7 @@ export class Slabs {
 
 export const NOT_JSON = "is not JSON";
 
-/** The node has looked at numbers and nesting already. */
+/** Parses JSON whose numbers and nesting the host has already checked. */
 export function parseJson(text: string): Result<unknown, string> {
   try {
     return ok(JSON.parse(text) as unknown);

@@ -5,7 +5,7 @@
 import { jsonSchemaOf, type Schema, validate } from "../schema.ts";
 import { compileSchema, type Zod } from "./compiledSchemas.ts";
 
-/** Variants of a union that are tried, and levels of a schema. */
+/** Most union variants and nesting levels for which sample inputs are made. */
 const VARIANTS_MAX = 8;
 const DEPTH_MAX = 8;
 /**
@@ -41,13 +41,15 @@ function samplesOf(schema: unknown): Set<string> {
   return new Set(Array.from({ length: VARIANTS_MAX }, (_, at) => JSON.stringify(sampleOf(schema as JsonSchema, at))));
 }
 
-/** Two members of a JSON Schema make a unit. Long lists, such as the values of an enum, add to that. */
+/** Estimates the warm-up cost of a JSON Schema: one unit for two members, and more for long lists such as enums. */
 function measureSize(json: unknown): number {
   const text = JSON.stringify(json);
   return text.split('":').length / 2 + text.length / 500;
 }
 
-/** Tries the schemas of all operations, and touches the built-in objects. Queries and compiling get the work that is left. */
+/**
+ * Runs all operation schemas once, and initializes the built-ins. Query schemas and compiling use the remaining budget.
+ */
 export function warmUp(operations: readonly Schema[], queries: readonly Schema[], zods: readonly Zod[]): void {
   const schemas = [...new Set([...operations, ...queries])];
   const budget = { left: WORK_MAX };

@@ -10,7 +10,7 @@ export function versionedIn(parts: Parts): string[] {
   return Object.keys(parts).filter((name) => isVersioned(parts[name]));
 }
 
-/** Names of the elements of the keys of histories, for the collections that name theirs. */
+/** Returns the names of the key elements of each history, for the collections that name their keys. */
 export function historyKeyNamesIn(parts: Parts): Readonly<Record<string, readonly string[]>> {
   const named = Object.entries(keyNamesIn(parts)).filter(([name]) => isVersioned(parts[name]));
   return Object.fromEntries(named.map(([name, keyNames]) => [historyName(name), [...keyNames, "number"]]));

@@ -12,14 +12,17 @@ export type Converters = Readonly<Record<string, Converter | undefined>>;
 /** An upgrade that may change the form of a collection's values. */
 export interface FormChange {
   readonly version: number;
-  /** Undefined for a generator, which cannot convert a single value. */
+  /** Converts one value; undefined if the migration is a generator. */
   readonly convert: Converter | undefined;
 }
 
 /** The changes of each versioned collection, oldest first. */
 export type Forms = ReadonlyMap<string, readonly FormChange[]>;
 
-/** Adds the changes of an upgrade. @param versioned the collections that had a history before it */
+/**
+ * Appends an upgrade's converters to those of each versioned collection.
+ * @param versioned the collections that had a history before it
+ */
 export function extendForms(
   forms: Forms,
   versioned: readonly string[],
@@ -33,7 +36,7 @@ export function extendForms(
   return extended;
 }
 
-/** Key of the note that the generator of a version has left a collection alone. */
+/** Returns the state key which marks that a version's migration generator has not changed a collection. */
 export function sparedKey(collection: string, version: number): string {
   return countKey(historyName(collection), "spared", `${version}`);
 }

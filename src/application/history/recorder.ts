@@ -5,7 +5,7 @@ import { numberAt, written } from "../indexes.ts";
 import { encodeKey } from "../key.ts";
 import { type HistoryPrefixes, type Since, sinceKey, type Version } from "./versions.ts";
 
-/** The facts of a transaction; without an id, those of a migration or of the genesis. */
+/** The block and transaction that write a history version. Migrations and the genesis have no transaction id. */
 export type Cause = Since & Pick<ExecutionContext, "version" | "author" | "transactionId">;
 
 /** The member of a principal that has its {@link Consent}. No guard of an application can set it by chance. */
@@ -17,9 +17,9 @@ export type Consent = Required<Pick<Version, "request" | "approvedBy" | "decline
 interface Writer {
   readonly id: string;
   readonly encodedId: string;
-  /** Encoded numbers of its versions, by the keys of their counts. */
+  /** The encoded version number that the transaction has written for each entry, by the key of the entry's counter. */
   readonly numbers: Map<string, string>;
-  /** Whether a request for approval has written one of them. */
+  /** Whether an approved request has written one of the transaction's versions. */
   hasConsent?: true;
 }
 
@@ -41,7 +41,7 @@ export class Recorder {
     this.#operation = this.#principal = this.#consent = this.#writer = this.#facts = undefined;
   }
 
-  /** Names the operation that runs, and the author that a guard has given it in place of the signer. */
+  /** Sets the running operation, and the author that its guard has put in place of the signer. */
   runs(
     operation: string | undefined,
     principal: { readonly author: string | undefined; readonly [CONSENT]?: Consent | undefined } | undefined,
@@ -52,7 +52,7 @@ export class Recorder {
     this.#facts = undefined;
   }
 
-  /** Runs a nested call, after which the calling operation goes on. */
+  /** Runs a nested call, and then restores the calling operation and its author. */
   nested<T>(run: () => T): T {
     const [operation, principal] = [this.#operation, { author: this.#principal, [CONSENT]: this.#consent }];
     try {
@@ -71,15 +71,18 @@ export class Recorder {
     };
   }
 
-  /** Notes that the history of a collection begins. @param isWhole whether the collection had no entries before */
+  /**
+   * Records the block at which a collection's history begins.
+   * @param isWhole whether the collection had no entries before
+   */
   beginHistory(state: StateAccess, collection: string, isWhole: boolean): void {
     const { height, time } = this.#known;
     state.put(sinceKey(collection), written.utf8(JSON.stringify(isWhole ? { height } : { height, time })));
   }
 
   /**
-   * Adds a version. A transaction leaves one version of an entry, so it replaces its own, but never that of another
-   * request, which names the approvers of that change.
+   * Appends a version to an entry's history. A second write of the same transaction replaces it, unless that would lose
+   * the approvers of another request.
    * @param key the encoded key
    * @param value undefined for a deletion
    */
@@ -103,7 +106,7 @@ export class Recorder {
     state.put(prefixes.versions + key + number, written.utf8(version));
   }
 
-  /** Finds the number of the last version, unless another request has written it. Only the state is right after a rollback. */
+  /** Finds the last version's number, unless another request wrote it. It reads the state, which reflects rollbacks. */
   #findReplaceable(state: StateAccess, prefixes: HistoryPrefixes, key: string): string | undefined {
     const number = encodeKey(numberAt(state, prefixes.counts + key));
     const stored = state.get(prefixes.versions + key + number) as Uint8Array;

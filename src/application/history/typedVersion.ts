@@ -1,4 +1,4 @@
-/** Gives a version the shape that its type promises. Applications and clients share this. */
+/** Combines a stored history version with its converted value, for applications and clients. */
 import type { Conversion } from "./forms.ts";
 import type { Version } from "./versions.ts";
 

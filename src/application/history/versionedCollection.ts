@@ -23,7 +23,7 @@ import {
 const PAGE = 16;
 /** Length of an encoded number, which follows the entry's key in the key of a version. */
 const NUMBER_BYTES = 9;
-/** Characters after which a page of versions for the node ends. */
+/** Size of the JSON at which a page of history versions ends. */
 const PAGE_CHARACTERS = 65_536;
 
 /** Name of the query by which a node reads {@link VersionedCollection.readPage}. */
@@ -107,18 +107,18 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     this.#isWritten = true;
     if (textOf(before) === textOf(value)) return;
     if (this.#changes && before && state.get(this.#deferralKey)) recordPendingVersion(state, this.#name, key, before);
-    // An operation may catch an error of the key or of an index. The entry and its history then still agree.
+    // The entry is written before its history, so both still agree if an operation catches a key or index error.
     super.write(requireRoomForVersions(key), value);
     this.#recorder?.record(state, this.#prefixes, key, value);
   }
 
-  /** Notes after a generator that the form is the same, if there are entries and the generator has written none. */
+  /** Marks a non-empty collection as unchanged if the migration generator has written nothing to it. */
   noteIfSpared(version: number): void {
     if (this.#changes?.at(-1)?.version !== version || this.#isWritten || this.count({ limit: 1 }) === 0) return;
     (this.store.state as StateAccess).put(sparedKey(this.#name, version), utf8("true"));
   }
 
-  /** Gives each stored entry its first version, in steps. */
+  /** Records the first history version of each stored entry, and yields after each page. */
   *recordAll(): Generator<void, void, undefined> {
     const state = this.store.state as StateAccess;
     const end = `${this.begin}\xff`;

@@ -80,7 +80,7 @@ export function sinceKey(collection: string): string {
   return countKey(historyName(collection), "since");
 }
 
-/** Starts of the keys of a history in the state. */
+/** The prefixes of a history's state keys. */
 export interface HistoryPrefixes {
   readonly versions: string;
   readonly counts: string;
@@ -92,12 +92,12 @@ export function historyPrefixes(collection: string): HistoryPrefixes {
   return { versions: collectionPrefix(name), counts: countKey(name), transactions: indexPrefix(name, "transaction") };
 }
 
-/** Start of the keys of a transaction's versions in the index. The key of each version follows. */
+/** Returns the index prefix under which the versions written by a transaction are listed. */
 export function transactionPrefix(collection: string, id: string): string {
   return historyPrefixes(collection).transactions + encodeKey(id);
 }
 
-/** Undefined if the history of the collection has not begun. */
+/** Reads the block at which a collection's history begins; undefined if it has not begun. */
 export function sinceOf(state: StateView, collection: string): Since | undefined {
   const stored = state.get(sinceKey(collection));
   return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as Since);
@@ -135,14 +135,17 @@ export class Versions<V = unknown> {
     return this.#pending?.number ?? numberAt(this.#state, this.countKey);
   }
 
-  /** @param number from 1 to {@link count} */
+  /** Reads one version of the entry. @param number from 1 to {@link count} */
   get(number: number): Version<V> {
     if (number === this.#pending?.number) return this.#pending;
     const stored = this.#state.get(this.keyOf(number)) as Uint8Array;
     return { number, ...(JSON.parse(fromUtf8(stored) as string) as Omit<Version<V>, "number">) };
   }
 
-  /** The newest first. @throws TransactionFailed BEFORE_HISTORY if nobody knows what the entry was at that moment */
+  /**
+   * Lists an entry's versions, newest first.
+   * @throws TransactionFailed BEFORE_HISTORY for a moment before the history began
+   */
   *newestFirst({ before = Infinity, height, time, limit = Infinity }: VersionRange): IterableIterator<Version<V>> {
     const last = Math.min(this.count(), Math.ceil(before) - 1);
     const isAll = height === undefined && time === undefined;
@@ -150,7 +153,7 @@ export class Versions<V = unknown> {
     for (let number = first; number > Math.max(0, first - limit); number--) yield this.get(number);
   }
 
-  /** Neither heights nor times decrease from one version to the next. */
+  /** Finds the last version up to a height and a time. Both are monotonic, which allows a binary search. */
   #lastUpTo(last: number, height: number, time: number): number {
     if (typeof height !== "number" || typeof time !== "number" || Number.isNaN(height) || Number.isNaN(time))
       throw new TypeError("a height is a number, and a time is a number of milliseconds");

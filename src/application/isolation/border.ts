@@ -35,7 +35,7 @@ const KEY_MAX_BYTES = 4_096;
 const WRITTEN_MAX_BYTES = 512 * 1024 * 1024;
 /** Memory of an entry besides its key and value. */
 const ENTRY_BYTES = 128;
-/** The beginning of the key of an entry, or with its second group, that of an index or a number of entries (indexes.ts). */
+/** Matches the prefix of a state key. The group matches only for an index or a counter (indexes.ts). */
 const KEY_START = /^[A-Za-z]\w{0,63}([.#]\w{0,64})?\0/;
 /** Keys of ASCII texts and of numbers that are not negative. They are valid without being decoded. */
 // oxlint-disable-next-line no-control-regex -- keys are binary strings
@@ -49,7 +49,7 @@ const USUAL_VALUE = /^(?:true|0|[1-9]\d{0,20})$/;
 const LINES_MAX = 20;
 const LINE_MAX = 1_000;
 
-/** The things that one call of an application may use. Whatever is absent fails the call when it is used. */
+/** The capabilities of one call of an application. Using an absent one fails the call. */
 export interface Reach {
   readonly read?: StateView;
   readonly write?: StateAccess;
@@ -64,7 +64,7 @@ export interface Reach {
   /** Version of the rules, in a transaction or a migration. */
   readonly rules?: number;
   readonly query?: QueryContext;
-  /** The time of a check, ms. */
+  /** The time that an admission check sees, in ms since the epoch. */
   readonly now?: number | undefined;
 }
 
@@ -81,7 +81,11 @@ export function jsonFrom(text: string): unknown {
   return value;
 }
 
-/** @param charge takes steps for work of the host @param print takes the lines of `console` */
+/**
+ * Creates the host functions for one call of an application.
+ * @param charge charges steps for work of the host
+ * @param print takes the lines of `console`
+ */
 export function hostOf(
   reach: Reach,
   charge: (steps: number) => void,
@@ -149,7 +153,10 @@ export function hostOf(
   };
 }
 
-/** @param call JSON of the time and the terms, a line break and the payload; or `retry`; or empty, to cancel */
+/**
+ * Schedules, retries or cancels a call for the application.
+ * @param call JSON of the time and the terms, a line break and the payload; or `retry`; or empty, to cancel
+ */
 function schedule(scheduler: Scheduler, key: string, call: string, hasPieces: boolean): string {
   if (call === "") return String(scheduler.cancel(key));
   if (hasPieces && call === "retry") return JSON.stringify(scheduler.retry(key));
@@ -157,7 +164,7 @@ function schedule(scheduler: Scheduler, key: string, call: string, hasPieces: bo
   const { at, steps, party, kind, repeats } = Object(jsonFrom(call.slice(0, end))) as Readonly<Record<string, unknown>>;
   if (typeof at !== "number" || typeof (steps ?? 0) !== "number" || typeof (party ?? "") !== "string")
     throw createFault("a call has a time, and may have a number of steps and the name of a party");
-  // The scheduler checks the kind.
+  // The scheduler validates `kind` itself.
   const terms = { steps: steps ?? undefined, party: party ?? undefined, kind, repeats } as CallTerms;
   return JSON.stringify(scheduler.schedule(key, at, call.slice(end + 1), terms) ?? null);
 }
@@ -192,7 +199,11 @@ function valueFrom(text: string): Uint8Array {
   return value;
 }
 
-/** @param asked `[start, end, limit, reverse]` @returns JSON of a list in which keys and values alternate */
+/**
+ * Reads a range of the state for the application.
+ * @param asked `[start, end, limit, reverse]`
+ * @returns JSON of a list in which keys and values alternate
+ */
 function range(state: StateView, asked: unknown, charge: (steps: number) => void): string {
   const [start, end, limit, reverse] = Array.isArray(asked) ? (asked as unknown[]) : [];
   if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > RANGE_MAX)
@@ -205,7 +216,7 @@ function range(state: StateView, asked: unknown, charge: (steps: number) => void
   return JSON.stringify(rows.flatMap(({ key, value }) => [key, fromUtf8(value) ?? ""]));
 }
 
-/** The members are named one by one, in a fixed order, because the steps of parsing depend on the text. */
+/** Serializes a producer set with a fixed field order, because the steps for parsing it depend on the text. */
 function producersText(set: ExecutionContext["producers"]): string {
   const { producers, versions, engine, code, hash } = set;
   const { rules, application } = versions;
@@ -218,7 +229,11 @@ function keysFrom(value: unknown): string[] {
   throw createFault("producers are a list of public keys, each of 64 hex digits");
 }
 
-/** @param data `t` and text, or `b` and a binary string @param salt hex; empty for a plain SHA-256 */
+/**
+ * Computes SHA-256 or HMAC-SHA256 for the application.
+ * @param data `t` and text, or `b` and a binary string
+ * @param salt hex; empty for a plain SHA-256
+ */
 function hash(data: string, salt: string): string {
   const key = fromHex(salt);
   if (key === undefined) throw createFault("a salt consists of hex digits");

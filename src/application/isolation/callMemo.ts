@@ -1,15 +1,15 @@
 /**
- * Spares tests and `cairn dev` the calls that they repeat. A call's result and steps depend only on its input and on the
- * answers of the host. So the host is asked the recorded questions, and the runtime runs only if an answer differs.
+ * Memoizes runtime calls for tests and `cairn dev`. A call's result and steps depend only on its input and on the
+ * host's answers. So the recorded host calls are replayed, and the runtime runs only if an answer differs.
  */
 import { equalBytes } from "../../../base/bytes.ts";
 import type { Host, Machine } from "./machine.ts";
 import { tooManySteps } from "./stops.ts";
 
-/** Size of all recordings at which they are forgotten, and size beyond which a call is not recorded. */
+/** Total size at which the cache is cleared, and size beyond which a call is not recorded. */
 const MEMO_MAX_BYTES = 64 * 1024 * 1024;
 const CALL_MAX_BYTES = 1024 * 1024;
-/** Memory of a recording or an exchange, besides its texts. */
+/** Estimated memory of a recorded call or host call, besides its strings. */
 const OVERHEAD_BYTES = 200;
 
 /** The part of a machine that a host uses. */
@@ -17,7 +17,6 @@ export type Meter = Pick<Machine, "charge" | "stepsSoFar">;
 type Texts = Parameters<Machine["call"]>[0];
 type Answer = ReturnType<Host>;
 
-/** One call of the host. */
 interface Exchange {
   readonly question: Parameters<Host>;
   readonly stepsBefore: number;
@@ -32,7 +31,7 @@ interface Recording {
   readonly usedSteps: number;
 }
 
-/** The calls of one packed file. */
+/** The cache of recorded calls for one packed application. */
 export class CallMemo {
   readonly #recordings = new Map<string, Recording>();
   #bytes = 0;

@@ -16,7 +16,7 @@ import { Stopped } from "./stops.ts";
 export interface Program {
   readonly entry: string;
   readonly modules: readonly GuestModule[];
-  /** Whether its modules get {@link DEEP_FACTOR} times the usual stack while they load. */
+  /** Whether the modules get {@link DEEP_FACTOR} times the usual stack while they load. */
   readonly loadsDeeply?: true | undefined;
 }
 
@@ -25,7 +25,7 @@ export type LoadAnswer = Result<Image, Pick<Stopped, "code" | "message">>;
 
 export const DEEP_FACTOR = 4;
 const V8_STACK_KIB = 1_000;
-/** The build bundles that program with the command. */
+/** Path of the child process's entry, which the build bundles with the command. */
 const PROGRAM = import.meta.url.endsWith(".ts") ? "loadProcess.ts" : "../../../command/loadProcess.js";
 
 /** Evaluates the modules in a new machine. Throws Stopped, or a NodeFault. */

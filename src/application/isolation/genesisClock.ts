@@ -8,7 +8,10 @@ import { NodeFault } from "../../../chain/nodeFault.ts";
 import { OTHER_TIME } from "../running/timeless.ts";
 import { Stopped } from "./stops.ts";
 
-/** @param initialize returns whether it has read the clock */
+/**
+ * Writes the initial state, and throws if it depends on the clock.
+ * @param initialize returns whether it has read the clock
+ */
 export function initializeTimeless(
   state: StateAccess,
   initialize: (state: StateAccess, time?: number) => boolean,

@@ -11,7 +11,7 @@ const TEXT_MAX = 2_000;
 const NAMES_MAX = 1_000;
 const DESCRIPTION_MAX = 1024 * 1024;
 
-/** The text is copied, because a slice would keep the whole answer in memory. */
+/** A string that is truncated and copied, because a slice would keep the whole answer in memory. */
 const text = z.string().transform((whole) => Buffer.from(whole.slice(0, TEXT_MAX)).toString());
 const name = z.string().regex(/^[A-Za-z]\w{0,63}$/);
 const refusal = z.object({
@@ -44,7 +44,7 @@ const ANSWERS = {
   }),
 };
 
-/** Throws Stopped if the result has another shape. */
+/** Parses and validates an application's answer. Throws Stopped if its shape is wrong. */
 export function readAnswer<K extends keyof typeof ANSWERS>(kind: K, result: string): z.output<(typeof ANSWERS)[K]> {
   const read =
     kind === "described" && result.length > DESCRIPTION_MAX ? undefined : ANSWERS[kind].safeParse(jsonFrom(result));
@@ -52,7 +52,7 @@ export function readAnswer<K extends keyof typeof ANSWERS>(kind: K, result: stri
   return read.data as z.output<(typeof ANSWERS)[K]>;
 }
 
-/** The result in an answer. Throws the application's error. */
+/** Returns the result in an application's answer, or throws the error in it. */
 export function resultOf(answer: string): string {
   if (answer.startsWith("+")) return answer.slice(1);
   const { name, message, stack, code } = readAnswer("error", answer.slice(1));

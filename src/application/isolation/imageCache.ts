@@ -22,14 +22,14 @@ import { deserialize, serialize } from "node:v8";
 import { MODES } from "../../system/ownership.ts";
 import { readBytes } from "../../system/textFile.ts";
 
-/** Most bytes of all files. The least recently used ones are deleted first. */
+/** Maximum size of all cached files. The least recently used ones are deleted first. */
 const CACHE_MAX_BYTES = 128 * 1024 * 1024;
-/** A smaller file counts as this large, which bounds the number of files. */
+/** Minimum size that is accounted for a cached file, which bounds the number of files. */
 const FILE_MIN_BYTES = 64 * 1024;
 const CHECKSUM_BYTES = 32;
 const SUFFIX = ".image";
 
-/** No method throws: without the cache, loading only takes longer. */
+/** A cache of memory images on disk. No method throws, because a miss only makes loading slower. */
 export class ImageCache {
   readonly #folder: string;
   readonly #build: string;
@@ -42,7 +42,7 @@ export class ImageCache {
     this.#maxBytes = maxBytes;
   }
 
-  /** Returns undefined if no file counts. */
+  /** Reads a cached value; undefined if its file is missing, damaged or writable by others. */
   read(key: string): unknown {
     return ignoreErrors(() => {
       const file = this.#locate(key);
@@ -64,7 +64,7 @@ export class ImageCache {
       this.#makeRoom(bytes.length);
       const unfinished = join(this.#folder, randomUUID() + SUFFIX);
       try {
-        // The checksum finds a torn file, so nothing waits for the disk.
+        // No fsync is needed, because the checksum detects a torn file.
         writeFileSync(unfinished, bytes, { flag: "wx", mode: MODES.ownerOnly });
         renameSync(unfinished, this.#locate(key));
       } finally {
@@ -93,7 +93,9 @@ export class ImageCache {
   }
 }
 
-/** Checks the open file, because another user may be able to replace a folder above it at any moment. */
+/**
+ * Reads a file that only this user can write. The descriptor is checked, because others may replace a parent folder.
+ */
 function readPrivate(file: string): Buffer | undefined {
   const descriptor = openSync(file, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
   try {

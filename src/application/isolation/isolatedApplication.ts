@@ -26,7 +26,7 @@ import type { Host, Machine } from "./machine.ts";
 import { createFault, Stopped, tooManySteps } from "./stops.ts";
 import { FOUNDER_ROOM } from "./meter.ts";
 
-/** A payload whose unknown fields take longer to find stays as it is. The check that follows warns of them. */
+/** Step limit for removing unknown fields. Beyond it the payload stays unchanged, and the next check warns of them. */
 const TRIM_STEPS_MAX = CALL_STEPS_MAX / 10;
 
 export interface IsolationOptions {
@@ -34,9 +34,9 @@ export interface IsolationOptions {
   readonly print?: (line: string) => void;
   /** Whether the error of a stopped call gets the application's stack. That takes time which no step counts. */
   readonly tracesStops?: boolean;
-  /** Sees the error of a call before it is thrown. */
+  /** Is called with the error of a call before it is thrown. */
   readonly onError?: (error: Error) => void;
-  /** Whether it runs in {@link FOUNDER_ROOM}. No block may be executed so. */
+  /** Whether the application gets {@link FOUNDER_ROOM}. Blocks must never be executed with this option. */
   readonly isFounding?: boolean;
   /** Answers repeated calls, in tests and in `cairn dev`. */
   readonly memo?: CallMemo | undefined;
@@ -55,20 +55,20 @@ export function recordOutput(output: Output[]): IsolationOptions {
   };
 }
 
-/** The means to move a reader's call of an isolated application to another thread. */
+/** The handle by which queries and dry runs of isolated code can move to another thread. */
 export interface Isolate {
   readonly code: IsolatedCode;
   readonly tracesStops: boolean;
   /**
-   * Runs work that calls the application. Undefined, and nothing is printed, if the calls together take more steps, or the
-   * work reads more bytes than that.
+   * Runs work within a budget. Returns undefined, and prints nothing, if its steps or the bytes that it reads exceed
+   * `steps`.
    */
   tryWithin<T>(
     steps: number,
     state: StateView,
     work: (state: StateView, output: readonly Output[]) => T,
   ): T | undefined;
-  /** Prints what a call has recorded. */
+  /** Prints the recorded console lines of a call, and reports its stops. */
   emit(output: readonly Output[]): void;
 }
 
@@ -83,8 +83,8 @@ export function findIsolate(application: Application): Isolate | undefined {
 const TOO_LONG = new NodeFault("the call is too long for this thread");
 
 /**
- * Code that cannot be loaded fails on every node alike. It is `unfit`, and fails each transaction, so that the chain goes on
- * and its producers can approve other code. Throws a NodeFault.
+ * Loads isolated code as an application. Code that cannot be loaded fails on every node alike. It is `unfit`, and fails
+ * each transaction, so that the chain goes on and its producers can approve other code. Throws a NodeFault.
  */
 export function isolatedApplication(isolated: IsolatedCode, options: IsolationOptions = {}): Application {
   const { name, version, code } = isolated;
@@ -147,7 +147,7 @@ class Isolated implements Isolate {
   ): T | undefined {
     const [options, output] = [this.#options, [] as Output[]];
     let bytes = 0;
-    // A dry run shows the values that it replaces, which takes no steps.
+    // Bytes are limited too, because a dry run reads the values that it replaces without using steps.
     const get: StateView["get"] = (key) => {
       const value = state.get(key);
       if ((bytes += value?.length ?? 0) > steps) throw TOO_LONG;
@@ -227,7 +227,7 @@ class Isolated implements Isolate {
 
   #call(kind: string, input: string, facts: readonly unknown[], reach: Reach, steps = CALL_STEPS_MAX): string {
     const machine = this.#options.isFounding === true ? this.#forFounding() : machineOf(this.#isolated);
-    // A description is kept, so it must not depend on the steps that a trial has left.
+    // A description is cached, so it must not depend on the budget that `tryWithin` has left.
     const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialEnd - this.#usedSteps));
     const texts = [kind, input, JSON.stringify(facts)] as const;
     const { memo } = this.#options;
@@ -327,7 +327,7 @@ class Isolated implements Isolate {
     });
   }
 
-  /** A migration keeps its variables from one step to the next, and queries come in between. So it has a machine of its own. */
+  /** Runs a migration in its own machine, because its variables must survive the queries between its steps. */
   #prepare(state: StateAccess, facts: readonly unknown[], reach: Reach): Iterator<unknown> | undefined {
     if (facts[0] === 1) return undefined;
     const machine = machineOf(this.#isolated).copy();
@@ -353,7 +353,7 @@ class Isolated implements Isolate {
     return text;
   }
 
-  /** An application that cannot describe itself has no description. No result depends on it. */
+  /** Returns the cached description, which is empty if the call fails. No block result depends on it. */
   #describe(version: number): ApplicationDescription {
     const known = this.#descriptions.get(version);
     if (known !== undefined) return known;
@@ -364,7 +364,7 @@ class Isolated implements Isolate {
   }
 }
 
-/** The host looks for numbers and nesting that JSON would lose, because that takes long in the runtime. */
+/** Decodes a payload, and refuses inexact numbers and deep nesting. That check would be slow in the runtime. */
 function submittedText(payload: Uint8Array): string {
   const text = exactText(payload) ?? "";
   const loss = findLoss(text);

@@ -12,7 +12,7 @@ export interface IsolatedCode extends Program {
   readonly name: string;
   readonly version: number;
   readonly code: string;
-  /** Whether its first line allows it to propose producers. */
+  /** Whether the header of the packed file allows the code to propose producers. */
   readonly changesProducers?: boolean | undefined;
 }
 
@@ -23,7 +23,7 @@ const machines = new Map<string, Machine>();
 
 let cache = openCache();
 
-/** The images lie beside the code that Node.js has compiled. Unbuilt sources have no version that tells their changes apart. */
+/** Opens the image cache within Node's compile cache. Unbuilt sources get none, because no version identifies them. */
 function openCache(): ImageCache | undefined {
   const { NODE_COMPILE_CACHE: folder, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
   const user = process.geteuid?.();
@@ -37,7 +37,7 @@ export function disableImageCache(): void {
   machines.clear();
 }
 
-/** Throws Stopped if the code cannot be loaded. */
+/** Returns the cached machine of some code, or loads one. Throws Stopped if the code cannot be loaded. */
 export function machineOf(isolated: IsolatedCode): Machine {
   const { code } = isolated;
   const machine = machines.get(code) ?? loadMachine(isolated, cache);
@@ -56,7 +56,7 @@ export function restoreMachine(code: string): boolean {
   return image !== undefined;
 }
 
-/** Loads code for other processes, if there is a cache. They find out themselves if it cannot be loaded. */
+/** Fills the image cache for other processes, and ignores code that cannot be loaded. */
 export function cacheImage(isolated: IsolatedCode): void {
   try {
     if (cache !== undefined) loadMachine(isolated, cache);
@@ -85,7 +85,7 @@ export function loadMachine({ code, ...program }: IsolatedCode, images: ImageCac
     machine.call(["warmUp", "", "[]"], CALL_STEPS_MAX, host);
     machine.keep();
   } catch (error) {
-    // The application then is only slower.
+    // A failed warm-up only makes the application slower.
     if (!(error instanceof Stopped)) throw error;
     machine.reset();
   }

@@ -26,7 +26,7 @@ const HOST_FUNCTIONS = [
 ] as const;
 export type HostFunction = (typeof HOST_FUNCTIONS)[number];
 
-/** Answers the calls of an application. Bytes arrive there as text. An exception ends the whole call. */
+/** Implements the host functions. The application receives returned bytes as a string. An exception ends its call. */
 export type Host = (name: HostFunction, first: string, second: string) => string | Uint8Array | undefined;
 
 /** The ES modules of an application. */
@@ -37,7 +37,7 @@ export interface Modules {
   text(path: string): string;
 }
 
-/** Room for frames. V8's own stack holds twice as much, under each of its compilers. */
+/** Stack limit, in the meter's units. V8's own stack holds twice as much, under each of its compilers. */
 const STACK_MAX = 40_000;
 /** Steps for a call of the host, and for each byte that crosses the border. */
 export const HOST_CALL_STEPS = 500;
@@ -53,12 +53,12 @@ const ADDRESS_BYTES = 4;
 const TEXT_MAX = 1_024;
 const STACK_TRACE_STEPS = 500_000;
 
-/** Places in the memory that the host needs. */
+/** Addresses in the runtime's memory that the host uses in every call. */
 interface Places {
   /** The global function `cairnGuest`, and the value `undefined`. */
   readonly guest: Address;
   readonly nothing: Address;
-  /** Room for a length that the runtime writes, and for the arguments of a call. */
+  /** Scratch memory for a length that the runtime writes, and for the arguments of a call. */
   readonly length: Address;
   readonly list: Address;
 }
@@ -80,9 +80,9 @@ export class Machine {
   #places: Places = { guest: 0, nothing: 0, length: 0, list: 0 };
   #imagePages = 0;
   #imageStackPointer = 0;
-  /** Defined while the application is loaded. */
+  /** The module loader; undefined once loading has finished. */
   #modules: Modules | undefined;
-  /** Undefined while the host itself runs, so that nothing can nest calls on a stack that the meter does not see. */
+  /** The host of the running call. It is unset during a host function, because reentry would use unmetered stack. */
   #host: Host | undefined;
   #stepsMax = 0;
 
@@ -135,14 +135,17 @@ export class Machine {
     return machine;
   }
 
-  /** Makes a machine that equals the one whose image this is. */
+  /** Creates a machine from a memory image. */
   static restore(image: Image, room = CHAIN_ROOM): Machine {
     const machine = Machine.#beginWith(image, room);
     machine.#takeImage();
     return machine;
   }
 
-  /** Evaluates more modules on top of an image. The steps differ from those of {@link load}, so no block may be executed so. */
+  /**
+   * Evaluates more modules on top of an image. The steps differ from those of {@link load}, so such a machine must
+   * never execute a block.
+   */
   static loadOnto(image: Image, modules: Modules, host: Host): Machine {
     const machine = Machine.#beginWith(image, CHAIN_ROOM);
     machine.#modules = modules;
@@ -166,7 +169,7 @@ export class Machine {
     return { memory, stackPointer: this.#imageStackPointer, places: this.#places };
   }
 
-  /** Another machine that begins with this image, and cannot be reset. */
+  /** Creates another machine from this one's image. The copy cannot be reset. */
   copy(): Machine {
     return Machine.#beginWith(this.image, this.#room);
   }
@@ -179,7 +182,7 @@ export class Machine {
     try {
       return this.#limited(steps, host, () => this.#callGuest(texts));
     } catch (error) {
-      // The state has thrown, perhaps after reading much more than was charged.
+      // A state access that throws may have read much more than was charged, so the call pays all its steps.
       if (!(error instanceof Stopped)) this.usedSteps = steps;
       throw error;
     }
@@ -192,12 +195,12 @@ export class Machine {
     for (const [index, value] of values.entries()) this.#setNumber(list + ADDRESS_BYTES * index, value);
     const answer = runtime.qjs_call(guest, nothing, values.length, list);
     const text = this.#textOf(answer);
-    // A migration goes on in this memory.
+    // The values are freed, because a migration continues in this memory without a reset.
     for (const value of [answer, ...values]) runtime.qjs_free_value(value);
     return text;
   }
 
-  /** The stack of the application after a stop, if the interrupted runtime can still tell it. It may run the application's code. */
+  /** Reads the application's stack trace after a stop, if that is still possible. This may run application code. */
   stoppedAt(): string {
     try {
       return this.#limited(STACK_TRACE_STEPS, undefined, () => this.#memberOf(this.#runtime.qjs_new_error(), "stack"));
@@ -207,7 +210,7 @@ export class Machine {
     }
   }
 
-  /** The beginning of a text in an object; empty if the member is no text. */
+  /** Reads a string property, truncated; empty if the property is not a string. */
   #memberOf(object: Address, name: string): string {
     const value = this.#runtime.qjs_get_prop_string(object, this.#write(name).at);
     return this.#runtime.qjs_is_string(value) ? this.#textOf(value).slice(0, TEXT_MAX) : "";
@@ -307,7 +310,7 @@ export class Machine {
     return limit.value === LIMIT.stack || stackPointer.value < 0 ? tooDeep() : createFault("the engine has crashed");
   }
 
-  /** Gives the running call all its steps again. No block may be executed so. */
+  /** Refills the step budget of the running call. Block execution must never use this. */
   renewSteps(): void {
     this.#runtime.steps.value = this.#stepsMax;
   }
@@ -317,7 +320,7 @@ export class Machine {
     return this.#stepsMax - this.#runtime.steps.value;
   }
 
-  /** Takes steps for work of the host. */
+  /** Charges the running call for work of the host. */
   charge(steps: number): void {
     if (steps === 0 || !this.#room.countsSteps) return;
     const left = this.#runtime.steps.value - steps;
@@ -349,7 +352,7 @@ export class Machine {
     return this.#modules;
   }
 
-  /** Returns the address if so many bytes from there lie within the memory. */
+  /** Returns an address, or throws Stopped if `length` bytes from there are out of bounds. */
   #within(at: Address, length: number): Address {
     if (at <= 0 || at + length > this.#memory.length) throw createFault("the engine has given a wrong address");
     return at;
@@ -391,7 +394,7 @@ export class Machine {
     return value;
   }
 
-  /** Anything but a string is refused, because converting it would run code of the application. */
+  /** Reads a string from the runtime. Other values are refused, because converting them would run application code. */
   #textOf(value: Address): string {
     const runtime = this.#runtime;
     if (!runtime.qjs_is_string(value)) throw createFault("the application has given something else than text");
@@ -419,7 +422,7 @@ function elementsIn(memory: Uint8Array, from: Address, length: number): number {
   return count;
 }
 
-/** Whatever keeps the runtime from starting concerns only this node. */
+/** Instantiates the runtime. Any failure is a NodeFault, because it is local to this node. */
 function instanceWith(room: Room, imports: (module: object) => Imports): RuntimeExports {
   try {
     const module = compileRuntime(room);

@@ -30,13 +30,16 @@ export interface Room {
   readonly countsSteps: boolean;
 }
 
-/** The room that the rules give. */
+/** The resources that the chain's rules give an application. */
 export const CHAIN_ROOM: Room = { pages: 512, countsSteps: true };
-/** The room in which a founder makes `genesis.state`, 1.5 GiB. No node repeats that work, so the rules do not bound it. */
+/**
+ * The resources with which a founder makes `genesis.state`, 1.5 GiB. No node repeats that work, so the rules do not
+ * bound it.
+ */
 export const FOUNDER_ROOM: Room = { pages: 24_576, countsSteps: false };
 
 export const MEMORY_BYTES = CHAIN_ROOM.pages * PAGE_BYTES;
-/** A store marks the card in which it begins: 256 bytes of the memory. */
+/** Dirty memory is tracked in cards of 256 bytes. A store marks the card in which it begins. */
 const CARD_BITS = 8;
 const CARD_BYTES = 1 << CARD_BITS;
 /** Start of the image in the second memory, which the module's own code cannot address. Before it, each card has a byte. */
@@ -52,9 +55,9 @@ export const LIMIT = { none: 0, steps: 1, stack: 2, memory: 3 };
 
 /** Exports that the meter adds. */
 export interface MeterExports {
-  /** Steps that are left. */
+  /** The remaining step budget. */
   readonly steps: Global;
-  /** Room for frames that is left. */
+  /** The remaining stack budget. */
   readonly stack: Global;
   readonly limit: Global;
   /** Size of the memory as the module sees it. The real memory has its full size from the start, so growing never fails. */
@@ -66,7 +69,7 @@ export interface MeterExports {
   readonly reset: () => void;
 }
 
-/** Indexes of the added globals and functions, and the room that they enforce. */
+/** Indexes of the added globals and functions, and the limits that they enforce. */
 type Added = Readonly<Record<"steps" | "stack" | "limit" | "pages" | "grow" | "mark", number>> & {
   readonly room: Room;
 };
@@ -90,7 +93,10 @@ const inShadow = (offset = 0): Code => [0x40, 1, unsigned(offset)];
 const CARD_OF: Code = [int(CARD_BITS), OP.shiftRight];
 const SET_MARK: Code = [int(1), OP.store8, inShadow()];
 
-/** Throws if the module has an instruction or an import that the meter does not know. */
+/**
+ * Adds step counting, limits and dirty-memory tracking to a WebAssembly module. Throws if the module has an instruction
+ * or an import that the meter does not know.
+ */
 export function meter(binary: Uint8Array, room = CHAIN_ROOM): Uint8Array {
   const sections = new Sections(binary);
   const types = sections.read(SECTION.type, (reader): Signature => {
@@ -164,7 +170,7 @@ class MeteredFunction {
   readonly #localGroups: readonly (readonly [count: number, type: number])[];
   /** Number of parameters and locals, and thus the index of the first spare local. */
   readonly #locals: number;
-  /** Number of open blocks. */
+  /** Nesting depth of WebAssembly blocks at the current instruction. */
   #depth = 0;
   #hasCalls = false;
 
@@ -240,14 +246,14 @@ class MeteredFunction {
     return this.#locals + SPARE_TYPES.lastIndexOf(type);
   }
 
-  /** The mark follows the store, which traps unless the address is within the memory. So no mark can land in the image. */
+  /** Makes a store mark its card afterwards. An out-of-bounds store traps first, so no mark can land in the image. */
   #markedStore(op: number, offset: number, from: number): Code {
     const [address, value] = [this.#locals, this.#spare(STORED_TYPES[op - OP.firstStore] as number)];
     const store = [set(value), tee(address), get(value), this.#since(from)];
     return [store, get(address), offset === 0 ? [] : [int(offset), OP.add], CARD_OF, SET_MARK];
   }
 
-  /** The bits of a NaN are the only result that WebAssembly leaves to the CPU. */
+  /** Canonicalizes NaN results, whose bits are the only result that WebAssembly leaves to the CPU. */
   #withOneNan(op: number): Code | undefined {
     const isF32 = (op >= OP.f32Ceil && op <= OP.f32Max) || op === OP.f32Demote;
     if (!isF32 && !(op >= OP.f64Ceil && op <= OP.f64Max) && op !== OP.f64Promote) return undefined;
@@ -275,14 +281,14 @@ function unknownInstruction(op: number): RangeError {
   return new RangeError(`the meter does not know the instruction 0x${op.toString(16)}`);
 }
 
-/** `grow(more): before`, in pages. */
+/** Emits `grow(pages)`, which replaces `memory.grow` and returns the previous size. */
 function growBody(added: Added): Code {
   const pages = getGlobal(added.pages);
   const check = [get(0), int(added.room.pages), pages, OP.subtract, OP.greater, stopAt(LIMIT.memory, added)];
   return [0, check, pages, pages, get(0), OP.add, setGlobal(added.pages), OP.end];
 }
 
-/** `mark(at, length)`. Its parameters become the first and the last card. */
+/** Emits `mark(at, length)`, which marks the cards of a memory range as dirty. */
 function markBody(): Code {
   const [first, last] = [0, 1];
   const cards = [get(0), get(1), OP.add, int(1), OP.subtract, CARD_OF, set(last), get(0), CARD_OF, set(first)];
@@ -290,7 +296,7 @@ function markBody(): Code {
   return [0, get(1), when(cards, marks), OP.end];
 }
 
-/** `reset()`. It skips unmarked cards in groups of 16. */
+/** Emits `reset()`, which restores dirty cards from the image, and skips clean ones in groups of 16. */
 function resetBody(imageAt: number): Code {
   const [card, at] = [0, 1];
   const copyVector = (offset: number): Code => [

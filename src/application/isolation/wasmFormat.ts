@@ -69,7 +69,7 @@ export const MISCELLANEOUS = { lastTruncation: 7, memoryCopy: 10, memoryFill: 11
 /** Instructions that follow `OP.vector`. */
 export const VECTOR = { load: 0, store: 11, anyTrue: 83 };
 
-/** LEB128. */
+/** Encodes a number as unsigned LEB128. */
 export function unsigned(value: number): Code {
   return value < 128 ? value : [(value & 127) | 128, unsigned(value >>> 7)];
 }
@@ -146,7 +146,6 @@ export function bytesOf(code: Code): Uint8Array {
   return new Writer().write(code).bytes;
 }
 
-/** Bytes after their length. */
 export function sized(code: Code): Code {
   const bytes = code instanceof Uint8Array ? code : bytesOf(code);
   return [unsigned(bytes.length), bytes];

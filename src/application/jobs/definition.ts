@@ -13,9 +13,9 @@ export type AnyJobDefinition = JobDefinition<unknown, unknown, unknown, unknown,
 
 export interface DefinedJob extends AnyJobDefinition, Operation {
   readonly kind: "job";
-  /** The version of the application that has defined it. */
+  /** The application version that has defined the job. */
   readonly owner: { readonly version: number };
-  /** Finds the job that it replaces. `after` may name the earlier version only later. */
+  /** Finds the earlier version's job of the same name. The lookup is lazy, because `after` may be called later. */
   readonly findEarlier: () => DefinedJob | undefined;
 }
 
@@ -31,7 +31,7 @@ export function defineJob(
     throw new TypeError(`job ${name}: it needs the functions over and each`);
   const lost = findNonJson(total);
   if (lost !== undefined) throw new TypeError(`job ${name}: its total${lost}, which JSON cannot represent`);
-  // Only oldForm.ts runs the job as one operation, on stand-ins.
+  // Only the search for uses of removed fields runs the job as one operation, on stubs.
   const run = (input: unknown, state: unknown, context: unknown): void => {
     for (const entry of over(input, state).entries()) each(entry, state, context as never);
     done?.(context, state, context as never);
@@ -47,7 +47,7 @@ export function listJobParts(parts: Parts): Map<string, DefinedJob> {
   return new Map(Object.entries(parts).filter((each): each is [string, DefinedJob] => each[1].kind === "job"));
 }
 
-/** Gives a stored total the form that a job's version expects. */
+/** Migrates a job's stored running total to the current version of the job. */
 export function convertTotal(job: DefinedJob, record: JobRecord): unknown {
   if (job.owner.version <= record.version) return record.total;
   const earlier = job.findEarlier();

@@ -10,7 +10,7 @@ import { type JobRecord, type Notes, notesPrefix } from "./progress.ts";
 
 interface SharedWatch extends IndexWatch {
   readonly jobs: number;
-  /** The list is stored and swept like the notes of a job. */
+  /** Identifies the list of moved entries, which is stored and deleted like a job's set of visited entries. */
   readonly notes: Notes;
 }
 
@@ -25,21 +25,25 @@ function countJobs(state: StateAccess, index: string, watch: SharedWatch, more: 
   else state.put(watchKey(index), written.utf8(JSON.stringify({ ...watch, jobs })));
 }
 
-/** @param index the prefix of its rows @param height that of the running piece */
+/**
+ * Registers a job with an index, so that writes list the entries that move in it.
+ * @param index the key prefix of the index
+ * @param height the height of the running block
+ */
 export function beginWatch(state: StateAccess, record: JobRecord, index: string, height: number): void {
   const notes = { name: `${record.name}.moved`, id: record.id, height };
   countJobs(state, index, readWatch(state, index) ?? { jobs: 0, notes, list: notesPrefix(notes) }, 1);
   record.watched = index;
 }
 
-/** @returns the list, if it has entries and no other job needs it */
+/** Unregisters a job from an index. @returns the list, if it has entries and no other job needs it */
 export function endWatch(state: StateAccess, index: string): Notes | undefined {
   const watch = readWatch(state, index) as SharedWatch;
   countJobs(state, index, watch, -1);
   return watch.jobs === 1 && state.range(watch.list, `${watch.list}\xff`, 1).length > 0 ? watch.notes : undefined;
 }
 
-/** Gives the encoded keys of the listed entries, and moves the record's cursor. It goes backwards, so appends cannot outrun it. */
+/** Yields the encoded keys of moved entries, and advances the cursor: backwards, so that appends cannot outrun it. */
 export function* readMovedKeys(state: StateView, record: JobRecord): Generator<string, void, undefined> {
   const { list } = readWatch(state, record.watched as string) as SharedWatch;
   for (;;) {

@@ -9,7 +9,7 @@ import {
   TransactionFailed,
 } from "../../../chain/execution/application.ts";
 
-/** Steps of a piece. The chain ends a usual one far below them. */
+/** Step limit of one piece of background work. The chain normally ends a piece far earlier. */
 const PIECE_STEPS = 10_000_000;
 /** Most rows that are read ahead. */
 const PAGE = 32;
@@ -17,7 +17,9 @@ const PAGE = 32;
 export interface PieceCall {
   /** Key of the call. It begins with `cairn/`, which applications cannot use. */
   readonly key: string;
-  /** Name of its operation. It has a dot, so that no application has such an operation, and nobody can submit it. */
+  /**
+   * Name of the call's operation. It has a dot, so that no application has such an operation, and nobody can submit it.
+   */
   readonly name: string;
   readonly input: unknown;
   readonly party?: string | undefined;
@@ -32,14 +34,14 @@ export function schedulePiece(scheduler: Scheduler, { key, name, input, party }:
   if (refusal !== undefined) throw new TransactionFailed(refusal.code, refusal.message);
 }
 
-/** The piece that is running. */
+/** One scheduled call of a job or migration, which admits entries until its budget is used. */
 export class Piece {
   /** Whether the piece has refused an entry, so that the next piece has to go on. */
   isFull = false;
   readonly #context: ExecutionContext;
   readonly #key: string;
   #entries = 0;
-  /** Whether an entry was admitted for a row that did not exist. */
+  /** Whether budget is reserved for an entry that has not begun. */
   #hasSpare = false;
 
   /** Schedules the next piece first, so that the entries cannot use up the budget for it. */
@@ -49,7 +51,10 @@ export class Piece {
     schedulePiece(context.scheduler as Scheduler, call);
   }
 
-  /** Asks whether another entry may begin. The first always may. @param label names the entry in a failure */
+  /**
+   * Returns whether the piece has budget for another entry. The first entry always fits.
+   * @param label names the entry in a failure
+   */
   admit(label: () => string): boolean {
     if (!this.reserve()) return false;
     this.#hasSpare = false;
@@ -64,7 +69,9 @@ export class Piece {
     return this.#hasSpare;
   }
 
-  /** The admitted rows with `start <= key < end`. They are read ahead, so the caller must not change later ones. */
+  /**
+   * Yields rows with `start <= key < end` until the piece is full. They are read ahead, so do not change later ones.
+   */
   *rows(state: StateView, start: string, end: string, label: (key: string) => string): Generator<Row, void, undefined> {
     for (let from = start; this.reserve();) {
       const asked = Math.min(PAGE, Math.max(1, this.#entries));
@@ -78,7 +85,7 @@ export class Piece {
     }
   }
 
-  /** Ends the work, so that no piece follows. */
+  /** Cancels the next piece, because the work is complete. */
   end(): void {
     this.#context.scheduler?.cancel(this.#key);
   }

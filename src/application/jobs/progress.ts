@@ -15,10 +15,10 @@ import type { PieceCall } from "./pieces.ts";
 import type { JobProgress } from "./types.ts";
 
 const RECORDS = "\0job/r";
-/** The operations that work on a job's entries, and that delete its notes of seen entries. */
+/** The operations that work on a job's entries, and that delete its set of visited entries. */
 export const JOB_OPERATION = "cairn.job";
 export const SWEEP_OPERATION = "cairn.sweep";
-/** Code with which `check` refuses a piece that the version could run. */
+/** The refusal by which `check` says that a job's piece is valid, but may only be scheduled. */
 export const ONLY_SCHEDULED = "NOT_SCHEDULED";
 
 export interface JobName {
@@ -38,15 +38,15 @@ export interface JobRecord extends JobName {
   cursor?: Key | undefined;
   /** Describes the range and the order to which the cursor belongs. It is absent before the first piece. */
   source?: string;
-  /** The collection whose entries the job notes, if it goes through a whole index. */
+  /** The collection whose visited entries the job records, if it iterates a whole index. */
   noted?: string | undefined;
-  /** Prefix of the rows of that index. */
+  /** Key prefix of the index that the job iterates. */
   watched?: string;
   /** Encoded key of the last moved entry that was read. It is absent until the cursor has passed the range. */
   movedCursor?: string | undefined;
 }
 
-/** The name of a set of entries that a job has noted. */
+/** Identifies the stored set of entries that a job has visited. */
 export interface Notes extends JobName {
   readonly height: number;
 }
@@ -68,7 +68,7 @@ export function readRecord(state: StateView, job: JobName): JobRecord | undefine
   return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as JobRecord);
 }
 
-/** A job whose next piece does not wait has failed. */
+/** Reads a job's status. A job without a scheduled piece has failed. */
 export function readStatus(state: StateView, job: JobName): Pick<JobProgress, "status" | "failure"> {
   const { key } = describePiece(job);
   if (state.get(keyOfName(key)) !== undefined) return { status: "running" };
@@ -85,10 +85,10 @@ export function isJobName({ name, id }: Partial<JobName>): boolean {
   return isShortText(name) && isShortText(id);
 }
 
-/** `key` is that of the job's calls. */
+/** A job as nodes list it, with the key of its scheduled calls. */
 export type ListedJob = JobName & Omit<JobProgress, "input" | "total"> & { readonly key: string };
 
-/** Lists jobs by name and id. Code without this library can write anything under these keys. */
+/** Lists jobs by name and id. Invalid records are skipped, because applications can write them directly. */
 export function listJobs(state: StateView, limit: number, after?: JobName): ListedJob[] {
   const start = after === undefined ? RECORDS : `${recordKey(after)}\0`;
   return state.range(start, `${RECORDS}\xff`, limit).flatMap(({ value }) => {

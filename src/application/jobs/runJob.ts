@@ -40,14 +40,14 @@ export function isJobOperation(name: string): boolean {
   return name === JOB_OPERATION || name === SWEEP_OPERATION;
 }
 
-/** @returns the result for the receipt */
+/** Runs a scheduled piece of a job, or of its cleanup. @returns the result for the receipt */
 export function runJobOperation(setting: PieceSetting, { name, value }: NamedValue): unknown {
   if (name === SWEEP_OPERATION) return sweep(setting, value as JobRecord);
   const record = readRecord(setting.access, value as JobRecord);
   return record && runPiece(setting, record);
 }
 
-/** Refuses a piece as a transaction, with a code that says whether these parts could go on with its job. */
+/** Refuses a submitted piece of a job. The code says whether this application version could continue the job. */
 export function refusePiece(parts: Parts, view: unknown, record: unknown): ApplicationRefusal {
   try {
     openJob(parts, view, Object(record) as JobRecord);
@@ -59,7 +59,7 @@ export function refusePiece(parts: Parts, view: unknown, record: unknown): Appli
   return { code: ONLY_SCHEDULED, message: "only the chain runs the pieces of a job" };
 }
 
-/** Finds the entries of a job in the version that has these parts. */
+/** Resolves a job's definition, input and range. Fails with JOB_CHANGED if this version cannot continue it. */
 function openJob(parts: Parts, state: unknown, record: JobRecord) {
   const refuseChange = (why: string): never =>
     refuse("JOB_CHANGED", `job ${record.name}: ${why}; cancel it, or keep its definition until it has ended`);
@@ -86,7 +86,7 @@ function runPiece({ scope, parts, access, events }: PieceSetting, record: JobRec
   scope.recorder.runs(name, undefined);
   piece.reserve();
   const { job, input, entries, range, source, noted, collection } = openJob(parts, scope.state, record);
-  // Another version may have given the index another order. The notes keep the job from repeating an entry.
+  // Another version may have given the index another order. The visited set keeps the job from repeating an entry.
   if (noted && (record.version !== version || record.source !== source)) record.movedCursor = record.cursor = undefined;
   if (noted && record.watched !== entries.begin) {
     leaveIndex(access, scope, record);
@@ -123,7 +123,7 @@ type WholeIndex = IndexedEntries<unknown, Key>;
 
 /** An entry that a piece has read. */
 interface Turn {
-  /** Undefined if it needs no visit. */
+  /** The entry; undefined if it was already visited or is out of range. */
   readonly entry: [Key, unknown] | undefined;
   /** The entry's encoded key in the collection, if the job goes through a whole index. */
   readonly own?: string;
@@ -164,7 +164,7 @@ function* readUnseen(
   }
 }
 
-/** @returns whether the note is new */
+/** Marks an entry as visited, and returns false if it already was. */
 function noteOnce(access: StateAccess, key: string): boolean {
   if (access.get(key) !== undefined) return false;
   access.put(key, written.utf8("true"));
@@ -175,7 +175,7 @@ function noteOnce(access: StateAccess, key: string): boolean {
 function copyEvents(events: NamedValue[], from: number): number {
   let length = 0;
   for (let i = from; i < events.length; i++) {
-    // The receipt refuses such an event, and says why.
+    // An event that is not JSON ends the piece, and encoding the receipt then reports it.
     if (findNonJson(events[i]) !== undefined) return EVENTS_LENGTH;
     const text = JSON.stringify(events[i]);
     events[i] = JSON.parse(text) as NamedValue;
@@ -184,7 +184,7 @@ function copyEvents(events: NamedValue[], from: number): number {
   return length;
 }
 
-/** Deletes the notes of a job that has ended. */
+/** Deletes one piece of the visited set of a job that has ended. */
 function sweep({ scope, access }: PieceSetting, ended: JobRecord): void {
   const piece = new Piece(scope.context, describeSweep(ended));
   const notes = notesPrefix(ended);

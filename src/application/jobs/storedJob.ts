@@ -107,7 +107,7 @@ export function writeRecord(state: StateAccess, record: JobRecord): void {
   state.put(recordKey(record), written.utf8(JSON.stringify(record)));
 }
 
-/** Deletes a job, and has its notes deleted in the background. */
+/** Deletes a job, and has its visited set deleted in the background. */
 export function endJob(state: StateAccess, scope: JobScope, record: JobRecord): void {
   const scheduler = scope.context.scheduler as Scheduler;
   if (scope.job === record) scope.job = undefined;

@@ -13,16 +13,16 @@ import { withStepLimit } from "../trusted/sandbox.ts";
 import { repeatInNode } from "./repeatInNode.ts";
 
 export interface Reports {
-  /** Is told once that a debugger does not see what the runtime has executed. */
+  /** Receives a warning if a debugger cannot show what the runtime has executed. */
   readonly warn: (text: string) => void;
-  /** Is told where the runtime has stopped a call. */
+  /** Receives the error and source location of a call that the runtime has stopped. */
   readonly stopped?: (text: string) => void;
 }
 
 const ERROR_CLASSES = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
 
 interface SourceOptions extends Pick<IsolationOptions, "isFounding" | "memo"> {
-  /** The result of the request, if the caller has it already. */
+  /** The packed application, if the caller has packed it already. */
   readonly made?: PackResult | undefined;
 }
 

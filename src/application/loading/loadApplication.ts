@@ -15,10 +15,10 @@ import { APPLICATION_NAMES, applicationByName } from "./applicationByName.ts";
 import { loadIsolatedSource, type Reports } from "./isolatedSource.ts";
 import { isPackedFile, type Packed, readPacked } from "./packedFile.ts";
 
-/** How source files run. A packed file says that itself. */
+/** Whether unpacked source files run as isolated or as trusted code. */
 export type SourceKind = "isolated" | "trusted";
 
-/** Defined once all source files of this process are isolated. */
+/** The listeners of {@link isolateAllSources}; undefined until it is called. */
 let reports: Reports | undefined;
 const isolatedSources = new Map<string, Application>();
 
@@ -34,7 +34,7 @@ export interface PackedSource extends PackAnswer {
 
 let packedSource: PackedSource | undefined;
 
-/** Forgets the isolated source files that were loaded, and makes {@link loadApplication} take this one as it is. */
+/** Clears the loaded isolated sources, and makes {@link loadApplication} use a source that is already packed. */
 export function replaceSource(source: PackedSource): void {
   packedSource = source;
   isolatedSources.clear();

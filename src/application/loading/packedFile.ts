@@ -45,7 +45,7 @@ export interface PackedModule {
 export interface PackedContent {
   readonly name: string;
   readonly version: number;
-  /** Whether it runs in the runtime. Otherwise it is trusted code, which can do whatever the node can. */
+  /** Whether the application runs in the runtime. Otherwise it is trusted code, which can do whatever the node can. */
   readonly isIsolated: boolean;
   /** Whether isolated code may propose producers, which needs no approvals. Trusted code always may. */
   readonly changesProducers?: true | undefined;
@@ -63,10 +63,10 @@ export interface Packed extends PackedContent {
   readonly bytes: Uint8Array;
 }
 
-/** The facts in the first line of a packed file. */
+/** The header of a packed file, which is its first line. */
 export type PackedHead = Omit<PackedContent, "modules">;
 
-/** A longer first line is read with its whole file. */
+/** Number of bytes that are read for the header. For a longer header, the whole file is read. */
 const HEAD_BYTES = 1_024;
 
 const pathSchema = z.string().refine((path) => path.split("/").every((part) => !/^\.{0,2}$|[\\\p{Cc}]/u.test(part)));
@@ -78,7 +78,7 @@ const headSchema = z.strictObject({
 const isolatedHeadSchema = headSchema.extend({ changesProducers: z.literal(true).optional() });
 const moduleSchema = z.tuple([pathSchema, z.record(z.string(), pathSchema)]);
 
-/** A source text as it is on every system: without a byte order mark, and with LF at the end of each line. */
+/** Removes a byte order mark, and ends every line with LF. */
 export function plainText(text: string): string {
   const plain = text.replace(/^\ufeff/, "").replaceAll(/\r\n?/g, "\n");
   return plain.endsWith("\n") ? plain : `${plain}\n`;
@@ -111,7 +111,7 @@ export function decodePacked(bytes: Uint8Array): Result<Packed, string> {
       const line = moduleSchema.parse(JSON.parse(`[${path},${imports}]`));
       return { path: line[0], imports: line[1], text: plainText(section.slice(end + 1)) };
     });
-    // A reader who has found a file must not have to look for a second file with the same path.
+    // Duplicate paths are refused, or a reviewer might read another file than the one that runs.
     if (new Set(modules.map(({ path }) => path)).size < modules.length) return err("it has two files with one path");
     return ok({ ...parseHead(head), modules, code: sha256Hex(bytes), bytes });
   } catch {
@@ -123,7 +123,7 @@ function isKnownFormat(head: string): boolean {
   return [TRUSTED_FORMAT, ISOLATED_FORMAT, DEEP_FORMAT].some((format) => head.startsWith(format));
 }
 
-/** Throws if the line is damaged. */
+/** Parses the header of a packed file, and throws if it is damaged. */
 function parseHead(head: string): PackedHead {
   const isIsolated = !head.startsWith(TRUSTED_FORMAT);
   const loadsDeeply = head.startsWith(DEEP_FORMAT);
@@ -138,7 +138,7 @@ function parseHead(head: string): PackedHead {
 /** Reads only the first line of a packed file. If that fails, {@link readPacked} tells why. */
 export function readPackedHead(file: string): PackedHead | undefined {
   try {
-    // The magic number of zstd is not text.
+    // A compressed file has no first line of text, so its start is decompressed.
     const text =
       readFirstLine(file, HEAD_BYTES).text ??
       decompressStart(file, PACKED_MAX_BYTES)?.toString("utf8", 0, HEAD_BYTES).split("\n")[0] ??
@@ -163,21 +163,21 @@ export function readPacked(file: string): Result<Packed, string> {
   }
 }
 
-/** Backups hold isolated code compressed. */
+/** Decodes a packed file. Isolated code may be compressed, as it is in backups. */
 function decodeFile(bytes: Buffer): Result<Packed, string> {
   const plain = decompressUpTo(bytes, PACKED_MAX_BYTES);
   const packed = plain && decodePacked(plain);
   return packed?.ok === true && packed.value.isIsolated ? packed : decodePacked(asWritten(bytes));
 }
 
-/** The bytes of a packed file before git, an editor or a shell has saved it in its own way. */
+/** Undoes the changes of encoding and line endings that git, an editor or a shell may have made. */
 function asWritten(bytes: Buffer): Uint8Array {
   if (bytes.toString("latin1", 0, MARK.length) === MARK && !bytes.includes("\r")) return bytes;
   const text = fileText(bytes);
   return text === undefined ? bytes : Buffer.from(text.replaceAll("\r\n", "\n"));
 }
 
-/** The file with this hash, if `packed` is that file, perhaps with a last line end more or fewer. */
+/** Returns the packed file if it has the given hash, if necessary after adding or removing a final newline. */
 export function packedAs(packed: Packed, code: string): Packed | undefined {
   const { bytes } = packed;
   if (packed.code === code) return packed;
@@ -191,7 +191,7 @@ export function packedAs(packed: Packed, code: string): Packed | undefined {
 export function isPackedFile(file: string): boolean {
   try {
     if (!statSync(file).isFile()) return false;
-    // In UTF-8 this reaches past the mark, and may end within a character.
+    // The length suffices for UTF-16. In UTF-8 the bytes may end within a character.
     const { raw, text = new TextDecoder().decode(raw) } = readFirstLine(file, 2 * FIRST_LINE.length + 2);
     return file.endsWith(PACKED_SUFFIX) || text.startsWith(FIRST_LINE);
   } catch {

@@ -18,7 +18,7 @@ import { Tape } from "./tape.ts";
 /** Longest result that a warning shows. */
 const SHOWN = 200;
 
-/** @param warn is told of the first call that has another result in Node.js */
+/** @param warn receives a message for the first call whose result differs in Node.js */
 export function repeatInNode(isolated: Application, trusted: Application, warn: (text: string) => void): Application {
   return new Pair(isolated, trusted, warn).application();
 }
@@ -33,7 +33,7 @@ function outcomeOf<T>(run: () => T): Outcome<T> {
   }
 }
 
-/** The part of an outcome that is the same in every runtime. The messages of JavaScript's own errors are not. */
+/** Formats an outcome for comparison, without the messages of built-in errors, which differ between QuickJS and V8. */
 function textOf(outcome: Outcome<unknown>): string {
   if ("value" in outcome)
     return (outcome.value instanceof Uint8Array ? fromUtf8(outcome.value) : JSON.stringify(outcome.value)) ?? "";
@@ -41,14 +41,14 @@ function textOf(outcome: Outcome<unknown>): string {
   return name === "TransactionFailed" ? `${code}: ${message}` : (name ?? "");
 }
 
-/** Whether the runtime has ended a call. A check gives that as a refusal. */
+/** Whether the runtime has stopped a call, which `check` reports as a refusal and not by throwing. */
 function wasStopped(outcome: Outcome<unknown>): boolean {
   if ("error" in outcome) return outcome.error instanceof Stopped;
   const { error } = Object(outcome.value) as { readonly error?: { readonly code: string } };
   return STOP_CODES.some((code) => code === error?.code);
 }
 
-/** Asks the chain in the first run, and gives the recorded answer in the second. */
+/** Makes a host call and records it in the first run, and replays its result in the second. */
 type Once = Tape["record"];
 
 function tapeScheduler(real: Scheduler | undefined, once: Once): Scheduler | undefined {
@@ -139,7 +139,7 @@ class Pair {
 
   #compared<T>(tape: Tape, inRuntime: () => T, inNode: () => T): T {
     const first = outcomeOf(inRuntime);
-    // Node.js may never end what the runtime or a budget has stopped.
+    // A call that the runtime or a budget has stopped might run for ever in Node.js.
     const isStopped = tape.hasThrown || wasStopped(first);
     const second = isStopped && inspector.url() === undefined ? first : outcomeOf(inNode);
     const isSame = tape.finish() && textOf(first) === textOf(second);

@@ -3,14 +3,14 @@ import { toBinaryString } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 
 export class Tape {
-  /** Answers by their questions, in order. The last one stays, because the second run may repeat a question. */
+  /** Recorded results by their arguments, in order. The last is never removed, because the replay may repeat a read. */
   readonly #answers = new Map<string, unknown[]>();
   /** Whether the state has thrown, as it does beyond a budget. */
   hasThrown = false;
   #recorded: string[] = [];
   #replayed: string[] = [];
 
-  /** Passes each call on to the state. */
+  /** Wraps a state so that its reads and writes are recorded. */
   recording(state: StateView & Partial<StateAccess>): StateAccess {
     return {
       get: (key) => this.record([key], () => state.get(key)),
@@ -27,7 +27,7 @@ export class Tape {
     };
   }
 
-  /** Gives the recorded answers, and keeps no write. A question that was not recorded throws. */
+  /** A state that replays the recorded reads, and only logs writes. A read that was not recorded throws. */
   readonly replaying: StateAccess = {
     get: (key) => this.replay([key]),
     range: (start, end, limit, reverse = false) => this.replay([start, end, Math.ceil(limit), Boolean(reverse)]),
@@ -54,7 +54,7 @@ export class Tape {
     return (answers.length > 1 ? answers.shift() : answers[0]) as T;
   }
 
-  /** Empties the tape. @returns whether both runs have written the same */
+  /** Clears the recording. @returns whether both runs have written the same */
   finish(): boolean {
     const isSame = JSON.stringify(this.#recorded) === JSON.stringify(this.#replayed);
     [this.#recorded, this.#replayed] = [[], []];

@@ -31,7 +31,7 @@ export interface Bundle {
 
 export interface PackedApplication extends Pick<Bundle, "packages" | "outside"> {
   readonly packed: Packed;
-  /** Undefined if the inherited operations were not tried to the end. */
+  /** Inherited uses of removed fields and indexes; undefined if the search did not finish. */
   readonly oldForm: readonly OldFormUse[] | undefined;
 }
 
@@ -44,7 +44,10 @@ interface BundleOptions {
 /** Says why files that Node.js may be able to load cannot be packed. */
 export class BundleError extends Error {}
 
-/** Throws BundleError. @param files the application's own files */
+/**
+ * Collects an application's files, and bundles its packages. Throws BundleError.
+ * @param files the application's own files
+ */
 export async function bundleApplication(
   entry: string,
   files: readonly ImportingFile[],

@@ -10,7 +10,9 @@ import type { Bundle } from "./bundle.ts";
 import { isolateForExamination } from "./guestLibrary.ts";
 import { loadWithParsedPackages } from "./parsedPackages.ts";
 
-/** Most attempts of inherited operations in one search, and most searches, each of which leaves out one more stopped attempt. */
+/**
+ * Most probes in one search for removed fields, and most searches. Each search skips one more probe that was stopped.
+ */
 const ATTEMPTS_MAX = 100_000;
 const SEARCHES_MAX = 25;
 
@@ -37,7 +39,7 @@ const oldFormSchema = z.array(
 );
 
 export interface Examination extends z.output<typeof exportsSchema> {
-  /** Gives undefined if the runtime stops too many attempts. */
+  /** Finds inherited uses of removed fields; undefined if the runtime stops too many probes. */
   readonly findOldForm: (exported: string) => OldFormUse[] | undefined;
   readonly loadsDeeply: Program["loadsDeeply"];
   /** Lists the operations, queries and jobs whose schemas always answer with a promise. */
@@ -48,7 +50,11 @@ export interface Examination extends z.output<typeof exportsSchema> {
 
 const HOST = hostOf({}, () => undefined);
 
-/** Throws Stopped. @param packages paths of the modules whose members are listed @param time the time while loading */
+/**
+ * Loads a bundle in the runtime to inspect its exports. Throws Stopped.
+ * @param packages paths of the modules whose members are listed
+ * @param time the time while loading
+ */
 export async function examineBundle(bundle: Bundle, packages: readonly string[], time = 0): Promise<Examination> {
   const { machine, loadsDeeply } = loadAtAnyDepth(await isolateForExamination(bundle, packages, time));
   const answer = exportsSchema.parse(JSON.parse(machine.call(["exports", "", ""], CALL_STEPS_MAX, HOST)));
@@ -70,7 +76,7 @@ function loadAtAnyDepth(program: Program): { readonly machine: Machine; readonly
   }
 }
 
-/** Gives undefined if the runtime stops the call. */
+/** Calls the examined application, and parses its answer; undefined if the runtime stops the call. */
 function tryCall(machine: Machine, kind: string, input: string): unknown {
   machine.reset();
   try {

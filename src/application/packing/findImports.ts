@@ -23,11 +23,11 @@ import { readLossyText } from "../../system/textFile.ts";
 export interface Imports {
   /** The application's own files. */
   readonly files: readonly ImportingFile[];
-  /** The names that they import, by the files of packages that are no ES modules. */
+  /** The names that the application imports from each CommonJS or JSON file of a package. */
   readonly commonJs: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Throws an Error that names the faulty file. */
+/** Follows the imports of an entry file. Throws an Error that names the faulty file. */
 export function findImports(entry: string): Imports {
   const folder = findProjectFolder(entry);
   const isOwn = (file: string): boolean => isInProject(file, folder);
@@ -52,7 +52,7 @@ function readScript(file: string): string {
   return file.endsWith("ts") ? reuseResult(["script", text], () => withoutTypes(text)) : text;
 }
 
-/** Gives the statements that import. */
+/** Parses a source file, refuses unsupported syntax, and returns its imports and re-exports. */
 function parseOwnFile(file: string): readonly AnyNode[] {
   try {
     if (file.endsWith(".json")) JSON.parse(readScript(file));
@@ -97,7 +97,7 @@ function listImportedNames(statement: AnyNode): string[] {
   });
 }
 
-/** Decides as Node.js does: by the extension, then by the type in package.json, and then by the syntax. */
+/** Detects an ES module as Node.js does: by the extension, then by the type in package.json, and then by the syntax. */
 function isEsModule(file: string): boolean {
   if (!/\.[jt]s$/.test(file)) return /\.m[jt]s$/.test(file);
   const type = readModuleType(file);

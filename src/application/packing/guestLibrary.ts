@@ -20,12 +20,12 @@ function fileOf(path: string): string {
 const REPLACED = ["../../base/bytes", "../../base/memory", "callSites", "parseJson", "saltedHash"];
 
 interface Part {
-  /** Specifier by which code imports it. */
+  /** The import specifier of the library module. */
   readonly name: string;
   readonly path: string;
-  /** Text that shows that the code needs it; absent: it is always there. */
+  /** The module is packed only if the application's source matches this pattern. Without one, it is always packed. */
   readonly usedBy?: RegExp;
-  /** Whether it defines global names, so that it has to run before the application. */
+  /** Whether the module defines global names, so that it has to run before the application. */
   readonly isGlobal?: true;
 }
 
@@ -58,14 +58,17 @@ const PARTS: readonly Part[] = [
   },
 ];
 
-/** A project may import the library by the path of its file. A second copy of it would not work. */
+/** The library's entry file and its packed path. An import by file path must not bundle a second copy. */
 export const LIBRARY = { file: fileOf("index"), path: pathOfPackage("cairn-ledger/application") };
 const MAIN = pathOfPackage("cairn-ledger/main");
 const EXAMINE: Part = { name: "cairn-ledger/examine", path: "guest/examine" };
 
 type Program = Pick<PackedContent, "entry" | "modules">;
 
-/** @param exported name under which the entry exports the application */
+/**
+ * Adds the library and the main module that isolated code needs.
+ * @param exported name under which the entry exports the application
+ */
 export async function isolate(content: Omit<PackedContent, "isIsolated">, exported: string): Promise<PackedContent> {
   const zods = findZods(content.modules);
   const program = await addLibrary(content, SERVE, [
@@ -104,12 +107,12 @@ async function addLibrary({ entry, modules }: Program, server: Part, start: read
   };
 }
 
-/** Types become spaces, so errors name the lines of the source. */
+/** Converts TypeScript or JSON to JavaScript. Types become spaces, so errors keep their line numbers. */
 function asJavaScript(module: PackedModule): PackedModule {
   const { path, text } = module;
   if (path.endsWith("ts")) return { ...module, text: reuseResult(["script", text], () => withoutTypes(text)) };
   if (!path.endsWith(".json")) return module;
-  // In a literal, that key would set the prototype.
+  // In an object literal, the key `__proto__` would set the prototype.
   return {
     ...module,
     text: `export default ${/__proto__|\\u00[5-7]/.test(text) ? `JSON.parse(${JSON.stringify(text)})` : text}`,

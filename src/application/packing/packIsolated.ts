@@ -29,14 +29,17 @@ export interface PackAnswer {
   readonly hashes: ReadonlyMap<string, string>;
 }
 
-/** The build bundles that program with the command. */
+/** Path of the packing process's entry, which the build bundles with the command. */
 const PROGRAM = import.meta.url.endsWith(".ts") ? "packProcess.ts" : "../../../command/packProcess.mjs";
 
-/** The work is done in another process, because the bundler is asynchronous, and no environment variable may change the hash. */
+/**
+ * Returns the arguments and environment of the packing process. Packing needs its own process, because the bundler is
+ * asynchronous, and no environment variable may change the hash.
+ */
 export function describePackProcess(): { readonly args: readonly string[]; readonly env: NodeJS.ProcessEnv } {
   const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
   return {
-    // Pauses do not matter there, so the garbage collector takes the way with the least CPU time.
+    // Pauses do not matter while packing, so the garbage collector is tuned for the least CPU time.
     args: [
       "--no-memory-reducer",
       "--single-threaded-gc",

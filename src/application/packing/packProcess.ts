@@ -47,7 +47,7 @@ async function pack({ file, wanted, findsOldForm }: PackRequest): Promise<PackRe
   const packed = encodePacked(await isolate({ name, version, entry, modules, loadsDeeply }, exported));
   if (!packed.ok) return err({ code: "invalid", message: packed.error });
   const oldForm = findsOldForm === true ? findOldForm(exported) : undefined;
-  // The caller loads the result next, which is faster here, where V8 has compiled the runtime.
+  // The image is cached for the caller, because this process has already compiled the runtime.
   cacheImage(packed.value);
   return ok({ packed: packed.value, exported, packages, outside, oldForm });
 }
@@ -94,7 +94,7 @@ async function answerRequest(request: PackRequest): Promise<PackAnswer> {
   return { result, hashes: codeOfApplications() };
 }
 
-/** Answers until the installed packages change. */
+/** Serves packing requests until the installed packages change. */
 async function answerMessages(): Promise<void> {
   const installation = new Installation();
   keepParsedPackages();

@@ -6,7 +6,10 @@ export class Packer {
   #child: ChildProcess | undefined;
   #isBusy = false;
 
-  /** Gives up an earlier request that still runs. @returns undefined if it is given up, or if no process answers */
+  /**
+   * Packs an application, and aborts an earlier request that is still running.
+   * @returns undefined if this request is aborted, or if no process answers
+   */
   async pack(request: PackRequest): Promise<PackAnswer | undefined> {
     if (this.#isBusy) this.close();
     this.#isBusy = true;
@@ -35,7 +38,7 @@ export class Packer {
   }
 }
 
-/** Sends a message, and gives the next one of the child. Gives undefined if the child ends first. */
+/** Sends a message to a child process, and resolves with its reply; undefined if the child ends first. */
 export function askChild<T>(child: ChildProcess, request: Serializable): Promise<T | undefined> {
   return new Promise((resolve) => {
     const onAnswer = (answer?: T): void => {

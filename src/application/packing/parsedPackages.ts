@@ -18,7 +18,7 @@ export function keepParsedPackages(): void {
   kept = { packages: [], image: undefined };
 }
 
-/** Gives undefined if the program has to be loaded in the usual way, which also tells why the runtime stops it. */
+/** Loads a program on the cached image of its packages; undefined if that fails, or if the cache is off. */
 export function loadWithParsedPackages({
   entry,
   modules,
@@ -30,7 +30,10 @@ export function loadWithParsedPackages({
   return image && ignoreStop(() => Machine.loadOnto(image, modulesOf(entry, modules), HOST));
 }
 
-/** All imports of a module are parsed before the first one runs. Here the first one throws, so the others never run. */
+/**
+ * Creates an image in which modules are parsed but not evaluated. All imports of a module are parsed before the first
+ * one runs. Here the first one throws, so the others never run.
+ */
 function parseModules(modules: readonly GuestModule[]): Image {
   const paths = ["<stop>", ...modules.map(({ path }) => path)];
   const added = Object.entries({

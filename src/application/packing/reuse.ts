@@ -5,7 +5,10 @@
 import { type Dirent, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** Most results, after which all are forgotten. An application has up to five bundles, and each edit adds the text of a file. */
+/**
+ * Number of results at which the cache is cleared. An application has up to five bundles, and each edit adds the text
+ * of a file.
+ */
 const RESULTS_MAX = 1_000;
 
 let results: Map<string, unknown> | undefined;
@@ -27,12 +30,12 @@ export function reuseResult<T>(inputs: readonly unknown[], work: () => T): T {
   return result;
 }
 
-/** The files of packages that were bundled, and whatever decides where imports lead. */
+/** Detects changes of bundled package files, and of the manifests and links that resolve imports. */
 export class Installation {
   readonly #files = new Map<string, string>();
   readonly #folders = new Map<string, string>();
 
-  /** @param since time before the files were read, ms. One that was written later counts as changed. */
+  /** @param since time before the files were read, ms. A file that was written later counts as changed. */
   add(files: Iterable<string>, isOwn: (file: string) => boolean, since: number): void {
     for (const file of files) {
       if (!isOwn(file) && !this.#files.has(file)) this.#files.set(file, stampFile(file, since));
@@ -49,7 +52,7 @@ export class Installation {
   }
 }
 
-/** npm may give all files one time of modification, so this takes the time of the inode's last change. */
+/** Fingerprints a file by inode, ctime and size, because npm may give all files the same mtime. */
 function stampFile(file: string, since = Number.POSITIVE_INFINITY): string {
   try {
     const stats = statSync(file, { throwIfNoEntry: false });
@@ -60,7 +63,7 @@ function stampFile(file: string, since = Number.POSITIVE_INFINITY): string {
   }
 }
 
-/** Covers the folder's links, its package.json, and those of the packages that are installed in it. */
+/** Fingerprints a folder's links, its package.json, and those of the packages that are installed in it. */
 function stampFolder(folder: string, since?: number): string {
   const links = listEntries(folder).flatMap((each) => (each.isSymbolicLink() ? followLink(locateEntry(each)) : []));
   const packages = listEntries(join(folder, "node_modules"))
@@ -69,7 +72,7 @@ function stampFolder(folder: string, since?: number): string {
   return [...links, ...[folder, ...packages].map((each) => stampFile(join(each, "package.json"), since))].join();
 }
 
-/** Leaves out hidden entries, in which editors and build tools keep their temporary files. */
+/** Lists a folder without hidden entries, in which editors and build tools keep their temporary files. */
 function listEntries(folder: string): Dirent[] {
   try {
     return readdirSync(folder, { withFileTypes: true }).filter(({ name }) => !name.startsWith("."));

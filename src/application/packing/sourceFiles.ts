@@ -9,7 +9,7 @@ import { readLossyText } from "../../system/textFile.ts";
 import { reuseResult } from "./reuse.ts";
 
 const PACKAGE = "cairn-ledger";
-/** Folders of this package. Their files are not applications, but its examples and tests can be. */
+/** URLs of Cairn's own source folders, whose files never count as application code. Examples and tests can. */
 const PROGRAM = ["base", "chain", "src", "dist"].map(
   (folder) => pathToFileURL(join(findProjectFolder(fileURLToPath(import.meta.url)), folder, sep)).href,
 );
@@ -58,12 +58,11 @@ export function noteFile(url: string): void {
   files.set(file, existsSync(file) ? sha256Hex(readFileSync(file)) : "");
 }
 
-/** Whether a URL is that of a file of this package. */
 export function isOfProgram(url: string): boolean {
   return PROGRAM.some((folder) => url.startsWith(folder));
 }
 
-/** Whether an import leads to this package. A packed file leaves it out, and gets it from the node that runs the file. */
+/** Whether an import specifier names Cairn's own package, which is not bundled with the application's packages. */
 export function isOfNode(specifier: string): boolean {
   return specifier.startsWith(`${PACKAGE}/`);
 }

@@ -14,27 +14,27 @@ export interface Operation {
   readonly guard?: Guard<Parts, unknown, object, unknown> | undefined;
 }
 
-/** The things that all operations of a transaction share. */
+/** The state and context that all operations of a transaction share. */
 export interface Scope {
   /** Name of the application. */
   readonly name: string;
   readonly operations: ReadonlyMap<string, Operation>;
   readonly recorder: Recorder;
   readonly state: unknown;
-  /** The events so far. */
+  /** The events that the transaction has emitted so far. */
   readonly events: NamedValue[];
   readonly context: ExecutionContext;
   /** The principal of the operation that is running. */
   principal: Principal | undefined;
 }
 
-/** The facts that an operation passes on to one that it runs by `context.call`. */
+/** The values that `context.call` passes to a nested operation. */
 interface Nesting {
   readonly note: unknown;
   readonly principal: Principal | undefined;
 }
 
-/** The facts that functions of this package need where an application gives them no context. */
+/** The current call, for library functions such as `requireSealed` that get no context argument. */
 export const running: {
   /** The state of the transaction or the policy that is running. */
   state: unknown;
@@ -47,7 +47,7 @@ export function refuse(code: string, message: string): never {
 }
 
 /**
- * Makes the objects that one call of an operation needs, apart from the call, so that the runtime's image can hold them.
+ * Allocates the objects for one call of an operation in advance, so that the runtime's image can hold them.
  * @returns the function that makes the call with the JSON of its input. It may be used once
  */
 export function prepareCall(
@@ -94,7 +94,7 @@ export function prepareCall(
   };
 }
 
-/** Makes the context of a scheduled call that is no operation. */
+/** Creates the context for a piece of a job. */
 export function makeContext(scope: Scope): CallContext {
   return new KnownContext(scope, undefined);
 }
@@ -139,14 +139,17 @@ export class KnownAuthor implements AdmissionContext {
   }
 }
 
-/** Operations get their contexts, so a context has no method that changes its principal. */
+/** Changes a context's principal. It is not a method, because applications must not be able to call it. */
 let setPrincipal: (context: KnownContext, principal: Principal | undefined) => void;
 
 /** Finds an operation of the version that runs with this context. */
 export let findOperation: (context: CallContext, name: string) => Operation | undefined;
 export let findScope: (context: CallContext) => Scope;
 
-/** This class does not extend {@link KnownAuthor}, because a second constructor would double its steps. */
+/**
+ * The context of an operation. It does not extend {@link KnownAuthor}, because a second constructor would double its
+ * steps.
+ */
 class KnownContext implements CallContext {
   readonly #scope: Scope;
   #principal: Principal | undefined;

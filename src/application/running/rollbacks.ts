@@ -1,4 +1,4 @@
-/** Lets code that keeps a copy of some state learn of a return to a savepoint. */
+/** Notifies code that caches state of each rollback to a savepoint. */
 import type { ExecutionContext, Savepoint } from "../../../chain/execution/application.ts";
 
 export function watchRollbacks(context: ExecutionContext, onRolledBack: () => void): ExecutionContext {

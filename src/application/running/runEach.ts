@@ -1,4 +1,4 @@
-/** Runs the parts of a transaction so that one which fails undoes only itself. */
+/** Runs the items of a batch within one transaction, so that a failing item rolls back only its own changes. */
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import type { CallContext } from "../guard.ts";
 import { RECEIPT_MAX_BYTES } from "../json.ts";
@@ -16,15 +16,18 @@ export interface PartFailure {
   readonly message: string;
 }
 
-/** The functions that give the outcome of a part. The list of outcomes must be the whole result of the transaction. */
+/** The callbacks that give each item's outcome. The list of outcomes must be the whole result of the transaction. */
 interface Runner<Part, Outcome> {
   readonly run: (part: Part) => Outcome;
   readonly onFailed: (part: Part, error: PartFailure) => Outcome;
-  /** Is called for the parts from the first that the transaction has no room for. These outcomes are ASCII of one length. */
+  /**
+   * Gives the outcome of an item that does not fit into the transaction. All such outcomes must be ASCII of equal
+   * length.
+   */
   readonly onSkipped: (part: Part) => Outcome;
 }
 
-/** The first part is never skipped, so sending the skipped ones again comes to an end. */
+/** Runs each item under a savepoint. The first is never skipped, so resubmitting the skipped items makes progress. */
 export function runEach<Part, Outcome>(
   parts: readonly Part[],
   context: CallContext,
@@ -69,7 +72,10 @@ export function runEach<Part, Outcome>(
   return [...outcomes, ...parts.slice(outcomes.length).map(onSkipped)];
 }
 
-/** Throws a fault of the node again. The messages of JavaScript's own errors differ among nodes, so only their names are kept. */
+/**
+ * Converts an error for a receipt, and rethrows a NodeFault. The messages of JavaScript's own errors differ among
+ * nodes, so only their names are kept.
+ */
 export function describeFailure(error: unknown): PartFailure {
   if (error instanceof NodeFault) throw error;
   const { name, code, message } = Object(error) as Readonly<Record<string, unknown>>;

@@ -8,7 +8,7 @@ import { TransactionFailed } from "../../../chain/execution/application.ts";
 /** A time in 2201 that differs from the time 0 in every field, ms. */
 export const OTHER_TIME = 7_309_403_249_500;
 
-/** The time that the application gets; undefined outside such a function. */
+/** The fixed time while an index function or a converter runs; otherwise undefined. */
 let time: number | undefined;
 let isRead = false;
 
@@ -17,7 +17,10 @@ export function readFixedTime(): number | undefined {
   return time;
 }
 
-/** @param reread gives the value again, if the function may change it */
+/**
+ * Calls an index function or a converter, and fails if its result depends on the clock.
+ * @param reread gives the value again, if the function may change it
+ */
 export function callTimeless<V, K, R>(run: (value: V, key: K) => R, value: V, key: K, reread?: () => V): R {
   time = 0;
   isRead = false;

@@ -175,10 +175,10 @@ export const NEWER: ReadonlySet<string> = new Set(
 
 /** A built-in object that applications can reach. */
 export interface BuiltIn {
-  /** Name such as `Map.prototype`. */
+  /** Name of the built-in object, such as `Map.prototype`. */
   readonly name: string;
   readonly object: object;
-  /** Names of its allowed members. */
+  /** Names of the members that applications may use. */
   readonly allowed: readonly string[];
 }
 

@@ -17,16 +17,16 @@ function withClock<T>(clock: Clock | undefined, run: () => T): T {
   }
 }
 
-/** Makes the function that runs a call of an application at a time, if the rules allow it. */
+/** Creates a function that runs a call with `Date` set to a given clock, if the block's rules allow that. */
 export function bindClock(application: object): <T>(rules: number | undefined, clock: Clock, run: () => T) => T {
   const readFixed = (application as { readonly readFixedTime?: Clock }).readFixedTime ?? readFixedTime;
   return (rules, clock, run) =>
     (rules ?? RULES_VERSION) >= CLOCK_RULES ? withClock(() => readFixed() ?? clock(), run) : run();
 }
 
-/** Gives undefined outside a call that has a time. */
+/** Returns the time of the running call; undefined if there is none. */
 export function readCallTime(): number | undefined {
-  // The node may read its own clock to answer.
+  // The call's clock is unset meanwhile, because it may itself read the real `Date`.
   return running && withClock(undefined, running);
 }
 

@@ -35,7 +35,10 @@ function replaceMethod(prototype: object, name: string, by: (method: Method) => 
 
 let isSame = false;
 
-/** Applies these changes to the whole process. Call it before the first module of an application is loaded. */
+/**
+ * Fixes time zone, language and Unicode data for the whole process. Call it before the first module of an application
+ * is loaded.
+ */
 export function makeDeterministic(): void {
   if (isSame) return;
   isSame = true;

@@ -44,7 +44,7 @@ for (const name of LOCAL) {
   });
 }
 
-/** A name that applications must not use. Every use of it is refused. */
+/** Creates a replacement for a forbidden global, whose every use fails the transaction. */
 function refused(name: string): unknown {
   const why = (): never => refuse(name, "");
   return new Proxy(function () {}, { get: why, apply: why, construct: why, has: why });
@@ -157,7 +157,7 @@ function pattern(given: RegExp): RegExp {
   return new GuardedPattern(given);
 }
 
-/** Installs the names. Call it before the first module of an application is loaded. */
+/** Installs the sandbox's globals. Call it before the first module of an application is loaded. */
 export function installEarlierGlobals(): void {
   Object.defineProperty(globalThis, SANDBOX_NAME, {
     value: { step, enter, leave, take, whole, listed, local, pattern, ...NAMES },

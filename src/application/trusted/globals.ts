@@ -11,7 +11,7 @@ import { enter, leave, listed, refuse, step, take, whole } from "./steps.ts";
 /** Global name under which rewritten code finds the sandbox. */
 export const SANDBOX = "$cairn";
 
-/** A built-in object with other values for some members. */
+/** Creates a proxy of a built-in object that overrides some members. */
 function withMembers<T extends object>(object: T, members: object, traps: ProxyHandler<T> = {}): T {
   return new Proxy(object, {
     ...traps,
@@ -70,7 +70,7 @@ const GuardedRegExp: RegExpConstructor = new Proxy(RegExp, {
       : (Reflect.construct(target, [patternOf(given)], made) as RegExp),
 });
 
-/** Code from a string would run without the sandbox. */
+/** Blocks a function constructor, because code from a string would run outside the sandbox. */
 function withoutCompiling(constructor: object): object {
   const why = (): never => refuse("code from a string", "; write it as a function");
   return new Proxy(constructor, { apply: why, construct: why });
@@ -89,7 +89,7 @@ function guardedSized(Sized: Uint8ArrayConstructor): object {
   return guardedOne;
 }
 
-/** Small buffers lie in a pool, whose other bytes an application could read. */
+/** Wraps a factory of Buffer so that it avoids Node's shared pool, whose other bytes an application could read. */
 function unpooled(name: "from" | "concat" | "copyBytesFrom"): Method {
   return (...given) => {
     const made = Reflect.apply(Reflect.get(Buffer, name) as Method, Buffer, given) as Buffer;
@@ -139,7 +139,7 @@ function notDefined(_: object, name: string): never {
   throw new ReferenceError(`${name} is not defined`);
 }
 
-/** Takes the place of all other global names. An application may add names of its own to `global`. */
+/** Resolves the global names that the allow-list lacks. An application may add names of its own to `global`. */
 const absent = new Proxy(globals, {
   get: (target, name: string) => (Object.hasOwn(target, name) ? target[name] : notDefined(target, name)),
   set: (target, name: string, value) =>

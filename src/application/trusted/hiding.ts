@@ -85,7 +85,7 @@ export function has(key: unknown, object: object): boolean {
 
 function hide(object: object, key: string | symbol): void {
   const original = getOwnPropertyDescriptor(object, key) as PropertyDescriptor;
-  /** The application's own implementation. */
+  /** The polyfill that the application has assigned to the hidden member. */
   let polyfill: unknown;
   function get(this: unknown): unknown {
     if (callerOf(get) !== undefined) return polyfill;
@@ -106,7 +106,10 @@ function hide(object: object, key: string | symbol): void {
   Reflect.defineProperty(object, key, { get, set, enumerable: false });
 }
 
-/** Hides the members in the whole process. Call it once, before the first module of an application is loaded. */
+/**
+ * Hides the unlisted members of built-ins in the whole process. Call it once, before the first module of an application
+ * is loaded.
+ */
 export function hideUnlisted(): void {
   for (const builtIn of builtIns()) for (const key of unlistedKeys(builtIn)) hide(builtIn.object, key);
   const conceals = (object: unknown, key: unknown, caller: () => Caller): boolean =>

@@ -66,10 +66,10 @@ class Rewriter {
   readonly #globals: ReadonlySet<AnyNode>;
   /** Positions of the keyword `in`. */
   readonly #ins: number[] = [];
-  /** The walk makes them from left to right, so insertions at the same position are in the right order. */
+  /** The edits of the source. They are made from left to right, which orders insertions at the same position. */
   readonly #edits: { readonly at: number; readonly text: string; readonly removed: number }[] = [];
   readonly #newer: NewerUse[] = [];
-  /** Functions of the sandbox that get the values of expressions, the outermost first. */
+  /** Names of the sandbox functions that wrap each expression, the outermost first. */
   readonly #wrappers = new Map<AnyNode, string[]>();
   /** New names of functions, by the identifiers that declare them. */
   readonly #aliases = new Map<AnyNode, string>();
@@ -206,7 +206,7 @@ class Rewriter {
     this.#insert(node.start, `${key}${SANDBOX}.${isTested || ALLOWED_GLOBALS.has(name) ? "globals" : "absent"}.`);
   }
 
-  /** Decides which functions of the sandbox get the value of a node, or of its children. */
+  /** Chooses the sandbox functions that wrap a syntax node or its children. */
   #chooseWrappers(node: AnyNode): void {
     if (node.type === "NewExpression" || node.type === "CallExpression")
       for (const each of node.arguments) if (each.type === "SpreadElement") this.#wrap(each.argument, "listed");
@@ -290,7 +290,7 @@ function isInOperator(node: AnyNode): node is Extract<AnyNode, { type: "BinaryEx
   return node.type === "BinaryExpression" && node.operator === "in" && node.left.type !== "PrivateIdentifier";
 }
 
-/** Name of a member; undefined if only the running program knows it. */
+/** Returns the name of a property key; undefined if it is computed at run time. */
 function keyName(key: AnyNode, isComputed: boolean): string | undefined {
   if (key.type === "Literal") return String(key.value);
   return key.type === "Identifier" && !isComputed ? key.name : undefined;

@@ -66,7 +66,7 @@ function evaluate(file: string, folder: string, codeOf: () => string): Result<Ap
   if (!fallback.ok) return present;
   const joined = byRules({
     present: present.ok ? present.value : undefined,
-    // No earlier release has run an application that its rewriter breaks at load, so the present edition serves then.
+    // If the earlier rewriter cannot load the application, no old block has run it, so the present edition serves.
     loadEarlier: () => {
       const earlier = present.ok ? edition("earlier") : fallback;
       return earlier.ok ? earlier.value : fallback.value;
@@ -103,9 +103,9 @@ function whyTooNew(entry: string): string | undefined {
  */
 type Copy = "present" | "earlier" | "tested";
 let query = "";
-/** Beginning of the paths of modules that only export a copy: `require` takes no URL with a query. */
+/** Path prefix of virtual modules that re-export a module copy, because `require` accepts no URL with a query. */
 const COPIES = join(resolve("/cairn-copies"), sep);
-/** URLs of the copies, by the URLs of those modules. */
+/** URLs of module copies, by the URLs of the virtual modules that re-export them. */
 const copies = new Map<string, string>();
 
 /** URL of the file of which a module is a copy. */
@@ -122,7 +122,7 @@ function exportsOf(file: string, folder: string, copy: Copy): Result<Readonly<Re
   query = copy === "present" ? "" : `?cairn-${copy}`;
   let entry = file;
   if (query !== "") {
-    // CommonJS modules are known by their paths alone.
+    // Node.js caches CommonJS modules by path, so a new copy needs their cache entries removed.
     for (const each of Object.keys(require.cache))
       if (COMMON_JS.test(each) && isOwnFile(each)) delete require.cache[each];
     if (!COMMON_JS.test(file)) {

@@ -10,7 +10,10 @@ import type { Packed, PackedModule } from "../loading/packedFile.ts";
 /** Modules by their URLs, each with the folder of its packed file. */
 const mounted = new Map<string, PackedModule & { readonly folder: string }>();
 
-/** Makes the modules of a packed file known. @returns its folder with a separator at the end, and the path of its entry */
+/**
+ * Registers the modules of a packed file for Node's loader.
+ * @returns its folder with a separator at the end, and the path of its entry
+ */
 export function mount({ code, entry, modules }: Packed): { readonly folder: string; readonly file: string } {
   const folder = join(resolve("/cairn-packed", code), sep);
   for (const each of modules) mounted.set(pathToFileURL(join(folder, each.path)).href, { ...each, folder });

@@ -20,10 +20,10 @@ export function refuse(what: string, remedy: string): never {
 
 /** Steps that are left. They are unlimited while no transaction or query runs, for instance when modules are loaded. */
 let left = Number.POSITIVE_INFINITY;
-/** Steps that there were at the beginning. */
+/** The step limit of the running call. */
 let allowed = left;
 
-/** Steps of all code that has run with a limit. */
+/** Total steps of all calls that have run with a limit. */
 let taken = 0;
 
 export function countedSteps(): number {
@@ -34,7 +34,7 @@ export function step(): void {
   if (--left < 0) tooMany();
 }
 
-/** Takes steps for a number of elements, and returns that number. */
+/** Charges one step per element, and returns the number of elements. */
 export function take(size: number): number {
   if (size > 0 && (left -= size) < 0) tooMany();
   return size;
@@ -43,7 +43,7 @@ export function take(size: number): number {
 /** Elements that a built-in method or a spread (`...`) handles in the time of a function call. */
 const ELEMENTS_A_STEP = 8;
 
-/** Takes steps for a built-in operation on all elements of a value. Operations on texts are too fast to count. */
+/** Charges steps for a built-in operation on all elements of a value. Operations on texts are too fast to count. */
 export function whole<T>(value: T): T {
   if (Array.isArray(value)) take(value.length / ELEMENTS_A_STEP);
   else if (value instanceof Map || value instanceof Set) take(value.size);
@@ -52,8 +52,8 @@ export function whole<T>(value: T): T {
 }
 
 /**
- * Most nested function calls. Without a limit, the stack would overflow at a depth that depends on the machine. This
- * one is far below.
+ * Most nested function calls. Without a limit, the stack would overflow at a depth that depends on the machine. The
+ * limit is far below that depth.
  */
 const DEPTH_MAX = 500;
 /** Most arguments of a call, since a call with more of them can overflow the stack, too. */

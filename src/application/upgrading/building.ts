@@ -1,6 +1,6 @@
 /**
- * The phase before the switch. It tries the conversion of each entry, and builds the rows and numbers that the new version
- * needs. It changes nothing that the old version reads.
+ * The first phase of a background migration, while the old version serves. It tests the conversion of each entry, and
+ * builds the new indexes and counters. It changes nothing that the old version reads.
  */
 import { utf8 } from "../../../base/bytes.ts";
 import type { StateAccess } from "../../../chain/execution/application.ts";
@@ -13,7 +13,7 @@ import { isAhead, MIGRATION_CALL, type MigrationRecord, type Pass } from "./prog
 import { advancePass, type Portion, beginPass, findFirstKey, labelEntry, saveRecord } from "./walks.ts";
 import { callTimeless } from "../running/timeless.ts";
 
-/** The state as the old version sees it. A write behind a cursor keeps what is built current. */
+/** The state as the old version sees it. A write behind a cursor also updates the new indexes. */
 export class BuildingState implements StateAccess {
   readonly #state: StateAccess;
   readonly #record: MigrationRecord;
@@ -89,14 +89,14 @@ interface Derived {
   readonly oldCounts: number[];
 }
 
-/** Writes the rows and numbers of one pass. Its loops count, because an iterator takes the runtime many steps. */
+/** Writes the index rows and counters of one pass. It uses indexed loops, because iterators cost many steps. */
 class Builder {
   readonly #state: StateAccess;
   readonly #record: MigrationRecord;
   readonly #change: CollectionChange;
   readonly #isShadow: boolean;
   readonly #indexes: ChangedIndex[];
-  /** Amounts that are still to be added to numbers, by their keys. */
+  /** Pending increments of counters, by their state keys. */
   readonly #amounts = new Map<string, number>();
 
   constructor(state: StateAccess, record: MigrationRecord, change: CollectionChange, { shadow }: Pass) {
@@ -109,7 +109,7 @@ class Builder {
       : change.indexes.slice();
   }
 
-  /** Runs the application's functions for an entry. This does not use the state, so whatever it throws is their fault. */
+  /** Runs the converter and index functions on an entry. It reads no state, so any exception is the application's. */
   derive(encoded: string, stored: Uint8Array): Derived {
     const change = this.#change;
     const indexes = this.#indexes;
@@ -129,7 +129,7 @@ class Builder {
     return derived;
   }
 
-  /** Adds the rows of an entry, or with the amount -1 removes them. */
+  /** Adds the index rows of an entry, or with the amount -1 removes them. */
   add(key: string, derived: Derived, amount: 1 | -1 = 1): void {
     const state = this.#state;
     for (let i = 0; i < derived.values.length; i++) {
@@ -139,7 +139,7 @@ class Builder {
       let differs = values.length !== derived.oldCounts[i];
       for (let j = 0; j < values.length; j++) {
         const value = values[j] as string;
-        // The stored rows decide, since both versions may share a function that has been corrected.
+        // The stored rows are compared, because both versions may share an index function that was corrected since.
         if (old) differs ||= state.get(old.rows + value + key) === undefined;
         if (index.counts) this.#count(index.counts + value, amount);
         if (!index.rows) continue;
@@ -153,7 +153,9 @@ class Builder {
     if (this.#change.total && !this.#isShadow) this.#count(this.#change.total, amount);
   }
 
-  /** Follows a write of the old version, which succeeds even if the new version cannot convert its value. */
+  /**
+   * Updates the new indexes after a write of the old version. A value that cannot be converted is marked, not refused.
+   */
   replace(key: string, before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     const removed = before && this.#tryDerive(key, before);
     const added = after && this.#tryDerive(key, after);

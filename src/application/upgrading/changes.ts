@@ -11,7 +11,7 @@ import { callTimeless } from "../running/timeless.ts";
 
 type FindValues = Kept["indexes"][string];
 
-/** An index of the new version, with the prefixes under which its rows and numbers are built, if they are. */
+/** An index of the new version, with the key prefixes of the rows and counters that have to be built. */
 export interface BuiltIndex {
   readonly findValues: FindValues;
   readonly rows: string | undefined;
@@ -30,12 +30,12 @@ export interface CollectionChange {
   readonly prefix: string;
   readonly convert: ((value: unknown, key: Key) => unknown) | undefined;
   readonly indexes: readonly ChangedIndex[];
-  /** Key of the number of entries, if that is new. */
+  /** State key of the entry counter, if the upgrade adds one. */
   readonly total: string | undefined;
   readonly beginsHistory: boolean;
-  /** Whether the migration adds versions to its history. */
+  /** Whether the migration adds versions to the collection's history. */
   readonly addsVersions: boolean;
-  /** Prefixes of the rows and numbers that only the new version has, and that only the old one has. */
+  /** Prefixes of the index rows and counters that only the new version has, and that only the old one has. */
   readonly added: readonly string[];
   readonly dropped: readonly string[];
 }

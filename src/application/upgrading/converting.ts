@@ -1,4 +1,4 @@
-/** The phase after the switch. It rewrites the entries, and until then shows the state as if that were done. */
+/** The second phase of a background migration. It rewrites the entries, and converts the remaining ones on read. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { StateAccess } from "../../../chain/execution/application.ts";
 import { recordPendingVersion } from "../history/pendingVersions.ts";
@@ -15,7 +15,7 @@ export class ConvertingState implements StateAccess {
   readonly #state: StateAccess;
   readonly #record: MigrationRecord;
   readonly #changes: Changes;
-  /** The parts of the state that are not stored as they appear, by their prefixes. */
+  /** Overlays for the collections and indexes that are still being rewritten, by key prefix. */
   readonly #overlays = new Map<string, StateAccess>();
 
   constructor(state: StateAccess, record: MigrationRecord, changes: Changes) {
@@ -73,14 +73,14 @@ function convertStored(change: CollectionChange, key: string, stored: Uint8Array
   return change.convert ? convertValue(change, parseValue(stored), decodeEntryKey(key), stored) : stored;
 }
 
-/** Reads a range of the keys with the prefix `shown` under the prefix `stored`. */
+/** Reads rows that are stored under the prefix `stored` as if they had the prefix `shown`. */
 function readMoved(state: StateAccess, shown: string, stored: string, ...[start, end, limit, reverse]: Bounds): Rows {
   const until = end?.startsWith(shown) === true ? end.slice(shown.length) : "\xff";
   const rows = state.range(stored + start.slice(shown.length), stored + until, limit, reverse);
   return rows.map(({ key, value }) => ({ key: shown + key.slice(stored.length), value }));
 }
 
-/** Entries that are converted on read ahead of the cursor. A write there leaves a mark, which goes with its entry. */
+/** Converts entries ahead of the migration's cursor on read. An entry that is written there is marked as converted. */
 class ConvertedEntries implements StateAccess {
   readonly #state: StateAccess;
   readonly #change: CollectionChange;
@@ -111,7 +111,7 @@ class ConvertedEntries implements StateAccess {
     return rows.map((row) => {
       const key = this.#findKeyAhead(row.key);
       if (key === undefined || marked.has(row.key)) return row;
-      // A reader of keys, or of the first rows alone, pays for no further conversion.
+      // The value is converted lazily, so a caller that reads only keys or the first rows does not pay for it.
       return {
         key: row.key,
         get value() {
@@ -139,7 +139,7 @@ class ConvertedEntries implements StateAccess {
   }
 }
 
-/** Rows or numbers of an index that stay in its shadow until the old ones are deleted. While they move, each is in one of both. */
+/** Serves a rebuilt index from its temporary prefix. While its rows move to the final prefix, both are read. */
 class ShadowedRows implements StateAccess {
   readonly #state: StateAccess;
   readonly #shadow: string;

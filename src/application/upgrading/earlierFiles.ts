@@ -3,7 +3,7 @@ import type { Application, StateView } from "../../../chain/execution/applicatio
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { MIGRATION_KEY, refuseCode } from "./progress.ts";
 
-/** Makes the methods of such a file fail on such a state, so that the trial of its proposal fails, too. */
+/** Makes code that 0.4.0 has packed fail during an unfinished migration, so that its proposal's trial fails, too. */
 export function guardEarlierFile<A extends Application>(application: A): A {
   const ask = application.ask?.bind(application);
   const guarded: Partial<Application> = {

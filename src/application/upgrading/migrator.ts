@@ -52,12 +52,12 @@ export class Migrator {
     return record.phase === "building" ? record.from : record.version;
   }
 
-  /** Gives the work of a block before its first transaction, if there is any. */
+  /** Returns the migration steps that run before a block's first transaction; undefined if there are none. */
   prepare(state: StateAccess, target: number, rules: number, place: MigrationPlace): Steps | undefined {
     const stored = state.get(MIGRATION_KEY);
     const record = stored && parseValue<MigrationRecord>(stored);
     const goal = { target, code: place.code };
-    // The same goal returns if the code in between could not take it over.
+    // A migration also resumes with an unchanged goal, if code that could not continue it has been replaced again.
     const hasWork = record
       ? adoptGoal(record, goal) || readMigration(state)?.failure?.code === MIGRATION_MISSING
       : readStateVersion(state) < target;
@@ -94,7 +94,10 @@ export class Migrator {
     }
   }
 
-  /** Whether the next block may begin a migration in the background. This reads few entries, so it can err towards yes. */
+  /**
+   * Whether the next block may begin a migration in the background. This reads few entries, so it may give a false
+   * positive.
+   */
   mayBeginBuilding(state: StateView, target: number): boolean {
     const pending = this.#listPending(state, { target });
     return pending.every(isGradual) && pending.some((each) => !isSmall(state, this.#plan(each).changes, PAGE));
@@ -123,7 +126,7 @@ export class Migrator {
     return this.#upgrades.filter(({ version }) => version > present && version <= target);
   }
 
-  /** Undefined if nothing is being built or converted. Throws if this code cannot read the entries. */
+  /** Finds a migration's plan; undefined if building is abandoned. Throws if this code lacks a needed converter. */
   #findPlan(record: MigrationRecord): Plan | undefined {
     const upgrade = this.#upgrades.findLast((each) => each.version === record.version);
     const plan = upgrade && !record.isAbandoned ? this.#plan(upgrade) : undefined;
@@ -151,7 +154,10 @@ function canConvert(changes: Changes, { passes, converted }: MigrationRecord): b
   });
 }
 
-/** Other code may convert and index differently, so building begins again. @returns whether the goal is new */
+/**
+ * Sets the target version and code of a migration. Building restarts, because other code may index differently.
+ * @returns whether the goal is new
+ */
 function adoptGoal(record: MigrationRecord, goal: Goal): boolean {
   if (record.target === goal.target && record.code === goal.code) return false;
   Object.assign(record, goal);
@@ -172,7 +178,7 @@ function isSmall(state: StateView, changes: Changes, entriesMax: number = SMALL.
   return true;
 }
 
-/** A step of the upgrade's block. It is full after one whole page. */
+/** One step of a migration within the upgrade's block, which reads one page of rows. */
 class Step implements Portion {
   isFull = false;
 

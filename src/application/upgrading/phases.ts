@@ -47,7 +47,7 @@ export function abandonBuilding(record: MigrationRecord): void {
 }
 
 /**
- * Works until the portion is full or the migration ends.
+ * Advances a migration until the budget is used or the migration ends.
  * @param plan undefined if building is abandoned
  * @returns whether it has ended
  */

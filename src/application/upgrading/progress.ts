@@ -17,23 +17,23 @@ export const MIGRATION_KEY = "\0migration";
 /** The scheduled call that does the next piece. */
 export const MIGRATION_CALL = { key: "cairn/migration", name: "cairn.migrate", input: {} } as const;
 
-/** A walk through the entries that a collection had when the walk began. Its keys are encoded. */
+/** A scan of the entries that a collection had when the scan began. Its keys are encoded. */
 export interface Pass {
   readonly collection: string;
   /** The last key that is done; empty at first. */
   cursor: string;
-  /** The last key to do. Writes take care of later keys, so appends cannot outrun the cursor. */
+  /** The last key of the scan. Later keys are handled when written, so appends cannot outrun the cursor. */
   readonly last: string;
-  /** The index whose shadow the pass builds, and nothing else. */
+  /** If set, the pass only rebuilds this index under a temporary prefix. */
   readonly shadow?: string;
 }
 
-/** A walk that deletes the keys with a prefix. */
+/** A scan that deletes or moves all keys with a prefix. */
 export interface Sweep {
   readonly prefix: string;
-  /** The prefix under which the keys are written again. */
+  /** The prefix to which the keys move; absent if they are only deleted. */
   readonly into?: string;
-  /** The key with which it goes on. */
+  /** The key at which the sweep resumes. */
   start?: string;
 }
 
@@ -51,11 +51,11 @@ export interface MigrationRecord {
   /** Collections that have a converter. */
   readonly converted: readonly string[];
   passes: Pass[];
-  /** The sweeps that follow the passes. */
+  /** The deletions and moves of index rows that run after all passes. */
   sweeps: Sweep[];
   /** Prefixes of all keys that building may have written. */
   built: string[];
-  /** Set while those keys are deleted, because other code has come. Building then begins again. */
+  /** Set while the partly built indexes are deleted, because the chain has named other code. Building then restarts. */
   isAbandoned?: true;
   /** The block in which `version` has begun to serve. */
   switched?: { readonly height: number; readonly time?: number | undefined };
@@ -100,7 +100,7 @@ export function isUnfinished(pass: Pass): boolean {
   return pass.cursor < pass.last;
 }
 
-/** Whether a pass has yet to come to an encoded key. */
+/** Whether an encoded key is in the part of a collection that a pass has not reached. */
 export function isAhead(pass: Pass, key: string): boolean {
   return key > pass.cursor && key <= pass.last;
 }
@@ -136,7 +136,7 @@ export function readStateVersion(state: Readable): number {
   return stored === undefined ? 1 : Number(fromUtf8(stored));
 }
 
-/** Follows the stored version while converting. The number stays the same, and {@link isSettled} needs only one read. */
+/** Suffix of the stored version while converting. It parses as the same number, and saves {@link isSettled} a read. */
 export const CONVERTING_SUFFIX = ".0";
 
 /** Whether the migration to a version above 1 has ended, and no later version has begun to serve. */

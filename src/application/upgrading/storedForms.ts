@@ -1,4 +1,4 @@
-/** Questions of readers that show stored bytes without running code, while a migration rewrites the entries. */
+/** Helps readers that show stored bytes without running application code, while a migration rewrites the entries. */
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 import { ConvertingState } from "./converting.ts";
 import { awaitsRewrite, isUnfinished, readMigration } from "./progress.ts";
@@ -11,7 +11,10 @@ export function hasMixedForms(state: Readable): boolean {
   return migration?.phase === "converting" && migration.passes.some(isUnfinished);
 }
 
-/** Shows the indexes of the serving version, whose rows may still be in their shadows. Entries stay as they are stored. */
+/**
+ * Shows the indexes of the serving version, whose rows may still have a temporary prefix. Entries stay as they are
+ * stored.
+ */
 export function viewIndexes(state: StateView): StateView {
   const migration = readMigration(state);
   if (migration?.phase !== "converting") return state;

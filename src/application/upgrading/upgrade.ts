@@ -1,4 +1,4 @@
-/** The way from one version of an application to the next, and its migration in one step. */
+/** An upgrade from one application version to the next, and its migration within a single block. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
 import { type Collection, StoredCollection } from "../collection.ts";
@@ -14,7 +14,7 @@ export type Steps = Generator<void, void, undefined>;
 
 export interface Upgrade {
   readonly version: number;
-  /** The parts of the version before, and of this one. */
+  /** The collections, events and jobs before and after the upgrade. */
   readonly before: Parts;
   readonly parts: Parts;
   readonly migrate: ((state: never) => Iterator<unknown>) | undefined;
@@ -65,7 +65,6 @@ export function* migrateInOneStep(
   state.put(VERSION_KEY, utf8(String(version)));
 }
 
-/** Converts each entry of some collections. */
 export function* convertEach(
   converters: Readonly<Record<string, (value: unknown, key: string) => unknown>>,
   state: Readonly<Record<string, Collection<unknown>>>,
@@ -82,7 +81,7 @@ export function* convertEach(
   }
 }
 
-/** Goes through an iterator that may be absent. */
+/** Yields once for each step of an optional iterator. */
 export function* runSteps(steps: Iterator<unknown> | undefined): Steps {
   if (steps !== undefined) for (let step = steps.next(); step.done !== true; step = steps.next()) yield;
 }

@@ -6,7 +6,7 @@ import type { Piece } from "../jobs/pieces.ts";
 import { decodeEntryKey } from "./changes.ts";
 import { MIGRATION_KEY, type MigrationRecord, type Pass, type Sweep } from "./progress.ts";
 
-/** The work that is done at a time: a piece, or a step of the upgrade's block. */
+/** The budget of one batch of migration work: a scheduled piece, or a step of the upgrade's block. */
 export type Portion = Pick<Piece, "rows" | "admit" | "isFull">;
 
 export function saveRecord(state: StateAccess, record: MigrationRecord): void {
@@ -28,7 +28,11 @@ export function labelEntry(collection: string, key: string): string {
   return `entry ${JSON.stringify(decodeEntryKey(key))} of ${collection}`;
 }
 
-/** @param visit gets the encoded key and the stored value @returns the number of entries that it has visited */
+/**
+ * Visits the next entries of a pass, and advances its cursor.
+ * @param visit gets the encoded key and the stored value
+ * @returns the number of entries that it has visited
+ */
 export function advancePass(
   state: StateView,
   pass: Pass,

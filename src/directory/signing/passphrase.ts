@@ -30,11 +30,11 @@ export function newPassphrase(keyFile: string, file = process.env[PASSPHRASE_VAR
   return !second.ok || Buffer.compare(first.value, second.value) === 0 ? second : err("the two passphrases differ");
 }
 
-/** A pipe can be read only once, and a command may open several keys. */
+/** Cache of passphrase files, because a pipe can be read only once, and a command may open several keys. */
 const linesRead = new Map<string, FirstLine>();
 const rawLines = new WeakMap<Uint8Array, Uint8Array>();
 
-/** Reads the first line of a file as if it were typed. A line that is not text counts by its bytes. */
+/** Reads a passphrase from the first line of a file. A line that is not text is used as raw bytes. */
 function readPassphrase(file: string, purpose: "open" | "encrypt"): Result<Uint8Array, string> {
   let line: FirstLine;
   try {
@@ -82,7 +82,7 @@ function typed(prompt: string): Result<Uint8Array, string> {
   }
 }
 
-/** The line that these keys type; undefined if the person gives up. */
+/** Turns keystrokes into a line, with backspace and Ctrl-U applied; undefined after Ctrl-C or Ctrl-D. */
 function editedLine(keys: Iterable<number>): number[] | undefined {
   const line: number[] = [];
   for (const key of keys) {

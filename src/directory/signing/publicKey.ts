@@ -15,7 +15,7 @@ const HEX_KEY = /^[0-9a-f]{64}$/i;
 /** Matches names such as `ann.pub`, `ann-public.txt` and `pubkey.hex`. */
 const PUBLIC_NAME = /(?<![a-z])pub(?:lic)?(?:key)?(?![a-z])/i;
 
-/** This text follows the place of a key that {@link isPublicKey} refuses. */
+/** The end of the error message for a key that {@link isPublicKey} refuses. */
 export const NOT_PUBLIC =
   "is not a public key: it is mistyped, or it is a secret; give the 64 hex digits that cairn keys show prints";
 
@@ -98,7 +98,7 @@ function ofSpki(content: string | Buffer): string | undefined {
   }
 }
 
-/** A file that cannot be read counts as empty here. The reader of private keys then says what is wrong with it. */
+/** Reads a key file; empty if that fails. Reading it as a private key then reports the error. */
 function smallFile(file: string): Buffer {
   try {
     return statSync(file).isFile() ? readBytes(file, KEY_FILE_MAX_BYTES) : Buffer.alloc(0);

@@ -14,7 +14,9 @@ export function sshKeyBlob(publicKey: string): Buffer {
   return Buffer.concat([sshString(Buffer.from("ssh-ed25519")), sshString(Buffer.from(publicKey, "hex"))]);
 }
 
-/** There is no time limit, because the agent may ask its owner. Throws a Failure. */
+/**
+ * Requests a signature from ssh-agent. There is no time limit, because the agent may ask its owner. Throws a Failure.
+ */
 export async function signWithAgent(
   socketPath: string,
   publicKey: string,

@@ -8,7 +8,7 @@ type Method = (this: Uint8Array, ...given: unknown[]) => unknown;
 
 const isBase64url = (value: unknown): boolean => typeof value === "string" && value.toLowerCase() === "base64url";
 
-/** Lets a method get other arguments. */
+/** Wraps a method so that its arguments are converted first. */
 function converting(holder: object, name: string, convert: (given: readonly unknown[]) => readonly unknown[]): void {
   const method = Reflect.get(holder, name) as Method;
   const replacement: Method = function (...given) {
@@ -17,7 +17,7 @@ function converting(holder: object, name: string, convert: (given: readonly unkn
   Reflect.set(holder, name, replacement);
 }
 
-/** The decoder of base64 reads base64url, too. Hex ends before the first pair that is not hex. */
+/** Maps base64url to base64, whose decoder reads both, and cuts hex input at the first invalid pair as Node.js does. */
 function withKnownEncoding([data, ...rest]: readonly unknown[]): readonly unknown[] {
   const isHex = typeof data === "string" && rest.includes("hex");
   return [

@@ -18,7 +18,7 @@ const LETTERS: Readonly<Record<string, string>> = {
   đ: "d\u0335",
 };
 
-/** Sorting compares each text many times. */
+/** Cache of collation keys, because sorting compares each string many times. */
 const keys = new TextMap<string>();
 const KEYS_MAX = 10_000;
 

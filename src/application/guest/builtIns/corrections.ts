@@ -5,6 +5,6 @@ import "../corrections/numberKeys.ts";
 import "../corrections/sorting.ts";
 import { host } from "../host.ts";
 
-// A package may draw numbers while it is loaded, and may keep the function for later.
+// A package may call `Math.random` while it loads, and keep a reference to it. Later calls must still fail.
 const { random } = Math;
 Math.random = () => ("cairnGuest" in globalThis ? host.refuse("Math.random()") : random());

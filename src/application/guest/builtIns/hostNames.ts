@@ -7,7 +7,7 @@ import punycode from "punycode/punycode.js";
 /** Characters that IDNA drops from a name. */
 const IGNORED = /\u00ad|\u200b|\u2060|\ufeff|[\ufe00-\ufe0f]/g;
 
-/** Null for an invalid name. */
+/** Converts a host name to Punycode; null if the name is invalid. */
 export function toASCII(name: string): string | null {
   try {
     const normalized = name.replace(IGNORED, "").normalize("NFKC").toLowerCase();

@@ -4,7 +4,7 @@ let last: readonly (string | undefined)[] = [];
 
 RegExp.prototype.exec = function (text) {
   const match = exec.call(this, text);
-  // The library looks for characters of keys between the application's match and its use.
+  // Matches without groups are ignored, because key encoding runs a pattern that must not reset `RegExp.$1`.
   if (match !== null && match.length > 1) last = match;
   return match;
 };

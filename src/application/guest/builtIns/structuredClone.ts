@@ -1,4 +1,4 @@
-/** `structuredClone`. */
+/** The global `structuredClone` for isolated code. */
 import { deserialize, serialize } from "@ungap/structured-clone";
 import { defineGlobals } from "../host.ts";
 

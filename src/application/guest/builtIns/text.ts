@@ -27,7 +27,7 @@ interface Encoding {
   readonly labels: readonly string[];
   /** Number of bytes at the end that belong to a character which more bytes may finish. */
   unfinished(binary: string): number;
-  /** Undefined if the bytes are invalid, and that is fatal. */
+  /** Decodes a binary string. With `isFatal`, invalid bytes give undefined. */
   decode(binary: string, isFatal: boolean): string | undefined;
 }
 
@@ -80,7 +80,7 @@ class TextDecoder {
   readonly fatal: boolean;
   readonly ignoreBOM: boolean;
   readonly #encoding: Encoding;
-  /** Bytes of a stream that wait for more. */
+  /** The incomplete character at the end of the last chunk. */
   #rest = "";
   #hasBegun = false;
 

@@ -2,7 +2,7 @@
 
 export type Method<This> = (this: This, ...given: never[]) => unknown;
 
-/** The replacement gets the name and the length of the original. */
+/** Replaces a built-in method, and preserves its `name` and `length`. */
 export function replaceMethod<T extends object>(
   object: T,
   name: string,

@@ -20,8 +20,8 @@ function mix(key: unknown): unknown {
 }
 
 /**
- * Whether a collection mixes its numbers. One that is iterated while it has only other keys never does, so that it can keep the
- * runtime's iterators, which are much faster.
+ * Whether a Map or Set mixes the bits of its numeric keys. One that is iterated while it has only other keys never
+ * does, so that it can keep the runtime's iterators, which are much faster.
  */
 const mixing = new WeakMap<object, boolean>();
 
@@ -83,7 +83,7 @@ function replaceKeyed(prototype: Keyed, names: string): void {
   );
 }
 
-/** Shows the argument of `union` and its like with stored keys. */
+/** Wraps the argument of a set operation such as `union`, so that its keys are mixed like those of the receiver. */
 function mixSetLike(all: Keyed, other: Set<unknown>): object {
   const keys = (): unknown => Iterator.from(other.keys()).map((key) => storeKey(all, key));
   return { size: other.size, has: (stored: unknown) => other.has(storeKey(all, stored)), keys };

@@ -6,7 +6,7 @@ import { replaceMethod } from "./methods.ts";
 
 type Compare = (later: unknown, earlier: unknown) => number;
 
-/** V8 sorts shorter lists by insertion. */
+/** Shortest list that V8 sorts by merging, and not by insertion. */
 const MERGED_MIN = 64;
 /** Longest part of a longer list that is sorted by insertion. */
 const PART_MAX = 16;
