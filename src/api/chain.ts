@@ -68,15 +68,13 @@ export const lostBlockSchema = forkSchema
   .extend({
     reason: z
       .enum(["laterView", "earlierView", "sameView", "refused", "rejected", "invalid"])
-      .optional()
       .describe(
         "why the first block of its branch lost. laterView, earlierView, sameView: a block of such a view got the quorum. " +
-          "refused: by other producers. rejected: by this node's operator. invalid: by this node's check. Absent before release 0.3.0",
+          "refused: by other producers. rejected: by this node's operator. invalid: by this node's check",
       ),
     detail: z.string().optional().describe("what this node found wrong with that block"),
     winner: z
       .object({ height, id: hex, view: count, producer: hex })
-      .optional()
       .describe("the irreversible block at the height where its branch begins"),
   });
 

@@ -25,14 +25,10 @@ const collectionsSchema = z.object({
   collections: z.array(z.string()),
   events: z.array(z.string()).optional().describe("names of the application's events"),
   versioned: z.array(z.string()).optional().describe("the collections that keep their history, if there are any"),
-  indexes: addedLater(
-    z.record(z.string(), z.array(z.string())).describe("names of the indexes, where a collection has any"),
-  ),
-  keyNames: addedLater(
-    z
-      .record(z.string(), z.array(z.string()))
-      .describe("names of the elements of keys, where the application names them"),
-  ),
+  indexes: z.record(z.string(), z.array(z.string())).describe("names of the indexes, where a collection has any"),
+  keyNames: z
+    .record(z.string(), z.array(z.string()))
+    .describe("names of the elements of keys, where the application names them"),
 });
 
 export const collectionsRoute = route({

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { VERSION_MAX } from "../../chain/versions.ts";
 import { route } from "./route.ts";
-import { addedLater, type AnswerOf, count, height, hex, wholeNumber } from "./schemas.ts";
+import { type AnswerOf, count, height, hex, wholeNumber } from "./schemas.ts";
 
 export type UpgradeTrial = AnswerOf<typeof trialSchema>;
 export type BackgroundTrial = AnswerOf<typeof backgroundSchema>;
@@ -26,7 +26,7 @@ export const codeRoute = route({
     code: hex,
     name: z.string().describe("of the application"),
     version: count,
-    isolated: addedLater(z.boolean().describe("whether it runs isolated, so that it needs no consent")),
+    isolated: z.boolean().describe("whether it runs isolated, so that it needs no consent"),
     installed: z.boolean().describe("whether the operator has consented to it, or the chain has named isolated code"),
     text: z.string().describe("the file; code is the SHA-256 of its UTF-8"),
   }),

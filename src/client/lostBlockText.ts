@@ -5,8 +5,6 @@ import type { LostOutcome } from "../api/history.ts";
 /** @param nameOf gives the name of a producer */
 export function whyLostText(block: LostBlock, nameOf: (key: string) => string): string {
   const { reason, detail = "", winner, height, view } = block;
-  if (reason === undefined || winner === undefined)
-    return "This node runs a release before 0.3.0, which does not say why.";
   const isFirst = height === winner.height;
   const it = isFirst ? "it" : `block ${winner.height} of its branch`;
   const maker = isFirst ? nameOf(block.producer) : "its producer";

@@ -108,9 +108,9 @@ async function* ofRunningNode(dir: string, config: Config, publicKey: string | u
     yield { check: "status", severity: "critical", message, action };
     return;
   }
-  const { problems = [], health } = status;
+  const { problems, health } = status;
   for (const problem of problems) yield findingOf("status", problem);
-  if (health?.state === "healthy") yield { check: "status", severity: "ok", message: health.text };
+  if (health.state === "healthy") yield { check: "status", severity: "ok", message: health.text };
 }
 
 const LOST_RECORD: Finding = {

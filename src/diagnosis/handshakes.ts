@@ -13,6 +13,7 @@ import { DEFAULT_LIMITS } from "../../net/link/limits.ts";
 import type { Init, Refusal } from "../../net/link/types.ts";
 import type { NodeStatus, RefusedLink } from "../api/node.ts";
 import { isStatus } from "../client/answers.ts";
+import { describeOldRelease } from "../client/request/release.ts";
 import type { Config } from "../directory/config.ts";
 import type { NodeDirectory } from "../directory/directory.ts";
 import { refusedLinkOf } from "../node/health/refusedLinks.ts";
@@ -34,6 +35,8 @@ export async function ownStatus({ http }: Config, publicKey: string | undefined)
     const answer = await json(response);
     if (isStatus(answer))
       return publicKey === undefined || answer.node.key === publicKey ? answer : "another node answers there";
+    const tooOld = describeOldRelease(answer);
+    if (tooOld !== undefined) return tooOld;
     const { error } = answer as { readonly error?: { readonly message?: unknown } };
     return typeof error?.message === "string" ? error.message : `the answer has the status ${response.statusCode}`;
   } catch (error) {

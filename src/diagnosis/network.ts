@@ -9,10 +9,7 @@ export function merged(answers: readonly Nodes[]): Nodes {
   const nodes = new Map<string, NodeView>();
   for (const node of answers.flatMap((answer) => answer.nodes)) {
     const known = nodes.get(node.key);
-    const [better, other] = known === undefined || isBetter(node, known) ? [node, known] : [known, node];
-    // A node of 0.2.0 does not list its own versions, but its neighbours of 0.3.0 do.
-    const understands = better.understands ?? other?.understands;
-    nodes.set(node.key, { ...better, ...(understands && { understands }) });
+    if (known === undefined || isBetter(node, known)) nodes.set(node.key, node);
   }
   const quorums = answers.map(({ quorum }) => quorum).sort((a, b) => b.spare - a.spare);
   // The nodes that were asked have answered at the same time, so their heights can be compared.

@@ -10,9 +10,9 @@ import type { Asked } from "./checks.ts";
 import { merged, type ProposalFile, readProposal } from "./proposalFile.ts";
 import { entriesOf } from "./published.ts";
 
-/** The queried node with its proposals; they are undefined if it runs an earlier release. */
+/** The queried node with its proposals. */
 export interface Known extends Asked {
-  readonly listed: Proposals | undefined;
+  readonly listed: Proposals;
   /** The node's time, ms since the epoch. */
   readonly time: number;
 }
@@ -63,7 +63,7 @@ function joined(
   keys: readonly Signer[],
 ): ProducerProposal {
   const timeless = (proposal: ProducerProposal): string => encodedProposal({ ...proposal, expiresAt: undefined });
-  const open = (known.listed?.proposals ?? []).filter((view) => isOpenFor(view, keys));
+  const open = known.listed.proposals.filter((view) => isOpenFor(view, keys));
   const others = [...files.map(({ proposal }) => proposal), ...open.flatMap(({ signed }) => proposalIn(signed) ?? [])];
   return others.find((other) => timeless(other) === timeless(draft)) ?? draft;
 }

@@ -56,7 +56,7 @@ export async function* concernsOf(
   const { node, consensus, head, migration } = status;
   const clients = options.nodes.map((each) => each.client);
   const engine = engineOf(proposal);
-  const { rules = 1 } = now.versions ?? {};
+  const { rules } = now.versions;
   if (engine !== undefined && rules < ENGINE_RULES) yield { code: "ENGINE_NEEDS_RULES", rules };
   const named = engine ?? options.engine;
   if (named !== undefined) yield* engineConcerns(client, proposal.producers, named);
@@ -100,7 +100,7 @@ function lackingVersions(
     ["application", code === undefined ? applicationVersion : 1],
   ] as const;
   return wanted.flatMap(([kind, version]) => {
-    const names = nodes.filter(({ understands }) => (understands?.[kind] ?? 1) < version).map(({ name }) => name);
+    const names = nodes.filter(({ understands }) => understands[kind] < version).map(({ name }) => name);
     return names.length === 0 ? [] : { kind, version, names };
   });
 }
@@ -113,7 +113,7 @@ async function findAbsent(
   proxy: ProxyOptions | undefined,
 ): Promise<{ readonly absent: readonly string[]; readonly hidden: readonly ProducerEntry[] }> {
   const dialed = toBeDialed(next, view).filter(({ key }) => key !== node.key);
-  const { understands = { rules: 1, application: 1 } } = node;
+  const { understands } = node;
   const found =
     dialed.length === 0
       ? new Set<string>()
@@ -126,10 +126,9 @@ async function problemsOf(
   client: CairnClient,
   statuses: readonly NodeStatus[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
-  // Earlier releases do not know the other nodes.
   const answers = await answersOf([client], (each, limit) => call(each, nodesRoute, limit));
   return new Map([
     ...answers.flatMap(({ nodes }) => nodes).map(({ key, problems = [] }) => [key, problems] as const),
-    ...statuses.map(({ node, problems = [] }) => [node.key, problems.map(({ code }) => code)] as const),
+    ...statuses.map(({ node, problems }) => [node.key, problems.map(({ code }) => code)] as const),
   ]);
 }

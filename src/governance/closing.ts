@@ -10,17 +10,15 @@ export async function* closingConcerns(
   { versions }: Producers,
   clients: readonly CairnClient[],
 ): AsyncGenerator<Concern> {
-  const { rules = 1 } = versions ?? {};
+  const { rules } = versions;
   if (rules >= TERMS_RULES) return;
-  const outdated = (await neighboursOf(clients)).filter(({ understands }) => (understands?.rules ?? 1) < TERMS_RULES);
+  const outdated = (await neighboursOf(clients)).filter(({ understands }) => understands.rules < TERMS_RULES);
   yield { code: "PRIVATE_NEEDS_RULES", rules, outdated };
 }
 
 /** The nodes that lose their links when the chain becomes private. Only the neighbours of the asked nodes are known. */
 export async function cutOffNodes(clients: readonly CairnClient[]): Promise<CutOff[]> {
-  return (await neighboursOf(clients))
-    .filter(({ admitted }) => admitted === false)
-    .map(({ key, name }) => ({ key, name }));
+  return (await neighboursOf(clients)).filter(({ admitted }) => !admitted).map(({ key, name }) => ({ key, name }));
 }
 
 async function neighboursOf(clients: readonly CairnClient[]): Promise<Peers["peers"]> {

@@ -34,7 +34,7 @@ export async function* codeConcerns(
 ): AsyncGenerator<Concern> {
   if (code === undefined) return;
   const [file] = signers.flatMap(({ dir }) => findCode(dir, code) ?? []);
-  const { application: inForce = 1, rules = 1 } = now.versions ?? {};
+  const { application: inForce, rules } = now.versions;
   if (file !== undefined && file.version < inForce) yield { code: "CODE_OUTDATED", version: file.version, inForce };
   const mayIsolate = (rulesVersion ?? rules) >= ISOLATION_RULES;
   if (file?.isIsolated === true && !mayIsolate) yield { code: "ISOLATION_NEEDS_RULES", rules };

@@ -118,8 +118,8 @@ function requireFitting(
  * approved it in another proposal that can still take effect.
  */
 export async function withdrawConsent(dir: string, key: string, code: string, { client, now }: Asked): Promise<void> {
-  if ([now, now.waiting, now.change].some((each) => each?.terms?.code === code)) return;
-  const { proposals = [] } = (await proposalsAt(client)) ?? {};
+  if ([now, now.waiting, now.change].some((each) => each?.terms.code === code)) return;
+  const { proposals } = await proposalsAt(client);
   const isNeeded = proposals.some(
     (view) =>
       isLive(view) && view.difference.code?.to === code && view.approvedBy.some((each) => signerOf(each) === key),

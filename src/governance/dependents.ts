@@ -86,7 +86,7 @@ async function admissionsAt({ client, dir }: Sources): Promise<readonly Admissio
 /** Fetches the other open proposals, which become void when this one replaces the producer set. */
 async function otherProposals(proposal: ProducerProposal, client: CairnClient): Promise<Dependents["proposals"]> {
   const own = encodedProposal(proposal);
-  return ((await proposalsAt(client))?.proposals ?? [])
+  return (await proposalsAt(client)).proposals
     .filter((each) => isLive(each) && each.signed.proposal !== own)
     .map(({ id, difference }) => ({ id, summary: differenceSummary(difference) }));
 }

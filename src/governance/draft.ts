@@ -65,9 +65,9 @@ export function draftOf(
   const current = now.producers.map(({ key, name, address }) => ({ key, name, address }));
   const set = proposedSet(current, wanted);
   const producers = set.map(({ key, name, address }) => ({ key, name, address }));
-  const isOtherEngine = engine !== undefined && engine !== (now.engine ?? status.consensus.engine);
+  const isOtherEngine = engine !== undefined && engine !== now.engine;
   const hasNewcomers = producers.some(({ key }) => !current.some((each) => each.key === key));
-  const { rules = 1 } = now.versions ?? {};
+  const { rules } = now.versions;
   return {
     base: now.config,
     changesBefore: now.changes,
@@ -84,33 +84,30 @@ export function draftOf(
 }
 
 /** Returns the field `private` of a proposal, if the requested value differs from the chain's. */
-function accessOf({ terms = {} }: Producers, wanted: Wanted): Pick<Decisions, "private"> {
+function accessOf({ terms }: Producers, wanted: Wanted): Pick<Decisions, "private"> {
   const isPrivate = wanted.private ?? (wanted.open === true ? false : undefined);
   return isPrivate === undefined || isPrivate === termsOf(terms).private ? {} : { private: isPrivate };
 }
 
 function nothingNewer({ skippedVersion, versions, terms }: Producers, node: NodeStatus["node"]): Failure {
   const why = `--upgrade: the chain has the newest versions that ${printable(node.name)} has`;
-  if (terms?.code !== undefined)
+  if (terms.code !== undefined)
     return new Failure("refused", `${why}\nTo upgrade its code: cairn producers propose DIR --application FILE`);
-  if (skippedVersion === undefined || skippedVersion < (node.understands?.application ?? 0))
-    return new Failure("refused", why);
-  const remedy = nextAttempt(skippedVersion, versions?.application ?? 1);
+  if (skippedVersion === undefined || skippedVersion < node.understands.application) return new Failure("refused", why);
+  const remedy = nextAttempt(skippedVersion, versions.application);
   return new Failure("refused", `${why}, and skips ${skippedText(skippedVersion)}\n${remedy}`);
 }
 
 /** Versions that a node has, and the chain does not use yet. */
 function newerVersions(
   { versions, skippedVersion = 0, terms }: Producers,
-  { name, understands }: NodeStatus["node"],
+  { understands }: NodeStatus["node"],
 ): Pick<ProducerProposal, "rulesVersion" | "applicationVersion"> {
-  if (versions === undefined || understands === undefined)
-    throw new Failure("refused", `--upgrade: ${printable(name)} runs a release that has no versions of the rules`);
   const { rules, application } = understands;
   return {
     ...(rules > versions.rules && { rulesVersion: rules }),
     // Where the chain names its code, a version comes only together with its file.
-    ...(terms?.code === undefined &&
+    ...(terms.code === undefined &&
       application > Math.max(versions.application, skippedVersion) && { applicationVersion: application }),
   };
 }
@@ -146,7 +143,8 @@ function codeFields(
   const refuse = (...lines: string[]): never => {
     throw new Failure("refused", `--application ${wanted.application}: ${lines.join("\n")}`);
   };
-  const { versions: { rules, application } = { rules: 1, application: 1 }, skippedVersion = 0, terms } = now;
+  const { rules, application } = now.versions;
+  const { skippedVersion = 0, terms } = now;
   const [needed, what] = loadsDeeply
     ? [DEEP_LOADING_RULES, "code that nests so many calls while it loads"]
     : [TERMS_RULES, "code"];
@@ -155,13 +153,13 @@ function codeFields(
       `the chain has version ${rules} of the rules, and names ${what} from version ${needed} on`,
       "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade",
     );
-  if (code === terms?.code) refuse("this code is in force already");
+  if (code === terms.code) refuse("this code is in force already");
   if (version < application) refuse(`it has version ${version}, and version ${application} is in force`);
   const fields = { code, ...(isIsolated && rules < ISOLATION_RULES && { rulesVersion: ISOLATION_RULES }) };
   if (version > Math.max(application, skippedVersion)) return { ...fields, applicationVersion: version };
   if (skippedVersion > application)
     refuse(`the chain has skipped version ${skippedVersion}`, nextAttempt(skippedVersion, application));
-  if (terms?.code !== undefined && !isIsolated && wanted.force !== true)
+  if (terms.code !== undefined && !isIsolated && wanted.force !== true)
     refuse(
       `it is different code with the same version ${version}, so new nodes would need both files`,
       "Make the change with .nextVersion(), or override with --force",

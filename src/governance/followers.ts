@@ -220,7 +220,7 @@ async function awaitSigned({ dir, self }: Known, decision: OwnDecision): Promise
     if (signed.admitted === decision.admitted || hasEnded(current, decision)) return current;
   }
   const why = `${join(dir, FOLLOWERS_FILE)} is written, but the node has not signed the decision`;
-  throw new Failure("refused", `${why}; see cairn status. Releases before 0.3.0 do not read this file`);
+  throw new Failure("refused", `${why}; see cairn status`);
 }
 
 export function knownIn(dir: string): Known {

@@ -71,7 +71,7 @@ export function prepareNextKey(dir: string, now: Producers): ProducerEntry {
   const own = keyIn(dir);
   const entry = now.producers.find(({ key }) => key === own.publicKey);
   if (entry === undefined) throw new Failure("unavailable", `${dir} is in use by a follower. ${STOP_IT}`);
-  if ((now.versions?.rules ?? 1) < NEWCOMER_RULES) {
+  if (now.versions.rules < NEWCOMER_RULES) {
     const why = `a running producer can rotate its key from version ${NEWCOMER_RULES} of the rules on`;
     throw new Failure(
       "refused",

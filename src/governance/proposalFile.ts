@@ -1,5 +1,5 @@
 /**
- * A proposal as a JSON file, for keys that are kept offline and for nodes of earlier releases. Each operator who approves
+ * A proposal as a JSON file, for keys that are kept offline. Each operator who approves
  * adds a signature and passes the file on. Nothing in it is secret.
  */
 import { z } from "zod";

@@ -23,7 +23,7 @@ const FACTORS: Readonly<Record<string, number>> = { k: 1e3, M: 1e6, G: 1e9 };
 
 /** The caps of a proposed set, by key. A key inherits the cap of the one that it replaces, and its use. Throws a Failure. */
 export function proposeCaps(now: Producers, set: readonly ProposedEntry[], changes: CapChanges): Map<string, Cap> {
-  const before = readCaps(now.terms?.clauses);
+  const before = readCaps(now.terms.clauses);
   const caps = new Map<string, Cap>();
   for (const { key, name, replaces } of set) {
     const leaver = now.producers.find(
@@ -61,12 +61,12 @@ function parseAmount(text: string): number {
 }
 
 function assertCappable({ versions, terms }: Producers, changes: CapChanges): void {
-  if ((versions?.rules ?? 1) < CAP_RULES) {
+  if (versions.rules < CAP_RULES) {
     const remedy = "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade";
     throw new Failure("refused", `caps need version ${CAP_RULES} of the rules\n${remedy}`);
   }
   const why = "on an open chain a capped member submits through a new follower";
   if (changes.open === true)
     throw new Failure("refused", `--open: ${why}; end each cap with --cap-rate NAME=none and --cap-bytes NAME=none`);
-  if (terms?.private !== true && changes.private !== true) throw new Failure("refused", `${why}; add --private`);
+  if (terms.private !== true && changes.private !== true) throw new Failure("refused", `${why}; add --private`);
 }

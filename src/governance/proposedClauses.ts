@@ -41,7 +41,7 @@ export function proposedClauses(
   changes: ClauseChanges,
   first = now.limits,
 ): Pick<ProducerProposal, "clauses"> {
-  const before = now.terms?.clauses ?? "";
+  const before = now.terms.clauses ?? "";
   const clauses = new Map(clausesIn(before));
   const governed = withGovernanceKeys(set, clausesIn(before), changes.governanceKey ?? []);
   for (const [producer] of subjectsOf(clauses, CLAUSE.governanceKey)) clauses.delete(CLAUSE.governanceKey + producer);
@@ -52,7 +52,7 @@ export function proposedClauses(
   for (const text of changes.limit ?? []) {
     const [name, given] = assignmentIn(text, "--limit", "NAME=VALUE, such as signaturesRequired=true");
     const value = limitValue(name, given);
-    if (String(Reflect.get(now.limits ?? {}, name)) === value)
+    if (String(Reflect.get(now.limits, name)) === value)
       throw new Failure("refused", `--limit ${text}: the chain has this value already`);
     clauses.set(CLAUSE.limit + name, value);
   }
@@ -60,13 +60,13 @@ export function proposedClauses(
     if (!clauses.delete(CLAUSE.barred + keyIn(key, "--unbar")))
       throw new Failure("refused", `--unbar ${key}: this key is not barred`);
   for (const key of changes.bar ?? []) {
-    if (now.terms?.private !== true && changes.private !== true)
+    if (now.terms.private !== true && changes.private !== true)
       throw new Failure("refused", "--bar: on an open chain a barred node returns with a new key; add --private");
     clauses.set(CLAUSE.barred + keyIn(key, "--bar"), "");
   }
   if (isOnlyEdited(now, set)) clauses.set(CLAUSE.revision, String(now.changes + 1));
   const text = clausesText(clauses);
-  if (text !== before && (now.limits === undefined || (now.versions?.rules ?? 1) < CLAUSE_RULES)) {
+  if (text !== before && now.versions.rules < CLAUSE_RULES) {
     const what = "limits, governance keys, barred nodes, names and addresses";
     const remedy = "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade";
     throw new Failure("refused", `${what} can be changed from version ${CLAUSE_RULES} of the rules on\n${remedy}`);

@@ -9,7 +9,7 @@ import {
   type SignedProposal,
 } from "../api/proposals.ts";
 import { call } from "../client/call.ts";
-import { type CairnClient, ClientError } from "../client/index.ts";
+import type { CairnClient } from "../client/index.ts";
 import { encodedProposal, idOf, proposalIn } from "../../consensus/replica/gossip/signedProposal.ts";
 import { Failure } from "../system/failure.ts";
 import { asHex } from "../system/shownText.ts";
@@ -22,14 +22,8 @@ export function isProposalId(text: string): boolean {
   return /^[0-9a-f]{8,64}$/i.test(text);
 }
 
-/** The proposals of a node; undefined if it runs an earlier release, which has none. Throws a Failure. */
-export async function proposalsAt(client: CairnClient): Promise<Proposals | undefined> {
-  try {
-    return await call(client, proposalsRoute, {});
-  } catch (error) {
-    if (error instanceof ClientError && error.details.nodeCode === "NOT_FOUND") return undefined;
-    throw error;
-  }
+export function proposalsAt(client: CairnClient): Promise<Proposals> {
+  return call(client, proposalsRoute, {});
 }
 
 /** Fetches a proposal by a prefix of its id, and verifies its content against the id. Throws a Failure. */
@@ -42,11 +36,6 @@ export async function findProposal(
     throw new Failure("invalid", `${given}: the id of a proposal is 8 to 64 hex digits; cairn producers lists them`);
   for (const until = Date.now() + ARRIVES_WITHIN_MS; ; await sleep(ASK_EVERY_MS)) {
     const listed = await proposalsAt(client);
-    if (listed === undefined)
-      throw new Failure(
-        "refused",
-        "the node runs a release before 0.3.0, which has no open proposals; ask for the file",
-      );
     const [view, other] = listed.proposals.filter(({ id }) => id.startsWith(asHex(given)));
     if (other !== undefined) throw new Failure("refused", `several proposals begin with ${given}; give more digits`);
     if (view !== undefined) {
@@ -66,13 +55,13 @@ export function publish(client: CairnClient, signed: SignedProposal): Promise<Pr
 }
 
 /** Lists a node's proposals that encode exactly this change, oldest first. */
-export function entriesOf(listed: Proposals | undefined, proposal: ProducerProposal): ProposalView[] {
+export function entriesOf(listed: Proposals, proposal: ProducerProposal): ProposalView[] {
   const encoded = encodedProposal(proposal);
-  return listed?.proposals.filter(({ signed }) => signed.proposal === encoded) ?? [];
+  return listed.proposals.filter(({ signed }) => signed.proposal === encoded);
 }
 
 /** Finds an equal proposal that has enough approvals, so that the nodes submit it themselves or already have. */
-export function submittedByNodes(listed: Proposals | undefined, proposal: ProducerProposal): ProposalView | undefined {
+export function submittedByNodes(listed: Proposals, proposal: ProducerProposal): ProposalView | undefined {
   return entriesOf(listed, proposal).find(
     ({ state, transaction }) => state === "approved" || (state === "accepted" && transaction?.byNode !== false),
   );

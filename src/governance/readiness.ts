@@ -33,7 +33,7 @@ export function runningSet({ producers: next, force }: ProducerProposal, now: Pr
     entry.key === current[index]?.key ? [] : [{ entry, old: current[index] }],
   );
   const [{ entry, old } = {}] = differing;
-  const isAwaited = force !== true && (versions?.rules ?? 1) >= NEWCOMER_RULES;
+  const isAwaited = force !== true && versions.rules >= NEWCOMER_RULES;
   if (!isAwaited || next.length !== current.length || differing.length !== 1 || !entry || !old) return next;
   const isUp = old.state === "self" || old.state === "active";
   if (!isUp || old.name !== entry.name || old.address !== entry.address) return next;

@@ -28,7 +28,7 @@ export function checkedSet(now: Producers, genesis: GenesisFile): Producers {
     ...now,
     engine: configuration.engine ?? genesis.engine,
     terms: termsOf(configuration, genesis.terms),
-    ...(now.limits && { limits: limitsUnder(configuration, genesis) }),
+    limits: limitsUnder(configuration, genesis),
   };
 }
 
@@ -39,8 +39,9 @@ function candidatesFor(now: Producers, genesis: GenesisFile): Configuration[] {
   const keys = now.producers.map(({ key }) => key);
   if (keys.length === 0 || new Set(keys).size < keys.length) return [];
   const { versions: first, engine: firstEngine } = toGenesis(genesis);
-  const { versions: { rules, application } = first, engine = firstEngine, skippedVersion = 0 } = now;
-  const [terms, firstTerms] = [termsOf(now.terms ?? {}), termsOf(genesis.terms)];
+  const { rules, application } = now.versions;
+  const { engine, skippedVersion = 0 } = now;
+  const [terms, firstTerms] = [termsOf(now.terms), termsOf(genesis.terms)];
   const decided = Math.max(application, skippedVersion);
   const versions = {
     ...(rules !== first.rules && { rules }),

@@ -67,7 +67,6 @@ async function tryAt(
     return { key, tried: { node, trial } };
   } catch (error) {
     if (!(error instanceof ClientError)) throw error;
-    const isOld = error.details.nodeCode === "NOT_FOUND";
-    return { key, tried: { node, untried: isOld ? "it runs 0.2.0 (cc4ab19) or 0.1" : error.message } };
+    return { key, tried: { node, untried: error.message } };
   }
 }

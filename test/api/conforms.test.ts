@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
 import { BLOCK, blockRoute } from "../../src/api/blocks.ts";
 import { changesRoute, collectionsRoute } from "../../src/api/collections.ts";
-import { nodesRoute, STATUS, statusRoute } from "../../src/api/node.ts";
+import { STATUS, statusRoute } from "../../src/api/node.ts";
 import { forksRoute } from "../../src/api/chain.ts";
 import { searchTransactionsRoute } from "../../src/api/transactions.ts";
 
 const withConsensus = (members: object) => ({ ...STATUS, consensus: { ...STATUS.consensus, ...members } });
 
 test.each([
-  ["an earlier release, which lacks a member that was added later", withConsensus({ quorum: undefined })],
+  ["an earlier release, which lacks a member that was added later", { ...STATUS, usage: undefined }],
   ["a later release, which has a further member", withConsensus({ epoch: 3 })],
   ["a later release, which has a further value of an enum", withConsensus({ engine: "paxos" })],
   ["a node without a leader", withConsensus({ leader: null })],
@@ -21,20 +21,15 @@ test.each([
   ["a negative count", withConsensus({ view: -1 })],
   ["a number for an enum", withConsensus({ engine: 1 })],
   ["a wrong element in a list", withConsensus({ faulty: ["node1"] })],
-  ["a wrong value in a member that was added later", withConsensus({ quorum: {} })],
+  ["a wrong value in a member that was added later", { ...STATUS, usage: {} }],
   ["null for an object", { ...STATUS, head: null }],
 ])("The check of an answer refuses a status with %s", (_, status) => {
   expect(statusRoute.isAnswer(status)).toBe(false);
 });
 
 test("The check of an answer looks at the values of a record", () => {
-  const answer = { application: "tickets", collections: ["tickets"], keyNames: { tickets: "id" } };
+  const answer = { application: "tickets", collections: ["tickets"], indexes: {}, keyNames: { tickets: "id" } };
   expect(collectionsRoute.isAnswer(answer)).toBe(false);
-});
-
-test("A field that is optional in one answer, because a later release added it, stays required in other answers", () => {
-  expect(nodesRoute.isAnswer({ nodes: [], quorum: STATUS.consensus.quorum })).toBe(true);
-  expect(nodesRoute.isAnswer({ nodes: [] })).toBe(false);
 });
 
 test("The check of a block accepts the operations of any application", () => {

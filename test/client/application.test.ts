@@ -77,7 +77,7 @@ it.each([
 
 it.each([
   ["a node that names its chain in each answer", { "cairn-chain": "aa".repeat(32) }, 2],
-  ["a node of an earlier version", {}, 4],
+  ["a node behind a proxy that drops headers", {}, 4],
 ])("`cairn kv put` sends the expected number of requests to %s", async (_, headers, count) => {
   const requests: string[] = [];
   const answer = async (request: IncomingMessage, reply: ServerResponse): Promise<unknown> => {
@@ -111,7 +111,7 @@ const STATUS = {
   chainId: "aa".repeat(32),
   name: "test",
   node: { name: "node0", key: "cc".repeat(32), role: "producer" },
-  consensus: { engine: "raft", status: "leader", view: 1, producers: [] },
+  consensus: { engine: "raft", engines: [], status: "leader", view: 1, producers: [] },
   head: PLACE,
   irreversible: PLACE,
   sync: { state: "synced", rate: 0 },

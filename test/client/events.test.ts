@@ -5,7 +5,7 @@ import { utf8 } from "../../base/bytes.ts";
 import type { ApplicationEvent, EventOptions } from "../../src/client/index.ts";
 import { application, event } from "../../src/application/index.ts";
 import { block, event as sent, idOf, streamed } from "./streamedBlocks.ts";
-import { failure, json, VirtualNodes } from "./virtual.ts";
+import { json, VirtualNodes } from "./virtual.ts";
 
 const shop = application("shop", {
   paid: event<{ amount: number; to: string; notes?: string[] }>(),
@@ -117,16 +117,12 @@ test("An event stream filters by event name and by the values in the event's dat
   ]);
 });
 
-test.each([
-  ["selects the blocks itself", true],
-  ["is of an earlier version and sends all of them", false],
-])("An event stream yields only the events of its name if the node %s", async (_, knowsTopics) => {
+test("A stream with a topic lets the node select the blocks", async () => {
   const asked: (string | null)[] = [];
   const nodes = new VirtualNodes({
     a: ({ query }) => {
       const [topic, from] = [query.get("topic"), Number(query.get("from"))];
       asked.push(topic);
-      if (topic !== null && !knowsTopics) return failure(400, "NO_TOPICS");
       const sentBlocks = (BLOCKS as { readonly height: number }[]).filter(
         ({ height }) => height >= from && (topic === null || height === 1),
       );
@@ -140,7 +136,7 @@ test.each([
   void nodes.time.sleep(10_000).then(() => stop.abort());
   const rest = nodes.client().stream({ from: 2, topic, signal: stop.signal });
   await expect(nodes.run(rest.next())).rejects.toMatchObject({ code: "ABORTED" });
-  expect(new Set(asked)).toEqual(new Set(knowsTopics ? [topic] : [topic, null]));
+  expect(new Set(asked)).toEqual(new Set([topic]));
 });
 
 test("An event stream fails at a block without receipts, since its events would be missing", async () => {

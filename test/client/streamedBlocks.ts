@@ -52,7 +52,7 @@ export function status(height: number): Response {
     chainId: idOf(0),
     name: "test",
     node: { id: "n", key: "n", name: "n", role: "producer", version: "0" },
-    consensus: { engine: "raft", view: 1, leader: null, producers: [], status: "leader" },
+    consensus: { engine: "raft", engines: [], view: 1, leader: null, producers: [], status: "leader" },
     head: { ...reference, view: 1 },
     irreversible: reference,
     sync: { state: "synced", target: height, rate: 0 },

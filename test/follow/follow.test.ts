@@ -430,11 +430,11 @@ describe("Following a chain", () => {
     ]);
   });
 
-  test("Of a node that does not tell the state of its application, the tables get the blocks", async () => {
+  test("For an application without collections, the tables get the blocks", async () => {
     const node = {
       ...nodeOf(chainOf("a", 10)),
       genesis: async () => ({ application: { name: "tickets" } }),
-      get: async () => ({ application: "tickets", collections: ["tickets"] }), // as in release 0.2.0
+      get: async () => ({ application: "tickets", collections: [], indexes: {}, keyNames: {} }),
     };
     await run(node, open);
     expect(rows(file(), "SELECT max(height), (SELECT count(*) FROM keys) FROM blocks")).toEqual([[9, 0]]);

@@ -3,7 +3,13 @@ import type { Producers } from "../../src/client/answers.ts";
 import { DEFAULT_LIMITS } from "../../src/directory/genesisFile.ts";
 import { proposedClauses } from "../../src/governance/proposedClauses.ts";
 
-const NOW = { producers: [], changes: 0, versions: { rules: 6 }, limits: DEFAULT_LIMITS } as unknown as Producers;
+const NOW = {
+  producers: [],
+  changes: 0,
+  versions: { rules: 6 },
+  terms: {},
+  limits: DEFAULT_LIMITS,
+} as unknown as Producers;
 const proposing = (limit: string) => () => proposedClauses(NOW, [], { limit: [limit] });
 
 test("A limit in milliseconds accepts a duration, and other limits do not", () => {

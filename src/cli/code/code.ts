@@ -49,9 +49,9 @@ async function wholeHash(start: string, flags: ClientFlags): Promise<string> {
   if (HASH.test(start)) return start;
   const client = clientOf(flags);
   const now = await answerOf(call(client, producersRoute, {}));
-  const { proposals = [] } = (await proposalsAt(client)) ?? {};
+  const { proposals } = await proposalsAt(client);
   const named = [
-    ...[now, now.waiting, now.change].map((each) => each?.terms?.code),
+    ...[now, now.waiting, now.change].map((each) => each?.terms.code),
     ...proposals.flatMap(({ difference: { code } }) => [code?.from, code?.to]),
   ];
   const [code, other] = new Set(named.filter((each) => each?.startsWith(start)));

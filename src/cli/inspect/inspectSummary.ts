@@ -47,9 +47,9 @@ function summaryText(summary: Summary): string {
     ["irreversible", `${irreversible.height}  ${irreversible.id}  ${timeText(irreversible.time)}`],
     ["branches", String(branches)],
   ];
-  if (firstHeight !== null) lines.push(["first block", String(firstHeight)]);
+  lines.push(["first block", String(firstHeight)]);
   if (summary.archived !== undefined) lines.push(["archived", `blocks ${formatRanges(summary.archived)}`]);
-  if (firstReceiptHeight > (firstHeight ?? 0)) lines.push(["first receipts", String(firstReceiptHeight)]);
+  if (firstReceiptHeight > firstHeight) lines.push(["first receipts", String(firstReceiptHeight)]);
   if (record !== null) lines.push(["vote record", voteRecordLine(record)]);
   if (stateHeight !== undefined) lines.push(["state", stateHeight === null ? "none" : `height ${stateHeight}`]);
   if (indexHeight !== undefined) lines.push(["index", indexHeight === null ? "none" : `height ${indexHeight}`]);

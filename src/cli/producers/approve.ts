@@ -94,7 +94,7 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
     throw new CliError(EXIT.no, `${dir} has permanently withdrawn from this proposal; propose the change again`);
   if (now.change !== null || now.config !== proposal.base || now.changes !== proposal.changesBefore)
     throw new CliError(EXIT.no, "a change of the producers is in progress; see cairn producers");
-  const difference = differenceAt(now, status.consensus.engine, proposal);
+  const difference = differenceAt(now, proposal);
   showBeforeAsking(differenceText(difference, proposal.expiresAt, view.expiresAt), flags);
   const shown = await showDependents(proposal, difference, { client, dir }, flags);
   const check = () => checkProposal(proposal, asked, [dir], flags);

@@ -84,7 +84,7 @@ async function atNode(
     const now = await client.producers({ timeoutMs: ANSWER_MS });
     if (now.config !== proposal.base || now.change !== null) return undefined;
     const before = checkedSet(now, genesis);
-    return { before, difference: differenceAt(before, genesis.engine, proposal) };
+    return { before, difference: differenceAt(before, proposal) };
   } catch (error) {
     if (error instanceof ClientError) return undefined;
     throw error;

@@ -1,7 +1,5 @@
 /** The way of an approved change into the chain: submits it, waits for its effect, and says what that is. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
-import type { ChainLimits } from "../../../chain/genesis.ts";
 import { CHANGE_REFUSALS, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { NEWCOMER_RULES } from "../../../chain/versions.ts";
 import type { ProposalView } from "../../api/proposals.ts";
@@ -103,7 +101,7 @@ async function awaitEffect(
     const text = `the waiting change was cancelled${at}; irreversible`;
     return printResult({ json }, { status: "cancelled", id, height, ...told }, () => text);
   }
-  const mayWait = (now.versions?.rules ?? 1) >= NEWCOMER_RULES;
+  const mayWait = now.versions.rules >= NEWCOMER_RULES;
   const waiting = mayWait ? await explaining(client, awaitBegun(client, proposal)) : undefined;
   if (waiting !== undefined) {
     if (json) printJson({ status: "waiting", id, height, producers, awaited: waiting.awaited, ...told });
@@ -238,7 +236,7 @@ async function awaitActive(
       const { activeFrom } = now;
       if (awaySince !== undefined) until = Date.now() + ACTIVE_WITHIN_MS;
       awaySince = undefined;
-      const { irreversible, node, problems = [], migration } = await client.status({ timeoutMs: ANSWER_MS });
+      const { irreversible, node, problems, migration } = await client.status({ timeoutMs: ANSWER_MS });
       if (migration?.phase === "blocking" && migration.entries !== migrated)
         [migrated, until] = [migration.entries, Date.now() + ACTIVE_WITHIN_MS];
       if (isActive(now) && irreversible.height >= activeFrom - below) return activeFrom;
@@ -260,9 +258,7 @@ async function prepared(
   payload: Uint8Array,
   author: Signer | undefined,
 ): Promise<PreparedTransaction> {
-  // Nodes of earlier releases have only the limits of the genesis.
-  const { limits = {} } = now.limits === undefined ? await answerOf(client.genesis()) : now;
-  const { signaturesRequired = false, expiryAheadMs = GENESIS_DEFAULTS.expiryAheadMs } = limits as Partial<ChainLimits>;
+  const { signaturesRequired, expiryAheadMs } = now.limits;
   // The approvals give the change its authority, so any key will do as its author.
   const signer = signaturesRequired ? (author ?? (await newSigner())) : undefined;
   return answerOf(client.preparePayload(payload, { signer, expiresInMs: Math.min(SUBMIT_MS, expiryAheadMs) }));

@@ -66,7 +66,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const asked = await ask(flags, dirs[0]);
   const { client, status, now } = asked;
   const listed = await answerOf(proposalsAt(client));
-  const known = { ...asked, listed, time: listed?.time ?? Date.now() };
+  const known = { ...asked, listed, time: listed.time };
   const files = (flags.approve ?? []).map((name) => ({ name, ...readProposal(name) }));
   const late = namesChange(flags) ? undefined : await reportIfSubmitted(files, known, flags);
   if (late !== undefined) return late;
@@ -85,7 +85,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   requireChange(proposal, now, flags);
   const entry = liveEntryOf(proposal, known, keys);
   if (entry === undefined && files.length > 0) requireNotWithdrawn(proposal, known, flags);
-  const difference = differenceAt(now, status.consensus.engine, proposal);
+  const difference = differenceAt(now, proposal);
   // A user who has typed the change is not asked about it, unless a governance key signs.
   const isTyped = namesChange(flags) && flags.key === undefined;
   const asking = { ...flags, yes: flags.yes === true || isTyped || keys.length === 0 };
@@ -175,7 +175,7 @@ async function published(
   file: ProposalFile,
   entry: ProposalView | undefined,
   keys: readonly Signer[],
-  { client, now, listed, time }: Known,
+  { client, now, time }: Known,
   flags: ProposeFlags,
 ): Promise<ProposalView | undefined> {
   const isProducer = (key: string): boolean => governedProducers(now).some((each) => signerOf(each) === key);
@@ -189,7 +189,6 @@ async function published(
     printError(colour("yellow", `cairn: only the file has these approvals: ${why}`));
     return undefined;
   };
-  if (listed === undefined) return warn("the node runs a release before 0.3.0");
   if (signed === undefined) return warn("to publish a proposal, name the directory of a producer");
   try {
     const approvals = file.approvals.filter(({ producer }) => isProducer(producer));

@@ -22,18 +22,11 @@ const ENDED_SHOWN = 5;
 const TRUSTED = "trusted code: it runs with all rights of the node";
 const NO_CALLS = "With several producers it has no scheduled calls, and those that wait will fail";
 
-/**
- * The difference that a proposal makes to the set that a node has in force.
- * @param engine for nodes of earlier releases, whose set names none
- */
-export function differenceAt(
-  now: Producers,
-  engine: NonNullable<Producers["engine"]>,
-  proposal: ProducerProposal,
-): ProducerDifference {
+/** The difference that a proposal makes to the set that a node has in force. */
+export function differenceAt(now: Producers, proposal: ProducerProposal): ProducerDifference {
   const producers = now.producers.map(({ key, name, address }) => ({ key, name, address }));
-  const { versions = { rules: 1, application: 1 }, terms = {}, limits } = now;
-  const before = { producers, engine: now.engine ?? engine, versions, terms, limits };
+  const { engine, versions, terms, limits } = now;
+  const before = { producers, engine, versions, terms, limits };
   return proposedDifference(before, proposal, now.waiting !== undefined);
 }
 

@@ -1,6 +1,6 @@
 /**
  * Live queries that share one stream. When they change, the stream is opened again. They poll while no node gives a stream: it
- * is at its limit, stale, behind or of release 0.3.0, or the browser has no connection to spare. Answers of one state are
+ * is at its limit, stale or behind, or the browser has no connection to spare. Answers of one state are
  * handed over together, so that a page never renders between them.
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";

@@ -1,5 +1,4 @@
 /** Queries of an application. A short input goes into the URL, and a long input into the body of a POST. */
-import { ClientError } from "../errors.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import { type Begun, read, type ReadResult } from "../request/reads.ts";
 import type { OnStale } from "../request/stale.ts";
@@ -9,8 +8,6 @@ import type { QueryBatcher } from "./queryBatcher.ts";
 
 /** Longest URL of a GET, in characters. Proxies commonly refuse more than 8,000. */
 const URL_LENGTH = 4_000;
-/** Size of the head of a request that a node takes. */
-const HEAD_BYTES = 16 * 1024;
 
 export interface Query {
   readonly name: string;
@@ -20,7 +17,7 @@ export interface Query {
 
 export interface QueryAnswer {
   readonly result: unknown;
-  /** Height and chain of the state that was read. Nodes of early releases do not name their chain. */
+  /** Height and chain of the state that was read. */
   readonly height: number;
   readonly chainId: string | undefined;
   /** Present time of the node, if the query has read it. */
@@ -53,18 +50,7 @@ export async function askQuery(
     return read(withInput, { ...options, sender: { exchange } }, caller, take);
   }
 
-  // Nodes of earlier releases refuse the POST. Each refusal makes the client prefer its next node.
-  for (const _ of caller.nodes.all) {
-    const post = read(`/v1/query/${name}?${state}`, { ...options, method: "POST", body: input }, caller, take);
-    const answer = await post.catch(unlessStatus(405));
-    if (answer !== undefined) return answer;
-  }
-  const fits = withInput.length < HEAD_BYTES;
-  const answer = fits ? await read(withInput, options, caller, take).catch(unlessStatus(431)) : undefined;
-  if (answer !== undefined) return answer;
-  const why = "these nodes take the input of a query only in a URL of less than 16 KiB";
-  const message = `${name}: ${why}; ask for less at a time, or have the nodes upgraded`;
-  throw new ClientError("REFUSED", message, { httpStatus: 431, nodeCode: "HEADERS_TOO_LARGE" });
+  return read(`/v1/query/${name}?${state}`, { ...options, method: "POST", body: input }, caller, take);
 }
 
 /** Reads the JSON of an answer; undefined if it is none. */
@@ -72,12 +58,4 @@ export function answerIn(body: unknown, chainId: string | undefined): QueryAnswe
   if (!isObject(body) || !("result" in body) || !isHeight(body["height"])) return undefined;
   const result = body["isUndefined"] === true ? undefined : body["result"];
   return { result, height: body["height"], chainId, now: typeof body["now"] === "number" ? body["now"] : undefined };
-}
-
-/** Makes a handler that throws every error again, except a refusal with this HTTP status. */
-function unlessStatus(status: number): (error: unknown) => undefined {
-  return (error) => {
-    if (error instanceof ClientError && error.details.httpStatus === status) return undefined;
-    throw error;
-  };
 }

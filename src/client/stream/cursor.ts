@@ -11,7 +11,7 @@ const CHAIN_DIGITS = 16;
 export type Within = readonly [index: number, item: number];
 
 export interface Position {
-  /** Id of the chain, or its first digits; undefined for nodes of early releases, which do not name their chain. */
+  /** Id of the chain, or its first digits; undefined if neither the user nor a node has named the chain. */
   readonly chainId: string | undefined;
   readonly height: number;
   /** Absent: the position is after the whole block. */

@@ -207,10 +207,7 @@ export class BlockStream {
       return undefined;
     }
     const { httpStatus, refusal } = failure;
-    const error = new ClientError("REFUSED", failure.message, { url, httpStatus, nodeCode: refusal.code });
-    // The reader then selects the topic itself, which works with every node.
-    if (refusal.code === "NO_TOPICS") throw error;
-    return error;
+    return new ClientError("REFUSED", failure.message, { url, httpStatus, nodeCode: refusal.code });
   }
 
   /** Yields steps until the connection ends, the node cannot give the next block, or another node is better. */

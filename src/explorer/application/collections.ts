@@ -33,7 +33,7 @@ const PAGE_MAX = 1_000;
 const MIXED_FORMS = "a migration is changing the form of the entries: try again when the overview shows none";
 
 export async function collectionsView(name: string, { index, is, prefix, reverse, time }: Selection): Promise<View> {
-  const { application, shown: all, keyNames = {}, indexes = {}, versioned = [] } = await askCollections();
+  const { application, shown: all, keyNames, indexes, versioned = [] } = await askCollections();
   const shown = name === "" ? all[0] : name;
   const title = element("h2", "", `Data of ${application}`);
   if (shown === undefined)
@@ -268,7 +268,7 @@ function csvButton({ name, keyNames }: Collection, path: `/v1/collections/${stri
 
 async function askServingVersion(): Promise<number | undefined> {
   const { versions } = await ask("/v1/producers");
-  return (await ask("/v1/status")).migration?.serving ?? versions?.application;
+  return (await ask("/v1/status")).migration?.serving ?? versions.application;
 }
 
 /** Lists the operations that this node has executed. */

@@ -49,7 +49,7 @@ export async function lostBlockView(digits: string): Promise<View | undefined> {
     element("p", "", whyLostText(block, producerText)),
     definitionList([
       ["id", copyable(id, "block id")],
-      ...(winner === undefined ? [] : [["lost to", blockLink(winner.id, `block ${winner.height}`)] as const]),
+      ["lost to", blockLink(winner.id, `block ${winner.height}`)],
     ]),
     element("h3", "", `${countText(transactions, "transaction")}${kept}`),
     ...(outcomes.length === 0 ? [] : [outcomesTable(outcomes)]),

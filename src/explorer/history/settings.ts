@@ -6,30 +6,22 @@ import type { Status } from "../answers.ts";
 import { blockLink, type Child, definitionList, element, nameText } from "../dom.ts";
 
 export function settingsList(set: Producers, { node, consensus, migration }: Status): HTMLElement {
-  const { producers, versions, engine = consensus.engine, terms, approval, activeFrom, change, waiting } = set;
+  const { producers, versions, engine, terms, approval, activeFrom, change, waiting } = set;
   const of = `of ${producers.length} producers`;
-  const facts: (readonly [string, Child])[] = [];
-  if (versions !== undefined) {
-    const newest = node.understands?.rules ?? versions.rules;
-    const more = newest > versions.rules ? ` (this node supports up to version ${newest})` : "";
-    const { serving = versions.application } = migration ?? {};
-    const meanwhile = serving === versions.application ? "" : `; version ${serving} serves until it is migrated`;
-    facts.push(
-      ["rules", element("span", "", `version ${versions.rules}`, element("span", "faint", more))],
-      ["application", `version ${versions.application}${meanwhile}`],
-    );
-  }
+  const newest = node.understands.rules;
+  const more = newest > versions.rules ? ` (this node supports up to version ${newest})` : "";
+  const { serving = versions.application } = migration ?? {};
+  const meanwhile = serving === versions.application ? "" : `; version ${serving} serves until it is migrated`;
   const { quorum } = consensus;
-  facts.push(
-    [
-      "engine",
-      quorum === undefined ? engine : `${engine}: a block needs ${quorum.needed} of ${quorum.producers} producers`,
-    ],
+  const facts: (readonly [string, Child])[] = [
+    ["rules", element("span", "", `version ${versions.rules}`, element("span", "faint", more))],
+    ["application", `version ${versions.application}${meanwhile}`],
+    ["engine", `${engine}: a block needs ${quorum.needed} of ${quorum.producers} producers`],
     ["changes", `a proposal needs the approval of ${approval.needed} ${of}`],
-    ["access", terms?.private === true ? "private: only admitted nodes can connect" : "open: any node can connect"],
+    ["access", terms.private === true ? "private: only admitted nodes can connect" : "open: any node can connect"],
     ...clauseFacts(set),
     ["in force since", activeFrom === 0 ? "the genesis" : blockLink(activeFrom, `block ${activeFrom}`)],
-  );
+  ];
   const next = change ?? waiting;
   if (next !== undefined) {
     const names = next.producers.map(({ key, name }) => name || key.slice(0, 12)).join(", ");
@@ -40,7 +32,7 @@ export function settingsList(set: Producers, { node, consensus, migration }: Sta
 
 /** Governance keys, changed limits, caps and barred nodes, as far as the chain has any. */
 function clauseFacts({ producers, terms, caps = [] }: Producers): (readonly [string, Child])[] {
-  const clauses = clausesIn(terms?.clauses);
+  const clauses = clausesIn(terms.clauses);
   const line = (...children: readonly Child[]): HTMLElement => element("div", "", ...children);
   const deciders = producers.map(({ key, name }) => {
     const decider = governanceKeyOf(clauses, key);

@@ -17,7 +17,7 @@ const TRANSACTIONS_SHOWN = 10;
 let shownId = "";
 
 /** Updates both lists if a block has become irreversible since the last call. */
-export async function showNewest({ irreversible, firstHeight = 0 }: Status): Promise<void> {
+export async function showNewest({ irreversible, firstHeight }: Status): Promise<void> {
   if (irreversible.id === shownId) return;
   const from = Math.min(irreversible.height, Math.max(firstHeight, irreversible.height - BLOCKS_SHOWN + 1));
   const limit = irreversible.height - from + 1;

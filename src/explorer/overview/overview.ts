@@ -11,8 +11,8 @@ import { showUsage } from "./usage.ts";
 export function showStatus(status: Status, producers: readonly Producer[], peers: readonly Peer[]): void {
   pageElement("status").replaceChildren(...statusFacts(status));
   // The first sentence of the page reports the worst problem, and names the producers that are silent.
-  const told = [status.health?.code, ...(status.health?.code === "QUORUM_UNREACHABLE" ? ["PRODUCER_SILENT"] : [])];
-  const others = (status.problems ?? []).filter(({ code }) => !told.includes(code));
+  const told = [status.health.code, ...(status.health.code === "QUORUM_UNREACHABLE" ? ["PRODUCER_SILENT"] : [])];
+  const others = status.problems.filter(({ code }) => !told.includes(code));
   pageElement("problems").replaceChildren(...others.map(problemItem), ...proposalItems(status));
   showUsage(status);
   const peerOf = new Map(peers.map((peer) => [peer.key, peer]));
@@ -26,7 +26,7 @@ export function showStatus(status: Status, producers: readonly Producer[], peers
 function statusFacts(status: Status): HTMLElement[] {
   const { consensus, head, irreversible, peers, mempool, node } = status;
   const leader = consensus.producers.find(({ key }) => key === consensus.leader)?.name;
-  const { from: engineFrom = 0 } = consensus.engines?.at(-1) ?? {};
+  const { from: engineFrom = 0 } = consensus.engines.at(-1) ?? {};
   const since = engineFrom === 0 ? "" : `, since block ${engineFrom}`;
   return [
     fact("This node", node.name, node.role),
@@ -42,7 +42,7 @@ function statusFacts(status: Status): HTMLElement[] {
 function syncFact({ sync, head, health, peers }: Status): HTMLElement {
   switch (sync.state) {
     case "synced":
-      return fact("Sync", "synced", "", health?.state === "stalled" || health?.state === "failing" ? "" : "good");
+      return fact("Sync", "synced", "", health.state === "stalled" || health.state === "failing" ? "" : "good");
     case "syncing":
       return fact("Sync", "catching up", `${countText(sync.target - head.height, "block")} behind`, "warn");
     case "searching":

@@ -14,7 +14,6 @@ import {
   type ProducerHistoryAnswer,
   producerHistoryRoute,
 } from "../../api/history.ts";
-import { producersRoute } from "../../api/node.ts";
 import { blockProofRoute, stateProofRoute } from "../../api/proofs.ts";
 import type { RouteAnswer } from "../../api/route.ts";
 import {
@@ -75,9 +74,8 @@ export interface Summary {
   }[];
   /** Number of branches above the irreversible block. */
   readonly branches: number;
-  /** Null for a node over HTTP whose release does not tell it. */
-  readonly firstHeight: number | null;
-  /** Height of the first block with receipts. Absent for a node over HTTP whose release does not tell it. */
+  readonly firstHeight: number;
+  /** Height of the first block with receipts. */
   readonly firstReceiptHeight?: number | undefined;
   /** Older blocks in the archive; absent if there are none. */
   readonly archived?: readonly HeightRange[] | undefined;
@@ -312,38 +310,20 @@ export function nodeSource(client: CairnClient): Source {
     }
   }
 
-  /** A node of an earlier release tells only its first and its present producers. */
-  async function partialHistory(): Promise<ProducerHistoryAnswer> {
-    const { consensus } = await status();
-    const now = await ifThere(call(client, producersRoute, {}));
-    const members = now?.change === null ? now.producers.map(({ key }) => key) : [];
-    const sets = [{ from: now?.activeFrom ?? 0, engine: consensus.engine, members, changing: false }];
-    const named = [...(await client.genesis({ initialState: false })).producers, ...consensus.producers];
-    return { sets, producers: [...new Map(named.map(({ key, name }) => [key, { key, name }])).values()] };
-  }
-
   return {
     async summary() {
-      const {
-        chainId,
-        name,
-        consensus,
-        head,
-        irreversible,
-        firstHeight = null,
-        firstReceiptHeight,
-        archived,
-      } = await status();
+      const { chainId, name, consensus, head, irreversible, firstHeight, firstReceiptHeight, archived } =
+        await status();
       const { engine, engines, producers } = consensus;
       const application = (await client.genesis({ initialState: false })).application.name;
       const branches = leaves(await forks());
-      const known = { chainId, name, engine, ...(engines && { engines }), application, producers };
+      const known = { chainId, name, engine, engines, application, producers };
       return { ...known, head, irreversible, branches, firstHeight, firstReceiptHeight, archived, record: null };
     },
     headHeight: async () => (await status()).head.height,
-    firstHeight: async () => (await status()).firstHeight ?? 0,
+    firstHeight: async () => (await status()).firstHeight,
     async gaps() {
-      const { firstHeight = 0, archived = [] } = await status();
+      const { firstHeight, archived = [] } = await status();
       return listGaps(firstHeight, archived);
     },
     explainBackfill: async () =>
@@ -354,8 +334,8 @@ export function nodeSource(client: CairnClient): Source {
     forks,
     transaction: (id) => ifThere(call(client, transactionRoute, { params: { id } })),
     search: (query) => call(client, searchTransactionsRoute, { query }),
-    producerHistory: async () => (await ifThere(call(client, producerHistoryRoute, {}))) ?? partialHistory(),
-    lostBlocks: async () => (await ifThere(call(client, lostBlocksRoute, {})))?.blocks ?? [],
+    producerHistory: () => call(client, producerHistoryRoute, {}),
+    lostBlocks: async () => (await call(client, lostBlocksRoute, {})).blocks,
     lostBlock: async (lost) =>
       (await ifThere(call(client, lostBlockRoute, { params: { id: lost.id } }))) ?? { ...lost, outcomes: [] },
     collections: async () => (await call(client, collectionsRoute, {})).collections,
@@ -403,7 +383,7 @@ function readBlock(shown: BlockAnswer): ReadBlock {
   throw new SourceError("wrongData", `the node's block ${shown.height} is wrong: ${read.error}`);
 }
 
-/** Undefined if the node has no such thing, or its release has no such route. */
+/** Undefined if the node has no such thing. */
 async function ifThere<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer;

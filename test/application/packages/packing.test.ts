@@ -69,6 +69,7 @@ it("Only a file of format 3 has the deeper stack, only while it loads, and only 
   });
   const propose = (rules: number) => {
     const now = {
+      terms: {},
       producers: [{ key: "a".repeat(64), name: "a", address: "127.0.0.1:1" }],
       versions: { rules, application: 1 },
     };

@@ -131,7 +131,7 @@ test("A live query calls back at first and for each changed answer, and does not
 
 test.each([
   ["is at its limit", () => failure(503, "TOO_MANY_STREAMS", undefined, { "retry-after": "1" })],
-  ["is of release 0.3.0", () => failure(404, "NOT_FOUND")],
+  ["is behind a proxy that hides the route", () => failure(404, "NOT_FOUND")],
 ])(
   "A live query polls every second without an error while its node %s, and takes a stream later",
   async (_, refusal) => {
@@ -316,18 +316,9 @@ test("A live query in a hidden tab releases its connection, and catches up when 
 });
 
 const idsOf = (count: number) => ({ ids: Array.from({ length: count }, (_, i) => `order-${i}`) });
-const asOldNode = ({ method }: Asked) => (method === "GET" ? { result: "old" } : failure(405, "METHOD_NOT_ALLOWED"));
 
-test("A query with a long input is sent by POST to a node that supports it", async () => {
-  const { a, b, app, run } = network(["a", "b"]);
-  a.answer = asOldNode;
-  b.answer = ({ body }) => ({ result: JSON.parse(Buffer.from(body).toString()) });
-  expect(await run(app.query.read(idsOf(1_000)))).toEqual(idsOf(1_000));
-});
-
-test("A node without query by POST gets a long input in the URL, and the error for a longer input says what to do", async () => {
+test("A query with a long input is sent by POST", async () => {
   const { a, app, run } = network();
-  a.answer = asOldNode;
-  expect(await run(app.query.read(idsOf(500)))).toBe("old");
-  await expect(run(app.query.read(idsOf(1_000)))).rejects.toThrow("ask for less at a time, or have the nodes upgraded");
+  a.answer = ({ body }) => ({ result: JSON.parse(Buffer.from(body).toString()) });
+  expect(await run(app.query.read(idsOf(1_000)))).toEqual(idsOf(1_000));
 });

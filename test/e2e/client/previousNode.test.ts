@@ -1,10 +1,10 @@
-/** Today's client works with a node of the previous release, and of 0.3.0, which has neither live queries nor staleness. */
+/** Today's client works with a node of the previous release. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { NodeProcess, runProgram } from "../../../tools/network/processes.ts";
-import { PREVIOUS, previousRelease, RELEASE_0_3, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
+import { previousRelease, whyNoPreviousRelease } from "../../fixtures/previousRelease.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 
 const COUNTER = `
@@ -19,13 +19,12 @@ export default application("counter", { counts: collection<number>(), counted: e
   .query("all", z.object({}), (_, state) => state.counts.get("all") ?? 0);
 `;
 
-const RELEASES = [RELEASE_0_3, PREVIOUS];
 const limit = { timeout: 900_000 };
 
-test.for(RELEASES)("Cursors and live queries work with a node of $release", limit, async (release, { skip }) => {
-  const why = whyNoPreviousRelease(release);
+test("Cursors and live queries work with a node of the previous release", limit, async ({ skip }) => {
+  const why = whyNoPreviousRelease();
   if (why !== undefined) skip(why);
-  const command = await previousRelease(release);
+  const command = await previousRelease();
   const root = scratchDirectory();
   const module = writeProject(root, COUNTER, join(command, "..", ".."));
   const [address, http, dir] = [await reserveAddress(), await reserveAddress(), join(root, "node")];

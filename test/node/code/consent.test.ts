@@ -162,7 +162,7 @@ test("a proposal warns if its approvals leave too few producers with the code", 
     const standing = {
       client: { get: async () => ({ nodes }) },
       engine: "bft",
-      now: { producers, approval: { needed } },
+      now: { producers, versions: { rules: 1, application: 1 }, approval: { needed } },
     };
     const proposal = { base: "", changesBefore: 0, producers, code: SECOND.code };
     const concerns = await Array.fromAsync(codeConcerns(proposal, [], standing as never));

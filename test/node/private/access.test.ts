@@ -34,7 +34,7 @@ test("The doctor warns of closed HTTP on an open chain, and not on a chain of in
 
 test("Closing a chain with earlier rules names the nodes of earlier releases, also followers", async () => {
   const peers = [
-    { key: "a".repeat(64), name: "archive", role: "follower" },
+    { key: "a".repeat(64), name: "archive", role: "follower", understands: { rules: 1, application: 1 } },
     { key: "b".repeat(64), name: "bank", role: "producer", understands: { rules: TERMS_RULES - 1, application: 1 } },
     { key: "c".repeat(64), name: "current", role: "producer", understands: { rules: TERMS_RULES, application: 1 } },
   ];

@@ -1,0 +1,32 @@
+/** Clients and commands need nodes of release 0.4.0 or later. Only the status of a node names its release. */
+import { ClientError } from "../errors.ts";
+import { isObject, parseJson } from "../shape.ts";
+import type { Caller } from "./httpRequest.ts";
+import type { NodeEntry } from "./nodes.ts";
+
+/** Codes of the errors that a missing field, route or parameter causes. */
+const SYMPTOMS = new Set(["ANSWER_INVALID", "NOT_FOUND", "METHOD_NOT_ALLOWED", "INVALID_REQUEST"]);
+const STATUS_TIMEOUT_MS = 3_000;
+const STATUS_BYTES = 1024 * 1024;
+
+/** Returns the message for a status that names an unsupported release, and undefined for any other value. */
+export function describeOldRelease(status: unknown): string | undefined {
+  const { version } = isObject(status) && isObject(status["node"]) ? status["node"] : {};
+  const release = typeof version === "string" ? /^0\.[0-3]\.\d{1,3}/.exec(version)?.[0] : undefined;
+  const remedy = "upgrade the node, or use the client and commands of its release";
+  return release && `the node runs release ${release}, and 0.4.0 or later is needed; ${remedy}`;
+}
+
+/** Returns UNSUPPORTED in place of the error of a failed read if the node's release explains that error. */
+export async function checkRelease(
+  error: ClientError,
+  node: NodeEntry,
+  caller: Caller,
+  { deadline, signal }: { readonly deadline: number; readonly signal: AbortSignal | undefined },
+): Promise<ClientError> {
+  const timeoutMs = Math.min(STATUS_TIMEOUT_MS, deadline - caller.platform.now());
+  if (timeoutMs <= 0 || !SYMPTOMS.has(error.details.nodeCode ?? error.code)) return error;
+  const answer = await caller.exchange(node, { path: "/v1/status", timeoutMs, maxBytes: STATUS_BYTES, signal });
+  const message = answer.kind === "answer" ? describeOldRelease(parseJson(answer.text)) : undefined;
+  return message === undefined ? error : new ClientError("UNSUPPORTED", `${node.url}: ${message}`, { url: node.url });
+}
