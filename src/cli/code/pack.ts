@@ -65,7 +65,7 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
   if (isIsolated && loaded.unfit !== undefined)
     throw refusal({ code: "notIsolated", message: printable(loaded.unfit) });
   if (made.oldForm !== undefined) refuseOldForm(made.oldForm);
-  else printError("warning: the inherited operations and queries exceed the engine's limits in a trial; test them");
+  else printError("warning: the inherited operations and queries exceed the runtime's limits in a trial; test them");
   if (isIsolated && loaded.describe?.().collections === undefined)
     printError(
       "warning: nodes cannot describe this application, so they list none of its collections, and run it slowly. " +
