@@ -327,7 +327,7 @@ interface Section {
   readonly title: string;
   /** Where a user meets these codes. */
   readonly where: string;
-  /** Meanings by code. The further members of an object become columns. */
+  /** Meaning of each error code. Further fields of an entry become columns of the reference table. */
   readonly codes: Readonly<Record<string, string | { readonly meaning: string }>>;
 }
 

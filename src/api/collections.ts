@@ -231,7 +231,7 @@ function isKey(value: unknown): boolean {
 const changesSchema = z.object({
   entries: z.array(
     z.object({
-      // Clients make the names of SQL tables of it.
+      // Clients use the collection's name as the name of an SQL table.
       collection: z.string().refine((name) => /^[a-z]\w{0,63}$/i.test(name)),
       key: z.unknown().refine(isKey).describe("a string, a number, a boolean or an array"),
       value: z.unknown().optional().describe("absent: the entry was deleted"),

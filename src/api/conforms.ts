@@ -1,6 +1,6 @@
 /**
- * Checks an answer by its schema. Parsing would be too strict for that, because a node can run another release than its
- * client: an earlier one lacks members, and a later one has further members and further values of an enum.
+ * Checks a response against its schema. Parsing would be too strict, because node and client can run different
+ * releases: an older node lacks fields, and a newer node has more fields and enum values.
  */
 import { z } from "zod";
 

@@ -6,7 +6,7 @@ import { ID, PEER_KEY } from "./schemas.ts";
 export interface CodeDescription {
   readonly status: number;
   readonly meaning: string;
-  /** Text of every error with this code, unless the code that answers gives another one. */
+  /** Default message of errors with this code. */
   readonly message?: string;
   /** Example of a text that depends on the request. */
   readonly example?: string;
@@ -588,7 +588,7 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS;
 
-/** Codes that have a usual text. */
+/** Error codes that have a default message. */
 type FixedCode = {
   [Code in ErrorCode]: (typeof ERRORS)[Code] extends { readonly message: string } ? Code : never;
 }[ErrorCode];
@@ -617,10 +617,10 @@ export const BODY_ERRORS: readonly ErrorCode[] = ["BODY_TOO_LARGE", "INVALID_CON
 /** Further errors of a POST that needs more than the right to read. */
 export const WRITE_ERRORS: readonly ErrorCode[] = ["FOREIGN_ORIGIN", "MEMPOOL_FULL"];
 
-/** An error before it is thrown or written. */
+/** An HTTP error as plain data. */
 export interface Failure {
   readonly statusCode: number;
-  /** Stable, upper-case. */
+  /** Stable error code in upper case. */
   readonly code: string;
   readonly message: string;
   readonly details?: unknown;

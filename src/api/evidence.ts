@@ -34,7 +34,7 @@ const evidenceSchema = z.object({
     .describe("at most one piece per producer and kind"),
 });
 
-/** Two commits at one place, under BFT. */
+/** Example of evidence: two conflicting BFT commit votes. */
 export const EVIDENCE: AnswerOf<typeof evidenceSchema> = {
   evidence: [
     {

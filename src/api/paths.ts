@@ -49,7 +49,10 @@ type Filled<Path> = Path extends `${infer Start}:${string}/${infer Rest}`
 
 type WithoutQuery<Request> = Request extends `${infer Path}?${string}` ? Path : Request;
 
-/** Both directions are compared, because `/v1/blocks/${string}` also includes the paths of other routes. */
+/**
+ * Finds the route of a path. The types must extend each other, because `/v1/blocks/${string}` also matches the paths of
+ * other routes.
+ */
 type RouteAt<Path, R extends Route = GetRoute> = R extends unknown
   ? [Path, Filled<R["path"]>] extends [Filled<R["path"]>, Path]
     ? R

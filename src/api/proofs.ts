@@ -66,7 +66,7 @@ const producersProofSchema = z.object({
   ),
 });
 
-/** Field of answers that have a proof. */
+/** Schema of the producer changes that accompany a proof in a response. */
 export const producersWith = z
   .array(producersProofSchema)
   .optional()
@@ -80,7 +80,7 @@ const withProducers = flag.default(false).meta({
   example: "false",
 });
 
-/** Member of answers from the state. */
+/** Schema of the optional state proof in a response. */
 export const provenWith = stateProofSchema
   .optional()
   .describe("with proof=true; docs/proofs.md says how it is checked");

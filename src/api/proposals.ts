@@ -18,7 +18,7 @@ export interface ProposalReports {
   /** Open proposals and those that ended lately, oldest first. */
   proposals(): ProposalView[];
   /**
-   * Takes a proposal, or further approvals or withdrawals of it, and passes them on. They are on disk when this returns.
+   * Stores and gossips a proposal, or further approvals or withdrawals. They are on disk when the call returns.
    * @returns the proposal as the node has it then, or why it is refused
    */
   publishProposal(signed: SignedProposal): Result<ProposalView, string>;

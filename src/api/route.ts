@@ -24,7 +24,7 @@ export interface Body {
   readonly examples?: Readonly<Record<string, unknown>>;
 }
 
-/** The members that no type of a handler or a client depends on. */
+/** The part of a route's declaration that does not affect the types of handlers and clients. */
 interface Description {
   /** The right that a request needs. A POST with `read` has the bounds of a GET. */
   readonly right: Right | "none";
@@ -39,9 +39,9 @@ interface Description {
   readonly bodyBytes?: number;
   /** True: a content type that `bodies` lacks is refused before the body is read. */
   readonly checksContentType?: boolean;
-  /** True: the handler reads the body while it answers, and counts the bytes that it holds itself. */
+  /** True if the handler streams the request body while it responds, and reserves the memory itself. */
   readonly readsWhileAnswering?: boolean;
-  /** True: the answer lasts as long as its reader wants, so it ends when the reader loses the right. */
+  /** True for a long-lived stream, which is closed when its client loses the required right. */
   readonly isLasting?: boolean;
   /** Content type of the answer. Default: JSON. */
   readonly answerType?: string;
@@ -57,7 +57,7 @@ interface Declaration<Method, Path, Answer, Params, Query, Headers, Bodies> exte
   readonly path: Path;
   /** Parameters of the path. Here, in `query` and in `headers`, each has an example: `meta({ example: "..." })`. */
   readonly params?: Params;
-  /** Default: the route refuses every query parameter. */
+  /** Schema of the query parameters. By default the route refuses all of them. */
   readonly query?: Query;
   readonly headers?: Headers;
   /** Bodies by content type. The handler checks them, which gives better messages and is faster for batches. */
@@ -80,7 +80,7 @@ export interface Route<
 > extends Declaration<Method, Path, Answer, Params, Query, Headers, Bodies> {
   /** Example of the answer with status 200. */
   readonly example: unknown;
-  /** Whether a JSON value is this route's answer, from a node of any release. */
+  /** Whether a JSON value is this route's answer, from a node of any supported release. */
   readonly isAnswer: (value: unknown) => boolean;
 }
 

@@ -1,12 +1,12 @@
 /**
- * Checks of arguments that no node sees. Unchecked, a wrong one would throw in a timer or in a request that calls share, or make a
- * stream skip its elements. All functions throw ClientError INVALID_ARGUMENT.
+ * Validates arguments that are never sent to a node. An invalid argument could otherwise throw in a timer or a shared
+ * request, or make a stream skip elements. All functions throw ClientError INVALID_ARGUMENT.
  */
 import { fromBase64Url } from "../../base/base64url.ts";
 import { ClientError } from "./errors.ts";
 import { isId, isObject, isText } from "./shape.ts";
 
-/** `convert` runs first, and may give undefined for the default. */
+/** Validation rule for an option. `convert` runs before the check, and returns undefined to select the default. */
 type Rule = readonly [expected: string, accepts: (value: unknown) => boolean, convert?: (value: unknown) => unknown];
 
 const isFunction = (value: unknown): boolean => typeof value === "function";
@@ -66,7 +66,7 @@ const STREAM_RULES: Readonly<Record<string, Rule>> = {
   onCursor: FUNCTION,
 };
 
-/** Names under which a start may be given by mistake. */
+/** Option names that users may mistake for `from` or `after`. */
 const MISNAMED_START = /^(?:from|after|start|since|last)?_?(?:cursor|height|block|position|offset|eventId|at)?$/i;
 
 export function refuseArgument(name: string, expected: string): never {
@@ -74,8 +74,8 @@ export function refuseArgument(name: string, expected: string): never {
 }
 
 /**
- * Returns the options, converted, and with undefined for null. Those that are no object count as none, because
- * `ids.map(app.query.get)` passes a number.
+ * Validates and converts options, and replaces null by undefined. A value that is not an object counts as no options,
+ * because `ids.map(app.query.get)` passes an index.
  */
 export function checkOptions<T extends object>(options: T, rules = CALL_RULES): T {
   if (!isObject(options)) return {} as T;
@@ -91,7 +91,10 @@ export function checkOptions<T extends object>(options: T, rules = CALL_RULES): 
   return checked;
 }
 
-/** A stream without a start begins at the newest block, so a start in the wrong place must not pass for none. */
+/**
+ * Validates the options of a stream. A misnamed start is an error, because the stream would silently begin at the
+ * newest block.
+ */
 export function checkStreamOptions<T extends { readonly after?: unknown; readonly from?: unknown }>(options: T): T {
   const start = "{ from: height } or { after: cursor }";
   if (!isRecord(options)) refuseArgument("the options of a stream", `an object, such as ${start}`);

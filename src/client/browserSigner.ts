@@ -50,7 +50,7 @@ export async function forgetBrowserSigner(name = DEFAULT_NAME): Promise<void> {
   await inTransaction((keys) => keys.delete(name));
 }
 
-/** Keeps a key in place of any key of this name. */
+/** Stores a key pair in IndexedDB, and replaces any pair of the same name. */
 export async function keepPair(name: string, pair: KeyPair): Promise<void> {
   await inTransaction((keys) => keys.put(pair, name));
 }
@@ -112,7 +112,9 @@ interface Factory {
   open(name: string): Request<Database> & { onupgradeneeded: () => void };
 }
 
-/** Returns the result of a request once its transaction is on the disk. Such transactions of all tabs run in turn. */
+/**
+ * Runs an IndexedDB request, and returns its result once it is durable. The transactions of all tabs are serialized.
+ */
 async function inTransaction<T>(use: (keys: Keys) => Request<T>): Promise<T> {
   let database: Database | undefined;
   try {

@@ -4,7 +4,7 @@ import type { CairnClient } from "./client.ts";
 import { ClientError } from "./errors.ts";
 import type { ReadOptions } from "./request/reads.ts";
 
-/** A member that can be left out if `Nothing` is a valid value of it. */
+/** A property that is optional if its type accepts `Nothing`. */
 type Member<Name extends string, Value, Nothing> = Nothing extends Value
   ? { readonly [_ in Name]?: Value }
   : { readonly [_ in Name]: Value };
@@ -22,7 +22,7 @@ interface AnyOptions extends ReadOptions {
   readonly json?: unknown;
 }
 
-/** Asks a route whose answer is JSON, and checks the answer by the declaration. Throws ClientError. */
+/** Calls a JSON route, and validates the response against the route's schema. Throws ClientError. */
 export async function call<R extends Route>(
   client: Pick<CairnClient, "get" | "post">,
   route: R,

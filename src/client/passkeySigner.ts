@@ -57,7 +57,7 @@ export async function passkeySigner(options: PasskeyOptions = {}): Promise<Signe
   return signerIn(await signIn(options), options);
 }
 
-/** The person is always verified, because an authenticator's PRF gives other bytes without that. */
+/** Requests a passkey assertion. User verification is required, because the PRF returns different bytes without it. */
 function signIn({ domain }: PasskeyOptions, more: object = {}): Promise<Passkey> {
   return ask("get", { userVerification: "required", ...(domain !== undefined && { rpId: domain }), ...more });
 }

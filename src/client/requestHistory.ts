@@ -18,7 +18,7 @@ export interface RequestHistory {
   readonly declinedBy?: readonly string[];
 }
 
-/** Most searches for one request. Each looks at up to 2,000 blocks. */
+/** Maximum number of searches for one approval request. Each scans up to 2,000 blocks. */
 const SEARCHES_MAX = 25;
 
 /**
@@ -42,7 +42,7 @@ export async function requestHistory(
     ...readSigners(record),
   };
 
-  /** @returns the place at which the search goes on; null at its end */
+  /** Searches one page of transactions, and returns the next cursor, or null at the end. */
   const search = async (before: string): Promise<string | null> => {
     const page = (await get(
       `/v1/transactions?request=${request}&limit=100${before && `&before=${before}`}`,
@@ -57,7 +57,8 @@ export async function requestHistory(
       const step = steps.find((each) => each.status === "waiting") ?? (mayBeSingle ? end : undefined);
       if (step === undefined) continue;
       const operations = transaction.operations ?? [];
-      // Anybody can compute the id, so the opening transaction can have it in its input, too. But it cannot approve again.
+      // The opening transaction can also contain the request id, which is predictable, but it never approves its own
+      // request.
       if (!mayBeSingle && operations.some((each) => isApprovalOf(request, each))) continue;
       const named = operations.filter((each) => isObject(each) && step.operation in each);
       if (named.length === 0 && !mayBeSingle) continue;

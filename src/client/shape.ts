@@ -27,7 +27,7 @@ export function isListOf<T>(value: unknown, isElement: (element: unknown) => ele
 
 export type Guard<T> = (value: unknown) => value is T;
 
-/** A text that has few values in this release can have further ones in a later release. */
+/** Widens a string enum to `string`, because a later release can add values. */
 type Widened<T> = T extends string ? string : T;
 
 /** Makes a guard that checks some members of a declared type. The compiler compares their names and types with it. */

@@ -7,7 +7,7 @@ import { utf8 } from "../../base/bytes.ts";
 import type { QueryAt } from "../api/paths.ts";
 
 export interface Address {
-  /** Empty for the overview. */
+  /** Name of the view; empty for the overview. */
   readonly view: string;
   readonly target: string;
   readonly query: Readonly<Record<string, string>>;
@@ -26,7 +26,10 @@ export function addressOf(view: string, target = "", query: Readonly<Record<stri
   return `#/${view}${target === "" ? "" : `/${encodeURIComponent(target)}`}${queryOf(given)}`;
 }
 
-/** Makes a request to the node, such as `/v1/kv?prefix=a`, by the same rules. The result keeps the type of its path. */
+/**
+ * Builds a request such as `/v1/kv?prefix=a`, without undefined or empty parameters. The result keeps the type of its
+ * path.
+ */
 export function requestOf<Path extends string>(path: Path, query: QueryAt<Path>): Path {
   const given = Object.entries(query as object).filter(([, value]) => value !== undefined && value !== "");
   return `${path}${queryOf(given.map(([name, value]) => [name, String(value)]))}` as Path;

@@ -4,10 +4,10 @@ import { addressOf, urlOf } from "./address.ts";
 
 export type Child = Node | string;
 
-/** Marks that turn the direction of text, and characters that nobody sees. Ends of lines and tabs stay. */
+/** Matches bidirectional controls and invisible characters, except line breaks and tabs. */
 const UNSEEN = /(?![\n\r\t])[\p{Bidi_Control}\p{Cc}\p{Zl}\p{Zp}\u200b\u2060\ufeff]/gu;
 
-/** Writes such characters as their codes, so that text reads in the order in which it was written. */
+/** Replaces invisible and bidirectional control characters by their code points, so that text cannot be disguised. */
 export function visible(text: string): string {
   return text.replace(
     UNSEEN,
@@ -83,7 +83,7 @@ export function copyable(text: string, what: string, shown: HTMLElement = elemen
   return element("span", "", shown, " ", button);
 }
 
-/** Shows text of users, up to a length. The direction of its letters has no effect on what stands around it. */
+/** Renders user text, truncated to a length, and isolates its writing direction from the surrounding text. */
 export function userText(text: string, length = Number.POSITIVE_INFINITY): HTMLElement {
   return element("bdi", "text", cutText(text, length));
 }
@@ -128,12 +128,11 @@ export function bodyOf({ tBodies }: HTMLTableElement): HTMLTableSectionElement {
   return tBodies[0] as HTMLTableSectionElement;
 }
 
-/** Shows names with their values. */
 export function definitionList(entries: readonly (readonly [name: string, value: Child])[]): HTMLDListElement {
   return element("dl", "", ...entries.flatMap(([name, value]) => [element("dt", "", name), element("dd", "", value)]));
 }
 
-/** Links to the requests whose JSON has the same data. */
+/** Renders links to the API requests behind a view. */
 export function jsonLinks(...requests: readonly string[]): HTMLElement {
   const links = requests.map((request) => link(urlOf(request), element("code", "", request)));
   return element("p", "source faint", "As JSON: ", ...links);
@@ -190,7 +189,7 @@ export function countText(count: number, one: string, many = `${one}s`): string 
   return `${count.toLocaleString()} ${count === 1 ? one : many}`;
 }
 
-/** Content that is folded until somebody wants it. */
+/** Renders a collapsed `details` element. */
 export function details(summary: string, ...children: readonly Child[]): HTMLDetailsElement {
   return element("details", "", element("summary", "", summary), ...children);
 }
@@ -217,7 +216,7 @@ export interface View {
   readonly refresh?: () => Promise<void>;
 }
 
-/** Height of the earlier chain's last block, for applications, if this chain continues one. */
+/** Application height at which this chain continues a recovered chain; 0 without a recovery. */
 let continuedAt = 0;
 
 export function rememberGenesis({ continues }: { readonly continues?: { readonly applicationHeight: number } }): void {
@@ -229,7 +228,10 @@ export function isContinued(): boolean {
   return continuedAt > 0;
 }
 
-/** Block that gave a key its version; 0: it has been there since the genesis. Versions count on from an earlier chain. */
+/**
+ * Converts a key's version to the height of the block that wrote it, or 0 for the genesis. Versions keep counting
+ * across a recovery.
+ */
 export function blockOfVersion(version: number): number {
   return Math.max(0, version - continuedAt);
 }
@@ -244,7 +246,7 @@ export function rememberNames(producers: readonly { readonly key: string; readon
   ]);
 }
 
-/** The name of a producer within a sentence. */
+/** Returns a producer's name, or the first digits of its key. */
 export function producerText(key: string): string {
   return names.get(key) ?? key.slice(0, 12);
 }

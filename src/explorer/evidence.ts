@@ -10,7 +10,7 @@ const KINDS: Readonly<Record<Evidence["kind"], string>> = {
   lessReported: "reported an older block than it had committed",
 };
 
-/** Fields that say what was signed, and for which place. */
+/** Fields that identify a signed message's type, view and height. */
 const PLACE = ["what", "view", "height"];
 
 /** Content of a signed message, by field name. */

@@ -28,9 +28,9 @@ import { WITHOUT_INITIAL_STATE } from "../client/request/reads.ts";
 /** Times between two requests for the node's status, and for the content of a view, ms. */
 const STATUS_EVERY_MS = 1_000;
 const VIEW_EVERY_MS = 2_500;
-/** The same for a page in the background, whose tab shows the health. */
+/** Polling interval of a hidden page, whose tab still shows the health, ms. */
 const HIDDEN_EVERY_MS = 10_000;
-/** A node that takes longer to tell its status does not answer, ms. */
+/** Time limit of a status request, after which the node counts as unreachable, ms. */
 const STATUS_TIMEOUT_MS = 5_000;
 
 const VIEWS: Readonly<Record<string, (address: Address) => Promise<View>>> = {
@@ -51,7 +51,7 @@ const VIEWS: Readonly<Record<string, (address: Address) => Promise<View>>> = {
   find: ({ target }) => findView(target),
 };
 
-/** Tabs of views that have no tab of their own. */
+/** The navigation tab that is highlighted for each detail view. */
 const TAB_OF: Readonly<Record<string, string>> = { key: "keys", entry: "collections", tx: "transactions" };
 
 let shown: View | undefined;
@@ -119,7 +119,7 @@ function nameIn(hash: string): string {
   return Object.hasOwn(VIEWS, name) ? name : "";
 }
 
-/** Shows the view of a new address, or that of an old one as it was left. */
+/** Loads the view of a new address, or restores the saved view after "Back" or "Forward". */
 async function move(): Promise<void> {
   const back = moveOn(isToRetry ? undefined : shown);
   if (back?.view === undefined) await showView();
@@ -134,7 +134,7 @@ function errorText(error: unknown): string {
   return `the explorer failed: ${String(error)}`;
 }
 
-/** Repeats work. While the page is hidden, it does so at another interval, or not at all if that is 0. */
+/** Runs `work` periodically. A hidden page uses the interval `hiddenMs`, or pauses if that is 0. */
 function repeat(everyMs: number, hiddenMs: number, work: () => Promise<void>): void {
   const again = async (): Promise<void> => {
     if (!document.hidden || hiddenMs > 0) await work();
@@ -155,7 +155,7 @@ async function refresh(): Promise<void> {
   [...all.querySelectorAll("a")].find((each) => each.getAttribute("href") === link)?.focus({ preventScroll: true });
 }
 
-/** Renames the tab "Keys" for an application that has collections in place of keys, and learns of an earlier chain. */
+/** Reads the genesis, to adapt the navigation to a custom application and to detect a recovered chain. */
 async function readGenesis(): Promise<void> {
   const genesis = await ask("/v1/genesis", undefined, WITHOUT_INITIAL_STATE);
   rememberGenesis(genesis as Parameters<typeof rememberGenesis>[0]);
@@ -182,7 +182,7 @@ async function start(): Promise<void> {
   const status = (): Promise<void> => askStatus().catch(tell);
   window.addEventListener("hashchange", () => void move());
   window.addEventListener("reload", () => void showView());
-  // Later steps need the names of the producers.
+  // The status is loaded first, because views need the names of the producers.
   await status();
   await showView();
   repeat(STATUS_EVERY_MS, HIDDEN_EVERY_MS, status);

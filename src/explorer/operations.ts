@@ -1,6 +1,6 @@
 /**
- * What a transaction did, in words. Operations of the key-value application become sentences. Those of any other
- * application are told by their name and the main fields of their input.
+ * Describes transactions in words. Key-value operations become sentences, and other operations are shown by name with
+ * their first input fields.
  */
 import { changeText } from "../application/producerChangeJson.ts";
 import {
@@ -38,7 +38,7 @@ export type Content = Pick<ShownContent, "payload"> &
 export type Statuses = ReadonlyMap<string, RequestStep["status"]>;
 
 /**
- * Says what has changed. It is green only if something has, for good.
+ * Renders the headline of a transaction. It is green only for a successful, irreversible change.
  * @param who names the author
  * @param statuses of the requests that the transaction has left waiting
  */
@@ -82,7 +82,10 @@ export function headline(
   return [element("h2", kind, ...(first?.childNodes ?? [])), ...others.map((other) => element("p", kind, other))];
 }
 
-/** Tells what has happened to requests, since the operations of the transaction may only have asked for something. */
+/**
+ * Renders the headline of a transaction that opened, approved or ended approval requests, whose operations may not have
+ * run.
+ */
 function requestHeadline(
   content: Content,
   steps: readonly RequestStep[],
@@ -103,7 +106,7 @@ function requestHeadline(
     if (step.status !== "waiting" || since === "waiting") return stepSentence(step);
     return [element("strong", "", step.operation), ` was only requested here${SINCE_TEXTS[since]}`];
   });
-  // A change of an account can end requests in passing, and is itself executed.
+  // A transaction that changes an account succeeds even if it voids requests as a side effect.
   const isInPassing = status === "void" || status === "expired";
   const [first, ...others] = isInPassing ? [...effectSentences(content, who), ...sentences] : sentences;
   const willNotRun = isDropped(statuses?.get(request) ?? status);
@@ -113,10 +116,10 @@ function requestHeadline(
   return isInPassing ? lines : [...lines, sent];
 }
 
-/** The later a status is here, the more it says about a transaction. */
+/** Request statuses in ascending priority for the headline. */
 const RANKS: readonly RequestStep["status"][] = ["withdrawn", "declined", "executed", "waiting"];
 
-/** Ends of a sentence about a request that a transaction has left waiting, by its present status. */
+/** Suffix that describes the current status of a request which a transaction left waiting. */
 export const SINCE_TEXTS: Readonly<Record<RequestStep["status"], string>> = {
   waiting: ", and still waits for approval",
   executed: ", and was executed later",
@@ -131,7 +134,10 @@ export function isDropped(status: unknown): boolean {
   return status !== "waiting" && status !== "executed";
 }
 
-/** A list cannot say "waiting" by the receipt alone. `tellSinceThen` ends the sentence. */
+/**
+ * Renders a request's step in a list. A waiting request may have ended since, so `tellSinceThen` fills in its current
+ * status.
+ */
 function stepInList(step: RequestStep): Child[] {
   if (step.status !== "waiting") return [...stepSentence(step), ...listSigners(step)];
   const since = element("span", "");
@@ -150,7 +156,7 @@ function stepSentence(step: RequestStep): Child[] {
   return [step.status === "waiting" ? "Waiting: " : "", name as Child, " ", nameText(stepText(step)), ...fields];
 }
 
-/** Tells in sentences what a transaction did: "`invoice/2026-117` was set to `paid`". */
+/** Renders a transaction's effects as sentences: "`invoice/2026-117` was set to `paid`". */
 function effectSentences({ operations, producerChange, payload, undecoded }: Content, who?: Child): HTMLElement[] {
   if (producerChange !== undefined)
     return [element("span", "", "A committed change sets ", nameText(changeText(producerChange)))];
@@ -186,7 +192,7 @@ export function onlyKey({ operations }: Content): Pick<KeyOperation, "kind" | "k
   return Array.isArray(operations) && operations.length === 1 ? keyOperationOf(operations[0]) : undefined;
 }
 
-/** Tells the events in the receipt of an application: "opened: id `a`". */
+/** Renders the events in the receipt of an application: "opened: id `a`". */
 export function eventLines(receipt: unknown): HTMLElement[] {
   const events = isObject(receipt) ? receipt["events"] : undefined;
   return Array.isArray(events) ? shortened(events, (event) => namedValue(event, "")) : [];
@@ -240,7 +246,7 @@ function keyOperationText({ kind, key, value, expectedVersion }: KeyOperation, i
   ];
 }
 
-/** Tells `{"open": {"id": "a", "size": 3}}` as "open: id a, size 3". */
+/** Renders `{"open": {"id": "a", "size": 3}}` as "open: id a, size 3". */
 function namedValue(operation: unknown, verb: string): Child[] {
   const [[name, value] = ["", undefined]] = isObject(operation) ? Object.entries(operation) : [];
   const fields = isObject(value) ? Object.entries(value) : value === undefined ? [] : [["", value] as const];
@@ -273,7 +279,7 @@ function keyLink(key: BytesJson): HTMLElement {
   return link(keyAddress(key), userText(textOf(key), TEXT_SHOWN));
 }
 
-/** Text, or base64url for other bytes. */
+/** Returns a key or value as text, or as base64url if it is binary. */
 export function textOf(bytes: BytesJson): string {
   return typeof bytes === "string" ? bytes : bytes.base64url;
 }

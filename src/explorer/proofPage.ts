@@ -87,7 +87,7 @@ async function show(wrong: readonly string[]): Promise<void> {
   const faults = wrong.map((text) => element("p", "bad", text));
   const result =
     proof === undefined || genesis === undefined ? [] : await resultOf(proof.json, genesis.json, changes?.json);
-  // Nothing can be looked up here.
+  // Links are removed, because the offline page has no node to link to.
   for (const made of result) for (const link of made.querySelectorAll("a")) link.replaceWith(...link.childNodes);
   shown.replaceChildren(...faults, ...result);
   shown.hidden = shown.childElementCount === 0;
@@ -231,7 +231,7 @@ function signersText(
 
 type Fact = readonly [name: string, value: Child];
 
-/** Says what a key had after a block, that there was none, or all entries of a range. */
+/** Renders a state proof: a key's value, its absence, or all entries of a range. */
 function stateText(
   { proven }: Extract<SavedVerdict, { readonly kind: "state" }>,
   { application: { name: application } = {}, continues }: GenesisJson,

@@ -1,4 +1,4 @@
-/** Leads from one transaction of a request for approval to the others. */
+/** Links the transactions that belong to one approval request. */
 import { readSigners, type RequestStep, requestsIn, requestStepsOf } from "../application/requestSteps.ts";
 import { requestHistory } from "../client/requestHistory.ts";
 import { addressOf, requestOf } from "./address.ts";
@@ -22,8 +22,8 @@ export async function requestFacts(
 }
 
 /**
- * Adds to the rows of a list what has become of their requests. It asks for one after the other, and gives up at the first
- * error, such as that of an application without the query. The rows are true without it.
+ * Adds the current status of each approval request to the rows of a list. Stops at the first error, for instance if the
+ * application lacks the query `requestStatus`.
  */
 export async function tellSinceThen(list: HTMLElement): Promise<void> {
   for (const place of list.querySelectorAll<HTMLElement>("[data-request]")) {
@@ -38,7 +38,7 @@ export async function tellSinceThen(list: HTMLElement): Promise<void> {
   }
 }
 
-/** @param statuses gets the status of the request */
+/** Fetches the history of an approval request for display, and records its current status in `statuses`. */
 async function factsOf(
   request: string,
   shown: string,

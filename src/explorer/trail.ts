@@ -1,14 +1,13 @@
-/** The way of the reader: "Back" shows a view as it was left, at the link that was followed. */
+/** Navigation history: "Back" restores a view with its scroll position and focused link. */
 import type { View } from "./dom.ts";
 
 interface Left {
-  /** Undefined for the overview. */
+  /** The saved view; undefined for the overview. */
   readonly view: View | undefined;
   readonly top: number;
   readonly link: HTMLElement | undefined;
 }
 
-/** Number of views that are kept. */
 const KEPT = 20;
 
 const left = new Map<number, Left>();
@@ -24,7 +23,7 @@ export function followTrail(): void {
   });
 }
 
-/** Remembers how a view is left. The address has changed already. Returns how the reader left the new place before. */
+/** Saves the view that the user has just left, and returns the saved view of the new history entry, if any. */
 export function moveOn(view: View | undefined): Left | undefined {
   left.delete(here);
   left.set(here, { view, top: scrollY, link: followed });
@@ -40,7 +39,6 @@ export function moveOn(view: View | undefined): Left | undefined {
   return left.get(place);
 }
 
-/** Shows the place in a view where the reader was. */
 export function returnTo({ top, link }: Left): void {
   scrollTo(0, top);
   if (link?.isConnected === true) link.focus({ preventScroll: true });

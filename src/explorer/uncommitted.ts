@@ -4,7 +4,7 @@ import { ask } from "./answers.ts";
 import { element, jsonLinks, type View } from "./dom.ts";
 
 /**
- * Shows what the node answers to a request, and asks again until that is irreversible.
+ * Renders a block or transaction, and polls it until it is irreversible.
  * @returns the first answer, and the view without its title
  * @throws NodeError
  */

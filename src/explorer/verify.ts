@@ -122,7 +122,9 @@ export function verifyEntries(
   });
 }
 
-/** Verifies an entry of a collection, or that there is none. @param what completes "verified" */
+/**
+ * Verifies an entry of a collection, or that there is none. @param what the text that follows "verified" in the result
+ */
 export function verifyEntry(
   url: string,
   collection: string,
@@ -204,7 +206,7 @@ async function opened(genesis: unknown, url: string, fetching: Fetch): Promise<L
   // Most readers never verify anything, so the light client is loaded here.
   const light = await import("../client/light/index.ts");
   try {
-    // The page says by itself when its node is stale.
+    // The page has its own warning for a stale node.
     return await light.LightClient.open(genesis, [url], { onStale: () => undefined, platform: { fetch: fetching } });
   } catch (error) {
     throw failureOf(error, "genesis");

@@ -1,7 +1,6 @@
 /**
- * The certificate of HTTPS. Its files are read again every minute, so that a program that renews them need not know the
- * node. If they are not a certificate and its key, or one that is not valid at this time, the log says so, and a valid
- * certificate stays in use.
+ * Loads the TLS certificate, and reloads it every minute, so that renewal tools need not signal the node. Unusable or
+ * expired files are logged, and a valid certificate stays in use.
  */
 import { X509Certificate } from "node:crypto";
 import { createSecureContext, type Server } from "node:tls";
@@ -10,7 +9,7 @@ import type { Logger } from "../system/logging.ts";
 import { messageOf, whyNotRead } from "../system/systemError.ts";
 import { readPemInBackground } from "../system/textFile.ts";
 
-/** PEM files. */
+/** Paths of the TLS certificate and its private key, in PEM. */
 export interface CertificateFiles {
   /** File with the node's certificate, followed by the intermediate ones. */
   readonly certificate: string;
@@ -50,7 +49,6 @@ async function read(setting: string, file: string): Promise<Buffer> {
   }
 }
 
-/** Times between which a certificate is valid. */
 export function validityOf(certificate: Buffer): Pick<CertificateState, "validFrom" | "validTo"> {
   const { validFromDate, validToDate } = new X509Certificate(certificate);
   return { validFrom: validFromDate.getTime(), validTo: validToDate.getTime() };
@@ -68,7 +66,7 @@ export interface RenewalHost {
   readonly log: Logger;
   /** The time, ms since the epoch. */
   readonly now: () => number;
-  /** Called after each look. */
+  /** Receives the certificate's state after each reload. */
   readonly told: (state: CertificateState) => void;
 }
 
@@ -77,9 +75,9 @@ export class CertificateRenewal {
   readonly #host: RenewalHost;
   readonly #timer: NodeJS.Timeout;
   #held: Certificate;
-  /** The last error that was logged, so that it is not logged again at each look. */
+  /** The last error that was logged, so that it is not logged again at each reload. */
   #trouble: string | undefined;
-  /** Was it logged that the certificate in use is not valid? */
+  /** True once the log has reported that the current certificate is not valid. */
   #isInvalidTold = false;
 
   constructor(files: CertificateFiles, held: Certificate, host: RenewalHost, everyMs: number) {

@@ -28,13 +28,13 @@ const HOW_TO_SIGN =
   `${TEXT_TITLE}, the chain id, author, nonce, expiresAt in decimal digits, and operations. Hash their UTF-8 with ` +
   "SHA-256, and sign these 32 bytes with Ed25519. docs/guides/other-languages.md has a program.";
 
-/** Members with which a transaction can be sent again. */
+/** Schemas of `nonce` and `expiresAt`, which make a resubmission idempotent. */
 const ONCE = {
   nonce: { type: "string", description: "32 hex digits" },
   expiresAt: { type: "integer", description: "ms since the epoch" },
 };
 
-/** Replaces what the document says of transactions and queries by what the chain's own application takes and gives. */
+/** Replaces the generic schemas of transactions and queries by the application's own schemas. */
 export function describeApplication(document: OpenApiDocument, application: ApplicationDescription): void {
   const submit = document.paths?.["/v1/transactions"]?.["post"];
   if (submit !== undefined) {
@@ -165,8 +165,8 @@ function hasOwnDialect(schema: unknown): schema is { readonly pattern: string } 
 }
 
 /**
- * A JSON Schema as a part of the document. References of a schema count from its own root. So the schema becomes a
- * component, and so do its definitions.
+ * Adds a JSON Schema and its `$defs` to the document as components, and rewrites its references, which are relative to
+ * its own root.
  */
 function embed(document: OpenApiDocument, name: string, schema: unknown): Json {
   const { $schema: _, $defs: given, ...root } = schema as Json;

@@ -1,10 +1,12 @@
-/** The changes of the producers that answers have beside a proof, so that the genesis is enough to check them. */
+/** Proofs of producer changes, which accompany other proofs so that the genesis suffices to verify them. */
 import { fromBase64Url } from "../../base/base64url.ts";
 import { headerMessage } from "../../chain/block/header.ts";
 import { CHANGES_MAX, type ProducersProof } from "../../consensus/proofs/producersProof.ts";
 import type { NodeApi } from "../node/api.ts";
 
-/** Most bytes of JSON, enough for some 500 changes of four producers. Answers have no changes if there are more. */
+/**
+ * Size limit of the proofs as JSON, enough for some 500 changes of four producers. Above it, responses leave them out.
+ */
 const CHANGES_MAX_BYTES = 1024 * 1024;
 
 /** Keeps the proofs of the changes, since making one reads two blocks. */
@@ -28,7 +30,7 @@ export class ProducerChanges {
       if (!("proof" in newer) || newer.proof.changes.length === 0) break;
       const answer = isFull ? newer : await this.#api.producersProof(last.above);
       if (!("proof" in answer)) break;
-      // Another request may have added them in the meantime.
+      // A concurrent request may have updated the cached proofs.
       if (this.#proofs !== known) continue;
       this.#proofs = [...(isFull ? known : known.slice(0, -1)), answer.proof];
       this.#bytes = JSON.stringify(this.#proofs).length;

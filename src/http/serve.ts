@@ -25,7 +25,7 @@ type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReado
 
 type Handler<R extends Route> = (request: Request<R>, reply: FastifyReply) => Returned<R> | Promise<Returned<R>>;
 
-/** Has paths, queries and headers checked by the schemas of their routes. With both of these, fastify loads no compiler of its own. */
+/** Validates paths, queries and headers with zod. Providing both compilers keeps Fastify from loading its own. */
 export const SCHEMA_COMPILERS = {
   buildValidator: () => validatorCompiler,
   buildSerializer: () => serializerCompiler,

@@ -29,7 +29,7 @@ export async function authorNameOf(
   return { name: authorName, isProven: false };
 }
 
-/** Words that follow a name. */
+/** Returns the note that says whether an author's name is proven. */
 export function provenOrNot({ isProven }: AuthorName): string {
   return isProven ? "the name is proven" : "the name is NOT proven: only the file says so";
 }

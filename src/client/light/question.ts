@@ -24,7 +24,7 @@ export interface Question extends Freshness {
 
 export interface Unanswered {
   readonly code: "OTHER_QUESTION" | "TOO_OLD";
-  /** The field of the question. */
+  /** Name of the expectation that the proof does not meet. */
   readonly field: string;
   readonly why: string;
 }

@@ -49,7 +49,7 @@ export function compareFields(
   if (!isObject(file)) return result;
   const { header, height, engine, certifiedHeight, certifiedEngine, claims } = shown.proven;
   const rules: Rules = {
-    // A field of one kind of answer is wrong beside the proof of another kind.
+    // Fields that belong to another kind of proof must be absent.
     ...Object.fromEntries(FIELDS_OF_KINDS.map((name) => [name, is(undefined)])),
     proof: CHECKED,
     producers: CHECKED,
@@ -124,7 +124,7 @@ function stateRules(proven: ProvenState, application: string | undefined): Rules
   const { entries, start } = proven;
   const [entry, last] = [entries[0], entries.at(-1)];
   const isOneKey = hasOneKey(proven);
-  // A range of one key is also a page of one entry, which others follow.
+  // A proof of a single key may also be a page of one entry, so `more` can have either value.
   const more = isOneKey && entry !== undefined ? [true, false] : [endsWithEntry(proven)];
   const list: Rules = {
     entries: (said, path, result) => {
@@ -195,7 +195,7 @@ function each(proven: object): Rules {
   return Object.fromEntries(Object.entries(proven).map(([name, value]) => [name, is(value)]));
 }
 
-/** The rule for an object that has some of these fields, and perhaps others. */
+/** Creates a rule that checks the known fields of an object, and reports the other fields as unproven. */
 function has(rules: Rules): Rule {
   return (said, path, result) => {
     if (!isObject(said)) return void result.wrong.push(path);

@@ -37,10 +37,10 @@ export interface PastPage {
   readonly next: string | null;
 }
 
-/** The most entries that a node gives at once. */
+/** Maximum page size that nodes allow. */
 const PAGE_ENTRIES = 1_000;
 
-/** Reads a page of a collection as it was. Throws ClientError. */
+/** Reads a page of a collection as of an earlier height or time. Throws ClientError. */
 export function askPastEntries(
   collection: string,
   cursor: string | undefined,

@@ -1,7 +1,7 @@
 /**
- * Live queries that share one stream. When they change, the stream is opened again. They poll while no node gives a stream: it
- * is at its limit, stale or behind, or the browser has no connection to spare. Answers of one state are
- * handed over together, so that a page never renders between them.
+ * A group of live queries shares one stream, which is reopened when the group changes. The group polls while all nodes
+ * are full, stale or behind, or the browser has no free connection. Answers from one state are delivered together, so
+ * that a page never renders a mix.
  */
 import { computeBackoffMs } from "../../../base/backoff.ts";
 import { utf8 } from "../../../base/bytes.ts";
@@ -21,28 +21,28 @@ const HIDDEN_MS = 10_000;
 const RETRY_MAX_MS = 15_000;
 /** Time for which further queries are collected before a stream is opened. */
 const GATHER_MS = 10;
-/** Time limit for the head of a stream. */
+/** Time limit for the response headers of a stream. */
 const OPEN_MS = 5_000;
-/** The most that a node takes in one stream. */
+/** Limits of a node for the queries of one stream. */
 const QUERIES_MAX = 100;
 const BODY_BYTES = 250 * 1024;
 
 export interface Member {
-  /** The query as the body of the request has it. */
+  /** The query as JSON for the request body. */
   readonly json: string;
-  /** Time between two requests while it polls. */
+  /** Polling interval while there is no stream. */
   readonly pollMs: number;
-  /** False if an answer is older than its own, or of another chain. */
+  /** Returns false if an answer is older than the query's latest answer, or comes from another chain. */
   accepts(answer: QueryAnswer): boolean;
-  /** Takes an answer or an error from a stream. */
+  /** Receives an answer or an error from the stream. */
   take(answer: QueryAnswer, error: ClientError | undefined): void;
-  /** Asks once. Never rejects. */
+  /** Polls the query once. Never rejects. */
   poll(): Promise<void>;
 }
 
 const inUse = new Map<Caller | string, Set<LiveGroup>>();
 
-/** Keeps a query current. @returns the function that ends this */
+/** Adds a live query to a group, and returns the function that removes it. */
 export function joinGroup(member: Member, caller: Caller): () => void {
   const key = sharingKeyOf(caller);
   const groups = inUse.get(key) ?? new Set();
@@ -118,7 +118,10 @@ class LiveGroup {
     }
   }
 
-  /** Polls until a time at which no request is under way, whose answer could otherwise overtake that of a stream. */
+  /**
+   * Polls until `streamAt`, and then until no request is in flight, so that a late response cannot overwrite a streamed
+   * answer.
+   */
   async #poll(streamAt: number): Promise<void> {
     const { platform } = this.#caller;
     let togetherAt = 0;
@@ -145,7 +148,7 @@ class LiveGroup {
     }
   }
 
-  /** Polls all queries with one request. Resolves with false if no node answers so, as those of release 0.4.0 do not. */
+  /** Polls all queries with one request. Resolves with false if no node supports that, which 0.4.0 does not. */
   async #askTogether(): Promise<boolean> {
     const asked = [...this.#members.keys()];
     if (!(await this.#stream(true))) return false;
@@ -240,7 +243,7 @@ class LiveGroup {
   }
 }
 
-/** The error that a single request would get. */
+/** Converts a streamed error to the ClientError that a single query would throw. */
 function errorIn(error: unknown, { url }: NodeEntry): ClientError | undefined {
   if (!isObject(error) || !isText(error["code"]) || !isText(error["message"])) return undefined;
   const { code: nodeCode, message, details: nodeDetails } = error;

@@ -14,7 +14,7 @@ import { askQuery, type Query, type QueryAnswer } from "./query.ts";
 const OUTAGE_MS = 10_000;
 const REFRESH_MIN_MS = 100;
 
-/** An answer, and the error that says that its node was stale. */
+/** A polled answer, with a STALE error if its node was stale. */
 type Polled = QueryAnswer & { readonly stale: ClientError | undefined };
 
 export class LiveQuery implements Member {
@@ -23,12 +23,15 @@ export class LiveQuery implements Member {
   readonly #onAnswer: (answer: unknown) => void;
   readonly #options: LiveOptions;
   readonly #caller: Caller;
-  /** Height of the client's writes before this query. A client that keeps writing is always ahead of a stream. */
+  /**
+   * Height of the client's last write when the query began. It is fixed, because a stream would never catch up with a
+   * client that keeps writing.
+   */
   readonly #writtenHeight: number;
   readonly #stopped = new AbortController();
   /** The newest answer; undefined before the first. */
   #newest: QueryAnswer | undefined;
-  /** The JSON of the last answer, and the message of the error after it, that the user was told. */
+  /** The last answer and error that were delivered to the callbacks, used to suppress duplicates. */
   #told: { answer?: string; error?: string } = {};
   #silentSince: number | undefined;
 
@@ -117,8 +120,8 @@ export class LiveQuery implements Member {
   }
 
   /**
-   * Heights of different chains cannot be compared. So another chain counts only when no node answers for the known one, or
-   * only stale ones do, as after a recovery.
+   * Polls the query, and prefers the chain of the previous answer, because heights of different chains are not
+   * comparable. Another chain is accepted only if that chain has no current node, as after a recovery.
    */
   async #askCurrent(): Promise<Polled> {
     const before = this.#newest;
@@ -157,7 +160,9 @@ export class LiveQuery implements Member {
     return { ...answer, stale };
   }
 
-  /** An answer that has not changed is told again after an error, so that the user learns that the error has passed. */
+  /**
+   * Delivers a changed answer. An unchanged answer is delivered after an error, to show that the query has recovered.
+   */
   #tellAnswer({ result }: QueryAnswer, stale: ClientError | undefined): void {
     const answer = `${JSON.stringify(result)}`;
     if (answer !== this.#told.answer || (this.#told.error !== undefined && stale === undefined)) {
@@ -169,7 +174,7 @@ export class LiveQuery implements Member {
 
   #tellError(error: ClientError): void {
     const { onError = warn } = this.#options;
-    // Stale nodes take turns, and each has a message of its own.
+    // STALE errors are deduplicated by code, because each stale node gives a different message.
     const what = error.code === "STALE" ? error.code : error.message;
     if (what === this.#told.error) return;
     this.#told.error = what;

@@ -53,7 +53,7 @@ export async function askQuery(
   return read(`/v1/query/${name}?${state}`, { ...options, method: "POST", body: input }, caller, take);
 }
 
-/** Reads the JSON of an answer; undefined if it is none. */
+/** Parses the response to a query; undefined if it is malformed. */
 export function answerIn(body: unknown, chainId: string | undefined): QueryAnswer | undefined {
   if (!isObject(body) || !("result" in body) || !isHeight(body["height"])) return undefined;
   const result = body["isUndefined"] === true ? undefined : body["result"];

@@ -1,24 +1,24 @@
 /**
- * Sends concurrent queries to a node in one request, because a request costs both sides more than a short query does. Each
- * query gets the answer that its own request would have got, and makes that request if the batch brings none.
+ * Sends concurrent queries to a node in one request, because a request costs both sides more than a short query does. A
+ * query that the batch does not answer falls back to its own request.
  */
 import type { Answer, Caller, HttpRequest, NoAnswer } from "../request/httpRequest.ts";
 import type { NodeEntry } from "../request/nodes.ts";
 import { isDirect } from "../request/platform.ts";
 
-/** Fewest and most queries of a batch. */
+/** Minimum and maximum number of queries in a batch. */
 const BATCH_MIN = 4;
 const BATCH_MAX = 32;
-/** With this many requests under way, further queries wait a moment for each other. */
+/** Number of requests in flight from which further queries are delayed to form a batch. */
 const PARALLEL_REQUESTS = 8;
 const COLLECT_MS = 1;
 /** The time limits of the queries of a batch differ by less than this. */
 const TIMEOUT_STEP_MS = 50;
-/** A query with less time is sent by itself, because a batch ends only with its last query. */
+/** Queries with a shorter timeout are not batched, because a batch waits for its slowest query. */
 const TIMEOUT_MIN_MS = 2_000;
 /** Refusals of a linearizable read. Any other refusal may be due to the route or the size of the batch. */
 const NOT_LINEARIZABLE = /"code":"(?:NO_LEADER|NO_QUORUM|BEHIND)"/;
-/** Time without batches for a node that has not answered one. Releases up to 0.4.0 lack the route. */
+/** Time for which batching is off after a node failed to answer a batch. Release 0.4.0 lacks the route. */
 const PAUSE_MS = 60_000;
 
 interface WaitingQuery {
@@ -45,13 +45,13 @@ export class QueryBatcher {
   async exchange(node: NodeEntry, request: HttpRequest, json: string, state: string): Promise<Answer | NoAnswer> {
     const { platform } = this.#caller;
     const began = platform.now();
-    // A signal could not take its query out of a batch. A replaced `fetch` may answer or authorize each query in its own way.
+    // A batched query cannot be aborted alone, and a custom `fetch` may handle or authorize each query differently.
     const canShare = request.signal === undefined && request.timeoutMs >= TIMEOUT_MIN_MS && isDirect(platform);
     if (!canShare || began < (this.#pausedUntil.get(node) ?? 0)) return this.#caller.exchange(node, request);
     const answer = await new Promise<Answer | NoAnswer | undefined>((resolve) =>
       this.#enqueue(node, { json, request, resolve }, state),
     );
-    // From here, the request has the asynchronous context of its own caller.
+    // The fallback request is sent after the `await`, so that it runs in its caller's asynchronous context.
     return (
       answer ?? this.#send(node, { ...request, timeoutMs: Math.max(0, began + request.timeoutMs - platform.now()) })
     );

@@ -13,10 +13,13 @@ export function pageOf(): Page | undefined {
   return (globalThis as { readonly document?: Page }).document;
 }
 
-/** Does work that holds a connection. Resolves with undefined at once if other tabs hold a third of the connections. */
+/**
+ * Runs `work` under a lock for one connection. Resolves with undefined at once if other tabs hold a third of the
+ * connections.
+ */
 export async function withConnection<T>({ nodes, platform }: Caller, work: () => Promise<T>): Promise<T | undefined> {
   const { locks } = (globalThis as { readonly navigator?: { readonly locks?: Locks } }).navigator ?? {};
-  // Only secure pages have locks.
+  // Web Locks exist only in secure contexts.
   if (pageOf() === undefined || locks === undefined || !Number.isFinite(platform.connections)) return work();
   for (let slot = 0; slot < Math.floor(platform.connections / 3); slot++) {
     const name = `cairn-live ${nodes.all[0]?.url} ${slot}`;

@@ -12,7 +12,7 @@ const OPEN_MAX_MS = 10_000;
 type State =
   | { readonly name: "closed"; readonly failures: number }
   | { readonly name: "open"; readonly until: number; readonly openings: number }
-  /** A test request is under way. */
+  /** One probe request is in flight. */
   | { readonly name: "half-open"; readonly openings: number };
 
 export class Breaker {
@@ -39,7 +39,10 @@ export class Breaker {
     }
   }
 
-  /** Asks for permission to send a request. If it is granted, call `succeeded`, `failed` or `abandoned` afterwards. */
+  /**
+   * Asks for permission to send a request. If it is granted, report the request's success, failure or cancellation
+   * afterwards.
+   */
   enter(): boolean {
     const state = this.#state;
     if (state.name === "closed") return true;

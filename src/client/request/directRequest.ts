@@ -39,13 +39,16 @@ export interface ResponseHead {
 
 export interface WholeResponse {
   readonly head: ResponseHead;
-  /** Time at which the head arrived, ms since the epoch. */
+  /** Arrival time of the response headers, ms since the epoch. */
   readonly receivedAt: number;
   /** Undefined if the body is too long. */
   readonly text: string | undefined;
 }
 
-/** Undefined if the request has to go through `fetch`. Rejects as that does, and when the signal aborts. */
+/**
+ * Sends a request through undici's dispatcher, or returns undefined if `fetch` must be used. Rejects on a network error
+ * or an abort.
+ */
 export function sendDirectly(
   url: string,
   { method, headers, body }: DirectRequest,

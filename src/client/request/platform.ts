@@ -59,7 +59,7 @@ export function isDirect(platform: Pick<Platform, "fetch">): boolean {
 const DISPATCHERS = [1, 2].map((version) => Symbol.for(`undici.globalDispatcher.${version}`));
 
 function isPlainAgent(dispatcher: object | undefined): boolean {
-  // This wrapper stands under the first name for the dispatcher under the second.
+  // undici's `Dispatcher1Wrapper` only forwards to the version 2 dispatcher, which is checked separately.
   if (dispatcher === undefined || dispatcher.constructor.name.endsWith("Dispatcher1Wrapper")) return true;
   const isComposed = Reflect.get(dispatcher, "dispatch") !== Reflect.get(Object.getPrototypeOf(dispatcher), "dispatch");
   const options = Object.getOwnPropertySymbols(dispatcher).find(({ description }) => description === "options");

@@ -21,7 +21,7 @@ export function staleError(url: string, reason: string): ClientError {
 /** Time after which the same warning is given again. */
 const REPEAT_MS = 60_000;
 
-/** Makes a listener that passes a message on, unless it has just done so. */
+/** Creates a listener that reports each stale node at most once a minute. */
 export function withoutRepeats(tell: (message: string) => void, now: () => number = Date.now): OnStale {
   const toldAt = new Map<string | undefined, number>();
   return ({ message, details: { url } }) => {

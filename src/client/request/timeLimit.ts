@@ -31,7 +31,7 @@ export class TimeLimit {
     return this.#isOver;
   }
 
-  /** The result of the work. Rejects as soon as {@link signal} aborts. */
+  /** Awaits `work`, and rejects as soon as {@link signal} aborts. */
   async hold<T>(work: Promise<T>): Promise<T> {
     const result = await untilAborted(
       work.then((value) => ({ value })),
@@ -41,7 +41,7 @@ export class TimeLimit {
     return result.value;
   }
 
-  /** Ends the timer, and cancels what still runs. */
+  /** Stops the timer, and aborts any unfinished request. */
   end(): void {
     this.#timer.abort(ENDED);
     this.#caller?.removeEventListener("abort", this.#abort);
@@ -49,7 +49,7 @@ export class TimeLimit {
   }
 }
 
-/** The result of the work; undefined as soon as the signal aborts. */
+/** Awaits `work`, and resolves with undefined as soon as the signal aborts. */
 export async function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T | undefined> {
   if (signal === undefined) return work;
   let leave = (): void => undefined;

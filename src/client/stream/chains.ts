@@ -1,4 +1,4 @@
-/** The other chains that a stream meets at its nodes. After a recovery, one of them continues the stream's chain. */
+/** Tracks the other chains that a stream's nodes run, to find the successor of the stream's chain after a recovery. */
 import { ClientError } from "../errors.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import type { NodeEntry } from "../request/nodes.ts";
@@ -8,7 +8,7 @@ import { cursorOf, isSameChain, type Position } from "./cursor.ts";
 
 const GENESIS_MS = 10_000;
 const GENESIS_BYTES = 64 * 1024 * 1024;
-/** Chains that are remembered. Only a faulty node shows more. */
+/** Maximum number of cached chains. Only a faulty node reports more. */
 const CHAINS_MAX = 100;
 
 /** A chain that a recovery has made, and the last block of the old chain that it has taken over. */

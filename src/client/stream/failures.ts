@@ -1,4 +1,4 @@
-/** Why the nodes have not served a stream since it last made progress, and the error with which it ends. */
+/** Collects the failures of nodes since a stream last made progress, and creates the stream's final error. */
 import { ClientError } from "../errors.ts";
 import type { NodeEntry } from "../request/nodes.ts";
 import { isHeight, isObject, parseJson } from "../shape.ts";
@@ -51,7 +51,7 @@ export class Failures {
     throw new ClientError(code, message, { ...details, causes: [...this.#messages] });
   }
 
-  /** The error whose remedy loses least: that of a node of the stream's chain, with the earliest cursor. */
+  /** Picks the error whose suggested cursor skips the fewest blocks, and prefers nodes of the stream's chain. */
   #best(): ClientError | undefined {
     const loss = ({ code, details: { cursor, url } }: ClientError): number => {
       if (cursor === undefined) return Number.MAX_SAFE_INTEGER - 1;

@@ -1,4 +1,4 @@
-/** Streams of blocks, events and changes. They have their start, their cursors and their reports of progress in common. */
+/** Shared logic of block, event and change streams: start position, cursors and progress reports. */
 import { ClientError } from "../errors.ts";
 import type { Caller } from "../request/httpRequest.ts";
 import { droppedBy } from "./chains.ts";
@@ -63,20 +63,22 @@ export async function* streamItems<T>(
   const steps = followBlocks(place, { topic, needsReceipts, giveUpMs, signal: ended.signal }, caller);
   const progress = new Progress(onCursor, caller);
   try {
-    // A consumer that ends before its first element would otherwise begin later the next time.
+    // The start cursor is reported at once, so that a consumer that stops before its first element can resume without a
+    // gap.
     if (after === undefined && within === undefined && start.chainId !== undefined && start.height >= 0)
       await progress.tell(start);
     for (;;) {
       const step = await progress.during(steps.next());
       if (step === undefined) return;
       const { chainId, height, block, successor } = step;
-      // The stream has read a part of the block after the last one that the new chain has taken over.
+      // The start cursor lies within a block that the recovery has dropped.
       if (within !== undefined && successor !== undefined) throw droppedBy(successor, start);
       const skipped = height === start.height && isSameChain(chainId, start.chainId) ? within : undefined;
       within = undefined;
       const items = [...(block === undefined ? [] : itemsOf(block, chainId))].filter(([, at]) => isAfter(at, skipped));
       progress.untold = items.length === 0 ? { chainId, height } : undefined;
-      // The cursor of a block's last element needs that block no more, which may be pruned, or the last of its chain.
+      // The cursor of a block's last element points after the block, so resuming works even if that block is pruned or
+      // ends its chain.
       for (const [i, [item, at]] of items.entries())
         yield { ...item, cursor: cursorOf({ chainId, height, within: i < items.length - 1 ? at : undefined }) };
     }
@@ -91,7 +93,7 @@ function isAfter(at: Within | undefined, other: Within | undefined): boolean {
   return at === undefined || other === undefined || (at[0] === other[0] ? at[1] > other[1] : at[0] > other[0]);
 }
 
-/** Tells the consumer of positions that no element has brought. */
+/** Calls `onCursor` when the stream advances past blocks without matching elements. */
 class Progress {
   readonly #onCursor: StreamOptions["onCursor"];
   readonly #caller: Caller;
@@ -109,7 +111,10 @@ class Progress {
     this.#dueAt = this.#caller.platform.now() + CURSOR_MS;
   }
 
-  /** Waits for the next step. Meanwhile it tells the untold position when that is due, or before the stream fails. */
+  /**
+   * Waits for the stream's next step. Reports a pending cursor when its interval has passed, or before the stream
+   * fails.
+   */
   async during(next: Promise<IteratorResult<Step, void>>): Promise<Step | undefined> {
     const { untold } = this;
     if (untold !== undefined && this.#onCursor !== undefined) {

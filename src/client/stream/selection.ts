@@ -1,12 +1,12 @@
-/** The part in which streams of blocks, events and changes differ. */
+/** The interface by which block, event and change streams select their elements. */
 import type { BlockAnswer } from "../answers.ts";
 import type { Within } from "./cursor.ts";
 
-/** Elements that a stream makes of blocks. */
+/** Extracts the elements of a stream from blocks. */
 export interface Selection<T> {
   readonly topic: string | undefined;
-  /** Whether the elements of a block that came without its receipts are unknown. */
+  /** Whether a block's receipts are needed to extract its elements. */
   readonly needsReceipts: (block: BlockAnswer) => boolean;
-  /** Elements in their order, each with its place; a whole block has none. */
+  /** Returns a block's elements in order, each with its position in the block. A whole block has no position. */
   readonly itemsOf: (block: BlockAnswer, chainId: string | undefined) => Iterable<readonly [T, Within?]>;
 }

@@ -5,7 +5,7 @@ export interface ServerSentEvent {
   readonly id: string | undefined;
   /** Undefined for an event that has only an id, which tells the sender's position. */
   readonly data: string | undefined;
-  /** Problem of a node that has sent all its blocks, and may lack newer ones. */
+  /** Code of the health problem of a stale node that has sent all its blocks. */
   readonly stale?: string;
 }
 

@@ -24,7 +24,7 @@ const STATUS_MS = 3_000;
 const STATUS_BYTES = 1024 * 1024;
 const GIVE_UP_MS = 120_000;
 
-/** The stream has passed all blocks up to a height. */
+/** Progress of a stream: all blocks up to this height have been delivered or skipped. */
 export interface Step extends Position {
   /** The block of this height; absent if it has nothing of the stream's topic. */
   readonly block?: BlockAnswer | undefined;
@@ -61,7 +61,7 @@ export class BlockStream {
   #readAt: number;
   /** Number of times that another node was asked for its height. */
   #looks = 0;
-  /** Height of a block that a node has, and has ended a connection without sending. */
+  /** Height of a block that a node has, but did not send before its connection ended. */
   #withheld: number | undefined;
 
   constructor({ next, lastId, chainId }: Place, wanted: Wanted, caller: Caller, onStale: OnStale) {
@@ -193,7 +193,7 @@ export class BlockStream {
     const { url } = node;
     if (answer.kind === "answer" && answer.status === 410) {
       node.breaker.succeeded();
-      // Otherwise the stream could take the heights of another chain for the deleted blocks.
+      // The chain id is pinned, so that blocks of another chain cannot stand in for the pruned blocks.
       this.#place.chainId = chainId ?? this.#place.chainId;
       const error = pruned(url, this.#position, answer.text);
       const { nodeDetails, height } = error.details;
@@ -281,7 +281,10 @@ export class BlockStream {
     return { ...this.#position, block };
   }
 
-  /** Looks for a better node than a stale one. Tells the user if there is none, or if leaving has not helped before. */
+  /**
+   * Tries to fail over from a stale node. Calls `onStale` if no node is better, or if the stream has left this node
+   * before.
+   */
   async #leavesStale(node: NodeEntry, reason: string, signal: AbortSignal): Promise<boolean> {
     const { left } = this.#failures;
     let leaves = false;
@@ -292,7 +295,10 @@ export class BlockStream {
     return leaves;
   }
 
-  /** Asks whether a node has further blocks, is of an unknown chain, or is current while this one is stale. */
+  /**
+   * Checks whether another node has newer blocks, runs an unknown chain, or is current while the stream's node is
+   * stale.
+   */
   async #isBetter(other: NodeEntry, isStale: boolean, signal: AbortSignal): Promise<boolean> {
     const { nodes } = this.#caller;
     if (!other.breaker.enter()) return false;

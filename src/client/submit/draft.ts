@@ -1,4 +1,7 @@
-/** A transaction from its call until it is sent. Its content is fixed at the call, and its expiry and signature come last. */
+/**
+ * A draft is a transaction that has not been sent. Its payload is fixed at the call, and its expiry and signature are
+ * added just before sending.
+ */
 import { decodeTransaction, encodeTransaction, readAuthor } from "../../../chain/block/transaction.ts";
 import type { JsonForm } from "../../../chain/execution/application.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
@@ -10,7 +13,7 @@ import type { Begun, ReadOptions } from "../request/reads.ts";
 import type { Signer } from "./signer.ts";
 import { encodeInput, EXPIRES_IN_MS, type PreparedTransaction, readPrepared, withId } from "./transactions.ts";
 
-/** The way in which the operations of an application become transactions. */
+/** Options for encoding and signing the operations of an application. */
 export interface Drafting {
   readonly form: JsonForm;
   readonly signer: Signer | undefined;

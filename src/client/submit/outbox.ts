@@ -1,4 +1,4 @@
-/** The calls of a client that submit transactions: their time limits, their wait for the window, and their results. */
+/** Tracks a client's submit calls: their deadlines, their wait for the send window, and their results. */
 import { ClientError, shortMessage } from "../errors.ts";
 import type { IdentityReader } from "../identity.ts";
 import type { Caller } from "../request/httpRequest.ts";
@@ -11,7 +11,7 @@ import { giveUp, type Item, type Settled, Submission } from "./submission.ts";
 import { batchBytes, EXPIRES_IN_MS, giveBackUnsent, takeUnsent, withId } from "./transactions.ts";
 
 export const SUBMIT_TIMEOUT_MS = 60_000;
-/** Most time that a migration adds to the default limit, ms. A node could claim one for ever. */
+/** Maximum time that a migration adds to the default timeout, ms. A faulty node could report a migration for ever. */
 const MIGRATION_MAX_MS = 600_000;
 /** Age up to which a refused, unsigned transaction is sent again as it is, ms. An older one gets a new expiry. */
 const RESENT_MS = EXPIRES_IN_MS / 3;
@@ -44,9 +44,9 @@ export interface CallOptions extends SubmitOptions {
 interface Call {
   readonly options: CallOptions;
   readonly calledAt: number;
-  /** Number of its transactions that are not settled. */
+  /** Number of the call's transactions that have no result yet. */
   open: number;
-  /** The failure to sign one of its transactions, after which no further one is sent. */
+  /** The error from signing one of the call's transactions. After it, the call sends nothing more. */
   failure: { readonly error: unknown } | undefined;
   readonly resolve: () => void;
 }
@@ -182,7 +182,10 @@ export class Outbox {
     }).run(entries);
   }
 
-  /** Sets the expiry of a transaction that no node has, unless it has a recent one. @returns whether it is to be signed */
+  /**
+   * Sets the expiry of a transaction that no node has accepted, unless the expiry is recent. Returns whether the
+   * transaction needs signing.
+   */
   #stamp(entry: Entry): boolean {
     const { draft, call, isSealed, transaction } = entry;
     const expiresAt = draft.isRenewable ? this.#findExpiry(call) : transaction.expiresAt;
@@ -200,7 +203,7 @@ export class Outbox {
 
   async #sign(entries: readonly Entry[], { signer, identify }: Drafting, deadline: number): Promise<void> {
     const how = { ...(entries[0] as Entry).call.options, deadline };
-    // The answer also has the nodes' time.
+    // Reading the chain's identity also measures the clock offset, which the expiry needs.
     const { chainId } = await (identify?.(how) ?? this.#identity.read(how));
     const sign = async (entry: Entry): Promise<void> => {
       if (this.#stamp(entry) && signer !== undefined)
@@ -209,7 +212,7 @@ export class Outbox {
     await Promise.all(entries.map(sign));
   }
 
-  /** Sends a transaction again with an expiry by the nodes' clocks. @returns false if that would be the same one */
+  /** Requeues a transaction for a new expiry by the nodes' clocks. Returns false if the expiry would not change. */
   #renew(entry: Entry): boolean {
     if (this.#findExpiry(entry.call) === entry.transaction.expiresAt) return false;
     entry.isSealed = false;
@@ -276,7 +279,7 @@ function asOutcome(settled: Settled): Outcome | Unknown {
   return { status: "invalid", id: settled.id, ...settled.refusal };
 }
 
-/** Splits transactions into runs of one call that fit a request. */
+/** Splits transactions into batches that each belong to one call and fit one request. */
 function* splitIntoBatches(entries: readonly Entry[]): Generator<Entry[], void, undefined> {
   let batch: Entry[] = [];
   let bytes = 0;

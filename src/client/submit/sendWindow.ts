@@ -1,19 +1,29 @@
 /**
- * Flow control for the transactions of a client. A window bounds how many are under way, and the others wait here, unsigned.
- * It grows with outcomes, and shrinks by what nodes refuse for lack of capacity. Authors take turns, each in its own order.
+ * Flow control for a client's transactions. A window limits how many are in flight, and the rest wait unsigned. The
+ * window grows with each outcome, and shrinks with each refusal by a full node. Authors are served round-robin, each in
+ * order.
  */
 import { addCount } from "../../../base/counts.ts";
 import type { Platform } from "../request/platform.ts";
 import { REQUEST_TRANSACTIONS } from "./requestBatcher.ts";
 
-/** Transactions under way. The most allows 50,000 a second with a latency of 0.3 s. */
+/**
+ * Minimum, initial and maximum number of transactions in flight. The maximum allows 50,000 a second at a latency of 0.3
+ * s.
+ */
 const WINDOW = { least: 16, first: 2 * REQUEST_TRANSACTIONS, most: 16_000 };
-/** First window if transactions are signed. These keep their expiry when they are refused, so even a slow chain must finish them. */
+/**
+ * Initial window for signed transactions. Their expiry cannot be renewed, so even a slow chain must finish this many in
+ * time.
+ */
 const FIRST_SIGNED = 32;
 const WINDOW_BYTES = 32 * 1024 * 1024;
-/** Growth for each outcome. One that takes longer than `quickMs` shows that the node's queue is filling. */
+/**
+ * Growth of the window for each outcome. A latency above `quickMs` means that the node's queue is filling, and slows
+ * the growth.
+ */
 const GROWTH = { quickMs: 2_000, quick: 1 / 2, slow: 1 / 32 };
-/** While fewer authors are active, the first transaction of another passes the window and the pause. */
+/** Below this number of active authors, a new author's first transaction bypasses the window and any pause. */
 const PASSING_AUTHORS = 64;
 /** Interval at which waiting calls are checked, ms. A timer and an abort listener for each would cost more than sending it. */
 const CHECK_MS = 50;
@@ -22,7 +32,7 @@ export interface Queued {
   /** Key of the author; empty for unsigned transactions. */
   readonly author: string;
   readonly bytes: number;
-  /** Position among all transactions of the client. */
+  /** Sequence number among all transactions of the client. */
   readonly number: number;
 }
 
@@ -33,7 +43,7 @@ export interface WindowHost<T> {
   endIfOver(item: T, now: number): boolean;
 }
 
-/** The waiting transactions of an author. `front` has the earlier ones, the next one last. */
+/** An author's queue, made of two stacks. The next transaction is at the end of `front`. */
 interface AuthorQueue<T> {
   front: T[];
   back: T[];
@@ -50,7 +60,7 @@ export class SendWindow<T extends Queued> {
   #size = 0;
   #underWay = 0;
   #bytes = 0;
-  /** Transactions that were under way after the last one was sent. */
+  /** Number of transactions in flight right after the latest send. */
   #lastUnderWay = 0;
   #pausedUntil = 0;
   #isScheduled = false;
@@ -75,7 +85,7 @@ export class SendWindow<T extends Queued> {
     this.#schedule();
   }
 
-  /** @param latencyMs time from sending to the outcome; undefined: there is none */
+  /** Removes a finished transaction from the window. `latencyMs` is undefined if it has no certain outcome. */
   finish(item: T, latencyMs: number | undefined): void {
     if (latencyMs !== undefined && this.#queues.size > 0)
       this.#size = Math.min(WINDOW.most, this.#size + (latencyMs < GROWTH.quickMs ? GROWTH.quick : GROWTH.slow));
@@ -115,7 +125,7 @@ export class SendWindow<T extends Queued> {
     return queue;
   }
 
-  /** Goes on after all lines of an answer are handled, so that no transaction overtakes one that the answer refuses. */
+  /** Refills the window after the whole response is handled, so that no transaction overtakes a refused transaction. */
   #schedule(): void {
     if (this.#isScheduled || this.#queues.size === 0) return;
     this.#isScheduled = true;
@@ -130,7 +140,7 @@ export class SendWindow<T extends Queued> {
     const now = this.#platform.now();
     if (now < this.#pausedUntil) return;
     const sent: T[] = [];
-    // A queue that is set again comes up again in this loop, behind the others.
+    // Reinserting a queue moves it to the end of the map, so the loop is round-robin.
     for (const [author, queue] of this.#queues) {
       if (!this.#hasRoom) break;
       const item = takeFirst(queue);

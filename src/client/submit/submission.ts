@@ -24,7 +24,7 @@ import { classifyFailure } from "../request/refusals.ts";
 import { giveBackUnsent, type PreparedTransaction } from "./transactions.ts";
 import { isAbsent, lookUp } from "./transactionState.ts";
 
-/** Part of the time limit that is kept for the way of the node's last answer. */
+/** Part of the time limit that is reserved for the transfer of the node's last response. */
 const ANSWER_MS = 500;
 
 /** Number of parallel lookups of single transactions. */
@@ -35,7 +35,7 @@ const NEVER_VALID = new Set(["TRANSACTION_UNDECODABLE", "KV_UNDECODABLE", "KV_IN
 
 interface SubmitTarget {
   readonly wait: WaitFor;
-  /** Milliseconds since the epoch. A migration may move it. */
+  /** Deadline of the submission, ms since the epoch. A migration may extend it. */
   deadline: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -73,35 +73,35 @@ const OUT_OF_TIME = new Set(["TRANSACTION_EXPIRED", "EXPIRES_TOO_LATE"]);
 
 export interface Item {
   transaction: PreparedTransaction;
-  /** The submission that has it at present. One that has gone back to the host may soon belong to another. */
+  /** The submission that owns the transaction. A requeued transaction can pass to another submission. */
   owner: object | undefined;
-  /** True if it may get a new expiry after a wrong clock or a migration. That happens once at most. */
+  /** True if the transaction may get a new expiry after a wrong clock or a migration. That happens once at most. */
   mayRenew: boolean;
-  /** True if it was submitted before this call, or may have been. */
+  /** True if the transaction may have been submitted before this call. */
   wasKnown: boolean;
-  /** True if a request with it may have left in this call. */
+  /** True if this call may have sent the transaction. */
   wasSent: boolean;
   /** True if a node may have accepted the transaction in this call without the client knowing. */
   mayBeAccepted: boolean;
   isPending: boolean;
   refusal: Refusal | undefined;
-  /** Number of times that a node had no room for it. */
+  /** Number of times that a full node refused the transaction. */
   timesFull: number;
   lastFailure: { readonly message: string; readonly systemCode?: string | undefined } | undefined;
   settled: Settled | undefined;
   warning?: string;
-  /** True once a node has said that a migration holds it up. */
+  /** True once a node has reported that a migration delays the transaction. */
   metMigration?: true;
 }
 
-/** The three ways in which a transaction leaves its submission, and the one in which it gets more time. */
+/** Callbacks by which a submission settles, requeues or renews a transaction, or extends its deadline. */
 interface SubmissionHost<T> {
   onSettled(item: T): void;
-  /** No node has taken it, and the last one had no room. `retryAt` is in ms since the epoch. */
+  /** Called when a full node refuses a transaction that no node has accepted. `retryAt` is in ms since the epoch. */
   onFull(item: T, retryAt: number): void;
-  /** No block can have it, and its expiry was wrong. @returns false if it gets no other expiry, and stays */
+  /** Requeues a transaction whose expiry keeps it out of every block. Returns false if the expiry would not change. */
   renew(item: T): boolean;
-  /** A migration stops all writes. @returns the new deadline */
+  /** Called when a node reports that a migration stops all writes. Returns the new deadline. */
   onMigrating(): number;
 }
 
@@ -138,7 +138,7 @@ export class Submission<T extends Item> {
     this.#begunAt = caller.platform.now();
   }
 
-  /** Never rejects. */
+  /** Submits transactions to one node after another, until each is settled or requeued. Never rejects. */
   async run(items: readonly T[]): Promise<void> {
     const { nodes, platform } = this.#caller;
     for (const item of items) item.owner = this;
@@ -158,7 +158,7 @@ export class Submission<T extends Item> {
     }
   }
 
-  /** @returns the transactions that are still open */
+  /** Reports the settled transactions to the host, and returns the unsettled transactions. */
   #reportSettled(items: readonly T[]): T[] {
     for (const item of items) {
       if (item.settled === undefined || item.owner !== this) continue;
@@ -177,7 +177,7 @@ export class Submission<T extends Item> {
     const { nodes, platform } = this.#caller;
     nodes.preferNext(node);
     const rounds = ++item.timesFull / nodes.all.length;
-    // A batch is answered when its accepted transactions are done, so the node's time counts from the request.
+    // A batch is answered when its accepted transactions are done, so the retry delay counts from the request.
     const named = this.#askedAt + Math.min(retryAfterMs ?? 0, RETRY_AFTER_MAX_MS);
     const least = platform.now() + backoffMs(retryAfterMs === undefined ? rounds - 1 : 0, platform);
     const retryAt = Number.isInteger(rounds) ? Math.max(named, least) : 0;
@@ -251,7 +251,7 @@ export class Submission<T extends Item> {
   }
 
   /**
-   * Looks up what the replies have left open.
+   * Looks up the transactions whose refusal is not conclusive, or whose receipt is missing.
    * @returns whether any transaction has an outcome
    */
   async #complete(node: NodeEntry, open: readonly T[]): Promise<boolean> {
@@ -381,7 +381,7 @@ function lacksReceipt({ settled }: Item): boolean {
   return settled?.status === "irreversible" && settled.receipt === undefined;
 }
 
-/** Works on several items at a time. */
+/** Runs `work` on all items, at most `limit` at a time. */
 async function inParallel<T>(items: readonly T[], limit: number, work: (item: T) => Promise<void>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {

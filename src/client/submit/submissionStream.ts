@@ -8,7 +8,7 @@ import { encodeBatch, type PreparedTransaction } from "./transactions.ts";
 
 /** Largest transaction that a stream takes. */
 export const STREAMED_TRANSACTION_BYTES = 64 * 1024;
-/** Life of a stream, ms. Nodes end requests that take a minute to arrive. */
+/** Maximum lifetime of a stream, ms. Nodes abort requests whose body takes a minute to arrive. */
 const LIFE_MS = 30_000;
 /** Time without a transaction after which a stream ends, ms. */
 const IDLE_MS = 2_000;
@@ -26,7 +26,7 @@ interface WaitingPart {
   readonly lines: (string | undefined)[];
   left: number;
   readonly until: number;
-  /** Undefined: the connection ended before. */
+  /** Receives the result lines, or undefined if the connection ended first. */
   readonly resolve: (lines: readonly string[] | undefined) => void;
 }
 
@@ -37,7 +37,7 @@ export interface StreamTarget {
   readonly wait: string;
   /** Time that the node waits for the status of each transaction, ms. */
   readonly waitMs: number;
-  /** Time for its answer after that, ms. */
+  /** Additional time for the node's response after `waitMs`. */
   readonly answerMs: number;
 }
 
@@ -45,19 +45,19 @@ export class SubmissionStream {
   readonly #target: StreamTarget;
   readonly #request: ClientRequest;
   readonly #openedAt = performance.now();
-  /** Parts that wait for the line of a transaction, by its id: two callers may submit the same one. */
+  /** Pending submissions by transaction id. Two callers may submit the same transaction. */
   readonly #waiting = new Map<string, { readonly part: WaitingPart; readonly index: number }[]>();
   readonly #timer: ReturnType<typeof setInterval>;
   #usedAt = performance.now();
   #state: "opening" | "open" | "ending" | "closed" = "opening";
-  /** Transactions that leave at the end of this turn of the event loop. */
+  /** Transactions that are written at the end of this turn of the event loop. */
   #unwritten: PreparedTransaction[] = [];
   #rest = "";
   #wasOpen = false;
 
   /**
-   * Returns undefined where a request cannot be sent while its answer is read, and for a target that no request can have.
-   * The client goes on with its other requests then, whose errors say what is wrong.
+   * Opens a stream. Returns undefined if the platform lacks full-duplex HTTP or the target is invalid. The client then
+   * uses ordinary requests, which report the error.
    */
   static open(target: StreamTarget): SubmissionStream | undefined {
     const name = target.url.startsWith("https:") ? "node:https" : "node:http";
@@ -99,7 +99,7 @@ export class SubmissionStream {
     return this.#state === "ending" || this.#state === "closed";
   }
 
-  /** True if the stream is over and was never open. */
+  /** True if the stream closed before the node accepted it. */
   get wasRefused(): boolean {
     return this.#state === "closed" && !this.#wasOpen;
   }
@@ -141,7 +141,7 @@ export class SubmissionStream {
 
   #read(text: string): void {
     if (!this.#wasOpen) {
-      // A node begins with an empty line. Whatever else answers here is not a stream.
+      // A node starts its response with an empty line, so any other response is not a submission stream.
       if (this.#state !== "opening" || !text.startsWith("\n")) return this.#close();
       this.#state = "open";
       this.#wasOpen = true;
@@ -173,7 +173,7 @@ export class SubmissionStream {
     if (isIdle || now > this.#openedAt + LIFE_MS) this.end();
   }
 
-  /** Takes no further transactions. Those that were sent are still answered. */
+  /** Ends the request body. Transactions that were sent still get their results. */
   end(): void {
     if (this.isOver) return;
     // A proxy that collects bodies would pass the request on now, and its answer would make the stream look open.

@@ -31,7 +31,10 @@ interface Account {
   readonly active: boolean;
 }
 
-/** Number of names among which the former keys of an account are looked for, and most keys whose transactions are listed. */
+/**
+ * Limits for an account's page: the author names that are scanned for former keys, and the keys whose transactions are
+ * listed.
+ */
 const NAMES_READ = 1_000;
 const KEYS_SEARCHED = 10;
 
@@ -117,7 +120,7 @@ async function accountView(name: string): Promise<View> {
   const { organisation, keys } = account;
   const named = names.entries.flatMap(({ key, value }) => (nameIn(value) === name ? String(key) : []));
   const all = [...new Set([...keys, ...named])];
-  // Version 1 lists requests only by the organisation that has made them.
+  // Version 1 of accounts lists requests only by the organisation that has made them.
   const isExact = collections.includes("operationRequests");
   const [isMember, requests, ...searches] = await Promise.all([
     askValue("organisations", organisation).then((found) => found !== undefined),

@@ -1,11 +1,11 @@
-/** Authors of transactions by their names. */
+/** Shows the authors of transactions by name. */
 import { AUTHOR_NAMES, nameIn } from "../../application/authorNames.ts";
 import { addressOf } from "../address.ts";
 import type { ShownContent } from "../answers.ts";
 import { type Child, element, link, nameText, shortId } from "../dom.ts";
 import { askCollections, askValue } from "./state.ts";
 
-/** Most authors of a list whose names are looked up, with a request each. */
+/** Maximum number of author names that are fetched for a list. Each takes one request. */
 const LOOKUPS_MAX = 30;
 
 /** @param name of an account or an organisation */
@@ -13,13 +13,12 @@ export function accountLink(name: string): HTMLElement {
   return link(addressOf("account", name), nameText(name));
 }
 
-/** Leads to the author's account, or to the transactions of the key if the application has no accounts. */
+/** Links to the author's account, or to the transactions of the key if the application has no accounts. */
 export function authorLink(author: string, name: string | undefined): HTMLElement {
   if (name !== undefined && /^[a-z0-9-]+\/[a-z0-9-]+$/.test(name) && hasAccounts) return accountLink(name);
   return link(addressOf("transactions", "", { author }), name === undefined ? shortId(author) : nameText(name));
 }
 
-/** The author in a row of a list. */
 export function authorCell(
   { author, scheduledFor }: Pick<ShownContent, "author" | "scheduledFor">,
   name?: string,
@@ -45,13 +44,13 @@ export function withAuthor(
 
 let hasAccounts = false;
 
-/** Learns whether the application has accounts, and returns it. */
+/** Fetches and caches whether the application has accounts. */
 export async function learnOfAccounts(): Promise<boolean> {
   hasAccounts = (await askCollections()).collections.includes("namedAccounts");
   return hasAccounts;
 }
 
-/** Names by public keys, as far as the application has them. */
+/** Fetches the names that the application has for these public keys. */
 export async function namesOf(authors: readonly string[]): Promise<ReadonlyMap<string, string | undefined>> {
   const keys = [...new Set(authors)].slice(0, LOOKUPS_MAX);
   const hasNames =

@@ -27,7 +27,10 @@ function changeRow({ collection, key, before, after, oldForm }: Change): HTMLEle
   return row(entry, differenceOf(before, after));
 }
 
-/** Nodes know the changes only in collections that keep their history. Without any, this is empty. */
+/**
+ * Renders the entries that a transaction changed in versioned collections; nothing if the application has no such
+ * collection.
+ */
 export async function changesOf(id: string): Promise<readonly HTMLElement[]> {
   const { versioned = [] } = await askCollections().catch(() => ({ versioned: [] }));
   return versioned.length === 0

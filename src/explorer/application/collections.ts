@@ -23,11 +23,11 @@ import { formTo, labelled, makeTimeFields, orError, paged, select, tabs } from "
 import { askCollections, makeOldFormNotice } from "./state.ts";
 import { entryAddress, keyParts, shortValue } from "./values.ts";
 
-/** The part of a collection that the address names. */
+/** Filter, order and time of a collection view, from the page's URL. */
 type Selection = Readonly<Partial<Record<"index" | "is" | "prefix" | "reverse" | "time", string | undefined>>>;
 type Query = QueryAt<`/v1/collections/${string}`>;
 
-/** Most entries of a CSV file, which the browser builds in memory, and the entries of one request. */
+/** Maximum number of entries in a CSV file, which the browser builds in memory, and in one request. */
 const CSV_MAX = 100_000;
 const PAGE_MAX = 1_000;
 const MIXED_FORMS = "a migration is changing the form of the entries: try again when the overview shows none";
@@ -95,7 +95,10 @@ function filterForm(
   });
 }
 
-/** Keys have types, and what the reader types has none. The first entry tells whether 117 is a number or a text. */
+/**
+ * Builds the query for a filter. User input has no type, so the first entry's key decides whether 117 is a number or a
+ * string.
+ */
 async function queryOf(
   path: `/v1/collections/${string}`,
   { index, is, prefix, reverse, time }: Selection,
@@ -109,7 +112,7 @@ async function queryOf(
   return is === undefined ? { index, reverse, prefix } : { index, reverse, value: JSON.stringify(is) };
 }
 
-/** Passes over empty pages, which an earlier state has where all keys are newer. */
+/** Fetches the next page that has entries. A historical listing has empty pages where all keys were created later. */
 async function askEntries(path: `/v1/collections/${string}`, query: Query) {
   let page = await ask(requestOf(path, query));
   while (page.entries.length === 0 && page.next !== null)
@@ -205,7 +208,7 @@ function isNumeric(value: unknown): boolean {
   );
 }
 
-/** The head of the first column, or of a field with an index of its name, orders the table. */
+/** Renders a column header, as a sort link for the first column and for indexed fields. */
 function headOf({ name, isKey }: Column, isFirst: boolean, collection: Collection, selection: Selection): HTMLElement {
   if (!isFirst && (isKey || !collection.indexes.includes(name))) return element("th", "", name);
   const index = isFirst ? undefined : name;

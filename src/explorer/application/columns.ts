@@ -15,7 +15,7 @@ export interface Column {
   readonly of: (entry: Entry) => unknown;
 }
 
-/** Values with more names of fields are maps rather than records, and get one column. */
+/** Values with more distinct field names than this are treated as maps, and get a single column. */
 const FIELDS_MAX = 50;
 
 /** A column for each element of the keys, and one for each field of the values. */
@@ -78,7 +78,10 @@ const KEPT_NUMBER = /^(?:0|[1-9]\d{0,10})$/;
 /** Places at which a spreadsheet with another separator would begin a formula. */
 const FORMULA_WITHIN = { ".": /([;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, ",": /([,\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g };
 
-/** An apostrophe keeps text as text. @param isName true for keys and headings, among which `1.10` is not `1.1` */
+/**
+ * Formats a CSV cell, with a leading apostrophe where a spreadsheet would reinterpret text. `isName` is true for keys
+ * and headings, in which `1.10` is not `1.1`.
+ */
 function writeCell(value: unknown, isName: boolean, decimal: DecimalMark): string {
   if (value === undefined || value === null) return "";
   if (typeof value === "boolean") return String(value);

@@ -16,7 +16,10 @@ export function labelled(label: Child, control: HTMLElement): HTMLLabelElement {
   return element("label", "", element("span", "faint", label), control);
 }
 
-/** Makes a form that leads to an address. If `addressOf` throws, the form shows the message. */
+/**
+ * Creates a form that navigates to the address which a callback returns. If the callback throws, the form shows the
+ * message.
+ */
 export function formTo(classes: string, children: readonly Child[], addressOf: () => string): HTMLFormElement {
   const fault = element("p", "bad");
   fault.setAttribute("role", "alert");
@@ -26,7 +29,7 @@ export function formTo(classes: string, children: readonly Child[], addressOf: (
     try {
       const address = addressOf();
       fault.textContent = "";
-      // The same question can have a new answer.
+      // Submitting an unchanged form reloads the view, because the state may have changed.
       if (address === location.hash) dispatchEvent(new Event("reload"));
       else location.hash = address;
     } catch (error) {
@@ -52,7 +55,7 @@ export function makeTimeFields(
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   return {
     fields: [labelled("As it was on", day), labelled(`Time in ${zone} (optional)`, clock)],
-    // A minute on the clock includes the versions that the history lists with it.
+    // The time is the end of the chosen minute, so that it includes all versions written in that minute.
     readTime: () => day.value && new Date(`${day.value}T${clock.value || "23:59"}:59.999`).toISOString(),
   };
 }
@@ -89,7 +92,7 @@ export async function paged(
   return element("p", "foot", note, more);
 }
 
-/** The content, or in its place the reason why it could not be loaded. The rest of the page then still works. */
+/** Replaces content that fails to load by its error message, so that the rest of the page still works. */
 export function orError(content: Promise<readonly HTMLElement[]>): Promise<readonly HTMLElement[]> {
   return content.catch((error: unknown) => [element("p", "bad", messageOf(error))]);
 }

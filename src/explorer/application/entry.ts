@@ -147,7 +147,7 @@ async function history(collection: string, key: unknown): Promise<HTMLElement[]>
   const foot = await paged(async () => {
     const page = await ask(historyRequest(collection, key, { before, limit: VERSIONS_SHOWN }));
     before = page.next ?? undefined;
-    // The last change of a page needs the version before it.
+    // The diff of the page's oldest version needs the preceding version.
     const earlier =
       before === undefined ? [] : (await ask(historyRequest(collection, key, { before, limit: 1 }))).versions;
     const rows = page.versions.map((version, at) => {

@@ -13,12 +13,12 @@ import { keyParts } from "./values.ts";
 
 type Query = QueryAt<`/v1/collections/${string}`>;
 
-/** Number of hits of one kind. */
+/** Maximum number of search results of each kind. */
 export const HITS_MAX = 5;
 const SCAN_PAGE = 1_000;
-/** Most first elements of keys behind which a text is looked up, such as the members of a consortium. */
+/** Maximum number of distinct first key elements, such as member names, that a skip scan visits. */
 const GROUPS_MAX = 25;
-/** Most readings of a text whose elements can be numbers or strings. */
+/** Maximum number of candidate keys for a search text whose elements can be numbers or strings. */
 const READINGS_MAX = 8;
 
 function askPage(collection: string, query: Query) {
@@ -72,7 +72,7 @@ export async function lookUpInGroups(collection: string, text: string): Promise<
     const [first] = keyParts(key);
     for (const parts of folder === "" ? listReadings(text).map((each) => [first, ...each]) : [[folder + text]])
       found.push(...(await askPage(collection, { value: JSON.stringify(parts), limit: HITS_MAX })).entries);
-    // The page comes from the node that it asks, so it may know that a cursor is a key of the state.
+    // The explorer ships with its node, so it can rely on cursors being encoded state keys.
     const group = folder === "" ? encodeKey(first as Key) : startOfText(folder);
     cursor = toBase64Url(fromBinaryString(`${collectionPrefix(collection)}${group}\xff`));
   }

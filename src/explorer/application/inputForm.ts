@@ -15,7 +15,7 @@ export interface JsonSchema {
 
 export interface InputForm {
   readonly labels: readonly HTMLElement[];
-  /** Throws an error that names the field if that has no valid JSON. */
+  /** Reads the form's input. Throws an error that names any field with invalid JSON. */
   readonly read: () => unknown;
 }
 

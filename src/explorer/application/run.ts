@@ -38,7 +38,7 @@ export async function runView(asked: Readonly<Record<string, string>>): Promise<
   return { title: name || "Try", content: [element("div", "try", element("div", "", ...chosen), menus)] };
 }
 
-/** A schema that has a name is only a reference to it. */
+/** Returns a component schema, and follows its `$ref` if it has one. */
 function resolved(schemas: Schemas, name: string): JsonSchema {
   const reference = fieldOf(schemas[name], "$ref");
   return schemas[typeof reference === "string" ? (reference.split("/").at(-1) ?? "") : name] ?? {};

@@ -1,10 +1,10 @@
-/** What the pages of an application ask of its state. */
+/** Requests for an application's collections and entries. */
 import { historyName } from "../../application/history/versions.ts";
 import { requestOf } from "../address.ts";
 import { ask } from "../answers.ts";
 import { element } from "../dom.ts";
 
-/** The collections. `shown` lacks those that hold the history of another. */
+/** Fetches the list of collections. `shown` leaves out the internal history collections. */
 export async function askCollections() {
   const answer = await ask("/v1/collections");
   const histories = new Set(answer.versioned?.map(historyName));

@@ -46,7 +46,6 @@ function lineOf(value: unknown, depth: number): string {
   return isList ? `[${line}]` : `{${line}}`;
 }
 
-/** Shows all of a value. */
 export function fullValue(value: unknown, name = "", depth = 0): HTMLElement {
   if (value === null || value === undefined) return shortValue(null);
   if (typeof value !== "object") return timeIn(value, name) ?? foldedIfLong(lineOf(value, 0));
@@ -64,7 +63,7 @@ function foldedIfLong(text: string): HTMLElement {
   return details(`${text.length.toLocaleString()} characters`, userText(text));
 }
 
-/** Milliseconds of the years 2001 to 2286 are a time if the name of their field says so, as `expiresAt` does. */
+/** Renders a number as a time if it lies in the years 2001 to 2286, and its field has a name like `expiresAt`. */
 function timeIn(value: unknown, name: string): HTMLElement | undefined {
   if (typeof value !== "number" || value < 1e12 || value >= 1e13) return undefined;
   if (!/^(?:at|time|deadline)$|(?:At|Until|Time|Deadline)$/.test(name)) return undefined;
@@ -74,7 +73,7 @@ function timeIn(value: unknown, name: string): HTMLElement | undefined {
 }
 
 export interface FieldChange {
-  /** Empty if the value has no fields. */
+  /** Name of the changed field; empty if the value has no fields. */
   readonly name: string;
   readonly before: unknown;
   readonly after: unknown;

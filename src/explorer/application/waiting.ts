@@ -7,7 +7,7 @@ import { accountLink } from "./authors.ts";
 import { paged } from "./controls.ts";
 import { askCollections } from "./state.ts";
 
-/** Most pages that one click reads while they show nothing. */
+/** Maximum number of pages without a match that one click fetches. */
 const PAGES_READ = 20;
 
 interface Party {
@@ -37,13 +37,18 @@ interface Page {
   readonly next?: string | undefined;
 }
 
-/** Version 1 answers with a plain list, which goes on if it has 100 requests. */
+/**
+ * Converts a query result to a page. Version 1 of accounts returns a plain list, which is truncated at 100 requests.
+ */
 function pageOf(result: unknown): Page {
   if (!Array.isArray(result)) return result as Page;
   return { requests: result as Pending[], next: (result as Pending[])[99]?.request };
 }
 
-/** The parties that may still have to approve. One that shares an organisation with another stays, since approvals count once. */
+/**
+ * Lists the parties that may still have to approve. Parties that share an organisation are always listed, because an
+ * approval counts for only one of them.
+ */
 export function awaitedParties({ parties = [], approvedBy = [] }: Pick<Pending, "parties" | "approvedBy">): Party[] {
   return parties.flatMap((party) => {
     const has = (organisation: string): boolean => party.organisations.includes(organisation);

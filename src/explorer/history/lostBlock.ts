@@ -1,4 +1,4 @@
-/** A block that lost: why it lost, and what became of its transactions. */
+/** The view of a block on an abandoned fork: why it lost, and the outcomes of its transactions. */
 import type { LostBlockAnswer, LostOutcome } from "../../api/history.ts";
 import { outcomeText, whyLostText } from "../../client/lostBlockText.ts";
 import { addressOf } from "../address.ts";
@@ -23,7 +23,7 @@ import {
 } from "../dom.ts";
 import { operationsText } from "../operations.ts";
 
-/** Learns the names of former producers. Without an answer they go by their keys. */
+/** Loads the names of former producers. If the request fails, the page shows their keys. */
 export async function learnNames(): Promise<void> {
   const history = await ask("/v1/producers/history").catch(() => undefined);
   rememberNames(history?.producers ?? []);

@@ -25,7 +25,7 @@ export interface ChartOptions {
 }
 
 const HEIGHT = 100;
-/** A run with fewer points is drawn with dots, because its area would be a sliver. */
+/** A line segment with fewer points than this is drawn with dots, because its area would be too thin to see. */
 const AREA_POINTS_MIN = 4;
 
 const OUTAGE_TEXTS: Readonly<Record<Outage["kind"], string>> = {

@@ -7,7 +7,7 @@ import { type Child, element, nameText, pageElement, row, table } from "../dom.t
 export function showUsage({ usage }: Status): void {
   pageElement("usage").hidden = usage === undefined || usage.steps === 0;
   const tables = pageElement("usage-tables");
-  // New tables would take the focus from a link.
+  // The tables are not replaced while one of their links has the focus.
   if (usage === undefined || tables.contains(document.activeElement)) return;
   const makeRow = (name: Child, steps: number, ...more: readonly number[]): HTMLElement =>
     row(

@@ -1,6 +1,6 @@
 /**
- * Memory for answers until their readers have taken them. No route can get round it: an answer that is sent whole is
- * counted as it leaves, and a stream is sent only if its route has said what it holds.
+ * Limits the memory of responses that clients have not read yet. A buffered response is counted when it is sent, and a
+ * streamed response is refused unless its route has reserved memory.
  */
 import type { ServerResponse } from "node:http";
 import { Readable, Stream } from "node:stream";
@@ -14,11 +14,11 @@ import { isReading } from "./requests.ts";
 export class Answers {
   readonly #budget: Budget;
   readonly #smallBytes: number;
-  /** Answers whose routes have said what they hold. */
+  /** Responses for which the route has reserved memory. */
   readonly #declared = new WeakSet<ServerResponse>();
-  /** Bytes of the pieces of text that wait for their readers. */
+  /** Bytes of serialized text that clients have not read yet. */
   #textBytes = 0;
-  /** Resolves when a reader has taken its piece of text. */
+  /** Resolves when any client has read its pending piece of text. */
   #taken: PromiseWithResolvers<void> | undefined;
 
   /** @param smallBytes size up to which an answer does not count */
@@ -33,21 +33,21 @@ export class Answers {
     });
   }
 
-  /** Counts so many bytes for an answer from now on. Throws HttpError if there is no room for them. */
+  /** Sets the bytes that are reserved for a response. Throws HttpError if the budget is exhausted. */
   hold({ raw }: FastifyReply, bytes: number): void {
     this.#budget.hold(raw, bytes);
     this.#declared.add(raw);
   }
 
-  /** Counts bytes as {@link hold} does, but never refuses: it is for answers to what has been done already. */
+  /** Reserves bytes even beyond the budget, for a response that reports completed work. */
   keep({ raw }: FastifyReply, bytes: number): void {
     this.#budget.keep(raw, bytes);
     this.#declared.add(raw);
   }
 
   /**
-   * Sends text that is written piece by piece, as fast as the reader takes it. The route has counted what the text is
-   * made of; each piece counts besides, because JSON may be many times as long.
+   * Streams text with backpressure. The route has reserved memory for the source data; each piece is counted in
+   * addition, because JSON can be many times as long.
    */
   sendText(reply: FastifyReply, type: string, pieces: Iterable<string>): FastifyReply {
     const text = reply.request.method === "HEAD" ? [] : joined(pieces);
@@ -77,7 +77,7 @@ export class Answers {
     }
   }
 
-  /** Whether text has overdrawn the budget. That passes: its readers take it, or they are cut off. */
+  /** Whether unread text has overdrawn the budget. The wait ends when clients read the text or are disconnected. */
   #mustWait(response: ServerResponse): boolean {
     return this.#textBytes > ANSWER_TEXT_BYTES && this.#budget.isOverdrawn(response) && !response.destroyed;
   }
@@ -95,7 +95,7 @@ export class Answers {
       if (length <= this.#smallBytes || request.method === "HEAD") return done();
       if (isReading(request) && reply.statusCode === 200) this.hold(reply, length);
       else this.keep(reply, length);
-      // In chunks, because a single write shows no progress until the reader has taken all of it.
+      // The response is sent in chunks, because a single write shows no progress until the client has read all of it.
       const bytes = typeof payload === "string" ? Buffer.from(payload) : payload;
       void reply.header("content-length", length);
       done(null, Readable.from(bufferChunks(bytes)));

@@ -1,6 +1,6 @@
 /**
- * The stop of the server, for requests that wait for something else. `Promise.race` with one promise that lives as long
- * as the server would leak: every race adds a reaction to it that is never removed.
+ * Signals the server's shutdown to waiting requests. `Promise.race` with one promise that lives as long as the server
+ * would leak: every race adds a reaction to it that is never removed.
  */
 import type { FastifyInstance } from "fastify";
 import { checking, httpError } from "../errors.ts";

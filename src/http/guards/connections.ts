@@ -7,11 +7,11 @@ import type { Socket } from "node:net";
 import { clientOf } from "./budget.ts";
 
 interface Connection {
-  /** Undefined for clients without a limit of their own. */
+  /** Key of the client; undefined on loopback, which has no limit per client. */
   readonly client: string | undefined;
   /** Socket of the last request. Over TLS it is another one than that of the event "connection". */
   socket: Socket;
-  /** Number of the last event on the connection; events of all connections are counted together. */
+  /** Logical time of the connection's last use, for evicting the least recently used connection. */
   usedAt: number;
 }
 

@@ -3,14 +3,14 @@
 interface Client<Job> {
   readonly jobs: Job[];
   running: number;
-  /** Time that it has had, on the scale of the fair share, ms. */
+  /** Virtual time that the client's jobs have used, ms. */
   usedMs: number;
 }
 
 export class FairQueue<Job> {
   /** Clients that have jobs, or have had more than their share. The budget of requests bounds their work. */
   readonly #clients = new Map<unknown, Client<Job>>();
-  /** Time that a client which always has jobs has had so far if all get the same, ms. */
+  /** Virtual time of the queue: the fair share so far of a client that is always busy, ms. */
   #shareMs = 0;
   #active = 0;
 
@@ -29,7 +29,7 @@ export class FairQueue<Job> {
     client.jobs.push(job);
   }
 
-  /** Takes the next job. If it ends with work left, it keeps its place. */
+  /** Dequeues the next job. A job that ends with `hasMore` returns to the front of its client's queue. */
   take(): { readonly job: Job; end(tookMs: number, hasMore?: boolean): void } | undefined {
     const client = this.#findNext();
     if (client === undefined) return undefined;
@@ -45,7 +45,7 @@ export class FairQueue<Job> {
     return { job, end };
   }
 
-  /** Forgets the time that clients have had, if none has a job. */
+  /** Resets the clients' used time if no job waits or runs. */
   forget(): void {
     if (this.isIdle) this.#clients.clear();
   }

@@ -1,6 +1,7 @@
 /**
- * The rest of a body that is not wanted. Most clients read an answer only after they have sent the whole request. If the
- * connection closed before, the system would reset it, and they would never see the answer (RFC 9112, 9.6).
+ * Drains the body of a refused request before its connection closes. Most clients read an answer only after they have
+ * sent the whole request. If the connection closed before, the system would reset it, and they would never see the
+ * answer (RFC 9112, 9.6).
  */
 import type { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
@@ -26,7 +27,7 @@ export function lingerAfterAnswers(app: FastifyInstance): void {
   });
 }
 
-/** Ends only this side of a connection that closes with the answer. The other one is read while the client sends. */
+/** Half-closes the connection after the response, and keeps reading while the client sends. */
 function closeLater(request: IncomingMessage): void {
   const { socket } = request;
   if (!(socket instanceof Socket)) return; // a request that `inject` has made
@@ -45,8 +46,8 @@ function closeLater(request: IncomingMessage): void {
 }
 
 /**
- * Calls `done` when a body of the usual size has been read, or after a moment. A proxy that cannot send all of it would
- * take the node for a broken one.
+ * Drains a body up to the usual size limit or a short timeout, and then calls `done`. A proxy that cannot send its
+ * whole body would mark the node as failed.
  */
 function whenRead(request: IncomingMessage, done: () => void): void {
   let left = SINGLE_BODY_BYTES;

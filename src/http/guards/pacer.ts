@@ -1,7 +1,4 @@
-/**
- * Spreads work over turns of the event loop, so that no turn is long: in each turn, only some of those that wait go on,
- * in the order in which they came.
- */
+/** Keeps turns of the event loop short by resuming only a fixed number of waiting tasks in each turn, in FIFO order. */
 export class Pacer {
   readonly #perTurn: number;
   #waiting: (() => void)[] = [];

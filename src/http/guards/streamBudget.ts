@@ -17,7 +17,7 @@ export class StreamBudget {
     this.#hasToken = hasToken;
   }
 
-  /** Counts an amount until the answer ends. Throws HttpError if there is no room. */
+  /** Reserves stream slots until the response ends. Throws HttpError if the limit is reached. */
   hold({ raw, request }: FastifyReply, amount = 1): void {
     try {
       this.#open.hold(raw, amount);

@@ -1,13 +1,16 @@
 /**
- * Shares the consensus thread among readers. Their calls of trusted code run there, and their short calls of isolated code.
- * A producer has to vote in between.
+ * Shares the consensus thread fairly among clients' queries, in slices between which a producer can vote. All calls of
+ * trusted code and short calls of isolated code run on that thread.
  */
 import { setImmediate as eventLoop, setTimeout as sleep } from "node:timers/promises";
 import { FairQueue } from "./fairQueue.ts";
 
 /** Time after which no further work begins in a turn of the event loop, ms. */
 const SLICE_MS = 5;
-/** Work in one turn that causes no pause, ms. The pause is as long as the rest, so slow trusted code gets half of the time. */
+/**
+ * Work per turn that causes no pause, ms. Any excess is followed by an equal pause, so slow trusted code gets half of
+ * the time.
+ */
 const FREE_MS = 10;
 
 export class TimeShare {
@@ -16,7 +19,7 @@ export class TimeShare {
   #isRunning = false;
 
   /**
-   * Runs work when its turn has come.
+   * Queues `work` for the client `key`, and resolves with its result.
    * @param hasMore says of a result that the work is to run again, without losing its place
    */
   run<T>(key: unknown, work: () => T, hasMore: (result: T) => boolean = () => false): Promise<T> {
@@ -45,7 +48,7 @@ export class TimeShare {
     this.#isRunning = false;
   }
 
-  /** @returns time that the work took, ms */
+  /** Runs jobs for one time slice, and returns the elapsed time, ms. */
   #slice(): number {
     const began = performance.now();
     let now = began;

@@ -1,4 +1,7 @@
-/** A versioned collection as it was at a height or a time. The counts of versions name every key that it has ever had. */
+/**
+ * Lists a versioned collection as of a height or a time, by walking its version counters, which cover every key that
+ * ever existed.
+ */
 import type { FastifyReply } from "fastify";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
@@ -45,7 +48,7 @@ export async function listPastEntries(
     throw httpError("INVALID_REQUEST", "height and time cannot be used with index, key or proof");
   const state = viewState(api, at);
   const readForm = (): string => `${api.chainId.slice(0, CHAIN_DIGITS)}.${numberAt(state, VERSION_KEY)}`;
-  // The cursor fixes the height and the form, so that all pages are of one state, also for a time that has not passed yet.
+  // The cursor pins the height and the application's version, so that all pages show one state, even for a future time.
   const { form = readForm(), height: fixed = query.height, after } = readCursor(query.cursor);
   const { newest } = requireHistory(api, name, fixed, at);
   const range = { height: fixed ?? newest, time, limit: 1, at };
@@ -54,7 +57,7 @@ export async function listPastEntries(
 
   const batches = walkKeys(state, name, { ...query, cursor: after });
   const readEntry = async (key: string): Promise<ReadEntry> => {
-    // Isolated code writes the counts itself, and may write anything.
+    // The key is validated, because isolated code writes the version counters and is not trusted.
     const page = isEncodedKey(key)
       ? await readVersions(context, reply, new Versions(state, name, key), range)
       : undefined;

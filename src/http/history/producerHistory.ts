@@ -33,7 +33,7 @@ export class ProducerHistory {
   readonly #search: TransactionSearch;
   /** Names that were searched for in blocks, by key. */
   readonly #searched = new Map<string, Promise<string>>();
-  /** The last answer, and the first block that was here at its time. */
+  /** The cached history, and the node's lowest stored height when it was computed. */
   #known: { readonly firstHeight: number; readonly answer: ProducerHistoryAnswer } | undefined;
 
   constructor(source: HistorySource) {
@@ -44,7 +44,7 @@ export class ProducerHistory {
   async answer(): Promise<ProducerHistoryAnswer> {
     const history = this.#source.producerSets();
     const [known, firstHeight] = [this.#known, this.#source.firstHeight()];
-    // Older blocks that have arrived since may have further names.
+    // Backfilled blocks may contain further producer names.
     if (firstHeight < (known?.firstHeight ?? 0)) this.#searched.clear();
     else if (known?.answer.sets.length === history.length) return known.answer;
     const answer = await this.#makeAnswer(history);
@@ -125,13 +125,15 @@ export interface CertificateContent {
   readonly height: number;
   readonly id: string;
   readonly view: number;
-  /** Keys. A producer of a set that is not known is "producer N", by its place in the set. */
+  /** Public keys of the signers. A signer of an unknown set appears as "producer N", by its index. */
   readonly signers: readonly string[];
   readonly headers: number;
   readonly bytes: number;
 }
 
-/** Reads a certificate of any engine: no bytes are certificates of two kinds. Undefined: it does not decode. */
+/**
+ * Decodes a certificate of any engine, since their encodings cannot be confused. Returns undefined if it is malformed.
+ */
 export function certificateContent(
   encoded: Uint8Array,
   history: ProducerHistoryAnswer,

@@ -37,7 +37,10 @@ export function requireHistory(
   return { since, newest };
 }
 
-/** Reads a page of versions. It has a height if the application was asked, which may have seen a later state. */
+/**
+ * Reads a page of an entry's versions. If the application converted them, the page has the height of the state that it
+ * read.
+ */
 export async function readVersions(
   context: HttpContext,
   reply: FastifyReply,
@@ -55,7 +58,7 @@ export async function readVersions(
   return (await askVersions(context, reply, versions, range)) ?? marked;
 }
 
-/** Throws HttpError for a moment before the history. */
+/** Reads an entry's versions as they are stored. Throws HttpError for a height or time before the history begins. */
 export function readStored(versions: Versions, range: VersionRange): readonly Version[] {
   const stored: Version[] = [];
   let length = 0;
@@ -96,7 +99,7 @@ async function askVersions(
 const PACK_AGAIN =
   "the chain's code cannot convert it; pack the application again with this release, and propose the file";
 
-/** Marks the values before the last upgrade that has changed the entry, or that has found it deleted. */
+/** Marks as unconverted all versions before the last upgrade that migrated the entry or found it deleted. */
 export function markOldForms(
   page: VersionPage["versions"],
   versions: Versions,

@@ -6,7 +6,7 @@ import { authorNameKey, nameIn } from "../../application/authorNames.ts";
 import type { NodeApi } from "../../node/api.ts";
 import { type HttpContext, isKv } from "../context.ts";
 
-/** Room for one entry with a name. */
+/** Limits for the proof of a single author name. */
 const PROOF_LIMITS = { entries: 1, bytes: 4_096 };
 
 /** The field `authorName`, if the application has a name for the key that signed a transaction. */

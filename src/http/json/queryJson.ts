@@ -5,7 +5,7 @@ import type { QueryRefusal } from "../../node/queries/readerCall.ts";
 import { httpError } from "../errors.ts";
 import { takeBody } from "../guards/bodies.ts";
 
-/** Takes a body that lists queries. Throws HttpError. */
+/** Detaches and validates a request body that lists queries. Throws HttpError. */
 export function takeQueries<T>(request: FastifyRequest, schema: z.ZodType<T>): T {
   const body = takeBody(request);
   if (body === undefined || Buffer.isBuffer(body))
@@ -19,7 +19,7 @@ export function takeQueries<T>(request: FastifyRequest, schema: z.ZodType<T>): T
   throw httpError("INVALID_REQUEST", `${issue?.path.join(".") || "the body"}: ${issue?.message}`);
 }
 
-/** Members of an answer. */
+/** Serializes the field `result` of a query's response, with `isUndefined` if there is no value. */
 export function resultText(json: string | undefined): string {
   return `"result":${json ?? 'null,"isUndefined":true'}`;
 }

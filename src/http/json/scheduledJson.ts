@@ -33,7 +33,7 @@ export function showFailedCalls(state: StateView, limit: number, cursor: string 
   return { failed, nextFailed: last === undefined ? null : `${last.height}.${last.index}` };
 }
 
-/** Throws HttpError for a wrong cursor. */
+/** Reads a page of the unfinished jobs. Throws HttpError for an invalid cursor. */
 export function showJobs(state: StateView, limit: number, cursor: string | undefined) {
   const [name, ...id] = cursor?.split("/") ?? [];
   const after = name === undefined ? undefined : { name, id: id.join("/") };

@@ -1,7 +1,6 @@
 /**
- * Streams of live queries that are served one after the other, in rounds. A round reads one pinned state, so the answers of
- * a stream fit together. Equal queries run once, and again only when a block has changed what they read, or when their time
- * has come. So a burst of blocks costs a query one run.
+ * Serves streams of live queries in rounds. A round reads one pinned state, so a stream's answers are consistent.
+ * Identical queries run once, and rerun only when a block changes their read set or their refresh time passes.
  */
 import { setImmediate as eventLoop, setTimeout as sleep } from "node:timers/promises";
 import { LIVE_PAUSE_MS } from "../../directory/limits.ts";
@@ -12,15 +11,15 @@ import type { HttpContext } from "../context.ts";
 import type { LiveStream } from "./liveStream.ts";
 import { SharedQuery } from "./sharedQuery.ts";
 
-/** Time after which a round begins no further stream, so that the others get a newer state. */
+/** Time after which a round refreshes no further stream, so that the remaining streams get a newer state. */
 const ROUND_MS = 1_000;
 /** The pause after a round is as long as its work on the consensus thread, up to this time. */
 const PAUSE_MAX_MS = 300;
-/** A stream rests this many times as long as its slowest query took there, which for trusted code may be long. */
+/** After a refresh, a stream pauses for this multiple of its slowest query's time on the consensus thread. */
 const REST_FACTOR = 4;
-/** Most changed keys that are kept for a round. With more, every query runs. */
+/** Maximum number of changed keys that are tracked between rounds. Beyond it, every query reruns. */
 const KEYS_MAX = 20_000;
-/** Queries that are compared with these keys before other work may come first. */
+/** Number of queries that are checked against the changed keys before the round yields. */
 const CHECKED_AT_ONCE = 32;
 
 export interface LaneHost {
@@ -35,7 +34,7 @@ interface Subscription {
   restsUntil: number;
 }
 
-/** Work that yields whenever other work may come first, with a promise if it has to wait for one. */
+/** A coroutine that yields to let other work run, or yields a promise to await it. */
 type Work = Generator<Promise<void> | undefined, void, void>;
 
 export class LiveLane {
@@ -43,7 +42,7 @@ export class LiveLane {
   readonly #context: HttpContext;
   readonly #host: LaneHost;
   readonly #queries = new Map<string, SharedQuery>();
-  /** The stream that was served last is at the end. */
+  /** Open streams, least recently served first. */
   readonly #streams = new Map<LiveStream, Subscription>();
   /** Keys that have changed since the last round began; undefined if anything may have. */
   #changed: Set<string> | undefined = new Set();
@@ -73,7 +72,7 @@ export class LiveLane {
     this.#streams.delete(stream);
   }
 
-  /** The clients go to another node, or poll and come again. */
+  /** Ends all streams. Their clients fail over, or poll and reconnect. */
   endAll(): void {
     for (const stream of this.#streams.keys()) this.#end(stream);
   }
@@ -113,7 +112,7 @@ export class LiveLane {
     this.#isRunning = false;
   }
 
-  /** Does work in the readers' share of the consensus thread. */
+  /** Runs a coroutine in the time slices that queries get on the consensus thread. */
   async #drive(work: Work): Promise<void> {
     const step = () => {
       const began = performance.now();
@@ -151,10 +150,11 @@ export class LiveLane {
           served.push(stream);
           yield* this.#refresh(stream, subscription, state);
           if (this.#streams.delete(stream)) this.#streams.set(stream, subscription);
-          // The first stream does not count, or a slow query that all share would run anew for each of them.
+          // The round's time limit starts after the first stream. Otherwise a slow shared query would rerun for every
+          // stream.
           endsAt = Math.min(endsAt, performance.now() + Math.max(ROUND_MS, performance.now() - now));
         }
-        // A stream that waited for each query to have rested might never find them all ready.
+        // The pause is fixed only while all queries are current. Otherwise shared queries could extend it for ever.
         if (!queries.some(({ isDue }) => isDue))
           subscription.restsUntil = queries.reduce((latest, query) => Math.max(latest, query.restsUntil), 0);
         if (!this.#streams.has(stream) || !stream.send(queries, stale, now)) continue;
@@ -163,7 +163,8 @@ export class LiveLane {
       }
     } catch (error) {
       if (!(error instanceof ReadInterrupted)) throw error;
-      // The interrupted stream is first in the next round. If it was in this one, no pin may last long enough for it.
+      // An interrupted stream goes first in the next round. If it was already first, it may never finish, so it is
+      // ended.
       if (served.length === 1) this.#end(served[0] as LiveStream);
     } finally {
       state.release();
@@ -200,7 +201,8 @@ export class LiveLane {
     const before = query.bytes;
     query.update(...run);
     this.bytes += query.bytes - before;
-    // Its clients poll, which takes memory only while an answer is under way.
+    // Above the memory limit, the query's streams end. Their clients fall back to polling, which needs no lasting
+    // memory.
     if (query.bytes > before && this.#host.isFull()) for (const [stream] of this.#findStreams(query)) this.#end(stream);
   }
 

@@ -36,7 +36,7 @@ export class LiveQueries {
     return this.#lanes.reduce((room, { bytes }) => room - bytes, this.#maxBytes);
   }
 
-  /** Returns the events for some queries. Throws HttpError if the node has as many as it serves. */
+  /** Opens an event stream for live queries. Throws HttpError if the node is at its limit. */
   open(asked: readonly Asked[], reply: FastifyReply, isOnce: boolean): Readable {
     const [short] = this.#lanes;
     const keys = asked.map(keyOf);

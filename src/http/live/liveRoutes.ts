@@ -19,7 +19,8 @@ export function addLiveRoutes(
   serve(app, liveRoute, (request, reply) => {
     const data = takeQueries(request, liveBody);
     const events = live.open(data.queries, reply, data.once === true);
-    // Live queries have bounds of their own, and leave those of other requests alone. A poll is a request like others.
+    // A live stream has its own limits, so it releases its body and request budgets. A poll counts as an ordinary
+    // request.
     if (data.once !== true) {
       bodies.keep(reply.raw, 0);
       requests.exempt(reply.raw);

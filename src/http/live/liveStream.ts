@@ -15,7 +15,7 @@ export class LiveStream {
   readonly #reply: FastifyReply;
   readonly #answers: Answers;
   readonly #isOnce: boolean;
-  /** Digest of each query's answer that the reader has got. */
+  /** Digest of the last answer that was sent for each query. */
   #sent: readonly string[] = [];
   #stale: string | undefined;
   #sentAt = performance.now();
@@ -31,7 +31,7 @@ export class LiveStream {
       answers.keep(reply, JOINED_BYTES);
     };
     this.body = new Readable({ read, highWaterMark: JOINED_BYTES });
-    // The head of the answer leaves with the first bytes.
+    // An initial comment flushes the response headers.
     this.body.push(": open\n\n");
   }
 

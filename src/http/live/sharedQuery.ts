@@ -23,7 +23,7 @@ export interface Changes {
   readonly keys: readonly string[] | undefined;
 }
 
-/** The text by which equal queries are found. */
+/** Returns the key under which identical live queries are shared. */
 export function keyOf({ name, input = {}, refreshMs = LIVE_REFRESH_MS }: Asked): string {
   return JSON.stringify([name, input, Math.max(LIVE_REFRESH_MIN_MS, refreshMs)]);
 }
@@ -37,12 +37,12 @@ export class SharedQuery {
   digest = "";
   /** Newest height for which the answer is known to hold. */
   height = 0;
-  /** The present time as the query has read it. */
+  /** The clock value that the query read; undefined if it read none. */
   now: number | undefined;
   /** True while the answer may be outdated. */
   isDue = true;
   bytes: number;
-  /** Time before which its streams should not make it run again. */
+  /** Earliest time at which the query should rerun. */
   restsUntil = 0;
   #reads = new ReadSet();
   #dueAt = Number.POSITIVE_INFINITY;
@@ -57,14 +57,14 @@ export class SharedQuery {
     return { name, input, listsReads: true };
   }
 
-  /** Takes note of changes. */
+  /** Marks the query as due if a key that it read has changed, or its refresh time has passed. */
   notice({ height, keys }: Changes, now: number): void {
     const hasBlock = height > this.height;
     this.isDue ||= keys === undefined || now >= this.#dueAt || (hasBlock && this.#reads.isOutdatedBy(keys));
     if (!this.isDue && hasBlock) this.height = height;
   }
 
-  /** Takes the outcome of a run. @param began time at which the run began */
+  /** Stores the answer and the read set of a run that started at `began`. */
   update({ json: asked, now, reads }: ReaderOutcome, height: number, began: number): void {
     const [name, , refreshMs] = JSON.parse(this.key) as [string, unknown, number];
     this.#reads = new ReadSet(reads);
@@ -73,7 +73,7 @@ export class SharedQuery {
     const failure = asked.ok ? (result.length > LIST_BYTES ? tooLong(name) : undefined) : refusalOf(asked.error);
     const answer = Buffer.from(`${failure === undefined ? result : `"error":${JSON.stringify(failure)}`}}\n\n`);
     if (!answer.equals(this.answer)) {
-      // A small buffer would keep the whole pool alive from which it is cut.
+      // The answer gets its own allocation, because a pooled buffer would keep the whole pool alive.
       this.answer = Buffer.allocUnsafeSlow(answer.length).fill(answer);
       this.digest = sha256Hex(answer);
     }

@@ -24,13 +24,12 @@ export interface ListedEntry {
   readonly oldForm: boolean;
 }
 
-/** Names of the indexes of a collection. */
 export function indexesOf(api: NodeApi, collection: string, at?: Query["at"]): string[] {
   const names = (api.describe(at)?.indexes ?? []).filter((name) => name.startsWith(`${collection}.`));
   return names.map((name) => name.slice(collection.length + 1)).filter((name) => /^\w+$/.test(name));
 }
 
-/** Throws HttpError for parameters that do not fit. */
+/** Reads a page of a collection in index or key order. Throws HttpError for incompatible parameters. */
 export function orderedEntries(
   api: NodeApi,
   collection: string,
@@ -51,7 +50,7 @@ export function orderedEntries(
     const [indexed, key] = [row.slice(0, length), row.slice(length)];
     const place = collectionPrefix(collection) + key;
     const value = state.get(place);
-    // Isolated code writes the rows of its indexes itself, and may write anything.
+    // The index row is validated, because isolated code writes it and is not trusted.
     return value && isEncodedKey(indexed)
       ? { key: decodeKey(key), value, indexed: decodeKey(indexed), oldForm: hasOldForm(place) }
       : undefined;

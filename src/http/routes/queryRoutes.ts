@@ -22,13 +22,15 @@ import { Nonces, transactionFromJson } from "../json/transactionJson.ts";
 import { serve } from "../serve.ts";
 import { needLinearizable } from "./kvRoutes.ts";
 
-/** Attempts of a call that is interrupted, and the time between them, in which a large change reaches the database. */
+/**
+ * Number of attempts of an interrupted query, and the delay between them, which lets a large write reach the database.
+ */
 const ATTEMPTS = 5;
 const RETRY_MS = 250;
-/** Length of the answers and time of the work after which a batch leaves out its further queries. */
+/** Limits on the response size and run time of a batch. Queries beyond them are skipped. */
 const BATCH_LENGTH = 64 * 1024;
 const BATCH_MS = 250;
-/** Work after which a batch queues again behind the other requests of its address, which all clients of a proxy share. */
+/** Run time after which a batch yields to other requests from its address, which all clients of a proxy share. */
 const BATCH_TURN_MS = 10;
 const LEFT_OUT = "null\n";
 
@@ -93,14 +95,16 @@ function printLine(members: ReturnType<typeof printAnswer>): string {
   return `${JSON.stringify({ status: members.error.statusCode, ...errorBody(members.error) })}\n`;
 }
 
-/** Throws HttpError if nobody would get the answer. */
+/** Pins a state for reading. Throws HttpError if the server is closing or the client has disconnected. */
 function pinState({ api, closing }: HttpContext, { raw }: FastifyReply, at: "irreversible" | "head"): PinnedState {
   if (closing.hasBegun) throw httpError("STOPPING");
   if (raw.destroyed) throw httpError("BUSY");
   return api.pinState(at);
 }
 
-/** Runs queries in line, each in a turn of its own. A long one is left out, because all answers would wait for it. */
+/**
+ * Runs a batch of queries on the consensus thread. A long query is skipped, because it would delay all other answers.
+ */
 async function runBatch(
   context: HttpContext,
   reply: FastifyReply,
@@ -130,7 +134,10 @@ async function runBatch(
   return text + LEFT_OUT.repeat(calls.length - count);
 }
 
-/** Runs a call in line if it is short, and else in a thread. Its state is pinned only when its turn has come. */
+/**
+ * Runs a short query or dry run on the consensus thread, and a long one in a worker. The state is pinned only when the
+ * call starts.
+ */
 export async function runCall(
   context: HttpContext,
   reply: FastifyReply,
@@ -162,7 +169,7 @@ export async function runCall(
   }
 }
 
-/** The transaction in a body. Throws HttpError. */
+/** Parses the transaction in the body of a dry run. Throws HttpError. */
 function transactionIn(body: unknown, context: HttpContext, nonces: Nonces): Transaction {
   if (isKv(context)) throw httpError("NO_COLLECTIONS", "the built-in application has no dry runs");
   if (body === undefined || Buffer.isBuffer(body))
@@ -174,7 +181,6 @@ function transactionIn(body: unknown, context: HttpContext, nonces: Nonces): Tra
   return decoded.value;
 }
 
-/** The input of a query, from the text of its parameter. */
 function inputOf(text: string | undefined): unknown {
   if (text === undefined) return {};
   const json = parseJson(text);

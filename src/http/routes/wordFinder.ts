@@ -1,13 +1,13 @@
 /** Finds several words in one pass over a text (Aho and Corasick). A pass for each word would take a hundred times as long. */
 
-/** A beginning of one or more words. */
+/** A trie node, which stands for a prefix of one or more words. */
 interface Prefix {
-  /** The prefixes that are one code unit longer. */
+  /** Child nodes, by the next code unit. */
   readonly longer: Map<number, Prefix>;
-  /** The longest other prefix that this one ends with; undefined for the empty one. */
+  /** Failure link: the node of the longest proper suffix; undefined for the root. */
   suffix: Prefix | undefined;
   isWord: boolean;
-  /** Number of the last text in which it was found. */
+  /** Sequence number of the last text that contained this prefix. */
   foundIn: number;
 }
 
@@ -17,7 +17,7 @@ export function finderOfAll(words: readonly string[]): (text: string) => boolean
   const root = prefixesOf(others);
   let texts = 0;
   return (text) => {
-    // Most texts end here, by the faster search of the engine.
+    // The native search for the longest word rejects most texts quickly.
     if (!text.includes(longest)) return false;
     texts++;
     let missing = others.length;
@@ -33,7 +33,7 @@ export function finderOfAll(words: readonly string[]): (text: string) => boolean
   };
 }
 
-/** Returns the empty prefix, which leads to all others. */
+/** Builds the trie with its failure links, and returns the root. */
 function prefixesOf(words: readonly string[]): Prefix {
   const make = (): Prefix => ({ longer: new Map(), suffix: undefined, isWord: false, foundIn: 0 });
   const root = make();
@@ -55,7 +55,7 @@ function prefixesOf(words: readonly string[]): Prefix {
   return root;
 }
 
-/** The longest prefix that a text ends with when one more code unit follows; undefined if it is the empty one. */
+/** Returns the automaton's next node for a code unit; undefined stands for the root. */
 function after(before: Prefix | undefined, unit: number): Prefix | undefined {
   for (let prefix = before; prefix !== undefined; prefix = prefix.suffix) {
     const longer = prefix.longer.get(unit);
