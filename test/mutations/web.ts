@@ -8,6 +8,14 @@ const TIME_SHARE = { tag: "web", file: "src/http/guards/timeShare.ts", tests: ["
 export const WEB: readonly MutationSpec[] = [
   {
     tag: "web",
+    name: "the client accepts the status of a node before 0.4.0",
+    file: "src/client/answers.ts",
+    find: " && describeOldRelease(value) === undefined",
+    replace: "",
+    tests: ["test/client/release.test.ts"],
+  },
+  {
+    tag: "web",
     name: "a damaged stored transaction is sent",
     file: "src/client/submit/transactions.ts",
     find: " && prepared.id === stored.id",
