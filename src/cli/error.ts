@@ -1,7 +1,11 @@
-/** How a command ends when it does not end well. */
+/** Exit statuses, and the mapping from errors to them. */
 import type { Result } from "../../base/result.ts";
+import { LinkError } from "../../net/link/error.ts";
+import { ClientError } from "../client/errors.ts";
 import type { DirectoryError } from "../directory/directory.ts";
+import { SourceError } from "../inspect/source/error.ts";
 import { Failure } from "../system/failure.ts";
+import { whyNotWritten } from "../system/systemError.ts";
 
 /** 0 ok, 1 the answer is no, 2 wrong usage, 3 cannot reach or read. */
 export const EXIT = { ok: 0, no: 1, usage: 2, unreachable: 3 } as const;
@@ -19,9 +23,75 @@ export class CliError extends Error {
 
 const STATUS_OF_KIND = { refused: EXIT.no, invalid: EXIT.usage, unavailable: EXIT.unreachable } as const;
 
-/** The CliError for a Failure. Other errors stay as they are. */
-export function asCliError(error: unknown): unknown {
-  return error instanceof Failure ? new CliError(STATUS_OF_KIND[error.kind], error.message) : error;
+/** These classes are known by name, because importing them would load their modules for every command. */
+const STATUS_BY_NAME = new Map<string, ExitStatus>([
+  ["AuditError", EXIT.no],
+  ["BackupError", EXIT.no],
+  ["SnapshotError", EXIT.no],
+  ["RestoreError", EXIT.unreachable],
+  ["StorageError", EXIT.unreachable],
+]);
+
+/**
+ * Gives an expected error its exit status and message, and returns undefined for a bug. `main` calls this for whatever
+ * a command throws, so a command catches an error only to say more about it.
+ */
+export function toCliError(error: unknown): CliError | undefined {
+  if (error instanceof CliError) return error;
+  if (error instanceof ClientError) return explainClientError(error);
+  if (!(error instanceof Error)) return undefined;
+  const status = findExitStatus(error);
+  return status === undefined ? undefined : new CliError(status, error.message);
+}
+
+function findExitStatus(error: Error): ExitStatus | undefined {
+  if (error instanceof Failure) return STATUS_OF_KIND[error.kind];
+  if (error instanceof SourceError) return error.reason === "noProgress" ? EXIT.unreachable : EXIT.no;
+  return error instanceof LinkError ? EXIT.unreachable : STATUS_BY_NAME.get(error.name);
+}
+
+export function explainClientError({ code, message, details }: ClientError): CliError {
+  switch (code) {
+    case "REFUSED": {
+      const hint = details.nodeCode === "UNAUTHORIZED" ? "; give it with --token or in CAIRN_TOKEN" : "";
+      return new CliError(
+        EXIT.no,
+        `the node refused the request (${details.httpStatus} ${details.nodeCode}): ${message}${hint}`,
+      );
+    }
+    case "UNREACHABLE":
+      return new CliError(EXIT.unreachable, `${message}${howToReach(details.systemCode)}`);
+    case "INVALID_ARGUMENT":
+    case "STREAM_PRUNED":
+    case "UNSUPPORTED":
+      return new CliError(EXIT.no, message);
+    case "OUTCOME_UNKNOWN":
+      return new CliError(details.pending ? EXIT.no : EXIT.unreachable, message);
+    default:
+      return new CliError(EXIT.unreachable, message);
+  }
+}
+
+function howToReach(systemCode = ""): string {
+  if (systemCode === "ECONNREFUSED") return "; is the node running? Use --url to ask another node";
+  if (systemCode === "ECONNRESET") return "; if that is a node's peer port, its HTTP port is usually the next one";
+  if (systemCode === "UND_ERR_SOCKET") return "; a node that serves TLS needs https://...";
+  if (systemCode === "ERR_TLS_CERT_ALTNAME_INVALID")
+    return "; use a host in the URL that the node's certificate names, or add this host to the certificate";
+  if (systemCode === "CERT_HAS_EXPIRED" || systemCode === "CERT_NOT_YET_VALID")
+    return "; check this machine's clock, or renew the node's certificate";
+  return /CERT|^UNABLE_TO_VERIFY/.test(systemCode)
+    ? "; to trust a private CA, set NODE_EXTRA_CA_CERTS to its PEM file"
+    : "";
+}
+
+export function isSystemError(error: unknown): error is NodeJS.ErrnoException {
+  return error instanceof Error && "syscall" in error;
+}
+
+/** Throws CliError 3 for a failed system call, which it takes for a write to `path`. Rethrows any other error. */
+export function throwWriteError(path: string, error: unknown): never {
+  throw isSystemError(error) ? new CliError(EXIT.unreachable, whyNotWritten(path, error)) : error;
 }
 
 /** Errors of directories that a user fixes on the command line. */

@@ -5,6 +5,16 @@ import type { ExitStatus } from "./error.ts";
 /** The node that commands ask if none is named: the first one of a network on this machine. */
 export const DEFAULT_URL = "http://127.0.0.1:26601";
 
+type DeclaredFlags<Declared> = Declared extends { opts(): infer Flags } ? Readonly<Flags> : never;
+
+/**
+ * The flags of each command that a folder's `addCommands` returns. Such a command gets its action in a separate
+ * statement, because its type would otherwise depend on itself.
+ */
+export type InferFlags<Add extends (...given: never[]) => object> = {
+  [Name in keyof ReturnType<Add>]: DeclaredFlags<ReturnType<Add>[Name]>;
+};
+
 type Status = ExitStatus | Promise<ExitStatus>;
 
 /**
@@ -131,7 +141,7 @@ export function withSettingFlags(command: Command) {
     .option("--set <name=value>", "override a setting of config.toml; may be repeated", collect);
 }
 
-export type SettingOptions = Readonly<ReturnType<ReturnType<typeof withSettingFlags>["opts"]>>;
+export type SettingOptions = DeclaredFlags<ReturnType<typeof withSettingFlags>>;
 
 /** Default of `--timeout` for a transaction. A migration that stops all writes prolongs it. */
 export const SUBMIT_TIMEOUT = "30s";

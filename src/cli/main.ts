@@ -2,7 +2,7 @@
 import { type Command, CommanderError } from "@commander-js/extra-typings";
 import { hideSecrets } from "../system/shownText.ts";
 import { messageOf } from "../system/systemError.ts";
-import { asCliError, CliError, EXIT, type ExitStatus } from "./error.ts";
+import { CliError, EXIT, type ExitStatus, toCliError } from "./error.ts";
 import { subcommandFirst } from "./inspect/wordOrder.ts";
 import { makeProgram } from "./program.ts";
 import { endWithOutput, printError } from "./terminal.ts";
@@ -60,11 +60,11 @@ function refuseSynonym(group: string, word = ""): void {
   throw new CliError(EXIT.usage, `there is no cairn kv ${word}; did you mean cairn kv ${SYNONYMS[word]}?`);
 }
 
-function statusOfError(thrown: unknown): number {
-  const error = asCliError(thrown);
-  if (error instanceof CliError) {
-    for (const line of hideSecrets(error.message).split("\n")) printError(`cairn: ${line}`);
-    return error.status;
+function statusOfError(error: unknown): number {
+  const expected = toCliError(error);
+  if (expected !== undefined) {
+    for (const line of hideSecrets(expected.message).split("\n")) printError(`cairn: ${line}`);
+    return expected.status;
   }
   // commander has printed what is wrong. --help and --version end with an error, too, but nothing is wrong then.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;

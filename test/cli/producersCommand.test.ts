@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from "vitest";
 import { decodeTransaction } from "../../chain/block/transaction.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { asCliError, CliError, EXIT } from "../../src/cli/error.ts";
+import { CliError, EXIT, toCliError } from "../../src/cli/error.ts";
 import { producersApproveCommand } from "../../src/cli/producers/approve.ts";
 import { createNodeDirectory } from "../../src/directory/directory.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
@@ -67,7 +67,7 @@ async function failure(run: () => Promise<unknown>): Promise<CliError> {
   try {
     await run();
   } catch (error) {
-    const told = asCliError(error);
+    const told = toCliError(error);
     if (told instanceof CliError) return told;
     throw error;
   }

@@ -7,7 +7,8 @@ import { connect as connectPlain } from "node:net";
 import { join } from "node:path";
 import { connect, type TLSSocket } from "node:tls";
 import { afterEach, expect, test } from "vitest";
-import { answerOf, clientOf } from "../../src/cli/client.ts";
+import { clientOf } from "../../src/cli/client.ts";
+import { toCliError } from "../../src/cli/error.ts";
 import type { CertificateState } from "../../src/node/api.ts";
 import { type HttpServer, startHttp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
@@ -143,7 +144,10 @@ test("Over TLS, a connection too many replaces the one that has been idle for lo
 test("The command line says what to do if it cannot reach a node with HTTPS", async () => {
   makeCertificate("first");
   const { url } = await serve();
-  const refusal = (at: string) => answerOf(clientOf({ url: at }).status({ timeoutMs: 2_000 }));
+  const refusal = (at: string) =>
+    clientOf({ url: at })
+      .status({ timeoutMs: 2_000 })
+      .catch((error) => Promise.reject(toCliError(error)));
   await expect(refusal(url)).rejects.toThrow("set NODE_EXTRA_CA_CERTS");
   await expect(refusal(url.replace("https", "http"))).rejects.toThrow("https://...");
 });

@@ -14,8 +14,9 @@ import { type VsrRecord, vsrRecordMessage } from "../../consensus/vsr/record.ts"
 import { recordAfterLoss } from "../../consensus/record/lostRecord.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
+import { toCliError } from "../../src/cli/error.ts";
 import { confirmLostRecordCommand } from "../../src/cli/producers/lostRecord.ts";
-import { initCommand, type InitFlags } from "../../src/cli/setup/init.ts";
+import { initCommand } from "../../src/cli/setup/init.ts";
 import { DECISION_LOGS } from "../../src/directory/directory.ts";
 import { readGenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
 import { createNetwork } from "../../src/directory/network.ts";
@@ -138,7 +139,7 @@ describe("A lost vote record under VSR", () => {
 });
 
 describe("A known key in a new directory", () => {
-  const from = (name: string, flags: InitFlags): ReturnType<typeof recordOf>["verdict"] => {
+  const from = (name: string, flags: Parameters<typeof initCommand>[1]): ReturnType<typeof recordOf>["verdict"] => {
     const dir = directory("raft", 3);
     const made = join(root, name);
     initCommand(made, { genesis: join(dir, "genesis.json"), key: join(dir, "node.key"), json: true, ...flags });
@@ -197,7 +198,7 @@ describe("confirm-lost-record refuses", () => {
     const dir = directory("raft", 3);
     edit(dir, LOSE);
     const lock = acquireLock(dir);
-    await expect(confirmLostRecordCommand(dir, { confirm: true })).rejects.toMatchObject({
+    expect(await confirmLostRecordCommand(dir, { confirm: true }).catch(toCliError)).toMatchObject({
       status: 3,
       message: expect.stringContaining("in use") as string,
     });

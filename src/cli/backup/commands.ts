@@ -1,10 +1,10 @@
 /** Declares `cairn backup`, `import` and `snapshot`. */
 import type { Command, OptionValues } from "@commander-js/extra-typings";
-import { APPLICATION, AUDIT, examples, type Runs, withNewNodeFlags } from "../flags.ts";
+import { APPLICATION, AUDIT, examples, type Runs, withNewNodeFlags, type InferFlags } from "../flags.ts";
 
 const GENESIS = "the genesis to trust (default: the genesis in the backup)";
 
-function withCheckFlags<Flags extends OptionValues>(command: Command<[], Flags>) {
+function withCheckFlags<Opts extends OptionValues>(command: Command<[], Opts>) {
   return command
     .option("--trust <block>", "HEIGHT:ID of an irreversible block that the chain must have")
     .option("--to <height>", "end with this block, for example the last good one before a damage")
@@ -16,16 +16,17 @@ function withCheckFlags<Flags extends OptionValues>(command: Command<[], Flags>)
     .option("--json", "print JSON");
 }
 
-export function addCommands(program: Command, runs: Runs): void {
-  addBackup(program, runs);
-  addSnapshot(program, runs);
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
+  return { ...addBackup(program, runs), ...addSnapshot(program, runs) };
 }
 
-function addBackup(program: Command, runs: Runs): void {
+function addBackup(program: Command, runs: Runs) {
   const backup = program
     .command("backup")
     .description("back up the whole history of a chain, verify the backup, or restore a node from it");
-  backup
+  const create = backup
     .command("create")
     .description("write the irreversible blocks and a snapshot to a folder; later runs add to it, and repair it")
     .argument("<where>", "a node's directory, running or stopped, or its URL")
@@ -38,32 +39,32 @@ function addBackup(program: Command, runs: Runs): void {
         "cairn backup create /var/lib/cairn /backup/cairn",
         "cairn backup create http://10.0.0.1:26601 backup",
       ),
-    )
-    .action(runs(() => import("./create.ts"), "backupCreateCommand"));
-  withCheckFlags(backup.command("verify"))
+    );
+  create.action(runs(() => import("./create.ts"), "backupCreateCommand"));
+  const verify = withCheckFlags(backup.command("verify"))
     .description("verify a whole backup: hashes, signatures, certificates and every transaction's result")
     .argument("<folder>", "a folder from backup create")
     .option("--genesis <file>", GENESIS)
     .option("--audit <folder>", AUDIT)
-    .addHelpText(...examples("cairn backup verify /backup/cairn --genesis genesis.json"))
-    .action(runs(() => import("./restore.ts"), "backupVerifyCommand"));
-  withNewNodeFlags(withCheckFlags(backup.command("restore")))
+    .addHelpText(...examples("cairn backup verify /backup/cairn --genesis genesis.json"));
+  verify.action(runs(() => import("./restore.ts"), "backupVerifyCommand"));
+  const restore = withNewNodeFlags(withCheckFlags(backup.command("restore")))
     .description("create the directory of a follower with a new key from the snapshot and the blocks of a backup")
     .argument("<folder>", "a folder from backup create")
     .argument("<dir>", "a new or empty directory")
     .option("--genesis <file>", GENESIS)
     .option("--execute", "execute all blocks, not only those after the snapshot")
-    .addHelpText(...examples("cairn backup restore /backup/cairn me --genesis genesis.json"))
-    .action(runs(() => import("./restore.ts"), "backupRestoreCommand"));
-  backup
+    .addHelpText(...examples("cairn backup restore /backup/cairn me --genesis genesis.json"));
+  restore.action(runs(() => import("./restore.ts"), "backupRestoreCommand"));
+  const fill = backup
     .command("fill")
     .description("give a node the old blocks and receipts that it lacks")
     .argument("<folder>", "a folder from backup create")
     .argument("<dir>", "a node's directory, running or stopped")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn backup fill /backup/cairn /var/lib/cairn"))
-    .action(runs(() => import("./fill.ts"), "backupFillCommand"));
-  withNewNodeFlags(withCheckFlags(program.command("import")))
+    .addHelpText(...examples("cairn backup fill /backup/cairn /var/lib/cairn"));
+  fill.action(runs(() => import("./fill.ts"), "backupFillCommand"));
+  const importBlocks = withNewNodeFlags(withCheckFlags(program.command("import")))
     .description("verify exported blocks, and create the directory of a follower with a new key and these blocks")
     .argument("<file>", "output of inspect export, in either format; - for standard input")
     .argument("<dir>", "a new or empty directory")
@@ -73,11 +74,12 @@ function addBackup(program: Command, runs: Runs): void {
         "cairn import blocks.jsonl me --genesis genesis.json",
         "cat 2025.jsonl 2026.jsonl | cairn import - me --genesis genesis.json",
       ),
-    )
-    .action(runs(() => import("./restore.ts"), "importCommand"));
+    );
+  importBlocks.action(runs(() => import("./restore.ts"), "importCommand"));
+  return { create, verify, restore, fill, importBlocks };
 }
 
-function addSnapshot(program: Command, runs: Runs): void {
+function addSnapshot(program: Command, runs: Runs) {
   const snapshot = program
     .command("snapshot")
     .description("save the state of a chain to a file, or create a node from that file");
@@ -87,7 +89,7 @@ function addSnapshot(program: Command, runs: Runs): void {
       .option("--json", "print JSON");
   const trusting = (command: Command) =>
     common(command).option("--genesis <file>", "the genesis to trust").option("--application <module>", APPLICATION);
-  common(snapshot.command("create"))
+  const snapshotCreate = common(snapshot.command("create"))
     .description("write a snapshot of the state, for a new node; to keep the history, use cairn backup")
     .argument("<where>", "a node's directory, running or stopped, or its URL")
     .option("--out <file>", "a new file, or - for standard output (default: CHAIN-HEIGHT.snapshot)")
@@ -100,17 +102,18 @@ function addSnapshot(program: Command, runs: Runs): void {
         "cairn snapshot create node4",
         "cairn snapshot create http://127.0.0.1:26641 --out - > state.snapshot",
       ),
-    )
-    .action(runs(() => import("./snapshot.ts"), "snapshotCreateCommand"));
-  trusting(snapshot.command("verify"))
+    );
+  snapshotCreate.action(runs(() => import("./snapshot.ts"), "snapshotCreateCommand"));
+  const snapshotVerify = trusting(snapshot.command("verify"))
     .description("verify that a snapshot is intact, and show how much of it a quorum has signed")
     .argument("<file>", "a file from snapshot create; - for standard input")
-    .addHelpText(...examples("cairn snapshot verify devnet-120.snapshot --genesis genesis.json"))
-    .action(runs(() => import("./snapshot.ts"), "snapshotVerifyCommand"));
-  withNewNodeFlags(trusting(snapshot.command("restore")))
+    .addHelpText(...examples("cairn snapshot verify devnet-120.snapshot --genesis genesis.json"));
+  snapshotVerify.action(runs(() => import("./snapshot.ts"), "snapshotVerifyCommand"));
+  const snapshotRestore = withNewNodeFlags(trusting(snapshot.command("restore")))
     .description("create the directory of a new follower from a snapshot")
     .argument("<from>", "a file, - for standard input, or a node's URL")
     .argument("<dir>", "a new or empty directory")
-    .addHelpText(...examples("cairn snapshot restore http://10.0.0.1:26601 me --genesis genesis.json"))
-    .action(runs(() => import("./snapshot.ts"), "snapshotRestoreCommand"));
+    .addHelpText(...examples("cairn snapshot restore http://10.0.0.1:26601 me --genesis genesis.json"));
+  snapshotRestore.action(runs(() => import("./snapshot.ts"), "snapshotRestoreCommand"));
+  return { snapshotCreate, snapshotVerify, snapshotRestore };
 }

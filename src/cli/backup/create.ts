@@ -9,24 +9,16 @@ import { readGenesisFile } from "../../directory/genesisFile.ts";
 import { StorageError } from "../../storage/types.ts";
 import { timeText } from "../../system/shownText.ts";
 import { whyNotWritten } from "../../system/systemError.ts";
-import { cliErrorOf } from "../client.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { isUrlOf } from "../inspect/openSource.ts";
+import { CliError, EXIT, type ExitStatus, orThrow, isSystemError } from "../error.ts";
+import { isUrlOf, explainDamage } from "../inspect/openSource.ts";
 import { StaleWatch } from "../staleNodes.ts";
 import { printError, printResult } from "../terminal.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 import { urlSource } from "./urlSource.ts";
-import { withLastGoodBlock } from "../../inspect/lastGoodBlock.ts";
-import { SnapshotError } from "../../snapshot/snapshotFile.ts";
 import { formatRanges } from "../../../chain/history/heightRanges.ts";
+import type { Flags } from "./commands.ts";
 
-interface CreateFlags {
-  readonly genesis?: string;
-  readonly token?: string;
-  readonly json?: boolean;
-}
-
-export async function backupCreateCommand(where: string, folder: string, flags: CreateFlags): Promise<ExitStatus> {
+export async function backupCreateCommand(where: string, folder: string, flags: Flags["create"]): Promise<ExitStatus> {
   let source: BackupSource | undefined;
   const stale = new StaleWatch();
   try {
@@ -136,16 +128,9 @@ function reportMissingCode({ manifest, missingCode }: Created, where: string, fo
 }
 
 function failureOf(error: unknown, where: string, folder: string): unknown {
-  if (error instanceof BackupError || error instanceof SnapshotError) return new CliError(EXIT.no, error.message);
-  if (error instanceof StorageError) {
-    if (error.code === "LOCKED" && error.file === join(folder, "lock"))
-      return new CliError(EXIT.unreachable, `another backup is writing to ${folder}; wait until it has ended`);
-    return new CliError(
-      error.code === "DAMAGED" || error.code === "TRUNCATED" ? EXIT.no : EXIT.unreachable,
-      withLastGoodBlock(error, where),
-    );
-  }
-  if (!(error instanceof Error && "syscall" in error)) return cliErrorOf(error);
+  if (error instanceof StorageError && error.code === "LOCKED" && error.file === join(folder, "lock"))
+    return new CliError(EXIT.unreachable, `another backup is writing to ${folder}; wait until it has ended`);
+  if (!isSystemError(error)) return explainDamage(error, where);
   return new CliError(EXIT.unreachable, `${whyNotWritten(folder, error)}; nothing was added`);
 }
 

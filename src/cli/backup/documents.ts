@@ -14,8 +14,8 @@ import { locateDocuments } from "../../storage/documents/folder.ts";
 import { type Pruned, pruneDocuments } from "../../storage/documents/pruneDocuments.ts";
 import { acquireLock } from "../../storage/lock.ts";
 import { StorageError } from "../../storage/types.ts";
-import { whyNotWritten } from "../../system/systemError.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import type { Flags } from "../documents/commands.ts";
+import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
 import { printResult } from "../terminal.ts";
 import { withProgress } from "./progressLine.ts";
 import { fetchBytes } from "./snapshot.ts";
@@ -57,20 +57,12 @@ export function describeHolderSteps(
   return ["Before it serves its documents:", ...steps.map((step) => `  - ${step}`), note].join("\n");
 }
 
-export async function documentsPruneCommand(
-  dir: string,
-  flags: { readonly confirm?: boolean; readonly json?: boolean },
-): Promise<ExitStatus> {
+export async function documentsPruneCommand(dir: string, flags: Flags["prune"]): Promise<ExitStatus> {
   const deleted = flags.confirm === true;
   const pruned = await pruneDirectory(dir, deleted).catch((error: unknown) => {
-    if (error instanceof StorageError)
-      throw new CliError(
-        EXIT.unreachable,
-        error.code === "LOCKED" ? `a node runs in ${dir}; stop it first` : error.message,
-      );
-    throw error instanceof Error && "syscall" in error
-      ? new CliError(EXIT.unreachable, whyNotWritten(dir, error))
-      : error;
+    if (error instanceof StorageError && error.code === "LOCKED")
+      throw new CliError(EXIT.unreachable, `a node runs in ${dir}; stop it first`);
+    return throwWriteError(dir, error);
   });
   return printResult(flags, { ...pruned, deleted }, () => {
     const { holdsFor, organisations, documents, bytes, unknown } = pruned;

@@ -10,12 +10,9 @@ import { withProgress } from "./progressLine.ts";
 import { openTrustedBackup, withErrors } from "./restore.ts";
 import { join } from "node:path";
 import { NODE_FILES } from "../../directory/directory.ts";
+import type { Flags } from "./commands.ts";
 
-export function backupFillCommand(
-  folder: string,
-  dir: string,
-  flags: { readonly json?: boolean },
-): Promise<ExitStatus> {
+export function backupFillCommand(folder: string, dir: string, flags: Flags["fill"]): Promise<ExitStatus> {
   return withErrors(dir, flags, async () => {
     const backup = await openTrustedBackup(folder, join(dir, NODE_FILES.genesis));
     const before = readHeld(dir, backup.genesis);

@@ -18,8 +18,7 @@ import {
 } from "../../directory/codeSources.ts";
 import type { Source } from "../../inspect/source/source.ts";
 import { copyIsolated } from "../../inspect/source/sourceCode.ts";
-import { whyNotWritten } from "../../system/systemError.ts";
-import { CliError, EXIT, orThrow } from "../error.ts";
+import { EXIT, orThrow, throwWriteError } from "../error.ts";
 import { printError } from "../terminal.ts";
 import { applicationOfChain, chosenApplication } from "../setup/project.ts";
 
@@ -113,10 +112,9 @@ export async function bringCode(
   const genesis = parseGenesis(await source.genesis());
   const first = genesis.ok ? fetchableCode(genesis.value) : undefined;
   const codes = new Set([...(first === undefined ? [] : [first]), ...later]);
-  const { folder, lacking } = await copyIsolated(source, codes, file).catch((error: unknown) => {
-    const isSystemError = error instanceof Error && "syscall" in error;
-    throw isSystemError ? new CliError(EXIT.unreachable, whyNotWritten(codeFolderOf(file), error)) : error;
-  });
+  const { folder, lacking } = await copyIsolated(source, codes, file).catch((error: unknown) =>
+    throwWriteError(codeFolderOf(file), error),
+  );
   if (folder !== undefined) printError(`${folder} has the application's isolated code; keep it beside ${file}`);
   for (const code of lacking)
     printError(

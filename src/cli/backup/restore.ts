@@ -32,10 +32,10 @@ import { checkLines, type Counts, type Fault, FaultFound, faultText, listCheck }
 import { listMissingCode, listNamedCode } from "../../snapshot/snapshotCode.ts";
 import { StorageError } from "../../storage/types.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
-import { whyNotRead, whyNotWritten } from "../../system/systemError.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { whyNotRead } from "../../system/systemError.ts";
+import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
 import { nameOfInput, wholeNumber } from "../input.ts";
-import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
+import { nameOf, settingsOfFlags } from "../setup/init.ts";
 import { chosenApplication } from "../setup/project.ts";
 import { colour, fields, printError, printJson, printResult } from "../terminal.ts";
 import { checkWithProgress, describeHolderSteps } from "./documents.ts";
@@ -43,10 +43,7 @@ import { codeOfLog, type LogCode } from "./logCode.ts";
 import { shareText, withProgress } from "./progressLine.ts";
 // oxlint-disable-next-line no-restricted-imports -- An export may be binary, and `readExport` decodes one that is text.
 import { readChunks } from "../../system/textFile.ts";
-
-type VerifyFlags = Pick<InitFlags, "genesis" | "trust" | "application" | "json"> & { readonly to?: string };
-type RestoreFlags = VerifyFlags & Pick<InitFlags, "listen" | "peer" | "http" | "name">;
-type ImportFlags = RestoreFlags & { readonly genesis: string };
+import type { Flags } from "./commands.ts";
 
 /** A log, and how much of it has been read: `done` of `total`; a total of 0 is unknown. */
 interface OpenLog extends Log, LogCode {
@@ -69,10 +66,7 @@ interface Outcome extends Replayed {
   readonly faults?: readonly string[];
 }
 
-export function backupVerifyCommand(
-  folder: string,
-  flags: VerifyFlags & { readonly audit?: string },
-): Promise<ExitStatus> {
+export function backupVerifyCommand(folder: string, flags: Flags["verify"]): Promise<ExitStatus> {
   disableImageCache();
   const { audit } = flags;
   const temporary = `${tmpdir()} (TMPDIR), where verification needs about as much space as state.db,`;
@@ -91,11 +85,7 @@ export function backupVerifyCommand(
   });
 }
 
-export function backupRestoreCommand(
-  folder: string,
-  dir: string,
-  flags: RestoreFlags & { readonly execute?: boolean },
-): Promise<ExitStatus> {
+export function backupRestoreCommand(folder: string, dir: string, flags: Flags["restore"]): Promise<ExitStatus> {
   return withBackup(folder, dir, flags, async (backup, log) => {
     const plan = await planRestore(backup, log, flags.execute === true);
     for (const { message } of plan.damages) printError(`warning: ${message}\nThe restore does without that snapshot`);
@@ -124,7 +114,7 @@ export function backupRestoreCommand(
   });
 }
 
-export function importCommand(file: string, dir: string, flags: ImportFlags): Promise<ExitStatus> {
+export function importCommand(file: string, dir: string, flags: Flags["importBlocks"]): Promise<ExitStatus> {
   return withErrors(dir, flags, () => {
     const log = exportLog(file, flags);
     return restore(log, dir, flags, (unfinished) => replay(log, unfinished));
@@ -135,7 +125,7 @@ export function importCommand(file: string, dir: string, flags: ImportFlags): Pr
 function withBackup(
   folder: string,
   written: string,
-  flags: VerifyFlags,
+  flags: Flags["verify"],
   use: (backup: Backup, log: BackupLog) => Promise<ExitStatus>,
 ): Promise<ExitStatus> {
   return withErrors(written, flags, async () => {
@@ -171,7 +161,7 @@ export async function openTrustedBackup(folder: string, trusted: string | undefi
   );
 }
 
-function backupLog(backup: Backup, flags: VerifyFlags): BackupLog {
+function backupLog(backup: Backup, flags: Flags["verify"]): BackupLog {
   const { folder, genesis, manifest } = backup;
   const to = flags.to === undefined ? undefined : wholeNumber("--to", flags.to, 1);
   const height = to ?? endOf(manifest)?.height ?? 0;
@@ -195,7 +185,7 @@ function backupLog(backup: Backup, flags: VerifyFlags): BackupLog {
   };
 }
 
-function exportLog(file: string, flags: ImportFlags): OpenLog {
+function exportLog(file: string, flags: Flags["importBlocks"]): OpenLog {
   const name = nameOfInput(file);
   const genesis = orThrow(readGenesisFile(flags.genesis));
   let [done, total] = [0, 0];
@@ -220,7 +210,7 @@ function exportLog(file: string, flags: ImportFlags): OpenLog {
   };
 }
 
-function trustedOf({ trust }: VerifyFlags): Log["trusted"] {
+function trustedOf({ trust }: Flags["verify"]): Log["trusted"] {
   if (trust === undefined) return undefined;
   const [, height, id] = /^(\d{1,15}):([0-9a-f]{64})$/i.exec(trust) ?? [];
   if (id !== undefined) return { height: Number(height), id: id.toLowerCase() };
@@ -237,7 +227,7 @@ async function* reading<T>(name: string, source: AsyncIterable<T>): AsyncGenerat
 
 function readFailure(name: string, error: unknown): unknown {
   if (error instanceof ExportError) return new BackupError(`${name} is not a complete export: ${error.message}`);
-  if (!(error instanceof Error && "syscall" in error)) return error;
+  if (!isSystemError(error)) return error;
   return new CliError(EXIT.unreachable, whyNotRead("path" in error ? String(error.path) : name, error));
 }
 
@@ -337,7 +327,7 @@ class Damaged extends BackupError {
 async function restore(
   log: OpenLog,
   dir: string,
-  flags: RestoreFlags,
+  flags: Flags["restore"],
   replayInto: (unfinished: string) => Promise<Outcome>,
 ): Promise<ExitStatus> {
   if (log.module !== undefined && isNodeDirectory(log.module))
@@ -379,7 +369,7 @@ async function restore(
 function report(
   { genesis: { name, chainId }, base }: Log,
   replayed: Outcome,
-  flags: VerifyFlags,
+  flags: Flags["verify"],
   end: string,
 ): ExitStatus {
   const { blocks, id, time, transactions, signatures, certificates, certifiedHeight, irreversibleHeight } = replayed;
@@ -449,7 +439,7 @@ function report(
 /** @param written the place to which the command writes */
 export async function withErrors(
   written: string,
-  { json }: VerifyFlags,
+  { json }: Flags["verify"],
   work: () => Promise<ExitStatus>,
 ): Promise<ExitStatus> {
   try {
@@ -461,13 +451,9 @@ export async function withErrors(
       if (json) printJson({ ok: false, message, ...(error instanceof Damaged && error.facts) });
       throw new CliError(EXIT.no, message);
     }
-    if (error instanceof StorageError) {
-      const message = error.code === "LOCKED" ? `another command is creating a node in ${written}` : error.message;
-      throw new CliError(EXIT.unreachable, message);
-    }
-    throw error instanceof Error && "syscall" in error
-      ? new CliError(EXIT.unreachable, whyNotWritten(written, error))
-      : error;
+    if (error instanceof StorageError && error.code === "LOCKED")
+      throw new CliError(EXIT.unreachable, `another command is creating a node in ${written}`);
+    return throwWriteError(written, error);
   }
 }
 

@@ -23,27 +23,24 @@ import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from 
 import { bestSnapshot, completeSnapshot } from "../../snapshot/takeSnapshot.ts";
 import { replayJournalIfPossible } from "../../storage/chain/journalReplay.ts";
 import { toStorageError } from "../../storage/errors.ts";
-import { StorageError } from "../../storage/types.ts";
 import { printable } from "../../system/shownText.ts";
-import { messageOf, systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
+import { messageOf, systemCode, whyNotRead } from "../../system/systemError.ts";
 import { writeNewFile } from "../../system/streamedFile.ts";
 import { isUrlOf } from "../inspect/openSource.ts";
 import { withProgress } from "./progressLine.ts";
-import { answerOf, type ClientFlags, clientOf, resolveTokens } from "../client.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
-import { type InitFlags, nameOf, settingsOfFlags } from "../setup/init.ts";
+import { type ClientFlags, clientOf, resolveTokens } from "../client.ts";
+import { CliError, EXIT, type ExitStatus, orThrow, isSystemError, throwWriteError } from "../error.ts";
+import { nameOf, settingsOfFlags } from "../setup/init.ts";
 import { applicationOfChain, chosenApplication } from "../setup/project.ts";
 import { durationText, fields, print, printError, printJson, printResult } from "../terminal.ts";
 // oxlint-disable-next-line no-restricted-imports -- A snapshot is binary.
 import { readChunks } from "../../system/textFile.ts";
 import { checkLines, listCheck } from "../../inspect/report.ts";
+import type { Flags } from "./commands.ts";
 
 type SnapshotFlags = Omit<ClientFlags, "url">;
-type CreateFlags = SnapshotFlags & { readonly out?: string; readonly signed?: boolean };
-type VerifyFlags = SnapshotFlags & Pick<InitFlags, "genesis" | "application">;
-type RestoreFlags = VerifyFlags & Pick<InitFlags, "listen" | "peer" | "http" | "name">;
 
-export async function snapshotCreateCommand(where: string, flags: CreateFlags): Promise<ExitStatus> {
+export async function snapshotCreateCommand(where: string, flags: Flags["snapshotCreate"]): Promise<ExitStatus> {
   return withErrors(where, async () => {
     if (isUrlOf(where)) {
       const { bytes, newest } = await fetchSnapshot(where, flags);
@@ -60,7 +57,7 @@ export async function snapshotCreateCommand(where: string, flags: CreateFlags): 
 
 function codeAt(url: string, { token }: SnapshotFlags): Source["code"] {
   const source = nodeSource(clientOf({ url, token }));
-  return (hash) => answerOf(source.code(hash));
+  return (hash) => source.code(hash);
 }
 
 /** The genesis in the first record, unchecked. */
@@ -83,7 +80,7 @@ function fileNameOf(first: SnapshotRecord): string {
 
 /** The bytes of a node's snapshot, and the height of its newest irreversible block. */
 async function fetchSnapshot(url: string, flags: SnapshotFlags) {
-  const { irreversible } = await answerOf(clientOf({ ...flags, url }).status()); // says why a node cannot be asked
+  const { irreversible } = await clientOf({ ...flags, url }).status(); // says why a node cannot be asked
   return { bytes: await fetchBytes(url, "/v1/snapshot", flags), newest: irreversible.height };
 }
 
@@ -129,7 +126,7 @@ async function* orThrowing(
 async function write(
   records: AsyncIterableIterator<SnapshotRecord>,
   code: Source["code"],
-  flags: CreateFlags,
+  flags: Flags["snapshotCreate"],
   known = 0,
 ): Promise<ExitStatus> {
   const first = await records.next();
@@ -158,10 +155,7 @@ async function write(
       }
     },
     { isPrivate: saysPrivate(genesisIn(first.value)) },
-  ).catch((error: unknown) => {
-    const isSystemError = error instanceof Error && "syscall" in error;
-    throw isSystemError ? new CliError(EXIT.unreachable, whyNotWritten(out, error)) : error;
-  });
+  ).catch((error: unknown) => throwWriteError(out, error));
   await bringCode({ code, genesis: async () => genesisIn(first.value) }, laterCodeIn(first.value), out);
   const signed = first.value.kind === "offer";
   const made = { file: out, bytes: written, signed, ...placeOf(newest) };
@@ -186,7 +180,7 @@ function placeOf(encoded: Uint8Array | undefined): { readonly height: number; re
   return { height, time };
 }
 
-export async function snapshotVerifyCommand(file: string, flags: VerifyFlags): Promise<ExitStatus> {
+export async function snapshotVerifyCommand(file: string, flags: Flags["snapshotVerify"]): Promise<ExitStatus> {
   disableImageCache();
   return withErrors(file, async () => {
     const { records, applicationOf } = await openSnapshot(file, flags);
@@ -203,7 +197,11 @@ export async function snapshotVerifyCommand(file: string, flags: VerifyFlags): P
   });
 }
 
-export async function snapshotRestoreCommand(from: string, dir: string, flags: RestoreFlags): Promise<ExitStatus> {
+export async function snapshotRestoreCommand(
+  from: string,
+  dir: string,
+  flags: Flags["snapshotRestore"],
+): Promise<ExitStatus> {
   return withErrors(from, async () => {
     const settingsWith = (chosen: ChosenApplication | undefined) =>
       settingsOfFlags(dir, flags.name ?? nameOf(dir), flags, chosen);
@@ -256,14 +254,14 @@ function provenText(check: AnyCheck): string {
 }
 
 /** Throws SnapshotError if the snapshot is not of the chain of `--genesis`. */
-function refuseOtherChain({ chainId }: GenesisFile, { genesis: file }: VerifyFlags): void {
+function refuseOtherChain({ chainId }: GenesisFile, { genesis: file }: Flags["snapshotVerify"]): void {
   const trusted = file === undefined ? chainId : orThrow(readGenesisFile(file)).chainId;
   if (trusted !== chainId)
     throw new SnapshotError(`it belongs to chain ${chainId}, but ${file} is the genesis of ${trusted}`);
 }
 
 /** Opens a snapshot, and finds its code: isolated code comes from the node, or from beside the files. */
-async function openSnapshot(from: string, flags: VerifyFlags) {
+async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
   const rest = await recordsOf(from, flags);
   const first = await rest.next();
   const genesis = first.done === true ? undefined : parseGenesis(genesisIn(first.value));
@@ -300,7 +298,7 @@ export async function recordsOf(from: string, flags: SnapshotFlags): Promise<Asy
   return readSnapshot(orThrowing(source, (error) => whyNotRead(from, error)));
 }
 
-function report(check: AnyCheck, { json, genesis }: VerifyFlags, end: string): ExitStatus {
+function report(check: AnyCheck, { json, genesis }: Flags["snapshotVerify"], end: string): ExitStatus {
   const { entries, stateBytes, blocks, signers } = check;
   const { name, chainId } = check.genesis;
   const proven = check instanceof ProvenCheck;
@@ -346,8 +344,6 @@ async function withErrors(what: string, work: () => Promise<ExitStatus>): Promis
     return await work();
   } catch (error) {
     if (error instanceof SnapshotError) throw new CliError(EXIT.no, `${what}: ${error.message}`);
-    if (error instanceof StorageError) throw new CliError(EXIT.unreachable, error.message);
-    if (error instanceof Error && "syscall" in error) throw new CliError(EXIT.unreachable, whyNotRead(what, error));
-    throw error;
+    throw isSystemError(error) ? new CliError(EXIT.unreachable, whyNotRead(what, error)) : error;
   }
 }

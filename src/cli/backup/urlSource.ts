@@ -17,7 +17,7 @@ import { parseGenesis } from "../../directory/genesisFile.ts";
 import { nodeSource, type Source } from "../../inspect/source/source.ts";
 import { SnapshotError } from "../../snapshot/snapshotFile.ts";
 import { clientOf } from "../client.ts";
-import { CliError, EXIT } from "../error.ts";
+import { CliError, EXIT, toCliError } from "../error.ts";
 import { openUrlDocuments } from "./documents.ts";
 import { recordsOf } from "./snapshot.ts";
 
@@ -51,7 +51,8 @@ export async function urlSource(url: string, token: string | undefined, onStale:
       try {
         yield* await recordsOf(url, token === undefined ? {} : { token });
       } catch (error) {
-        throw error instanceof CliError ? new SnapshotError(error.message) : error;
+        const expected = toCliError(error);
+        throw expected ? new SnapshotError(expected.message) : error;
       }
     },
     code: (hash) => node.code(hash),

@@ -10,14 +10,15 @@ import { onceArrived } from "../../governance/arrival.ts";
 import { installCode } from "../../governance/consent.ts";
 import { proposalsAt } from "../../governance/published.ts";
 import { asHex } from "../../system/shownText.ts";
-import { answerOf, type ClientFlags, clientOf } from "../client.ts";
+import { type ClientFlags, clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { fields, printResult } from "../terminal.ts";
-import { factsOf, linesOf, type OutFlags, writePacked } from "./packedOutput.ts";
+import type { Flags } from "./commands.ts";
+import { factsOf, linesOf, writePacked } from "./packedOutput.ts";
 
 const HASH = /^[0-9a-f]{64}$/;
 
-export async function codeFetchCommand(hash: string, flags: ClientFlags & OutFlags): Promise<ExitStatus> {
+export async function codeFetchCommand(hash: string, flags: Flags["fetch"]): Promise<ExitStatus> {
   if (!/^[0-9a-f]{12,64}$/.test(asHex(hash)))
     throw new CliError(EXIT.usage, `${hash}: the hash of a packed application has 64 hex digits; give at least 12`);
   const code = await wholeHash(asHex(hash), flags);
@@ -48,7 +49,7 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
 async function wholeHash(start: string, flags: ClientFlags): Promise<string> {
   if (HASH.test(start)) return start;
   const client = clientOf(flags);
-  const now = await answerOf(call(client, producersRoute, {}));
+  const now = await call(client, producersRoute, {});
   const { proposals } = await proposalsAt(client);
   const named = [
     ...[now, now.waiting, now.change].map((each) => each?.terms.code),
@@ -61,15 +62,13 @@ async function wholeHash(start: string, flags: ClientFlags): Promise<string> {
 }
 
 /** Fetches a file from a node, and checks its hash. Throws CliError. */
-export async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
+async function fetchCode(code: string, flags: ClientFlags): Promise<Packed> {
   const unlessMissing = (error: unknown): undefined => {
     if (error instanceof ClientError && error.details.nodeCode === "NO_CODE") return undefined;
     throw error;
   };
   const client = clientOf(flags);
-  const answer = await onceArrived(() =>
-    answerOf(call(client, codeRoute, { params: { hash: code } }).catch(unlessMissing)),
-  );
+  const answer = await onceArrived(() => call(client, codeRoute, { params: { hash: code } }).catch(unlessMissing));
   if (answer === undefined) {
     const remedy = "Compare the hash with the proposal in cairn producers, or ask another node with --url";
     throw new CliError(EXIT.no, `the node has no packed application with the hash ${code}\n${remedy}`);

@@ -1,23 +1,25 @@
 /** Declares the commands for packed applications: `pack`, `code fetch` and `code install`. */
 import type { Command } from "@commander-js/extra-typings";
-import { DEFAULT_URL, examples, type Runs } from "../flags.ts";
+import { DEFAULT_URL, examples, type Runs, type InferFlags } from "../flags.ts";
 
 const URL_HELP = `a node that has the file (default: CAIRN_URL, or ${DEFAULT_URL})`;
 const TOKEN_HELP = "token of that node (default: CAIRN_TOKEN)";
 
-export function addCommands(program: Command, runs: Runs): void {
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
   const commands = () => import("./code.ts");
-  program
+  const pack = program
     .command("pack")
     .description("bundle an application into one file, and print the hash that identifies it on a chain")
     .argument("[module]", "file or package of the application (default: from package.json)")
     .option("--out <file>", "output file (default: NAME-VERSION.cairn)")
     .option("--trusted", "write code that runs faster, without isolation; each operator has to consent to it")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn pack", "cairn pack ./src/application.ts --out tickets.cairn"))
-    .action(runs(() => import("./pack.ts"), "packCommand"));
+    .addHelpText(...examples("cairn pack", "cairn pack ./src/application.ts --out tickets.cairn"));
+  pack.action(runs(() => import("./pack.ts"), "packCommand"));
   const code = program.command("code").description("fetch and install packed applications");
-  code
+  const fetch = code
     .command("fetch")
     .description("download a packed application from a node for review, without running it")
     .argument("<hash>", "hash of the code, as shown in a proposal, the genesis or cairn status")
@@ -25,8 +27,8 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--url <url>", URL_HELP)
     .option("--token <token>", TOKEN_HELP)
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn code fetch HASH --out proposed.cairn && diff tickets-1.cairn proposed.cairn"))
-    .action(runs(commands, "codeFetchCommand"));
+    .addHelpText(...examples("cairn code fetch HASH --out proposed.cairn && diff tickets-1.cairn proposed.cairn"));
+  fetch.action(runs(commands, "codeFetchCommand"));
   code
     .command("install")
     .description("consent to trusted code, or supply a file that no peer has; the node may be running")
@@ -37,4 +39,5 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--json", "print JSON")
     .addHelpText(...examples("cairn code install node4 tickets-2.cairn", "cairn code install node4 HASH"))
     .action(runs(commands, "codeInstallCommand"));
+  return { pack, fetch };
 }

@@ -13,12 +13,10 @@ import { printable } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { locateApplication } from "../setup/project.ts";
 import { fields, printError, printResult } from "../terminal.ts";
-import { factsOf, linesOf, type OutFlags, writePacked } from "./packedOutput.ts";
+import type { Flags } from "./commands.ts";
+import { factsOf, linesOf, writePacked } from "./packedOutput.ts";
 
-export async function packCommand(
-  module: string | undefined,
-  flags: OutFlags & { readonly trusted?: boolean },
-): Promise<ExitStatus> {
+export async function packCommand(module: string | undefined, flags: Flags["pack"]): Promise<ExitStatus> {
   const { packed, packages, outside } = await pack(findEntry(module), flags.trusted !== true);
   for (const path of packed.isIsolated ? [] : outside) {
     const harm = "A call such as Date.now() there goes unnoticed, and halts nodes. Move the file into the project";

@@ -5,11 +5,6 @@ import { whyNotWritten } from "../../system/systemError.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 import { CliError, EXIT } from "../error.ts";
 
-export interface OutFlags {
-  readonly out?: string;
-  readonly json?: boolean;
-}
-
 export function writePacked(file: string, { bytes }: Packed): string {
   if (existsSync(file) && !isPackedFile(file))
     throw new CliError(EXIT.usage, `${file} exists and is not a packed application; name another file with --out`);

@@ -2,16 +2,11 @@
 import { DocumentClient, DocumentError, type DocumentErrorCode } from "../../client/documents/index.ts";
 import type { CairnClient, Signer } from "../../client/index.ts";
 import { FILE_MAX_BYTES } from "../../system/textFile.ts";
-import { type ClientFlags, clientOf, cliErrorOf } from "../client.ts";
+import { clientOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { readInput } from "../input.ts";
-import { type SignerFlags, signerOfFlags } from "../setup/keyNames.ts";
-
-export interface AccountFlags extends ClientFlags, SignerFlags {}
-
-export interface IdentityFlags extends AccountFlags {
-  readonly identity: readonly string[];
-}
+import { signerOfFlags } from "../setup/keyNames.ts";
+import type { Flags } from "./commands.ts";
 
 const STATUS: Partial<Record<DocumentErrorCode, ExitStatus>> = {
   INVALID_ARGUMENT: EXIT.usage,
@@ -21,7 +16,7 @@ const STATUS: Partial<Record<DocumentErrorCode, ExitStatus>> = {
 
 /** Throws CliError for the errors of both clients. */
 export async function withDocuments<T>(
-  flags: Partial<IdentityFlags>,
+  flags: Partial<Flags["open"]>,
   work: (documents: DocumentClient, client: CairnClient, signer: Signer) => Promise<T>,
 ): Promise<T> {
   const client = clientOf(flags);
@@ -37,7 +32,7 @@ export async function withDocuments<T>(
     await client.genesis({ initialState: false });
     return await work(documents, client, signer);
   } catch (error) {
-    if (!(error instanceof DocumentError)) throw cliErrorOf(error);
+    if (!(error instanceof DocumentError)) throw error;
     throw new CliError(STATUS[error.code] ?? EXIT.no, `${error.code}: ${error.message}`);
   }
 }

@@ -1,6 +1,6 @@
 /** Declares `cairn documents`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { CHANGES_FILE, collect, examples, forNode, KEY, type Runs, SIGNER } from "../flags.ts";
+import { CHANGES_FILE, collect, examples, forNode, KEY, type Runs, SIGNER, type InferFlags } from "../flags.ts";
 
 const ID = "id of the document, as its reference has it";
 
@@ -18,32 +18,35 @@ function withIdentity(command: Command) {
   );
 }
 
-export function addCommands(program: Command, runs: Runs): void {
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
   const documents = program.command("documents").description("attach, open and prove private documents");
-  addTransfers(documents, runs);
-  addGrants(documents, runs);
-  addProofs(documents, runs);
-  documents
+  const transfers = addTransfers(documents, runs);
+  const grants = addGrants(documents, runs);
+  const proofs = addProofs(documents, runs);
+  const prune = documents
     .command("prune")
     .description("delete the documents of organisations for which a stopped node is not a holder")
     .argument("<dir>", "directory of the node")
     .option("--confirm", "delete them (default: only count them)")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn documents prune node0", "cairn documents prune node0 --confirm"))
-    .action(runs(() => import("../backup/documents.ts"), "documentsPruneCommand"));
+    .addHelpText(...examples("cairn documents prune node0", "cairn documents prune node0 --confirm"));
+  prune.action(runs(() => import("../backup/documents.ts"), "documentsPruneCommand"));
+  return { prune, ...transfers, ...grants, ...proofs };
 }
 
-function addTransfers(documents: Command, runs: Runs): void {
+function addTransfers(documents: Command, runs: Runs) {
   const commands = () => import("./documents.ts");
-  withAccount(documents.command("attach"))
+  const attach = withAccount(documents.command("attach"))
     .description("encrypt a file, upload it to your node, and print the reference for an operation's input")
     .argument("<file>", "at most 1 GiB; - for standard input")
     .requiredOption("--about <text>", "the purpose, as the operation demands it; public for ever")
     .option("--to <organisation>", "a recipient besides your organisation; may be repeated", collect)
     .option("--type <type>", "media type, such as application/pdf")
-    .addHelpText(...examples("cairn documents attach bill.pdf --about north/17 --to south --key ann > reference.json"))
-    .action(runs(commands, "attachCommand"));
-  withIdentity(documents.command("open"))
+    .addHelpText(...examples("cairn documents attach bill.pdf --about north/17 --to south --key ann > reference.json"));
+  attach.action(runs(commands, "attachCommand"));
+  const open = withIdentity(documents.command("open"))
     .description("download and decrypt a document, and check it against the chain")
     .argument("<id>", ID)
     .requiredOption("--out <file>", "a new file, which only you can read; it appears after the check")
@@ -51,16 +54,16 @@ function addTransfers(documents: Command, runs: Runs): void {
       "--timeout <duration>",
       "longest wait for the delivery (default: 30s, and longer while your node is fetching)",
     )
-    .addHelpText(...examples("cairn documents open north-4f0c... --key sam --identity south.agekey --out bill.pdf"))
-    .action(runs(commands, "openCommand"));
-  withAccount(documents.command("status"))
+    .addHelpText(...examples("cairn documents open north-4f0c... --key sam --identity south.agekey --out bill.pdf"));
+  open.action(runs(commands, "openCommand"));
+  const status = withAccount(documents.command("status"))
     .description("show a document's recipients, and which of them confirm a copy")
     .argument("<id>", ID)
     .option("--wait-for <organisation>", "wait until it has a copy on its disk; may be repeated", collect)
     .option("--timeout <duration>", "with --wait-for: exit with status 1 after this time", "5m")
-    .addHelpText(...examples("cairn documents status north-4f0c... --wait-for south --key ann"))
-    .action(runs(commands, "statusCommand"));
-  withAccount(documents.command("list"))
+    .addHelpText(...examples("cairn documents status north-4f0c... --wait-for south --key ann"));
+  status.action(runs(commands, "statusCommand"));
+  const list = withAccount(documents.command("list"))
     .description("list your organisation's documents with id, state, size and purpose")
     .addOption(
       new Option("--state <state>", "list only these").choices(["held", "fetching", "missing", "overQuota", "erased"]),
@@ -70,34 +73,36 @@ function addTransfers(documents: Command, runs: Runs): void {
         "cairn documents list --state missing --key sam",
         "cairn documents list --key sam --json | jq -r .id",
       ),
-    )
-    .action(runs(commands, "listCommand"));
+    );
+  list.action(runs(commands, "listCommand"));
+  return { attach, open, status, list };
 }
 
-function addGrants(documents: Command, runs: Runs): void {
+function addGrants(documents: Command, runs: Runs) {
   const commands = () => import("./grants.ts");
-  withIdentity(documents.command("grant"))
+  const grant = withIdentity(documents.command("grant"))
     .description("encrypt a document's key for new recipients, and print the grant for an operation's input")
     .argument("<id>", ID)
     .requiredOption("--to <organisation>", "a new recipient; may be repeated", collect)
-    .addHelpText(...examples("cairn documents grant north-4f0c... --to audit --key ann --identity north.agekey"))
-    .action(runs(commands, "grantCommand"));
-  withIdentity(documents.command("renew"))
+    .addHelpText(...examples("cairn documents grant north-4f0c... --to audit --key ann --identity north.agekey"));
+  grant.action(runs(commands, "grantCommand"));
+  const renew = withIdentity(documents.command("renew"))
     .description("as an administrator, let an organisation's new key open the documents that you share with it")
     .requiredOption("--for <organisation>", "the organisation that has replaced its encryption key")
     .addHelpText("after", "\nExit status 1: some documents are not renewed. A further run takes only those.")
-    .addHelpText(...examples("cairn documents renew --for south --key ann --identity north.agekey"))
-    .action(runs(commands, "renewCommand"));
+    .addHelpText(...examples("cairn documents renew --for south --key ann --identity north.agekey"));
+  renew.action(runs(commands, "renewCommand"));
+  return { grant, renew };
 }
 
-function addProofs(documents: Command, runs: Runs): void {
+function addProofs(documents: Command, runs: Runs) {
   const commands = () => import("./proofs.ts");
-  withIdentity(documents.command("prove"))
+  const prove = withIdentity(documents.command("prove"))
     .description("write the proof that a file is the document that the chain names")
     .argument("<id>", ID)
     .requiredOption("--out <file>", "a new file; it has the document's salt, so guard it like the document")
-    .addHelpText(...examples("cairn documents prove north-4f0c... --key sam --identity south.agekey --out proof.json"))
-    .action(runs(commands, "proveCommand"));
+    .addHelpText(...examples("cairn documents prove north-4f0c... --key sam --identity south.agekey --out proof.json"));
+  prove.action(runs(commands, "proveCommand"));
   documents
     .command("verify")
     .description("check a file against the proof of a document, offline")
@@ -109,4 +114,5 @@ function addProofs(documents: Command, runs: Runs): void {
     .addHelpText("after", "\nExit status: 0 proven; 1 not proven; 3 a file cannot be read.")
     .addHelpText(...examples("cairn documents verify bill.pdf proof.json --genesis genesis.json"))
     .action(runs(commands, "verifyCommand"));
+  return { prove };
 }

@@ -2,19 +2,17 @@
 import { stat } from "node:fs/promises";
 import { basename } from "node:path";
 import { requireSize } from "../../client/documents/body.ts";
-import type { DocumentRecord, DocumentStatus, OpenOptions } from "../../client/documents/index.ts";
+import type { DocumentRecord, OpenOptions } from "../../client/documents/index.ts";
 import { printable } from "../../system/shownText.ts";
 import { shareText, type ShowProgress, withProgress } from "../backup/progressLine.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { durationMs } from "../input.ts";
 import { fields, print, printError, printJson, printResult } from "../terminal.ts";
-import { type AccountFlags, type IdentityFlags, withDocuments } from "./account.ts";
+import { withDocuments } from "./account.ts";
+import type { Flags } from "./commands.ts";
 import { readDocumentFile, writePrivateFile } from "./files.ts";
 
-export function attachCommand(
-  file: string,
-  flags: AccountFlags & { readonly about: string; readonly to?: readonly string[]; readonly type?: string },
-): Promise<ExitStatus> {
+export function attachCommand(file: string, flags: Flags["attach"]): Promise<ExitStatus> {
   const { about, to, type } = flags;
   return withDocuments(flags, async (documents) => {
     const name = file === "-" ? undefined : basename(file);
@@ -29,10 +27,7 @@ export function attachCommand(
   });
 }
 
-export function openCommand(
-  id: string,
-  flags: IdentityFlags & { readonly out: string; readonly timeout?: string },
-): Promise<ExitStatus> {
+export function openCommand(id: string, flags: Flags["open"]): Promise<ExitStatus> {
   const timeoutMs = flags.timeout === undefined ? undefined : durationMs("--timeout", flags.timeout, {});
   return withDocuments(flags, async (documents) => {
     const opened = await withProgress((show) =>
@@ -48,10 +43,7 @@ export function openCommand(
   });
 }
 
-export function statusCommand(
-  id: string,
-  flags: AccountFlags & { readonly waitFor?: readonly string[]; readonly timeout: string },
-): Promise<ExitStatus> {
+export function statusCommand(id: string, flags: Flags["status"]): Promise<ExitStatus> {
   const [at, timeoutMs] = [flags.waitFor, durationMs("--timeout", flags.timeout, {})];
   return withDocuments(flags, async (documents) => {
     if (at !== undefined)
@@ -66,7 +58,7 @@ export function statusCommand(
   });
 }
 
-export function listCommand(flags: AccountFlags & { readonly state?: DocumentStatus["state"] }): Promise<ExitStatus> {
+export function listCommand(flags: Flags["list"]): Promise<ExitStatus> {
   return withDocuments(flags, async (documents) => {
     let isEmpty = true;
     for await (const status of documents.list({ state: flags.state })) {

@@ -3,7 +3,7 @@ import { type Sink, writeNewFile } from "../../system/streamedFile.ts";
 import { systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
 // oxlint-disable-next-line no-restricted-imports -- A document is binary.
 import { readChunks } from "../../system/textFile.ts";
-import { CliError, EXIT } from "../error.ts";
+import { CliError, EXIT, isSystemError } from "../error.ts";
 import { nameOfInput } from "../input.ts";
 
 /** @param file `-` is standard input */
@@ -18,7 +18,7 @@ export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array
 /** Writes a new file for its owner alone. It gets its name only if `write` succeeds. */
 export function writePrivateFile<T>(file: string, write: (sink: Sink) => Promise<T>): Promise<T> {
   return writeNewFile(file, write, { isPrivate: true }).catch((error: unknown) => {
-    if (!(error instanceof Error && "syscall" in error)) throw error;
+    if (!isSystemError(error)) throw error;
     const exists = systemCode(error) === "EEXIST";
     throw new CliError(
       EXIT.unreachable,

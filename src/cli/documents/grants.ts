@@ -6,22 +6,20 @@ import type { CallOptions } from "../../client/submit/outbox.ts";
 import { withProgress } from "../backup/progressLine.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printJson, printResult } from "../terminal.ts";
-import { type IdentityFlags, withDocuments } from "./account.ts";
+import { withDocuments } from "./account.ts";
+import type { Flags } from "./commands.ts";
 
 /** A transaction has about so many recipients in all its grants, since each of them costs two writes. */
 const BATCH_RECIPIENTS = 50;
 /** These errors concern one document, so the others can still be renewed. */
 const SKIPPED = new Set(["DOCUMENT_MISSING", "DOCUMENT_BROKEN", "WRONG_IDENTITY"]);
 
-export async function grantCommand(
-  id: string,
-  flags: IdentityFlags & { readonly to: readonly string[] },
-): Promise<ExitStatus> {
+export async function grantCommand(id: string, flags: Flags["grant"]): Promise<ExitStatus> {
   printJson(await withDocuments(flags, (documents) => documents.grant(id, { to: flags.to })));
   return EXIT.ok;
 }
 
-export function renewCommand(flags: IdentityFlags & { readonly for: string }): Promise<ExitStatus> {
+export function renewCommand(flags: Flags["renew"]): Promise<ExitStatus> {
   return withDocuments(flags, async (documents, client, signer) => {
     const submit = await makeSubmitter(client, signer);
     const result = { renewed: 0, failed: [] as { id: string; why: string }[] };

@@ -6,11 +6,12 @@ import { withProgress } from "../backup/progressLine.ts";
 import { EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { readProof, type VerifyFlags } from "../proofs/verifyProof.ts";
 import { colour, fields, formatJson, printResult } from "../terminal.ts";
-import { type IdentityFlags, withDocuments } from "./account.ts";
+import { withDocuments } from "./account.ts";
+import type { Flags } from "./commands.ts";
 import { describeRecord, showTransfer } from "./documents.ts";
 import { readDocumentFile, writePrivateFile } from "./files.ts";
 
-export function proveCommand(id: string, flags: IdentityFlags & { readonly out: string }): Promise<ExitStatus> {
+export function proveCommand(id: string, flags: Flags["prove"]): Promise<ExitStatus> {
   return withDocuments(flags, async (documents) => {
     await writePrivateFile(flags.out, async (sink) => {
       const proof = await withProgress((show) => documents.prove(id, { onProgress: showTransfer(show) }));

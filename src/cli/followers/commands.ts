@@ -1,36 +1,38 @@
 /** Declares `cairn followers`, by which a producer admits nodes to a private chain. */
 import type { Command } from "@commander-js/extra-typings";
-import { examples, type Runs } from "../flags.ts";
+import { examples, type Runs, type InferFlags } from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
   const followers = program
     .command("followers")
     .description("admit followers to a private chain, and revoke them")
     .addHelpText("after", FOLLOWERS_HELP);
-  followers
+  const list = followers
     .command("list", { isDefault: true })
     .description("list the followers that each producer has admitted")
     .argument("[dir]", "a node's directory", ".")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn followers node"))
-    .action(runs(() => import("./followers.ts"), "followersListCommand"));
-  followers
+    .addHelpText(...examples("cairn followers node"));
+  list.action(runs(() => import("./followers.ts"), "followersListCommand"));
+  const admit = followers
     .command("admit")
     .description("allow a node to connect, so that it can read everything and submit transactions")
     .argument("<dir>", "the directory of your producer")
     .argument("<node>", "the node's public key, or its NAME.member.json")
     .option("--name <name>", "name of the follower (default: from the member file)")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn followers admit node auditor.member.json"))
-    .action(runs(() => import("./followers.ts"), "followersAdmitCommand"));
-  followers
+    .addHelpText(...examples("cairn followers admit node auditor.member.json"));
+  admit.action(runs(() => import("./followers.ts"), "followersAdmitCommand"));
+  const revoke = followers
     .command("revoke")
     .description("revoke an admission: all nodes disconnect the follower")
     .argument("<dir>", "the directory of your producer")
     .argument("<node>", "the follower's name, its key or the first 8 digits of it, or its NAME.member.json")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn followers revoke node auditor"))
-    .action(runs(() => import("./followers.ts"), "followersRevokeCommand"));
+    .addHelpText(...examples("cairn followers revoke node auditor"));
+  revoke.action(runs(() => import("./followers.ts"), "followersRevokeCommand"));
   ofFormerKey(followers.command("keep"))
     .description("admit the followers that your former key, or another producer, has admitted and not revoked")
     .addHelpText(...examples("cairn followers keep node", "cairn followers keep node south"))
@@ -39,6 +41,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .description("revoke all followers of your former key, also those that followers.json has brought along")
     .addHelpText(...examples("cairn followers drop node"))
     .action(runs(() => import("./followers.ts"), "followersDropCommand"));
+  return { list, admit, revoke };
 }
 
 function ofFormerKey(command: Command) {

@@ -7,17 +7,14 @@ import { nameOrKey, printable, shortId, timeText } from "../../system/shownText.
 import { type AskFlags, confirm, showBeforeAsking } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { printResult, table } from "../terminal.ts";
-
-interface JsonFlag {
-  readonly json?: boolean;
-}
+import type { Flags } from "./commands.ts";
 
 const STAYS_ADMITTED =
   "It is a producer, and needs no admission. This admission keeps it connected if it is removed as a producer";
 
 const IS_OPEN = "The chain is open: any node can connect until cairn producers propose --private takes effect";
 
-export function followersListCommand(dir: string, flags: JsonFlag): ExitStatus {
+export function followersListCommand(dir: string, flags: Flags["list"]): ExitStatus {
   return printResult(flags, listFollowers(dir), (known) => {
     const rows = known.followers.map((each) => [
       `${printable(each.name) || "-"}${each.barred ? " (barred)" : ""}`,
@@ -30,16 +27,12 @@ export function followersListCommand(dir: string, flags: JsonFlag): ExitStatus {
   });
 }
 
-export async function followersAdmitCommand(
-  dir: string,
-  node: string,
-  flags: JsonFlag & { readonly name?: string },
-): Promise<ExitStatus> {
+export async function followersAdmitCommand(dir: string, node: string, flags: Flags["admit"]): Promise<ExitStatus> {
   const { key, name } = readNode(node);
   return printChange(dir, await admitFollower(dir, { key, name: flags.name ?? name }), flags);
 }
 
-export async function followersRevokeCommand(dir: string, node: string, flags: JsonFlag): Promise<ExitStatus> {
+export async function followersRevokeCommand(dir: string, node: string, flags: Flags["revoke"]): Promise<ExitStatus> {
   const text = node.endsWith(".json") ? readNode(node).key : node;
   return printChange(dir, await revokeFollower(dir, text, node), flags);
 }
@@ -75,7 +68,7 @@ async function handOver(
   );
 }
 
-function printChange(dir: string, { isProducer, ...change }: AccessChange, flags: JsonFlag): ExitStatus {
+function printChange(dir: string, { isProducer, ...change }: AccessChange, flags: Flags["revoke"]): ExitStatus {
   const { key, name, admitted, inForce, alsoAdmittedBy } = change;
   return printResult(flags, change, () =>
     [

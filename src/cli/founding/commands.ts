@@ -1,9 +1,11 @@
 /** Declares the commands by which several organisations found a chain and join it: `member`, `found` and `join`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { APPLICATION, collect, type Runs } from "../flags.ts";
+import { APPLICATION, collect, type Runs, type InferFlags } from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
-  program
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
+  const member = program
     .command("member")
     .description("create the key and settings of your organisation's producer, and its public member file")
     .argument("<dir>", "a new or empty directory for the node")
@@ -26,9 +28,9 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--title <text>", "full name of the organisation in the accounts (default: its name)")
     .option("--encryption-key <recipient>", "age recipient of the organisation, for applications with accounts/v2")
     .option("--json", "print JSON")
-    .addHelpText("after", MEMBER_HELP)
-    .action(runs(() => import("./member.ts"), "memberCommand"));
-  program
+    .addHelpText("after", MEMBER_HELP);
+  member.action(runs(() => import("./member.ts"), "memberCommand"));
+  const found = program
     .command("found")
     .description("create the genesis of a new chain from the member files of its producers")
     .argument("<members...>", "files that cairn member wrote, one for each producer")
@@ -52,9 +54,9 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--rules <version>", "initial version of the rules (default: the newest)")
     .option("--out <file>", "a new file", "genesis.json")
     .option("--json", "print JSON")
-    .addHelpText("after", FOUND_HELP)
-    .action(runs(() => import("./found.ts"), "foundCommand"));
-  program
+    .addHelpText("after", FOUND_HELP);
+  found.action(runs(() => import("./found.ts"), "foundCommand"));
+  const join = program
     .command("join")
     .description("review a genesis, and set up a directory as a node of its chain")
     .argument("<dir>", "a directory from cairn member; for a follower, a new or empty directory")
@@ -82,8 +84,9 @@ export function addCommands(program: Command, runs: Runs): void {
       ).choices(["first", "lost"]),
     )
     .option("--json", "print JSON")
-    .addHelpText("after", JOIN_HELP)
-    .action(runs(() => import("./join.ts"), "joinCommand"));
+    .addHelpText("after", JOIN_HELP);
+  join.action(runs(() => import("./join.ts"), "joinCommand"));
+  return { member, found, join };
 }
 
 const MEMBER_HELP = `

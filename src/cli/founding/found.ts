@@ -3,7 +3,6 @@ import { existsSync, rmSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { err } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import type { EngineName } from "../../../chain/genesis.ts";
 import { STATE_FILE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import { expectFewCalls } from "../../application/isolation/runtime.ts";
 import { initialRecord } from "../../directory/directory.ts";
@@ -27,22 +26,11 @@ import { firstStateBeside, fitsGenesis } from "../../directory/firstStateFile.ts
 import { isolatedApplication } from "../../application/isolation/isolatedApplication.ts";
 import { printerFor } from "../../application/isolation/printer.ts";
 import { MODES } from "../../system/ownership.ts";
+import type { Flags } from "./commands.ts";
 import { type InitialState, readInitialState, withFirstValue, writeStateFile } from "./initialState.ts";
 import { organisationsOf, requireValidKeys, withOrganisations } from "./organisations.ts";
 
-interface FoundFlags {
-  readonly name: string;
-  readonly engine: EngineName;
-  readonly application?: string;
-  readonly initialState?: string;
-  readonly limit?: readonly string[];
-  readonly open?: boolean;
-  readonly rules?: string;
-  readonly out: string;
-  readonly json?: boolean;
-}
-
-export function foundCommand(files: readonly string[], flags: FoundFlags): ExitStatus {
+export function foundCommand(files: readonly string[], flags: Flags["found"]): ExitStatus {
   const { name, engine, out } = flags;
   const members = readMembers(files);
   const producers = members.map(producerOf);

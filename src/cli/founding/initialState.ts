@@ -9,9 +9,9 @@ import { NOT_JSON, parseJson } from "../../application/parseJson.ts";
 import { IN_GENESIS_MAX_BYTES } from "../../directory/firstStateFile.ts";
 import { FoundingState } from "../../snapshot/foundingState.ts";
 import { type JsonPiece, jsonLines, jsonMembers } from "../../system/jsonPieces.ts";
-import { messageOf, systemCode, whyNotRead, whyNotWritten } from "../../system/systemError.ts";
+import { messageOf, systemCode, whyNotRead } from "../../system/systemError.ts";
 import { jsonFault, readText, TooLarge } from "../../system/textFile.ts";
-import { CliError, EXIT } from "../error.ts";
+import { CliError, EXIT, isSystemError, throwWriteError } from "../error.ts";
 
 /** Longest file that an application gets as one value. */
 const WHOLE_MAX_BYTES = 256 * 1024 * 1024;
@@ -122,8 +122,7 @@ export function writeStateFile(
     if (isEmpty) throw new CliError(EXIT.usage, `${given.name} has no entries; leave --initial-state out`);
     return state.write(file, mode);
   } catch (error) {
-    if (error instanceof CliError) throw error;
-    if (error instanceof Error && "syscall" in error) throw new CliError(EXIT.unreachable, whyNotWritten(file, error));
+    if (error instanceof CliError || isSystemError(error)) throwWriteError(file, error);
     if (systemCode(error)?.startsWith("SQLITE_")) {
       const remedy = "name a directory with room for the state in SQLITE_TMPDIR";
       throw new CliError(EXIT.unreachable, `the temporary database cannot be written: ${messageOf(error)}; ${remedy}`);

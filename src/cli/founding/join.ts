@@ -28,25 +28,11 @@ import {
 } from "../setup/init.ts";
 import { applicationToJoin } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
+import type { Flags } from "./commands.ts";
 import { FINGERPRINT_DIGITS, fingerprintOf, genesisFacts, genesisText } from "./genesisSummary.ts";
 import { requireOwnOrganisation } from "./organisations.ts";
 
-interface JoinFlags {
-  readonly fingerprint?: string;
-  readonly yes?: boolean;
-  readonly dryRun?: boolean;
-  readonly follower?: boolean;
-  readonly application?: string;
-  readonly peer?: readonly string[];
-  readonly trust?: string;
-  readonly name?: string;
-  readonly listen?: string;
-  readonly http?: string;
-  readonly voteRecord?: "first" | "lost";
-  readonly json?: boolean;
-}
-
-export async function joinCommand(dir: string, genesisFile: string, flags: JoinFlags): Promise<ExitStatus> {
+export async function joinCommand(dir: string, genesisFile: string, flags: Flags["join"]): Promise<ExitStatus> {
   expectFewCalls();
   const genesis = readGenesis(genesisFile);
   if (flags.fingerprint !== undefined) requireFingerprint(genesisFile, genesis, flags.fingerprint);

@@ -10,20 +10,12 @@ import { nameOf, settingsOfFlags } from "../setup/init.ts";
 import { fields, printError, printResult } from "../terminal.ts";
 import { requireProposable } from "./found.ts";
 import { isKeyText, publicKeyIn } from "../../directory/signing/publicKey.ts";
-import { type OrganisationFlags, organisationOf } from "./organisations.ts";
+import { organisationOf } from "./organisations.ts";
 import { checkFree } from "../../directory/directory.ts";
 import { publicKeyOf } from "../setup/keyNames.ts";
+import type { Flags } from "./commands.ts";
 
-interface MemberFlags extends OrganisationFlags {
-  readonly address: string;
-  readonly name?: string;
-  readonly governanceKey?: string;
-  readonly listen?: string;
-  readonly http?: string;
-  readonly json?: boolean;
-}
-
-export function memberCommand(dir: string, flags: MemberFlags): ExitStatus {
+export function memberCommand(dir: string, flags: Flags["member"]): ExitStatus {
   if (flags.address === "")
     throw new CliError(EXIT.usage, "--address: must be HOST:PORT, or none for a node that only dials out");
   const key = generateNodeKey();

@@ -7,13 +7,7 @@ import { isKeyText, isPublicKey, NOT_PUBLIC, publicKeyIn } from "../../directory
 import { CliError, EXIT } from "../error.ts";
 import { publicKeyOf } from "../setup/keyNames.ts";
 import { printError } from "../terminal.ts";
-
-export interface OrganisationFlags {
-  /** `NAME`, or `NAME=KEY`. */
-  readonly admin?: readonly string[];
-  readonly title?: string;
-  readonly encryptionKey?: string;
-}
+import type { Flags } from "./commands.ts";
 
 /** The names that the library of accounts takes. */
 const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
@@ -22,7 +16,7 @@ const NAME_RULE = "has up to 40 lower-case letters, digits and hyphens, and does
 /** The organisation that the flags of `cairn member` describe. Missing key files are made. Throws CliError or a Failure. */
 export function organisationOf(
   name: string,
-  { admin = [], title, encryptionKey }: OrganisationFlags,
+  { admin = [], title, encryptionKey }: Flags["member"],
 ): Organisation | undefined {
   const refuse = (why: string): never => {
     throw new CliError(EXIT.usage, why);

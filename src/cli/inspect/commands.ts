@@ -1,8 +1,10 @@
 /** Declares `cairn inspect`. Users name the node before the subcommand: `cairn inspect WHERE blocks`. */
 import { Argument, type Command, Option, type OptionValues } from "@commander-js/extra-typings";
-import { AUDIT, examples, type Runs } from "../flags.ts";
+import { AUDIT, examples, type Runs, type InferFlags } from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
   const commands = () => import("./inspect.ts");
   const inspect = program
     .command("inspect")
@@ -29,22 +31,22 @@ export function addCommands(program: Command, runs: Runs): void {
       .option("--json", "print JSON")
       .addHelpText(...examples(...lines.map((line) => `cairn inspect ${line}`)));
 
-  subcommand("summary", "show the chain, its producers and its head; the default", "node0").action(
-    runs(commands, "summaryCommand"),
-  );
-  withRange(subcommand("blocks", "list blocks", "http://127.0.0.1:26601 blocks --from 10 --limit 5")).action(
-    runs(commands, "blocksCommand"),
-  );
+  const summary = subcommand("summary", "show the chain, its producers and its head; the default", "node0");
+  summary.action(runs(commands, "summaryCommand"));
+  const blocks = withRange(subcommand("blocks", "list blocks", "http://127.0.0.1:26601 blocks --from 10 --limit 5"));
+  blocks.action(runs(commands, "blocksCommand"));
   subcommand("block", "show a block, its transactions and its signers", "node0 block head --json")
     .argument("<ref>", "a height, a block's id or at least its first 8 digits, head or irreversible")
     .action(runs(commands, "blockCommand"));
   subcommand("tx", "show a transaction and its receipt", "node0 tx 4f0c81d2a7e3")
     .argument("<id>", "the transaction's id, or at least its first 8 digits")
     .action(runs(commands, "txCommand"));
-  withRange(subcommand("transactions", "search transactions, newest first", "node0 transactions --author 9be1440c"))
+  const transactions = withRange(
+    subcommand("transactions", "search transactions, newest first", "node0 transactions --author 9be1440c"),
+  )
     .option("--author <key>", "the key that signed them, or at least its first 8 digits")
-    .option("--text <text>", "a string that they contain")
-    .action(runs(commands, "transactionsCommand"));
+    .option("--text <text>", "a string that they contain");
+  transactions.action(runs(commands, "transactionsCommand"));
   withKey(
     withRange(
       subcommand(
@@ -57,7 +59,7 @@ export function addCommands(program: Command, runs: Runs): void {
   )
     .argument("<key>", "a key of the key-value store, or of --collection")
     .action(runs(commands, "historyCommand"));
-  withKey(
+  const proof = withKey(
     subcommand(
       "proof",
       "write a proof for cairn tx verify",
@@ -66,8 +68,8 @@ export function addCommands(program: Command, runs: Runs): void {
     ),
   )
     .addArgument(new Argument("<kind>", "what to prove").choices(["tx", "block", "key"]))
-    .argument("<which>", "as for the commands tx, block and history")
-    .action(runs(commands, "proofCommand"));
+    .argument("<which>", "as for the commands tx, block and history");
+  proof.action(runs(commands, "proofCommand"));
   subcommand("forks", "draw the uncommitted blocks, and list the blocks that lost", "node0 forks").action(
     runs(commands, "forksCommand"),
   );
@@ -81,7 +83,7 @@ export function addCommands(program: Command, runs: Runs): void {
   subcommand("evidence", "verify and show the evidence against Byzantine producers", "node0 evidence").action(
     runs(commands, "evidenceCommand"),
   );
-  subcommand(
+  const verify = subcommand(
     "verify",
     "verify all blocks, and execute them from the genesis or, on a pruned node, from its snapshot",
     "node0 verify",
@@ -94,9 +96,9 @@ export function addCommands(program: Command, runs: Runs): void {
       "directory of another node; finds the transaction that its application executes differently",
     )
     .option("--to <height>", "verify only the blocks up to this height, for example those before a damage")
-    .addOption(new Option("--audit <folder>", AUDIT).conflicts("against"))
-    .action(runs(commands, "verifyCommand"));
-  withRange(
+    .addOption(new Option("--audit <folder>", AUDIT).conflicts("against"));
+  verify.action(runs(commands, "verifyCommand"));
+  const exportBlocks = withRange(
     subcommand(
       "export",
       "write blocks for cairn import or another program",
@@ -104,18 +106,18 @@ export function addCommands(program: Command, runs: Runs): void {
       "node0 export --format protobuf --out blocks.bin",
     ),
     { to: "irreversible", limit: "all" },
-  )
-    .addOption(
-      new Option(
-        "--format <format>",
-        "JSON lines as in the HTTP API (the default), or length-prefixed protobuf messages",
-      ).choices(["jsonl", "protobuf"]),
-    )
-    .action(runs(commands, "exportCommand"));
+  ).addOption(
+    new Option(
+      "--format <format>",
+      "JSON lines as in the HTTP API (the default), or length-prefixed protobuf messages",
+    ).choices(["jsonl", "protobuf"]),
+  );
+  exportBlocks.action(runs(commands, "exportCommand"));
+  return { summary, blocks, transactions, proof, verify, exportBlocks };
 }
 
-function withRange<Flags extends OptionValues>(
-  command: Command<[string], Flags>,
+function withRange<Opts extends OptionValues>(
+  command: Command<[string], Opts>,
   defaults = { to: "the newest", limit: "20" },
 ) {
   return command
@@ -124,7 +126,7 @@ function withRange<Flags extends OptionValues>(
     .option("--limit <n>", `maximum number (default: ${defaults.limit})`);
 }
 
-function withKey<Flags extends OptionValues>(command: Command<[string], Flags>) {
+function withKey<Opts extends OptionValues>(command: Command<[string], Opts>) {
   return command
     .option("--collection <name>", "the collection that has the key, which is a string or JSON")
     .addOption(

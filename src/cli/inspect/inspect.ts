@@ -1,13 +1,11 @@
 /** The subcommands of `cairn inspect`. Each reads its arguments before it opens the node or the directory. */
 import { parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 import type { Source } from "../../inspect/source/source.ts";
-import { StorageError } from "../../storage/types.ts";
 import { asHex } from "../../system/shownText.ts";
-import { cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { StaleWatch } from "../staleNodes.ts";
 import { inspectBlock, inspectBlocks } from "./inspectBlocks.ts";
-import { type ExportFlags, inspectExport } from "./inspectExport.ts";
+import { inspectExport } from "./inspectExport.ts";
 import { checkFlags, type InspectFlags, type KeyFlags, type RangeFlags } from "./inspectFlags.ts";
 import { inspectForks } from "./inspectForks.ts";
 import { inspectLost } from "./inspectLost.ts";
@@ -15,10 +13,10 @@ import { inspectProof, type ProofKind } from "./inspectProof.ts";
 import { inspectCertificates, inspectEvidence, inspectVotes } from "./inspectRecords.ts";
 import { inspectHistory } from "./inspectState.ts";
 import { inspectSummary } from "./inspectSummary.ts";
-import { digitsOf, inspectTransactions, inspectTx, type SearchFlags } from "./inspectTransactions.ts";
-import { inspectVerify, type VerifyFlags } from "./inspectVerify.ts";
-import { openSource } from "./openSource.ts";
-import { withLastGoodBlock } from "../../inspect/lastGoodBlock.ts";
+import { digitsOf, inspectTransactions, inspectTx } from "./inspectTransactions.ts";
+import { inspectVerify } from "./inspectVerify.ts";
+import { openSource, explainDamage } from "./openSource.ts";
+import type { Flags } from "./commands.ts";
 
 export function summaryCommand(where: string, flags: InspectFlags): Promise<ExitStatus> {
   return withSource(where, flags, (source) => inspectSummary(source, flags));
@@ -38,7 +36,7 @@ export function txCommand(where: string, given: string, flags: InspectFlags): Pr
   return withSource(where, flags, (source) => inspectTx(source, digits, flags));
 }
 
-export function transactionsCommand(where: string, flags: SearchFlags): Promise<ExitStatus> {
+export function transactionsCommand(where: string, flags: Flags["transactions"]): Promise<ExitStatus> {
   return withSource(where, flags, (source) => inspectTransactions(source, flags));
 }
 
@@ -72,7 +70,7 @@ export function evidenceCommand(where: string, flags: InspectFlags): Promise<Exi
   return withSource(where, flags, (source) => inspectEvidence(source, flags));
 }
 
-export function exportCommand(where: string, flags: ExportFlags): Promise<ExitStatus> {
+export function exportCommand(where: string, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
   if (flags.json && flags.format === "protobuf")
     throw new CliError(EXIT.usage, "--json and --format protobuf: give one of them");
   const mode = /^\d+$/.test(flags.to ?? "") ? "salvage" : undefined;
@@ -86,9 +84,9 @@ export function exportCommand(where: string, flags: ExportFlags): Promise<ExitSt
   return withSource(where, { ...flags, mode }, show, false, stale?.onStale);
 }
 
-export function verifyCommand(where: string, flags: VerifyFlags): Promise<ExitStatus> {
+export function verifyCommand(where: string, flags: Flags["verify"]): Promise<ExitStatus> {
   checkFlags(where, flags, true);
-  return withErrors(where, () => inspectVerify(where, flags));
+  return inspectVerify(where, flags).catch((error: unknown) => Promise.reject(explainDamage(error, where)));
 }
 
 /** Reads the argument that names a block, a transaction or a key. Throws CliError 2. */
@@ -106,7 +104,7 @@ const READERS: Readonly<Record<ProofKind, (given: string) => string>> = {
 };
 
 /** @param executes whether `show` executes the chain */
-function withSource(
+async function withSource(
   where: string,
   flags: InspectFlags & { readonly mode?: "salvage" | undefined },
   show: (source: Source) => Promise<ExitStatus>,
@@ -114,24 +112,15 @@ function withSource(
   onStale?: StaleWatch["onStale"],
 ): Promise<ExitStatus> {
   checkFlags(where, flags, executes);
-  return withErrors(where, async () => {
-    const source = await openSource(where, flags, onStale);
-    try {
-      if (flags.genesis !== undefined) await requireChain(source, flags.genesis);
-      return await show(source);
-    } finally {
-      source.close();
-    }
-  });
-}
-
-async function withErrors(where: string, work: () => Promise<ExitStatus>): Promise<ExitStatus> {
+  let source: Source | undefined;
   try {
-    return await work();
+    source = await openSource(where, flags, onStale);
+    if (flags.genesis !== undefined) await requireChain(source, flags.genesis);
+    return await show(source);
   } catch (error) {
-    if (!(error instanceof StorageError)) throw cliErrorOf(error);
-    const isDamage = error.code === "DAMAGED" || error.code === "TRUNCATED";
-    throw new CliError(isDamage ? EXIT.no : EXIT.unreachable, withLastGoodBlock(error, where));
+    throw explainDamage(error, where);
+  } finally {
+    source?.close();
   }
 }
 

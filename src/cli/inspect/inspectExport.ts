@@ -1,22 +1,17 @@
 /** `cairn inspect WHERE export`: writes exactly the blocks that were asked for, or fails. */
 import { once } from "node:events";
-import { exportBlocks, type ExportedBlock, type ExportFormat } from "../../inspect/exportChain.ts";
+import { exportBlocks, type ExportedBlock } from "../../inspect/exportChain.ts";
 import { missingReceipts } from "../../inspect/source/gaps.ts";
 import { type Sink, writeNewFile } from "../../system/streamedFile.ts";
-import { whyNotWritten } from "../../system/systemError.ts";
 import { shareText, type ShowProgress, withProgress } from "../backup/progressLine.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { CliError, EXIT, type ExitStatus, throwWriteError } from "../error.ts";
 import { heightIn, wholeNumber } from "../input.ts";
 import { printError, printJson } from "../terminal.ts";
 import { bringCode } from "../backup/logCode.ts";
-import type { RangeFlags } from "./inspectFlags.ts";
 import type { Source } from "../../inspect/source/source.ts";
 import { saysPrivate } from "../../directory/genesisFile.ts";
 import { describeGap } from "../../../chain/history/heightRanges.ts";
-
-export interface ExportFlags extends RangeFlags {
-  readonly format?: ExportFormat;
-}
+import type { Flags } from "./commands.ts";
 
 interface Range {
   readonly from: number;
@@ -27,7 +22,7 @@ interface Range {
 }
 
 /** Writes blocks to standard output or a file, one in memory at a time. */
-export async function inspectExport(source: Source, flags: ExportFlags): Promise<ExitStatus> {
+export async function inspectExport(source: Source, flags: Flags["exportBlocks"]): Promise<ExitStatus> {
   const { format = "jsonl", json } = flags;
   const out = flags.out === "-" ? undefined : flags.out;
   const range = await rangeOf(source, flags);
@@ -49,11 +44,7 @@ export async function inspectExport(source: Source, flags: ExportFlags): Promise
   else {
     const isPrivate = saysPrivate(await source.genesis());
     const blocks = await withProgress((show) => writeNewFile(out, (sink) => write(sink, show), { isPrivate })).catch(
-      (error: unknown) => {
-        throw error instanceof Error && "syscall" in error
-          ? new CliError(EXIT.unreachable, whyNotWritten(out, error))
-          : error;
-      },
+      (error: unknown) => throwWriteError(out, error),
     );
     // Only an export from the first block on can be imported.
     if (from <= 1) await bringCode(source, codes, out);
@@ -64,7 +55,7 @@ export async function inspectExport(source: Source, flags: ExportFlags): Promise
   return EXIT.ok;
 }
 
-async function rangeOf(source: Source, flags: ExportFlags): Promise<Range> {
+async function rangeOf(source: Source, flags: Flags["exportBlocks"]): Promise<Range> {
   const isProtobuf = flags.format === "protobuf";
   const asked = heightIn("--from", flags.from) ?? 0;
   // Block 0 follows from the genesis and has no encoding.

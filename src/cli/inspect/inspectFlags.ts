@@ -9,27 +9,15 @@ import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { heightIn, wholeNumber } from "../input.ts";
 import { formatJson, printError, printResult } from "../terminal.ts";
 import type { Source } from "../../inspect/source/source.ts";
+import type { Flags } from "./commands.ts";
 import { isUrlOf } from "./openSource.ts";
 
 /** The flags of every subcommand. */
-export interface InspectFlags {
-  readonly out?: string;
-  readonly genesis?: string;
-  readonly application?: string;
-  readonly token?: string;
-  readonly json?: boolean;
-}
+export type InspectFlags = Flags["summary"];
 
-export interface RangeFlags extends InspectFlags {
-  readonly from?: string;
-  readonly to?: string;
-  readonly limit?: string;
-}
+export type RangeFlags = Flags["blocks"];
 
-export interface KeyFlags extends InspectFlags {
-  readonly collection?: string;
-  readonly encoding?: "utf-8" | "base64url";
-}
+export type KeyFlags = Flags["proof"];
 
 /**
  * Throws CliError 2 for a flag that would have no effect, and 3 if the file of `--out` exists.

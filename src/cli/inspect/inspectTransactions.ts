@@ -18,6 +18,7 @@ import type { Source } from "../../inspect/source/source.ts";
 import { asHex, printable, shortId, timeText, withoutCiphertext } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { colour, fields, table } from "../terminal.ts";
+import type { Flags } from "./commands.ts";
 import { incomplete } from "./gaps.ts";
 import { type InspectFlags, type RangeFlags, rangeIn, showResult } from "./inspectFlags.ts";
 
@@ -108,12 +109,7 @@ export function showSearch(height: number | undefined): void {
   if (process.stderr.isTTY) process.stderr.write(`\r${height === undefined ? "" : `searches block ${height}`}\x1b[K`);
 }
 
-export interface SearchFlags extends RangeFlags {
-  readonly author?: string;
-  readonly text?: string;
-}
-
-export async function inspectTransactions(source: Source, flags: SearchFlags): Promise<ExitStatus> {
+export async function inspectTransactions(source: Source, flags: Flags["transactions"]): Promise<ExitStatus> {
   const { author, text } = flags;
   if (text === "") throw new CliError(EXIT.usage, "--text must have at least one character");
   const wanted = {

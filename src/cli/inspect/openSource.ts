@@ -3,8 +3,11 @@ import { existsSync } from "node:fs";
 import type { OnStale } from "../../client/request/stale.ts";
 import { directorySource, nodeSource, type Source } from "../../inspect/source/source.ts";
 import { ChainDirectory } from "../../inspect/chainDirectory.ts";
+import { withLastGoodBlock } from "../../inspect/lastGoodBlock.ts";
 import { clientOf } from "../client.ts";
 import { truncationOf } from "../../storage/chain/chainReader.ts";
+import { StorageError } from "../../storage/types.ts";
+import { CliError, EXIT } from "../error.ts";
 import { printError } from "../terminal.ts";
 
 /** Throws StorageError or CliError. */
@@ -27,4 +30,10 @@ export async function openSource(
 /** Whether the user names a node. `HOST:PORT` is one, too, unless there is a directory of that name. */
 export function isUrlOf(where: string): boolean {
   return /^https?:\/\//i.test(where) || (/^[^/\\]+:\d+$/.test(where) && !existsSync(where));
+}
+
+/** Turns the damage of a node's database into CliError 1, which names the last good block. Other errors stay as they are. */
+export function explainDamage(error: unknown, where: string): unknown {
+  const isDamage = error instanceof StorageError && (error.code === "DAMAGED" || error.code === "TRUNCATED");
+  return isDamage ? new CliError(EXIT.no, withLastGoodBlock(error, where)) : error;
 }

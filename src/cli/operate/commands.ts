@@ -1,10 +1,12 @@
 /** Declares the commands that monitor and steer a node: `status`, `wait`, `doctor`, `peers`, `routes` and `blocks`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { examples, forNode, type Runs, withSettingFlags } from "../flags.ts";
+import { examples, forNode, type Runs, withSettingFlags, type InferFlags } from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
   const operator = () => import("./operator.ts");
-  forNode(program.command("status"))
+  const status = forNode(program.command("status"))
     .description("show a node's health, role, height and problems")
     .option("--all", "show a row for every known node; asks each --url")
     .addHelpText(
@@ -18,16 +20,16 @@ export function addCommands(program: Command, runs: Runs): void {
         "cairn status --all",
         "cairn status --all --url http://10.0.0.1:26601 --url http://10.0.0.2:26611",
       ),
-    )
-    .action(runs(operator, "statusCommand"));
-  forNode(program.command("wait"))
+    );
+  status.action(runs(operator, "statusCommand"));
+  const wait = forNode(program.command("wait"))
     .description("wait until a node answers, is synced, or votes; exit status 1 on timeout")
     .addOption(
       new Option("--until <state>", "the status to wait for").choices(["answers", "synced", "votes"]).default("synced"),
     )
     .option("--timeout <duration>", "maximum time to wait; a bare number is seconds", "60s")
-    .addHelpText(...examples("cairn wait --until votes --timeout 5m --url http://127.0.0.1:26611"))
-    .action(runs(() => import("./wait.ts"), "waitCommand"));
+    .addHelpText(...examples("cairn wait --until votes --timeout 5m --url http://127.0.0.1:26611"));
+  wait.action(runs(() => import("./wait.ts"), "waitCommand"));
   const peers = forNode(program.command("peers"))
     .description("list a node's peers, banned peers and refused connections")
     .addHelpText(...examples("cairn peers --json", "cairn peers off 4f0c63a1"))
@@ -59,12 +61,13 @@ export function addCommands(program: Command, runs: Runs): void {
     .description("list the ids of the manually rejected blocks")
     .addHelpText(...examples("cairn blocks rejected --json"))
     .action(runs(operator, "blocksRejectedCommand"));
-  withSettingFlags(program.command("doctor"))
+  const doctor = withSettingFlags(program.command("doctor"))
     .description("diagnose a node's settings, disk, clock and network, and suggest fixes")
     .argument("<dir>", "a node's directory")
     .option("--json", "print JSON")
-    .addHelpText("after", DOCTOR_HELP)
-    .action(runs(() => import("./doctor.ts"), "doctorCommand"));
+    .addHelpText("after", DOCTOR_HELP);
+  doctor.action(runs(() => import("./doctor.ts"), "doctorCommand"));
+  return { status, wait, doctor };
 }
 
 const DOCTOR_HELP = `

@@ -4,13 +4,10 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { printable } from "../../system/shownText.ts";
 import { settingSources } from "../setup/config.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
-import type { SettingOptions } from "../flags.ts";
 import { fields, printResult } from "../terminal.ts";
+import type { Flags } from "./commands.ts";
 
-export async function doctorCommand(
-  dir: string,
-  flags: SettingOptions & { readonly json?: boolean },
-): Promise<ExitStatus> {
+export async function doctorCommand(dir: string, flags: Flags["doctor"]): Promise<ExitStatus> {
   const findings: Finding[] = [];
   for await (const finding of findingsOf(dir, settingSources(flags))) findings.push(finding);
   const isWrong = findings.some(({ severity }) => severity === "critical");

@@ -17,24 +17,20 @@ import {
   withWithdrawal,
 } from "../../../consensus/replica/gossip/signedProposal.ts";
 import { shortId } from "../../system/shownText.ts";
-import { answerOf, type ClientFlags, clientOf } from "../client.ts";
+import { type ClientFlags, clientOf, type WithAnyNode } from "../client.ts";
 import { showBeforeAsking } from "../confirm.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { type SignerFlags, signerOfFlags } from "../setup/keyNames.ts";
 import { print, printError, printResult } from "../terminal.ts";
 import { ask, checkProposal, tryUpgrade } from "./checks.ts";
+import type { Flags } from "./commands.ts";
 import { answeringNode, fileDifference, wholeProposalText } from "./fileDifference.ts";
 import { awaitSubmitted } from "./outcome.ts";
 import { askingOwnNode } from "./ownNode.ts";
 import { showDependents } from "./shownDependents.ts";
 import { approvalLines, consentSteps, differenceAt, differenceText, headline, indented } from "./shownProposals.ts";
 
-export interface ApproveFlags extends ClientFlags, SignerFlags {
-  readonly application?: string;
-  readonly out?: string;
-  readonly force?: boolean;
-  readonly yes?: boolean;
-}
+export type ApproveFlags = WithAnyNode<Flags["approve"]>;
 
 export function producersApproveCommand(proposal: string, dir: string, flags: ApproveFlags): Promise<ExitStatus> {
   const isId = isProposalId(proposal) && !existsSync(proposal);
@@ -55,9 +51,9 @@ function signerFor(dir: string, chainId: string, flags: SignerFlags): Signer {
 
 async function find(id: string, dir: string, flags: ClientFlags & SignerFlags): Promise<Found> {
   const client = clientOf(flags);
-  const { chainId } = await answerOf(client.status());
+  const { chainId } = await client.status();
   const key = signerFor(dir, chainId, flags);
-  const found = await answerOf(findProposal(client, chainId, id));
+  const found = await findProposal(client, chainId, id);
   return { asked: await ask(flags, dir), key, ...found };
 }
 
@@ -102,7 +98,7 @@ async function approvePublished(id: string, dir: string, given: ApproveFlags): P
   const { approvals } = await signedBy(key, (each) =>
     approved({ chainId: status.chainId, proposal, approvals: [] }, each),
   );
-  const after = await answerOf(publish(client, withApprovals(view.signed, approvals)));
+  const after = await publish(client, withApprovals(view.signed, approvals));
   if (after.state !== "open") return awaitSubmitted({ asked, proposal, told, json }, after);
   const content = { status: "approvals missing", ...tallyOf(after), ...told };
   return printResult(flags, content, () => `approved; ${headline(after)}\n${indented(approvalLines(after))}`);
@@ -158,9 +154,9 @@ export async function producersWithdrawCommand(
   }
   if (view.state !== "withdrawn") requireSay(found, dir, flags);
   const withdrawal = await signedBy(key, (each) => withWithdrawal(asked.status.chainId, view.signed, each));
-  const after = view.state === "withdrawn" ? view : await answerOf(publish(asked.client, withdrawal));
+  const after = view.state === "withdrawn" ? view : await publish(asked.client, withdrawal);
   if (after.state === "accepted") throw new CliError(EXIT.no, `too late: ${headline(after)}`);
-  if (proposal.code !== undefined) await answerOf(withdrawConsent(dir, key.publicKey, proposal.code, asked));
+  if (proposal.code !== undefined) await withdrawConsent(dir, key.publicKey, proposal.code, asked);
   const until = proposal.expiresAt === undefined ? "the producers change" : "it expires or the producers change";
   const caveat =
     view.state === "approved"
@@ -172,8 +168,8 @@ export async function producersWithdrawCommand(
 
 export async function producersSaveCommand(id: string, file: string, flags: ClientFlags): Promise<ExitStatus> {
   const client = clientOf(flags);
-  const { chainId } = await answerOf(client.status());
-  const { view, proposal } = await answerOf(findProposal(client, chainId, id));
+  const { chainId } = await client.status();
+  const { view, proposal } = await findProposal(client, chainId, id);
   if (!isLive(view)) throw new CliError(EXIT.no, headline(view));
   if (existsSync(file)) throw new CliError(EXIT.usage, `${file} exists already; name another file`);
   writeProposal(file, { chainId, proposal, approvals: approvalsIn(view.signed) });

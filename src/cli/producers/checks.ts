@@ -10,7 +10,7 @@ import { type EngineFacts, factsOf } from "../../governance/engine.ts";
 import { checkedSet } from "../../governance/setInForce.ts";
 import { genesisFor, nodeKeyIn } from "../../governance/signer.ts";
 import { type NamedClient, trialConcerns } from "../../governance/trials.ts";
-import { answerOf, type ClientFlags, clientOf, cliErrorOf, selectNode, urlsOf } from "../client.ts";
+import { type ClientFlags, clientOf, selectNode, urlsOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
 import { colour, print, printError, printJson } from "../terminal.ts";
 import { type ConcernWords, type Subject, wordsFor } from "./concernWords.ts";
@@ -32,7 +32,7 @@ export interface CheckFlags extends ClientFlags {
 /** @param dir a directory whose genesis checks the answer; needed before anything is signed */
 export async function ask(flags: ClientFlags, dir: string | undefined): Promise<Asked> {
   const client = clientOf(flags);
-  const [status, now] = [await answerOf(client.status()), await answerOf(client.producers())];
+  const [status, now] = [await client.status(), await client.producers()];
   return { client, status, now: dir === undefined ? now : checkedSet(now, genesisFor(dir, status.chainId)) };
 }
 
@@ -82,17 +82,13 @@ async function heed(
   { force = false, json = false }: CheckFlags,
 ): Promise<Told> {
   let told: Told = {};
-  try {
-    for await (const concern of concerns) {
-      const words = wordsFor(concern, proposal);
-      if (forbids(concern, force)) refuse(words, json);
-      if (words.note !== undefined) printError(words.note);
-      for (const warning of words.warnings ?? []) printError(colour("yellow", warning));
-      if (words.report !== undefined && !json) print(words.report);
-      told = { ...told, ...fieldsOf(concern) };
-    }
-  } catch (error) {
-    throw cliErrorOf(error);
+  for await (const concern of concerns) {
+    const words = wordsFor(concern, proposal);
+    if (forbids(concern, force)) refuse(words, json);
+    if (words.note !== undefined) printError(words.note);
+    for (const warning of words.warnings ?? []) printError(colour("yellow", warning));
+    if (words.report !== undefined && !json) print(words.report);
+    told = { ...told, ...fieldsOf(concern) };
   }
   return told;
 }

@@ -1,9 +1,11 @@
 /** Declares `cairn producers`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import { ENGINE_NAMES } from "../../../chain/producers/engineName.ts";
-import { collect, examples, forNode, type Runs, withGovernanceKey } from "../flags.ts";
+import { collect, examples, forNode, type Runs, withGovernanceKey, type InferFlags } from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
   const commands = () => import("./producers.ts");
   const producers = program
     .command("producers")
@@ -16,7 +18,7 @@ export function addCommands(program: Command, runs: Runs): void {
     .description("transfer leadership to another producer, for example before a restart; not under BFT")
     .addHelpText(...examples("cairn producers pass-lead --url http://127.0.0.1:26611"))
     .action(runs(commands, "producersPassLeadCommand"));
-  withGovernanceKey(forNode(producers.command("propose")))
+  const propose = withGovernanceKey(forNode(producers.command("propose")))
     .description("propose new producers, other terms or an upgrade; it takes effect when enough producers approve")
     .argument("[dirs...]", "directories of the producers whose keys approve the proposal")
     .option(
@@ -77,10 +79,10 @@ export function addCommands(program: Command, runs: Runs): void {
       "continue even if the chain could stop, nodes would halt, a migration throws, or a Byzantine producer " +
         "would be trusted",
     )
-    .addHelpText("after", PROPOSE_HELP)
-    .action(runs(() => import("./propose.ts"), "producersProposeCommand"));
+    .addHelpText("after", PROPOSE_HELP);
+  propose.action(runs(() => import("./propose.ts"), "producersProposeCommand"));
   const approvals = () => import("./approve.ts");
-  withGovernanceKey(forNode(producers.command("approve")))
+  const approve = withGovernanceKey(forNode(producers.command("approve")))
     .description("show what a proposal changes, and sign it with a producer's key")
     .argument("<proposal>", "the id of an open proposal, or a proposal file")
     .argument("<dir>", "the directory of a producer")
@@ -88,8 +90,8 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--application <file>", "the packed file that the proposal names, if the node has not received it")
     .option("--out <file>", "write the signed proposal to this file, and leave the original unchanged")
     .option("--force", "sign even if a check fails, as with propose")
-    .addHelpText("after", APPROVE_HELP)
-    .action(runs(approvals, "producersApproveCommand"));
+    .addHelpText("after", APPROVE_HELP);
+  approve.action(runs(approvals, "producersApproveCommand"));
   withGovernanceKey(forNode(producers.command("withdraw")))
     .description("withdraw this producer's proposal, or its approval of another proposal")
     .argument("<id>", "the id of the proposal")
@@ -111,15 +113,16 @@ export function addCommands(program: Command, runs: Runs): void {
       ),
     )
     .action(runs(commands, "producersProveCommand"));
-  producers
+  const confirmLostRecord = producers
     .command("confirm-lost-record")
     .description("let a producer vote again after it has lost its vote record; dangerous, see --help")
     .argument("<dir>", "the node's directory; the node must be stopped")
     .option("--confirm", "proceed: you have read the conditions below")
     .option("--alone", "confirm that the chain has no other producer")
     .option("--json", "print JSON")
-    .addHelpText("after", LOST_RECORD_HELP)
-    .action(runs(() => import("./lostRecord.ts"), "confirmLostRecordCommand"));
+    .addHelpText("after", LOST_RECORD_HELP);
+  confirmLostRecord.action(runs(() => import("./lostRecord.ts"), "confirmLostRecordCommand"));
+  return { propose, approve, confirmLostRecord };
 }
 
 const PROPOSE_HELP = `

@@ -14,7 +14,6 @@ import { payloadOf, type ProposalFile } from "../../governance/proposalFile.ts";
 import { proposalsAt, submittedByNodes } from "../../governance/published.ts";
 import { printable, shortId } from "../../system/shownText.ts";
 import { newSigner } from "../../client/submit/signer.ts";
-import { answerOf, cliErrorOf } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { explaining } from "../operate/operator.ts";
 import { colour, print, printError, printJson, printResult } from "../terminal.ts";
@@ -50,7 +49,7 @@ export async function submit(change: Approved, file: ProposalFile, author: Signe
   const code = typeof receipt === "object" && !receipt.ok ? (receipt.code ?? "") : undefined;
   if (outcome.status === "irreversible" && code === undefined) return awaitEffect(change, outcome);
   // Another operator may have given the last approval in the meantime.
-  const faster = submittedByNodes(await answerOf(proposalsAt(client)), file.proposal);
+  const faster = submittedByNodes(await proposalsAt(client), file.proposal);
   if (faster !== undefined) return awaitSubmitted(change, faster);
   if (outcome.status !== "irreversible") {
     const why = "message" in outcome ? `: ${outcome.message} (${outcome.code})` : "";
@@ -85,7 +84,7 @@ async function awaitAccepted(client: CairnClient, approved: ProposalView): Promi
 }
 
 function unlessAway(error: unknown): undefined {
-  if (!isAway(error)) throw cliErrorOf(error);
+  if (!isAway(error)) throw error;
   return undefined;
 }
 
@@ -122,10 +121,10 @@ async function awaitEffect(
     return printResult({ json }, { status: "active", id, height, producers, ...told }, () => text);
   }
   const status = activeFrom === undefined ? "joint" : "active";
-  const { skippedVersion = 0 } = applicationVersion > 0 ? await answerOf(client.producers()) : {};
+  const { skippedVersion = 0 } = applicationVersion > 0 ? await client.producers() : {};
   const isSkipped = skippedVersion >= applicationVersion && applicationVersion > 0;
   const skipped = isSkipped ? { skippedVersion } : {};
-  const { migration } = migrates && !isSkipped ? await answerOf(client.status()) : {};
+  const { migration } = migrates && !isSkipped ? await client.status() : {};
   if (json) printJson({ status, id, height, activeFrom, producers, ...skipped, migration, ...told });
   else if (activeFrom !== undefined)
     for (const line of effectLines(difference, activeFrom, isSkipped, migration)) print(line);
@@ -204,7 +203,7 @@ async function submitted(client: CairnClient, transaction: PreparedTransaction):
     try {
       return await client.submit(transaction, { timeoutMs: SUBMIT_MS });
     } catch (error) {
-      if (!isAway(error) || Date.now() >= until) throw cliErrorOf(error);
+      if (!isAway(error) || Date.now() >= until) throw error;
     }
   }
 }
@@ -244,7 +243,7 @@ async function awaitActive(
       const isRefused = problems.some(({ code, facts }) => code === "LOCKED_OUT" && facts["reason"] === "notAdmitted");
       if (isRefused && leaving.some(({ key }) => key === node.key)) return "removed";
     } catch (error) {
-      if (!isAway(error)) throw cliErrorOf(error);
+      if (!isAway(error)) throw error;
       awaySince ??= Date.now();
       until = awaySince + AWAY_WITHIN_MS;
     }
@@ -261,5 +260,5 @@ async function prepared(
   const { signaturesRequired, expiryAheadMs } = now.limits;
   // The approvals give the change its authority, so any key will do as its author.
   const signer = signaturesRequired ? (author ?? (await newSigner())) : undefined;
-  return answerOf(client.preparePayload(payload, { signer, expiresInMs: Math.min(SUBMIT_MS, expiryAheadMs) }));
+  return client.preparePayload(payload, { signer, expiresInMs: Math.min(SUBMIT_MS, expiryAheadMs) });
 }

@@ -26,13 +26,14 @@ import {
 } from "../../../consensus/replica/gossip/signedProposal.ts";
 import { Failure } from "../../system/failure.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";
-import { answerOf, type ClientFlags } from "../client.ts";
+import type { WithAnyNode } from "../client.ts";
 import { showBeforeAsking } from "../confirm.ts";
-import { CliError, EXIT, type ExitStatus } from "../error.ts";
+import { CliError, EXIT, type ExitStatus, toCliError } from "../error.ts";
 import { durationMs } from "../input.ts";
-import { type SignerFlags, signerOfFlags } from "../setup/keyNames.ts";
+import { signerOfFlags } from "../setup/keyNames.ts";
 import { colour, print, printError, printResult } from "../terminal.ts";
 import { ask, checkProposal, requireClosable } from "./checks.ts";
+import type { Flags } from "./commands.ts";
 import { type Approved, awaitSubmitted, submit } from "./outcome.ts";
 import { askingOwnNode } from "./ownNode.ts";
 import { changeText } from "./producers.ts";
@@ -42,12 +43,7 @@ import { consentSteps, differenceAt, differenceText, headline } from "./shownPro
 /** Name of the file if the user gives none. */
 const DEFAULT_FILE = "proposal.json";
 
-export interface ProposeFlags extends ClientFlags, SignerFlags, Wanted {
-  readonly expires?: string;
-  readonly approve?: readonly string[];
-  readonly out?: string;
-  readonly yes?: boolean;
-}
+export type ProposeFlags = WithAnyNode<Flags["propose"]> & Wanted;
 
 /** Time for which a proposal is open, ms. Throws CliError 2. */
 export function lifetimeOf({ expires = "14d" }: Pick<ProposeFlags, "expires">): number {
@@ -65,7 +61,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   const flags = await askingOwnNode(dirs, named === undefined ? given : { ...given, url: named });
   const asked = await ask(flags, dirs[0]);
   const { client, status, now } = asked;
-  const listed = await answerOf(proposalsAt(client));
+  const listed = await proposalsAt(client);
   const known = { ...asked, listed, time: listed.time };
   const files = (flags.approve ?? []).map((name) => ({ name, ...readProposal(name) }));
   const late = namesChange(flags) ? undefined : await reportIfSubmitted(files, known, flags);
@@ -192,10 +188,11 @@ async function published(
   if (signed === undefined) return warn("to publish a proposal, name the directory of a producer");
   try {
     const approvals = file.approvals.filter(({ producer }) => isProducer(producer));
-    return await answerOf(publish(client, withApprovals(signed, approvals)));
+    return await publish(client, withApprovals(signed, approvals));
   } catch (error) {
-    if (!(error instanceof CliError)) throw error;
-    return warn(error.message);
+    const expected = toCliError(error);
+    if (expected === undefined) throw error;
+    return warn(expected.message);
   }
 }
 

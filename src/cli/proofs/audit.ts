@@ -13,24 +13,14 @@ import { shortId, timeText } from "../../system/shownText.ts";
 import { messageOf } from "../../system/systemError.ts";
 import { STATE_PROOF_BYTES } from "../../client/request/answerLimits.ts";
 import { readJson } from "../../system/textFile.ts";
-import { answerOf, resolveTokens } from "../client.ts";
+import { resolveTokens } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { durationMs } from "../input.ts";
 import { isCutOff } from "../staleNodes.ts";
 import { colour, print, printError, printJson } from "../terminal.ts";
+import type { Flags } from "./commands.ts";
 
-export interface AuditFlags {
-  readonly genesis?: string;
-  /** `head.json` from the directory of an earlier audit. */
-  readonly from?: string;
-  readonly token?: readonly string[];
-  readonly dir: string;
-  readonly interval: string;
-  readonly once?: boolean;
-  readonly json?: boolean;
-}
-
-export async function auditCommand(urls: readonly string[], flags: AuditFlags): Promise<ExitStatus> {
+export async function auditCommand(urls: readonly string[], flags: Flags["audit"]): Promise<ExitStatus> {
   const intervalMs = durationMs("--interval", flags.interval, { bare: "ms", minMs: 1, maxMs: 3_600_000 });
   for (const url of urls) requireUrl(url);
   // The nodes of an audit are not trusted, so they never get CAIRN_TOKEN.
@@ -136,7 +126,7 @@ function formerProducersText(round: Round, log: AuditLog): string {
   return file === undefined ? "" : `\nevidence: ${file}; anybody can check it with cairn audit verify`;
 }
 
-function alarm({ message, details }: LightError, log: AuditLog, flags: AuditFlags): ExitStatus {
+function alarm({ message, details }: LightError, log: AuditLog, flags: Flags["audit"]): ExitStatus {
   const { evidence, nodes } = details;
   const file = log.keepEvidence(`fork-${evidence?.first.height ?? 0}.json`, evidence);
   // Evidence that cannot be written is printed, so that it is not lost.
@@ -160,8 +150,8 @@ function requireUrl(url: string): void {
 }
 
 /** The genesis of the given file, or else the one that the first node serves. Throws CliError 3 if it is not valid. */
-async function genesisOf(client: CairnClient, url: string, { genesis, json }: AuditFlags): Promise<unknown> {
-  const value = genesis === undefined ? await answerOf(client.genesis()) : readJson(genesis, GENESIS_MAX_BYTES);
+async function genesisOf(client: CairnClient, url: string, { genesis, json }: Flags["audit"]): Promise<unknown> {
+  const value = genesis === undefined ? await client.genesis() : readJson(genesis, GENESIS_MAX_BYTES);
   trusted(value, genesis ?? url);
   if (genesis === undefined && json !== true)
     print(`using the genesis that ${url} serves: compare the chain id below, or give --genesis FILE`);
@@ -184,7 +174,7 @@ export function trusted(value: unknown, source: string): ReturnType<typeof trust
 async function start(
   genesis: unknown,
   urls: readonly string[],
-  { from, json, ...how }: Pick<AuditFlags, "from" | "json"> & ClientOptions,
+  { from, json, ...how }: Pick<Flags["audit"], "from" | "json"> & ClientOptions,
   log: AuditLog,
 ): Promise<readonly [LightClient, LightClient | undefined]> {
   const before = existsSync(log.headFile) ? leaveEarlierChain(genesis, log) : undefined;

@@ -1,8 +1,10 @@
 /** Declares `cairn audit`. */
 import type { Command } from "@commander-js/extra-typings";
-import { CHANGES_FILE, collect, examples, type Runs, TOKENS } from "../flags.ts";
+import { CHANGES_FILE, collect, examples, type Runs, TOKENS, type InferFlags } from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
   const commands = () => import("./audit.ts");
   const audit = program
     .command("audit")
@@ -20,15 +22,16 @@ export function addCommands(program: Command, runs: Runs): void {
         "cairn audit http://127.0.0.1:26601 http://127.0.0.1:26611 --genesis genesis.json",
         "cairn audit verify cairn-audit/fork-7.json --genesis genesis.json",
       ),
-    )
-    .action(runs(commands, "auditCommand"));
-  audit
+    );
+  audit.action(runs(commands, "auditCommand"));
+  const verify = audit
     .command("verify")
     .description("verify evidence of two histories or of a Byzantine producer, offline")
     .argument("<file>", "a file from cairn audit, GET /v1/evidence or inspect evidence --json")
     .option("--genesis <file>", "genesis.json of the chain (required)")
     .option("--producers <file>", CHANGES_FILE)
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn audit verify fork-7.json --genesis genesis.json"))
-    .action(runs(() => import("./verifyEvidence.ts"), "auditVerifyCommand"));
+    .addHelpText(...examples("cairn audit verify fork-7.json --genesis genesis.json"));
+  verify.action(runs(() => import("./verifyEvidence.ts"), "auditVerifyCommand"));
+  return { audit, verify };
 }

@@ -1,9 +1,11 @@
 /** Declares `cairn recover`. */
 import type { Command } from "@commander-js/extra-typings";
-import { collect, type Runs } from "../flags.ts";
+import { collect, type Runs, type InferFlags } from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
-  program
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
+  const recover = program
     .command("recover")
     .description("continue a chain that has permanently lost its quorum as a new chain; see --help")
     .argument("<dir>", "directory of the surviving node with the newest blocks; the node must be stopped")
@@ -21,8 +23,9 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--out <dir>", "a new or empty directory; receives genesis.json and the state", "recovered")
     .option("--confirm", "proceed: you have read the conditions below")
     .option("--json", "print JSON")
-    .addHelpText("after", RECOVER_HELP)
-    .action(runs(() => import("./recover.ts"), "recoverCommand"));
+    .addHelpText("after", RECOVER_HELP);
+  recover.action(runs(() => import("./recover.ts"), "recoverCommand"));
+  return { recover };
 }
 
 const RECOVER_HELP = `

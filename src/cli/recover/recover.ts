@@ -3,8 +3,6 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BlockRank } from "../../../chain/block/header.ts";
 import { clausesUnder } from "../../../chain/producers/clauses.ts";
-import { RestoreError } from "../../../consensus/replica/restore.ts";
-import { LinkError } from "../../../net/link/error.ts";
 import { checkFree, DECISION_LOGS, type NodeDirectory, readNodeDirectory } from "../../directory/directory.ts";
 import { findApplicationOf } from "../../directory/findApplication.ts";
 import { FIRST_STATE_FILE } from "../../directory/firstStateFile.ts";
@@ -23,40 +21,21 @@ import {
   surveyNodes,
   withStoppedNode,
 } from "../../recovery/safety.ts";
-import { StorageError } from "../../storage/types.ts";
 import { printable, timeText } from "../../system/shownText.ts";
-import { whyNotWritten } from "../../system/systemError.ts";
-import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
+import { CliError, EXIT, type ExitStatus, orThrow, throwWriteError } from "../error.ts";
 import { fields, print, printError, printJson, table } from "../terminal.ts";
 import { presentAddresses } from "../../recovery/addresses.ts";
+import type { Flags } from "./commands.ts";
 
-interface RecoverFlags {
-  /** Names or keys of the lost producers. */
-  readonly lost?: readonly string[];
-  /** The name of an old producer, or `KEY,NAME,ADDRESS`. */
-  readonly producer?: readonly string[];
-  /** `PRODUCER=KEY` or `PRODUCER=none`. */
-  readonly governanceKey?: readonly string[];
-  readonly out: string;
-  readonly confirm?: boolean;
-  readonly json?: boolean;
-}
-
-export async function recoverCommand(dir: string, flags: RecoverFlags): Promise<ExitStatus> {
+export async function recoverCommand(dir: string, flags: Flags["recover"]): Promise<ExitStatus> {
   if (!existsSync(dir)) throw new CliError(EXIT.unreachable, `${dir} does not exist`);
   const node = orThrow(readNodeDirectory(dir, {}));
-  try {
-    const done = await withStoppedNode(node, () => recoverFrom(node, flags));
-    if (done.ok) return done.value;
-    throw refusalError(dir, done.error);
-  } catch (error) {
-    if (error instanceof StorageError || error instanceof RestoreError || error instanceof LinkError)
-      throw new CliError(EXIT.unreachable, error.message);
-    throw error;
-  }
+  const done = await withStoppedNode(node, () => recoverFrom(node, flags));
+  if (done.ok) return done.value;
+  throw refusalError(dir, done.error);
 }
 
-async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<ExitStatus> {
+async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promise<ExitStatus> {
   const { dir, genesis } = node;
   const { out, json, confirm } = flags;
   const application = orThrow(findApplicationOf(genesis.application.name, dir), EXIT.usage);
@@ -95,10 +74,7 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
     throw new CliError(EXIT.usage, `nothing was done: ${next}`);
   }
 
-  const made = await recover({ ...recovery, producers }).catch((error: unknown) => {
-    if (error instanceof Error && "syscall" in error) throw new CliError(EXIT.unreachable, whyNotWritten(out, error));
-    throw error;
-  });
+  const made = await recover({ ...recovery, producers }).catch((error: unknown) => throwWriteError(out, error));
   const { chainId, continues, time: begins } = made;
   if (json) {
     printJson({ out, chainId, time: begins, continues, lost, producers });
@@ -112,7 +88,7 @@ async function recoverFrom(node: NodeDirectory, flags: RecoverFlags): Promise<Ex
 }
 
 /** Keys of the lost producers. Throws CliError 2. */
-function lostOf({ producers }: LastBlock, { lost: given = [] }: RecoverFlags): string[] {
+function lostOf({ producers }: LastBlock, { lost: given = [] }: Flags["recover"]): string[] {
   if (given.length === 0) {
     const what = "name each permanently lost producer with --lost";
     throw new CliError(EXIT.usage, `${what}. The set: ${namesOf(producers)}`);
@@ -120,7 +96,7 @@ function lostOf({ producers }: LastBlock, { lost: given = [] }: RecoverFlags): s
   return [...new Set(given.map((text) => memberOf(producers, text, "--lost").key))];
 }
 
-function newProducers({ producers }: LastBlock, { producer: given = [] }: RecoverFlags): ProposedEntry[] {
+function newProducers({ producers }: LastBlock, { producer: given = [] }: Flags["recover"]): ProposedEntry[] {
   if (given.length === 0) {
     const how = "an old producer by its name, a new producer as KEY,NAME,ADDRESS";
     throw new CliError(EXIT.usage, `name each producer of the new chain with --producer: ${how}`);

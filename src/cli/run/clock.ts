@@ -6,13 +6,11 @@ import { timeText } from "../../system/shownText.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { parseTime } from "../input.ts";
 import { printError, printResult } from "../terminal.ts";
+import type { Flags } from "./commands.ts";
 
 const READ_EVERY_MS = 50;
 
-export async function clockCommand(
-  to: string | undefined,
-  flags: { readonly dir: string; readonly json?: boolean },
-): Promise<ExitStatus> {
+export async function clockCommand(to: string | undefined, flags: Flags["clock"]): Promise<ExitStatus> {
   const dir = join(flags.dir, "node0");
   let clock = await awaitArrival(
     dir,

@@ -1,9 +1,19 @@
 /** Declares the commands that run nodes: `dev` with its `clock`, `devnet` and `start`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { APPLICATION, BASE_PORT, engineOption, examples, type Runs, withSettingFlags } from "../flags.ts";
+import {
+  APPLICATION,
+  BASE_PORT,
+  engineOption,
+  examples,
+  type Runs,
+  withSettingFlags,
+  type InferFlags,
+} from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
-  program
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
+  const dev = program
     .command("dev")
     .description("run one node with your application, and replay the chain whenever its files change")
     .option("--application <module>", APPLICATION)
@@ -12,19 +22,20 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--inspect [port]", "accept a debugger from this machine (default port: 9229)")
     .option("--run <command>", "also start this program, without a shell; it gets CAIRN_URL and CAIRN_GENESIS")
     .option("--trusted", "give the results of trusted code, and not those of isolated code")
+    // cairn dev passes these two to its child processes, which devChain.ts describes.
     .addOption(new Option("--replay").hideHelp())
     .addOption(new Option("--serve").hideHelp())
-    .addHelpText(...examples("cairn dev --application ./src/application.ts", "cairn dev --run vite"))
-    .action(runs(() => import("./dev.ts"), "devCommand"));
-  program
+    .addHelpText(...examples("cairn dev --application ./src/application.ts", "cairn dev --run vite"));
+  dev.action(runs(() => import("./dev.ts"), "devCommand"));
+  const clock = program
     .command("clock")
     .description("show the clock of cairn dev, or move it forward and run the scheduled calls that fall due")
     .argument("[time]", "a duration such as 30d, a day in UTC, or a time such as 2040-01-31T18:00:00Z")
     .option("--dir <dir>", "directory of cairn dev", ".cairn")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn clock 30d", "cairn clock 2040-01-31"))
-    .action(runs(() => import("./clock.ts"), "clockCommand"));
-  program
+    .addHelpText(...examples("cairn clock 30d", "cairn clock 2040-01-31"));
+  clock.action(runs(() => import("./clock.ts"), "clockCommand"));
+  const devnet = program
     .command("devnet")
     .description("run a cluster on this machine, one process per node; Ctrl-C stops it, the same command resumes it")
     .addOption(engineOption())
@@ -37,9 +48,9 @@ export function addCommands(program: Command, runs: Runs): void {
       "--base-port <port>",
       `node i uses port + 10 i for peers, and the next port for HTTP (default: ${BASE_PORT})`,
     )
-    .addHelpText(...examples("cairn devnet", "cairn devnet --producers 3 --load 1000 --dir /tmp/net"))
-    .action(runs(() => import("./devnet.ts"), "devnetCommand"));
-  withSettingFlags(program.command("start"))
+    .addHelpText(...examples("cairn devnet", "cairn devnet --producers 3 --load 1000 --dir /tmp/net"));
+  devnet.action(runs(() => import("./devnet.ts"), "devnetCommand"));
+  const start = withSettingFlags(program.command("start"))
     .description(
       "run a node; prints `listening URL` when it serves; SIGTERM or Ctrl-C stops it, SIGHUP reloads settings",
     )
@@ -51,6 +62,7 @@ export function addCommands(program: Command, runs: Runs): void {
     )
     .addHelpText(
       ...examples("cairn start devnet/node0", "cairn start me --log-format json --set consensus.heartbeatMs=50"),
-    )
-    .action(runs(() => import("./start.ts"), "startCommand"));
+    );
+  start.action(runs(() => import("./start.ts"), "startCommand"));
+  return { dev, clock, devnet, start };
 }

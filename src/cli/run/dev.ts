@@ -29,7 +29,8 @@ import { wholeNumber } from "../input.ts";
 import { withNames } from "../setup/keyNames.ts";
 import { environmentForPages, findManifest, locateApplication, readProject } from "../setup/project.ts";
 import { colour, outliveOutput, print, printError, stopWithReaders } from "../terminal.ts";
-import { type Code, type DevFlags, LOADED, type Prepared, prepareHere, serveHere } from "./devChain.ts";
+import type { Flags } from "./commands.ts";
+import { type Code, LOADED, type Prepared, prepareHere, serveHere } from "./devChain.ts";
 import { printReady } from "./ready.ts";
 
 /** Where debuggers look for Node.js. */
@@ -39,7 +40,7 @@ const EDITS_MAX = 30;
 /** V8 would otherwise collect all garbage again after each edit, and spend CPU time on keeping its pauses short. */
 const COLLECTOR_FLAGS = ["--no-memory-reducer", "--single-threaded-gc"];
 
-export async function devCommand(flags: DevFlags): Promise<ExitStatus> {
+export async function devCommand(flags: Flags["dev"]): Promise<ExitStatus> {
   const dir = join(flags.dir, "node0");
   refuseSharedChain(dir);
   if (flags.replay) return prepareHere(dir, flags);
@@ -111,7 +112,7 @@ interface Round {
 /** The node, through all changes of its code. */
 class DevNode {
   readonly #dir: string;
-  readonly #flags: DevFlags;
+  readonly #flags: Flags["dev"];
   readonly #changes: Changes;
   readonly #onReady: (url: string) => void;
   readonly #packer = new Packer();
@@ -119,7 +120,7 @@ class DevNode {
   /** Ends the seed, and the report of transactions. */
   #clients = new AbortController();
 
-  constructor(dir: string, flags: DevFlags, changes: Changes, onReady: (url: string) => void) {
+  constructor(dir: string, flags: Flags["dev"], changes: Changes, onReady: (url: string) => void) {
     this.#dir = dir;
     this.#flags = flags;
     this.#changes = changes;
@@ -251,7 +252,7 @@ class DevNode {
 }
 
 /** Finds the source file of the application. If there should be one and there is none, a child says so. */
-function findSource({ application }: DevFlags): string | undefined {
+function findSource({ application }: Flags["dev"]): string | undefined {
   try {
     const named = locateApplication(application);
     if (named === undefined || APPLICATION_NAMES.includes(named.name)) return undefined;
@@ -262,20 +263,23 @@ function findSource({ application }: DevFlags): string | undefined {
   }
 }
 
-function makeChildCommand(task: "--replay" | "--serve", { application, dir, basePort, trusted }: DevFlags): string[] {
+function makeChildCommand(
+  task: "--replay" | "--serve",
+  { application, dir, basePort, trusted }: Flags["dev"],
+): string[] {
   const given = Object.entries({ application, dir, "base-port": basePort });
   const flags = given.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]));
   return ["dev", task, ...flags, ...(trusted ? ["--trusted"] : [])];
 }
 
-function debuggerFlags({ inspect }: DevFlags): readonly string[] {
+function debuggerFlags({ inspect }: Flags["dev"]): readonly string[] {
   if (inspect === undefined) return [];
   const port = inspect === true ? DEBUGGER_PORT : wholeNumber("--inspect", inspect, 1, 65_535);
   return [`--inspect=127.0.0.1:${port}`];
 }
 
 /** Runs the seed of the project, if it has one. */
-function runSeed(url: string, { dir }: DevFlags, changes: Changes, signal: AbortSignal): void {
+function runSeed(url: string, { dir }: Flags["dev"], changes: Changes, signal: AbortSignal): void {
   const { seed, folder } = readProject() ?? {};
   if (seed === undefined || folder === undefined) return;
   const file = relative("", resolve(folder, seed));

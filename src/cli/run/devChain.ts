@@ -22,21 +22,7 @@ import { makeNetwork, readPlan } from "../setup/init.ts";
 import { forGenesis } from "../setup/keyNames.ts";
 import { chosenApplication } from "../setup/project.ts";
 import { print } from "../terminal.ts";
-
-export interface DevFlags {
-  readonly application?: string;
-  readonly dir: string;
-  readonly basePort?: string;
-  /** Port for a debugger on this machine; true: the usual one. */
-  readonly inspect?: string | true;
-  /** Command that runs beside the node, such as the server of a web page. */
-  readonly run?: string;
-  readonly trusted?: boolean;
-  /** Set by this program itself: make the chain, or make it anew with the changed code, and end. */
-  readonly replay?: boolean;
-  /** Set by this program itself: run the node, and replay its chain with each code that arrives. */
-  readonly serve?: boolean;
-}
+import type { Flags } from "./commands.ts";
 
 const loadReplay = () => import("../../../tools/network/replayChain.ts");
 
@@ -67,7 +53,7 @@ function reportPrepared(outcome: Omit<Prepared, "files">): void {
   process.send?.({ files: filesOfApplications(), ...outcome } satisfies Prepared);
 }
 
-export async function prepareHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
+export async function prepareHere(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
   let isEmpty: boolean | undefined;
   // The node tells of faults when it executes the blocks again.
   if (flags.trusted !== true) isolateAllSources({ warn: () => undefined });
@@ -81,12 +67,12 @@ export async function prepareHere(dir: string, flags: DevFlags): Promise<ExitSta
   }
 }
 
-export function serveHere(dir: string, flags: DevFlags): Promise<ExitStatus> {
+export function serveHere(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
   // A timer that libp2p leaves behind would hold the process.
   return serveEachCode(dir, flags).finally(() => setImmediate(() => process.exit()));
 }
 
-async function serveEachCode(dir: string, flags: DevFlags): Promise<ExitStatus> {
+async function serveEachCode(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
   const { listenToOperator, runNode } = await import("./start.ts");
   await receiveCode();
   const operator = listenToOperator(true);
@@ -109,7 +95,7 @@ async function serveEachCode(dir: string, flags: DevFlags): Promise<ExitStatus> 
 }
 
 /** Resolves when code has arrived that loads. */
-async function awaitEdit(flags: DevFlags): Promise<void> {
+async function awaitEdit(flags: Flags["dev"]): Promise<void> {
   for (;;) {
     await receiveCode();
     try {
@@ -121,13 +107,13 @@ async function awaitEdit(flags: DevFlags): Promise<void> {
 }
 
 /** Throws before the node is stopped, so faulty code leaves it running. */
-async function loadCode(flags: DevFlags): Promise<void> {
+async function loadCode(flags: Flags["dev"]): Promise<void> {
   void chosenApplication(flags.application)?.application;
   if (process.send?.(LOADED) !== undefined) await once(process, "message");
 }
 
 /** @returns whether the chain has no transactions */
-async function makeChain(dir: string, flags: DevFlags): Promise<boolean> {
+async function makeChain(dir: string, flags: Flags["dev"]): Promise<boolean> {
   const kind = flags.trusted === true ? "trusted" : "isolated";
   let isEmpty = true;
   (await loadReplay()).undoKilledReplay(dir);
@@ -140,7 +126,7 @@ async function makeChain(dir: string, flags: DevFlags): Promise<boolean> {
   return isEmpty;
 }
 
-async function makeNode(flags: DevFlags): Promise<void> {
+async function makeNode(flags: Flags["dev"]): Promise<void> {
   const application = chosenApplication(flags.application);
   if (application?.packed !== undefined)
     throw new CliError(EXIT.usage, "cairn dev runs source files; run a packed application with cairn devnet");
@@ -156,7 +142,7 @@ async function makeNode(flags: DevFlags): Promise<void> {
 }
 
 /** @returns the number of transactions */
-async function replayHere(dir: string, flags: DevFlags): Promise<number> {
+async function replayHere(dir: string, flags: Flags["dev"]): Promise<number> {
   const { replayChain } = await loadReplay();
   const { submitted, calls, versions } = await replayChain(dir).catch((error: unknown) => {
     throw new CliError(EXIT.no, `the chain is unchanged: ${messageOf(error)}; undo the change, or delete ${flags.dir}`);

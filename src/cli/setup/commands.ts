@@ -11,10 +11,13 @@ import {
   type Runs,
   withNewNodeFlags,
   withSettingFlags,
+  type InferFlags,
 } from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
-  program
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
+  const newProject = program
     .command("new")
     .description("create a project for your own application, in TypeScript")
     .argument("<dir>", "a new or empty directory; also the name of the project")
@@ -24,9 +27,9 @@ export function addCommands(program: Command, runs: Runs): void {
       "where npm gets Cairn from: a tarball, a git address or a version (default: this installation)",
     )
     .option("--no-install", "write the files, but do not run npm install")
-    .addHelpText(...examples("cairn new tickets && cd tickets && npm run dev", "cairn new board --template web"))
-    .action(runs(() => import("./new.ts"), "newCommand"));
-  program
+    .addHelpText(...examples("cairn new tickets && cd tickets && npm run dev", "cairn new board --template web"));
+  newProject.action(runs(() => import("./new.ts"), "newCommand"));
+  const testnet = program
     .command("testnet")
     .description("create the directories of a cluster's nodes, ready to copy to their machines")
     .argument("<dir>", "a new or empty directory; receives node0, node1, ..., producers first")
@@ -47,9 +50,9 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--json", "print JSON")
     .addHelpText(
       ...examples("cairn testnet net --producers 3 --followers 1 --host 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4"),
-    )
-    .action(runs(() => import("./init.ts"), "testnetCommand"));
-  withNewNodeFlags(program.command("init"))
+    );
+  testnet.action(runs(() => import("./init.ts"), "testnetCommand"));
+  const init = withNewNodeFlags(program.command("init"))
     .description("create a new chain and the directory of its only producer; for an existing chain, use cairn join")
     .argument("<dir>", "a new or empty directory")
     .addOption(aliasFlag("--genesis <file>", "cairn join DIR GENESIS --yes"))
@@ -62,25 +65,25 @@ export function addCommands(program: Command, runs: Runs): void {
     .addOption(newestRules())
     .option("--private", "only producers and admitted followers can connect (see cairn followers)")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn init node", "cairn init node --private --http 127.0.0.1:8080"))
-    .action(runs(() => import("./init.ts"), "initCommand"));
+    .addHelpText(...examples("cairn init node", "cairn init node --private --http 127.0.0.1:8080"));
+  init.action(runs(() => import("./init.ts"), "initCommand"));
   const keys = program.command("keys").description("generate, show, encrypt and rotate the keys of nodes and users");
-  keys
+  const keysGenerate = keys
     .command("generate")
     .description("generate a key file with mode 0600, and print its public key")
     .argument("[file]", "a new file", "node.key")
     .option("--encrypt", "encrypt the file; the passphrase comes from CAIRN_PASSPHRASE_FILE or the terminal")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn keys generate producer.key", "cairn keys generate ann.key --encrypt"))
-    .action(runs(() => import("./generateKey.ts"), "keysGenerateCommand"));
-  keys
+    .addHelpText(...examples("cairn keys generate producer.key", "cairn keys generate ann.key --encrypt"));
+  keysGenerate.action(runs(() => import("./generateKey.ts"), "keysGenerateCommand"));
+  const keysShow = keys
     .command("show")
     .description("print the public key of a node's directory or of a key file")
     .argument("[path]", "directory or file", ".")
     .option("--json", "print JSON")
-    .addHelpText(...examples("cairn keys show devnet/node0", "cairn keys show ~/.ssh/id_ed25519.pub"))
-    .action(runs(() => import("./keyFiles.ts"), "keysShowCommand"));
-  keys
+    .addHelpText(...examples("cairn keys show devnet/node0", "cairn keys show ~/.ssh/id_ed25519.pub"));
+  keysShow.action(runs(() => import("./keyFiles.ts"), "keysShowCommand"));
+  const keysEncrypt = keys
     .command("encrypt")
     .description("encrypt a key file or the keys of a node's directory, or change their passphrase")
     .argument("<path>", "directory or file")
@@ -91,9 +94,9 @@ export function addCommands(program: Command, runs: Runs): void {
         "cairn keys encrypt ann.key",
         "CAIRN_PASSPHRASE_FILE=old.txt cairn keys encrypt node --new-passphrase-file new.txt",
       ),
-    )
-    .action(runs(() => import("./keyFiles.ts"), "keysEncryptCommand"));
-  keys
+    );
+  keysEncrypt.action(runs(() => import("./keyFiles.ts"), "keysEncryptCommand"));
+  const keysRotate = keys
     .command("rotate")
     .description("rotate a node's key; a running producer proposes the new key, and switches when it is approved")
     .argument("<dir>", "a node's directory")
@@ -106,14 +109,17 @@ export function addCommands(program: Command, runs: Runs): void {
     .option("--yes", "do not ask before signing with --key")
     .option("--force", "for a stopped node: rotate even if the other producers have no quorum without it")
     .option("--json", "print JSON")
-    .addHelpText("after", ROTATE_HELP)
-    .action(runs(() => import("./rotateKey.ts"), "keysRotateCommand"));
-  withSettingFlags(program.command("config").description("show the settings of a node").command("show"))
+    .addHelpText("after", ROTATE_HELP);
+  keysRotate.action(runs(() => import("./rotateKey.ts"), "keysRotateCommand"));
+  const configShow = withSettingFlags(
+    program.command("config").description("show the settings of a node").command("show"),
+  )
     .description("print every setting, its value, and where the value comes from")
     .argument("<dir>", "a node's directory")
     .option("--json", "print JSON")
-    .addHelpText(...examples("CAIRN_LOG_LEVEL=debug cairn config show devnet/node0"))
-    .action(runs(() => import("./config.ts"), "configShowCommand"));
+    .addHelpText(...examples("CAIRN_LOG_LEVEL=debug cairn config show devnet/node0"));
+  configShow.action(runs(() => import("./config.ts"), "configShowCommand"));
+  return { newProject, testnet, init, keysGenerate, keysShow, keysEncrypt, keysRotate, configShow };
 }
 
 const RULES =

@@ -10,22 +10,16 @@ import { whyNotWritten } from "../../system/systemError.ts";
 import { writeWhole } from "../../system/wholeFile.ts";
 import { CliError, EXIT, type ExitStatus, orThrow } from "../error.ts";
 import { printResult } from "../terminal.ts";
-
-interface KeysFlags {
-  readonly json?: boolean;
-}
+import type { Flags } from "./commands.ts";
 
 /** @param path a node's directory, or a file with a private or a public key */
-export function keysShowCommand(path: string, flags: KeysFlags): ExitStatus {
+export function keysShowCommand(path: string, flags: Flags["keysShow"]): ExitStatus {
   const file = isDirectory(path) ? join(path, NODE_FILES.key) : path;
   return printResult(flags, { file, key: publicKeyIn(file) }, ({ key }) => key);
 }
 
 /** @param path a key file, or a node's directory. Its next and former keys get the passphrase of its present key */
-export function keysEncryptCommand(
-  path: string,
-  flags: KeysFlags & { readonly newPassphraseFile?: string },
-): ExitStatus {
+export function keysEncryptCommand(path: string, flags: Flags["keysEncrypt"]): ExitStatus {
   const isNode = isDirectory(path);
   const main = isNode ? join(path, NODE_FILES.key) : path;
   const others = isNode ? readdirSync(path).filter((name) => /^(?:next|previous|former-\w+)\.key$/.test(name)) : [];

@@ -3,20 +3,15 @@ import { unlistedFollowers } from "../../governance/formerFollowers.ts";
 import { prepareNextKey, type ReplacedKey, replaceKeyIfStopped } from "../../governance/keyRotation.ts";
 import { governedProducers, keyIn } from "../../governance/signer.ts";
 import { nameOrKey, printable, shortId } from "../../system/shownText.ts";
-import { type ClientFlags, urlsOf } from "../client.ts";
+import { urlsOf, type WithAnyNode } from "../client.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { ask } from "../producers/checks.ts";
 import { askingOwnNode } from "../producers/ownNode.ts";
 import { lifetimeOf, producersProposeCommand } from "../producers/propose.ts";
 import { print, printError, printResult } from "../terminal.ts";
-import type { SignerFlags } from "./keyNames.ts";
+import type { Flags } from "./commands.ts";
 
-interface RotateFlags extends ClientFlags, SignerFlags {
-  readonly yes?: boolean;
-  readonly force?: boolean;
-  readonly expires?: string;
-  readonly out?: string;
-}
+type RotateFlags = WithAnyNode<Flags["keysRotate"]>;
 
 export async function keysRotateCommand(dir: string, flags: RotateFlags): Promise<ExitStatus> {
   const replaced = replaceKeyIfStopped(dir, flags.force === true);

@@ -1,11 +1,23 @@
 /** Declares the commands that write and read data: `tx`, `call`, `query`, `console`, `kv` and `follow`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { ALIAS, CHANGES_FILE, examples, forNode, KEY, type Runs, SIGNER, SUBMIT_TIMEOUT } from "../flags.ts";
+import {
+  ALIAS,
+  CHANGES_FILE,
+  examples,
+  forNode,
+  KEY,
+  type Runs,
+  SIGNER,
+  SUBMIT_TIMEOUT,
+  type InferFlags,
+} from "../flags.ts";
 
-export function addCommands(program: Command, runs: Runs): void {
-  addTransactions(program, runs);
-  addKv(program, runs);
-  forNode(program.command("follow"))
+export type Flags = InferFlags<typeof addCommands>;
+
+export function addCommands(program: Command, runs: Runs) {
+  const transactions = addTransactions(program, runs);
+  const kv = addKv(program, runs);
+  const follow = forNode(program.command("follow"))
     .description("copy the chain into PostgreSQL or SQLite, and keep the copy up to date")
     .requiredOption("--to <database>", "postgres://USER@HOST/DATABASE, sqlite:FILE or a file")
     .option("--once", "exit after copying the blocks that are irreversible now")
@@ -13,8 +25,9 @@ export function addCommands(program: Command, runs: Runs): void {
       "--give-up <duration>",
       "exit with status 3 when the copy has failed or stalled for this long; a bare number is seconds (default: keep trying)",
     )
-    .addHelpText("after", FOLLOW_HELP)
-    .action(runs(() => import("./follow.ts"), "followCommand"));
+    .addHelpText("after", FOLLOW_HELP);
+  follow.action(runs(() => import("./follow.ts"), "followCommand"));
+  return { follow, ...transactions, ...kv };
 }
 
 /** Options of a command that submits transactions. */
@@ -45,23 +58,23 @@ function atState(command: Command) {
   return forNode(command).addOption(at.default("irreversible"));
 }
 
-function addTransactions(program: Command, runs: Runs): void {
+function addTransactions(program: Command, runs: Runs) {
   const tx = program.command("tx").description("submit and show transactions, and verify proofs");
-  submitting(tx.command("submit"))
+  const txSubmit = submitting(tx.command("submit"))
     .description("submit transactions and print their outcomes")
     .argument(
       "<file>",
       "JSON (one transaction), JSON lines (one each), or an encoded transaction; - for standard input",
     )
-    .addHelpText(...examples(`echo '{"put": {"key": "a", "value": "b"}}' | cairn tx submit -`))
-    .action(runs(() => import("./tx.ts"), "txSubmitCommand"));
-  forNode(tx.command("show"))
+    .addHelpText(...examples(`echo '{"put": {"key": "a", "value": "b"}}' | cairn tx submit -`));
+  txSubmit.action(runs(() => import("./tx.ts"), "txSubmitCommand"));
+  const txShow = forNode(tx.command("show"))
     .description("show a transaction and its status")
     .argument("<id>", "64 hex digits")
     .option("--proof", "include a proof that anyone with the genesis can verify; prints JSON")
-    .addHelpText(...examples("cairn tx show 4f0c... --json", "cairn tx show 4f0c... --proof > proof.json"))
-    .action(runs(() => import("./tx.ts"), "txShowCommand"));
-  verifying(tx.command("verify"))
+    .addHelpText(...examples("cairn tx show 4f0c... --json", "cairn tx show 4f0c... --proof > proof.json"));
+  txShow.action(runs(() => import("./tx.ts"), "txShowCommand"));
+  const txVerify = verifying(tx.command("verify"))
     .description("verify the proof of a transaction, a block, a value or its absence, offline")
     .argument(
       "<file>",
@@ -73,9 +86,9 @@ function addTransactions(program: Command, runs: Runs): void {
         "cairn tx verify proof.json --genesis genesis.json --key greeting --max-age 1h",
         `cairn tx verify proof.json --genesis genesis.json --collection tickets --key '"a"'`,
       ),
-    )
-    .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
-  submitting(program.command("call"))
+    );
+  txVerify.action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
+  const call = submitting(program.command("call"))
     .description("submit an operation of the chain's application")
     .argument("<operation>", "name of the operation")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
@@ -88,19 +101,20 @@ function addTransactions(program: Command, runs: Runs): void {
         `cairn call close '{"id": "a"}' --key me.key --dry-run`,
         `cairn call remind '{"id": "a"}' --dry-run --scheduled --time 2040-01-31`,
       ),
-    )
-    .action(runs(() => import("./kv.ts"), "callCommand"));
-  reading(program.command("query"))
+    );
+  call.action(runs(() => import("./kv.ts"), "callCommand"));
+  const query = reading(program.command("query"))
     .description("run a query of the chain's application")
     .argument("<question>", "name of the query")
     .argument("[input]", "JSON; @NAME without quotes is the public key of NAME.key", "{}")
-    .addHelpText(...examples(`cairn query list '{"after": "a"}'`))
-    .action(runs(() => import("./kv.ts"), "queryCommand"));
+    .addHelpText(...examples(`cairn query list '{"after": "a"}'`));
+  query.action(runs(() => import("./kv.ts"), "queryCommand"));
   forNode(program.command("console"))
     .description("open a JavaScript REPL with a client of the application, or run a script")
     .argument("[file]", "a script whose default export is a function that receives the client")
     .addHelpText("after", CONSOLE_HELP)
     .action(runs(() => import("./console.ts"), "consoleCommand"));
+  return { txSubmit, txShow, txVerify, call, query };
 }
 
 function verifying(command: Command) {
@@ -139,10 +153,10 @@ Examples:
   > await query.list()
   cairn console seed.ts`;
 
-function addKv(program: Command, runs: Runs): void {
+function addKv(program: Command, runs: Runs) {
   const commands = () => import("./kv.ts");
   const kv = program.command("kv").description("read and write keys of the built-in key-value store");
-  submitting(kv.command("put"))
+  const kvPut = submitting(kv.command("put"))
     .description("write a key")
     .argument("<key>")
     .argument("<value>")
@@ -157,9 +171,9 @@ function addKv(program: Command, runs: Runs): void {
     )
     .addHelpText(
       ...examples("cairn kv put greeting hello --if-version 0", "cairn kv put greeting hi --if-write 4f0c..."),
-    )
-    .action(runs(commands, "kvPutCommand"));
-  reading(kv.command("get"))
+    );
+  kvPut.action(runs(commands, "kvPutCommand"));
+  const kvGet = reading(kv.command("get"))
     .description("print the value of a key")
     .argument("<key>")
     .option("--verify", "verify a proof of the value or of its absence; needs version 3 of the chain's rules")
@@ -177,32 +191,33 @@ function addKv(program: Command, runs: Runs): void {
         "cairn kv get greeting --verify --genesis genesis.json",
         "cairn kv get greeting --verify --json > proof.json   for cairn tx verify",
       ),
-    )
-    .action(runs(commands, "kvGetCommand"));
+    );
+  kvGet.action(runs(commands, "kvGetCommand"));
   verifying(kv.command("verify", { hidden: true }))
     .description(`${ALIAS}cairn tx verify`)
     .argument("<file>")
     .action(runs(() => import("../proofs/verifyProof.ts"), "verifyCommand"));
-  atState(kv.command("list"))
+  const kvList = atState(kv.command("list"))
     .description("list keys with their versions and values, in order")
     .argument("[prefix]", "list only keys with this prefix", "")
     .option("--limit <n>", "maximum number of keys (default: all)")
-    .addHelpText(...examples("cairn kv list user/", "cairn kv list --json | jq -r .key"))
-    .action(runs(commands, "kvListCommand"));
+    .addHelpText(...examples("cairn kv list user/", "cairn kv list --json | jq -r .key"));
+  kvList.action(runs(commands, "kvListCommand"));
   submitting(kv.command("delete"))
     .description("delete a key")
     .argument("<key>")
     .addHelpText(...examples("cairn kv delete greeting"))
     .action(runs(commands, "kvDeleteCommand"));
-  forNode(kv.command("watch"))
+  const kvWatch = forNode(kv.command("watch"))
     .description("print changes of keys as they become irreversible, until Ctrl-C")
     .argument("<prefix>", 'watch keys with this prefix; "" for all keys')
     .option("--from <height>", "the first block whose changes are printed (default: the next one)")
     .option("--after <cursor>", "continue after the cursor that --json has printed with a change; overrides --from")
     .addHelpText(
       ...examples("cairn kv watch user/ --from 1 --json", "cairn kv watch user/ --after 812@20861894ca94f1d0"),
-    )
-    .action(runs(commands, "kvWatchCommand"));
+    );
+  kvWatch.action(runs(commands, "kvWatchCommand"));
+  return { kvPut, kvGet, kvList, kvWatch };
 }
 
 const FOLLOW_HELP = `

@@ -2,25 +2,20 @@
 import { describeMissedApprovals } from "../../application/requestSteps.ts";
 import type { DryRun } from "../../client/index.ts";
 import { oneLine, timeText } from "../../system/shownText.ts";
-import { answerOf, type ClientFlags, clientOf } from "../client.ts";
+import { clientOf } from "../client.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { parseTime } from "../input.ts";
-import { authorOfFlags, forPeople, type SignerFlags } from "../setup/keyNames.ts";
+import { authorOfFlags, forPeople } from "../setup/keyNames.ts";
 import { printResult } from "../terminal.ts";
+import type { Flags } from "./commands.ts";
 
-export interface DryRunFlags extends ClientFlags, SignerFlags {
-  readonly dryRun?: boolean;
-  readonly scheduled?: boolean;
-  readonly time?: string;
-}
-
-export async function dryRunCommand(operation: object, flags: DryRunFlags): Promise<ExitStatus> {
+export async function dryRunCommand(operation: object, flags: Flags["call"]): Promise<ExitStatus> {
   const { scheduled } = flags;
   const time = flags.time === undefined ? undefined : parseTime("--time", flags.time);
   const author = scheduled ? undefined : authorOfFlags(flags, process.env["CAIRN_KEY"]);
   const client = clientOf(flags);
-  const { application } = await answerOf(client.genesis());
-  const answer = await answerOf(client.for(application.name).dryRun(operation, { author, scheduled, time }));
+  const { application } = await client.genesis();
+  const answer = await client.for(application.name).dryRun(operation, { author, scheduled, time });
   printResult(flags, answer, (each) => forPeople(linesOf(each).map(oneLine).join("\n")));
   return answer.ok && describeMissedApprovals(answer).length === 0 ? EXIT.ok : EXIT.no;
 }

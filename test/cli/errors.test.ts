@@ -1,7 +1,33 @@
 import { expect, test } from "vitest";
-import { cliErrorOf } from "../../src/cli/client.ts";
+import { RestoreError } from "../../consensus/replica/restore.ts";
+import { LinkError } from "../../net/link/error.ts";
+import { FileDamaged } from "../../src/backup/backupFolder.ts";
+import { toCliError } from "../../src/cli/error.ts";
 import { CairnClient } from "../../src/client/index.ts";
+import { AuditError } from "../../src/inspect/replay/audit.ts";
+import { SourceError } from "../../src/inspect/source/error.ts";
+import { SnapshotError } from "../../src/snapshot/snapshotFile.ts";
+import { StorageError } from "../../src/storage/types.ts";
+import { Failure } from "../../src/system/failure.ts";
 import { VirtualTime } from "../client/virtual.ts";
+
+test.each([
+  [new AuditError("why"), 1],
+  [new FileDamaged("why"), 1],
+  [new SnapshotError("why"), 1],
+  [new SourceError("notKept", "why"), 1],
+  [new Failure("invalid", "why"), 2],
+  [new SourceError("noProgress", "why"), 3],
+  [new LinkError("LISTEN_FAILED", "why"), 3],
+  [new RestoreError("REPLAY_DIFFERS", 1, "why"), 3],
+  [new StorageError("LOCKED", "lock", "why"), 3],
+])("A command that throws %s ends with that message and the status %i", (error, status) => {
+  expect(toCliError(error)).toMatchObject({ status, message: "why" });
+});
+
+test("An unexpected error counts as a bug", () => {
+  expect(toCliError(new TypeError("why"))).toBeUndefined();
+});
 
 /** A client whose connections all fail with this code of Node.js, in words that give no hint. */
 function clientFailingWith(code, time) {
@@ -21,13 +47,13 @@ test.each([
   ["CERT_HAS_EXPIRED", "renew the node's certificate"],
 ])("A command that cannot reach its node advises by the system's code %s", async (code, advice) => {
   const time = new VirtualTime();
-  const error = await time.run(clientFailingWith(code, time).status().catch(cliErrorOf));
+  const error = await time.run(clientFailingWith(code, time).status().catch(toCliError));
   expect(error.message).toContain(advice);
 });
 
 test("A transaction that was not sent because no node is reachable gets the advice on how to reach one", async () => {
   const time = new VirtualTime();
   const submitted = clientFailingWith("ECONNREFUSED", time).submit({ put: { key: "a", value: "b" } });
-  const error = await time.run(submitted.catch(cliErrorOf));
+  const error = await time.run(submitted.catch(toCliError));
   expect(error.message).toContain("is the node running?");
 });
