@@ -1,4 +1,4 @@
-/** The question that precedes a step which cannot be undone, such as a signature. */
+/** Asks the user to confirm a step that cannot be undone, such as a signature. */
 import { closeSync, fstatSync, openSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { harmless } from "../system/shownText.ts";
@@ -12,7 +12,7 @@ export interface AskFlags {
 
 /** An open pipe that is silent for this long counts as empty input, since scripts inherit pipes that nobody closes. */
 const SILENT_PIPE_MS = 10_000;
-/** Programs connect their children by sockets, which they leave open by default. An answer is written at the start. */
+/** Timeout if standard input is a socket. Parent processes leave these open, and write any answer at once. */
 const SILENT_SOCKET_MS = 250;
 
 /** Shows what is about to be confirmed. A person who will be asked sees it also if standard output is JSON or a file. */
@@ -22,7 +22,7 @@ export function showBeforeAsking(text: string, { yes, json }: AskFlags): void {
 }
 
 /**
- * Returns after `--yes` or the answer yes, and also if standard input is empty and no terminal. Throws CliError 1 otherwise.
+ * Asks for confirmation, and throws CliError 1 on a refusal. `--yes` confirms, and so does empty input from a script.
  * @param refusal says what has not happened, such as "nothing was signed"
  * @param isExplicit empty input is no consent
  */
@@ -35,7 +35,7 @@ export async function confirm(question: string, refusal: string, { yes }: AskFla
   throw new CliError(EXIT.no, process.stdin.isTTY ? refusal : `${refusal}: ${why}; in a script, add --yes`);
 }
 
-/** Ctrl-D is an empty answer. */
+/** Reads an answer from the terminal. Ctrl-D is an empty answer. */
 function typedAnswer(prompt: string): Promise<string> {
   const lines = createInterface({ input: process.stdin, terminal: false });
   tell(prompt);
@@ -44,7 +44,7 @@ function typedAnswer(prompt: string): Promise<string> {
   );
 }
 
-/** The first line of standard input, or as much of it as arrives; undefined if nothing arrives. */
+/** Reads the first line of standard input, or as much of it as arrives; undefined if nothing arrives. */
 function pipedAnswer(prompt: string, isExplicit: boolean): Promise<string | undefined> {
   const { stdin } = process;
   if (!stdin.readable) return Promise.resolve(undefined);

@@ -94,7 +94,7 @@ export function throwWriteError(path: string, error: unknown): never {
   throw isSystemError(error) ? new CliError(EXIT.unreachable, whyNotWritten(path, error)) : error;
 }
 
-/** Errors of directories that a user fixes on the command line. */
+/** Errors of a node's directory that count as wrong usage. */
 const WRONG_USAGE: ReadonlySet<DirectoryError["code"]> = new Set([
   "DIRECTORY_NOT_EMPTY",
   "APPLICATION_UNKNOWN",
@@ -102,7 +102,10 @@ const WRONG_USAGE: ReadonlySet<DirectoryError["code"]> = new Set([
   "CONFIG",
 ]);
 
-/** The value of a result. Throws CliError for an error. @param status of errors that have no status of their own */
+/**
+ * Returns the value of a result, or throws its error as a CliError.
+ * @param status the exit status, unless the error is a DirectoryError
+ */
 export function orThrow<T>(
   result: Result<T, string | { readonly message: string } | DirectoryError>,
   status: ExitStatus = EXIT.unreachable,

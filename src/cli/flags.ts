@@ -1,4 +1,4 @@
-/** How commands are declared: the files that do their work, examples, and options that several of them have. */
+/** Helpers for declaring commands: lazily loaded actions, examples, and shared flags. */
 import { type Command, type CommandUnknownOpts, Option, type OptionValues } from "@commander-js/extra-typings";
 import type { ExitStatus } from "./error.ts";
 
@@ -18,8 +18,8 @@ export type InferFlags<Add extends (...given: never[]) => object> = {
 type Status = ExitStatus | Promise<ExitStatus>;
 
 /**
- * Compares the function of a command with its declaration: `unknown` if they fit, and else a type that says what differs.
- * The names of flags are compared both ways, since an optional flag that nobody declares would be assignable.
+ * Checks at compile time that a command's function matches its declaration. Gives `unknown` if so, and otherwise a type
+ * that names the mismatch. Flag names are compared both ways, since an undeclared optional flag is assignable.
  */
 type Fits<Run, Args extends unknown[], Flags, More extends unknown[]> = Run extends (...given: infer Taken) => Status
   ? None<"readsUndeclaredFlag", Exclude<keyof Taken[Args["length"]], keyof Flags>> &
@@ -51,15 +51,15 @@ export function runsWith(finish: (status: ExitStatus) => void): Runs {
     };
 }
 
-/** The end of a help text: `.addHelpText(...examples("cairn devnet"))`. */
+/** Formats examples for the end of a help text: `.addHelpText(...examples("cairn devnet"))`. */
 export function examples(...lines: readonly string[]): ["after", string] {
   return ["after", `\nExample${lines.length > 1 ? "s" : ""}:\n  ${lines.join("\n  ")}`];
 }
 
-/** Begins the description of a hidden command or flag that a release has taught. The reference lists these. */
+/** Prefix of the description of a hidden command or flag that is kept for compatibility. The reference lists these. */
 export const ALIAS = "alias of ";
 
-/** Declares a flag that keeps working, while help and completion show only the spelling `taught`. */
+/** Declares a hidden flag that is kept for compatibility. `taught` is its documented replacement. */
 export function aliasFlag<Usage extends string>(usage: Usage, taught: string) {
   return new Option(usage, ALIAS + taught).hideHelp();
 }
@@ -72,10 +72,8 @@ export function collect(value: string, before: readonly string[] | undefined): s
 /** The peer port of the first node of a network on this machine. */
 export const BASE_PORT = "26600";
 
-/** The help of `--application`. */
 export const APPLICATION = "file or package of the chain's application, or kv (default: from package.json, else kv)";
 
-/** The help of `--audit`. */
 export const AUDIT = "keep the progress of execution in this folder, and continue from it";
 
 /** The help of `--producers` where it names a file. */
@@ -105,7 +103,6 @@ export function forNode(command: Command) {
 /** The help of `--key` where a person signs. `signerOfFlags` opens the key. */
 export const KEY = "a key file, NAME for NAME.key, or a public key (a file or hex) for ssh-agent or --signer";
 
-/** The help of `--signer`. */
 export const SIGNER =
   "shell command that signs for the public key of --key: it reads bytes and prints their signature (default: CAIRN_SIGNER)";
 

@@ -6,7 +6,7 @@ import { CliError, EXIT } from "./error.ts";
 // oxlint-disable-next-line no-restricted-imports -- A transaction may be binary, and callers pass text to `decodeText`.
 import { readBytes, readStream } from "../system/textFile.ts";
 
-/** A whole number within bounds. Throws CliError 2. */
+/** Parses a whole number within bounds. Throws CliError 2. */
 export function wholeNumber(flag: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
@@ -29,7 +29,7 @@ export function durationMs(flag: string, text: string, { bare, minMs = 0, maxMs 
 }
 
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d|:\d\d\.\d{3})?(?:Z|[+-]\d\d:\d\d))?$/;
-/** A clock that is set to this time can still run for a long while before it reaches the last time of a block. */
+/** Upper bound of a time argument. It lies well below the greatest time that a block can have. */
 const TIME_LIMIT_MS = Date.UTC(9000, 0);
 
 /**
@@ -52,7 +52,7 @@ function withUnit(ms: number): string {
   return `${ms / size}${unit}`;
 }
 
-/** The height that a flag names; undefined without the flag. Throws CliError 2. */
+/** Parses an optional flag as a block height. Throws CliError 2. */
 export function heightIn(flag: string, text: string | undefined): number | undefined {
   return text === undefined ? undefined : wholeNumber(flag, text);
 }

@@ -1,4 +1,4 @@
-/** The command `cairn`: its command line, and how it ends. */
+/** Entry point of the command `cairn`: parses the command line, and turns errors into an exit status. */
 import { type Command, CommanderError } from "@commander-js/extra-typings";
 import { hideSecrets } from "../system/shownText.ts";
 import { messageOf } from "../system/systemError.ts";

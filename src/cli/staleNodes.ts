@@ -4,7 +4,7 @@ import { type OnStale, withoutRepeats } from "../client/request/stale.ts";
 import { CliError, EXIT } from "./error.ts";
 import { printError } from "./terminal.ts";
 
-/** With these problems the chain itself may stand still, and the node may have all blocks that there are. */
+/** Problem codes that can mean that the whole chain has stopped, so the node may still have the newest block. */
 const OF_STANDING_CHAIN: ReadonlySet<string | undefined> = new Set(["QUORUM_UNREACHABLE", "SEARCHING"]);
 
 /** Whether the chain can go on without the node, so that its newest block says nothing about the chain's. */
@@ -16,7 +16,7 @@ export function warnOfStale(): OnStale {
   return withoutRepeats((message) => printError(`warning: ${message}`));
 }
 
-/** Listens for a command that promises the newest blocks. The command takes what the node has, and then fails. */
+/** Records stale responses, so that a command that needs the newest blocks can finish its work and then fail. */
 export class StaleWatch {
   readonly #warn = warnOfStale();
   #cutOff: ClientError | undefined;

@@ -7,7 +7,7 @@ import { EXIT, type ExitStatus } from "./error.ts";
 
 const CODES = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
 
-/** Prints lines for people or JSON. What could harm a terminal is escaped. */
+/** Prints to standard output, with control characters escaped. */
 export function print(text: string): void {
   process.stdout.write(`${harmless(text)}\n`);
 }
@@ -43,7 +43,7 @@ export function colour(name: keyof typeof CODES, text: string): string {
   return process.stdout.isTTY && !process.env["NO_COLOR"] ? `\x1b[${CODES[name]}m${text}\x1b[0m` : text;
 }
 
-/** A table whose columns are as wide as their widest cell. Rows have as many cells as the head. */
+/** Formats a table whose columns are as wide as their widest cell. Rows have as many cells as the head. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   // The last column is not padded, because one long receipt or value there would lengthen every row.
   const widths = head
@@ -57,13 +57,13 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return [colour("bold", line(head)), ...rows.map(line)].join("\n");
 }
 
-/** Lines of a name and a value. The values form a column. */
+/** Formats pairs of a name and a value as two aligned columns. */
 export function fields(entries: readonly (readonly [name: string, value: string])[]): string {
   const width = Math.max(...entries.map(([name]) => name.length));
   return entries.map(([name, value]) => `${name.padEnd(width)}  ${value}`).join("\n");
 }
 
-/** A duration as people read it: 42 s, 3 min 5 s, 2 h 10 min. */
+/** Formats a duration, such as 42 s, 3 min 5 s or 2 h 10 min. */
 export function durationText(seconds: number): string {
   const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
   if (hours > 0) return `${hours} h ${minutes} min`;
@@ -86,8 +86,8 @@ export function outliveOutput(): void {
 }
 
 /**
- * Calls `stop` when nobody can read the command any more: both its streams are closed pipes, as after `ssh HOST cairn devnet`.
- * A closed terminal tells it by a signal instead.
+ * Calls `stop` when nobody can read the command any more: both its streams are closed pipes, as after `ssh HOST cairn
+ * devnet`. A closed terminal sends a signal instead.
  */
 export function stopWithReaders(stop: () => void): void {
   let isRead = true;

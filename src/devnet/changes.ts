@@ -4,12 +4,14 @@ import { relative } from "node:path";
 import { readPackageJson } from "../system/textFile.ts";
 
 const LOOK_EVERY_MS = 300;
-/** Looks for which an empty or missing file counts as half saved. Reporting both halves would restart the node twice. */
+/**
+ * Number of polls for which an empty or missing file is ignored, so that a save in progress causes only one restart.
+ */
 const SAVING_LOOKS = 5;
 
 export class Changes {
   readonly #timer = setInterval(() => this.#look(), LOOK_EVERY_MS);
-  /** For each file a text that changes with it. */
+  /** Modification time and size of each watched file. */
   readonly #seen = new Map<string, string>();
   readonly #findManifest: () => string | undefined;
   #manifest: string;
@@ -24,7 +26,7 @@ export class Changes {
     this.#manifest = manifestState(findManifest());
   }
 
-  /** @param since time at which they were not read yet, ms. A file that was written later counts as changed. */
+  /** Replaces the watched files. One that was modified after `since` (ms) counts as changed. */
   watch(files: readonly string[], since: number): void {
     const isNewer = ({ mtimeMs }: Stats): boolean => Math.floor(mtimeMs) > since && mtimeMs <= Date.now();
     this.#seen.clear();

@@ -1,7 +1,7 @@
 /** The program of `cairn dev --run`. It starts when the node is first ready, outlives the node's restarts, and ends with `cairn dev`. */
 import { type ChildProcess, spawn } from "node:child_process";
 
-/** Time that the program gets to end by itself. */
+/** Grace period between SIGTERM and SIGKILL. */
 const STOP_MS = 5_000;
 /** Exit status of a program that has ended because of Ctrl-C. */
 const INTERRUPTED = 130;
@@ -26,7 +26,7 @@ export class Companion {
     this.#onEnd = onEnd;
   }
 
-  /** Starts the program at the first call. */
+  /** Starts the program, unless it has been started before. */
   start(url: string): void {
     const [program, ...args] = this.#command?.match(/\S+/g) ?? [];
     if (program === undefined || this.#child !== undefined) return;

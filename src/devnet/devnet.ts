@@ -36,7 +36,7 @@ export interface Devnet extends Pick<NetworkPlan, "engine" | "producers" | "foll
   readonly nodes: readonly NetworkNode[];
 }
 
-/** Writes down a network that was just made in `dir`. */
+/** Writes `devnet.json` for a new network. */
 export function writeDevnet(dir: string, { engine, producers, followers, basePort, nodes }: Devnet): void {
   const content = { engine, producers, followers, basePort, nodes: nodes.map(({ dir: _, ...node }) => node) };
   writeNew(fileIn(dir), jsonFileText(content));

@@ -4,7 +4,7 @@ const TICK_MS = 100;
 const VALUE_BYTES = 100;
 const KEYS = 10_000;
 const WAIT_MS = 30_000;
-/** Most requests under way. What is due above that is not sent, but counted. */
+/** Maximum number of requests in flight. Further transactions are dropped and counted. */
 const REQUESTS_MAX = 64;
 /** Number of requests whose latencies are kept. */
 const LATENCIES_KEPT = 256;
@@ -13,9 +13,9 @@ export interface LoadReport {
   readonly sent: number;
   readonly irreversible: number;
   readonly unsent: number;
-  /** Number of other outcomes, by code. */
+  /** Number of transactions that did not become irreversible, by error code. */
   readonly failures: Readonly<Record<string, number>>;
-  /** Median time from a request to its answer, and the time within which 99 of 100 were answered. */
+  /** Median and 99th percentile of the request latency. */
   readonly p50Ms: number | undefined;
   readonly p99Ms: number | undefined;
 }

@@ -17,11 +17,11 @@ export function cairnArguments(args: readonly string[]): string[] {
   const isSource = import.meta.url.endsWith(".ts");
   // Built, this file is dist/src/devnet/nodeProcess.js.
   const script = new URL(isSource ? "../cli/run.ts" : "../../../bin/cairn.js", import.meta.url);
-  // Under these flags V8 refuses the compiled code of Node.js, so each thread takes twice as long to start.
+  // Only `start` gets the heap flags. They disable the code cache of Node.js, which doubles a thread's start time.
   return [...(args[0] === "start" ? HEAP_FLAGS : []), fileURLToPath(script), ...args];
 }
 
-/** Opens a new log, and keeps the one before. Throws a Failure. */
+/** Rotates the log file, and opens a new one. Throws a Failure. */
 function openLog(file: string): number {
   try {
     if (existsSync(file)) renameSync(file, `${file}.1`);
@@ -32,7 +32,7 @@ function openLog(file: string): number {
 }
 
 
-/** Throws a Failure if a node runs there, such as that of the same command in another terminal. */
+/** Throws a Failure if a node runs in the directory, such as that of the same command in another terminal. */
 export function refuseRunning(dir: string): void {
   try {
     acquireLock(dir).release();
@@ -90,7 +90,7 @@ export class NodeProcess {
     return this.#serving.promise;
   }
 
-  /** The process, for messages. */
+  /** The child process, for IPC messages. */
   get channel(): ChildProcess {
     return this.#child;
   }
@@ -118,7 +118,7 @@ export class NodeProcess {
     else if (this.#child.connected) this.#child.disconnect();
   }
 
-  /** Ends the node. One that handles no signal, as at a breakpoint, is killed. */
+  /** Stops the node, and kills it if it ignores SIGTERM, as at a breakpoint. */
   async stop(): Promise<void> {
     this.signal("SIGTERM");
     const timer = setTimeout(() => this.signal("SIGKILL"), STOP_MS);

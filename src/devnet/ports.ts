@@ -3,12 +3,12 @@ import { createServer } from "node:net";
 import { isPortRangeValid, nodePorts } from "../directory/network.ts";
 import { Failure } from "../system/failure.ts";
 
-/** Distance between the first ports that are tried. Two devnets of the usual size fit. */
+/** Distance between the base ports that are tried. */
 const STEP = 100;
 const TRIES = 50;
 
 /**
- * The first port of a devnet that is about to be made. Throws a Failure if a port is in use.
+ * Finds a base port for which all ports of a new devnet are free. Throws a Failure if there is none.
  * @param isGiven whether the user chose the port: then no other one is tried
  */
 export async function freeBasePort(nodes: number, wanted: number, isGiven: boolean): Promise<number> {

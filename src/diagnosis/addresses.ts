@@ -14,7 +14,7 @@ import { messageOf, systemCode } from "../system/systemError.ts";
 import { whyNotListening } from "./listenFailure.ts";
 
 const CONNECT_MS = 3_000;
-/** Characters by which this check recognizes itself. */
+/** Length of the random string by which the check recognizes its own test server. */
 const GREETING_LENGTH = 32;
 /** Most addresses of other nodes that are tried. */
 const PEERS_TRIED = 30;
@@ -24,7 +24,6 @@ interface Place {
   readonly port: number;
 }
 
-/** Host and port of an address that was checked. */
 export function placeOf(address: string): Place {
   const [, , host = "", , port] = parseAddress(address).text.split("/");
   return { host, port: Number(port) };
@@ -62,7 +61,10 @@ export async function* ownAddresses(
   }
 }
 
-/** @param greeting what this check answers there; undefined: the node itself runs */
+/**
+ * Checks that an announced address leads to this machine.
+ * @param greeting the string that the test server sends; undefined if the node itself is listening
+ */
 async function ownAddress(
   address: string,
   { listen, proxy }: Config["p2p"],
@@ -89,7 +91,7 @@ async function ownAddress(
   };
 }
 
-/** Resolves with the server, or with the error because of which there is none. */
+/** Starts a test server that sends `greeting`. Resolves with the error if it cannot listen. */
 function listenAt({ host, port }: Place, greeting: string): Promise<Server | Error> {
   return new Promise((resolve) => {
     const server = createServer((socket) => {
@@ -101,12 +103,15 @@ function listenAt({ host, port }: Place, greeting: string): Promise<Server | Err
   });
 }
 
-/** Only a failure at the proxy has a reason. */
+/** The result of a test connection. `reason` is set only for a failure at the proxy. */
 type Answer =
   | { readonly ok: true; readonly text: string }
   | { readonly ok: false; readonly why: string; readonly reason?: DialFailure };
 
-/** Connects to an address as the node would. @param reads whether to wait for what is sent there */
+/**
+ * Connects to an address as the node would.
+ * @param reads whether to wait for the server's greeting
+ */
 async function greetingAt(address: string, options: Config["p2p"]["proxy"], reads: boolean): Promise<Answer> {
   const { text } = parseAddress(address);
   const proxy = options && new HttpProxy(options);

@@ -54,7 +54,7 @@ export async function* findingsOf(
   if (contradictions.length > 0) yield* contradictions;
   else yield { check: "settings", severity: "ok", message: `${loaded.file} is consistent` };
   const isPrivate = termsOf(chain.sets?.current ?? {}, read.value.genesis.terms).private;
-  // A running node has told these problems itself.
+  // A running node has reported these problems in its status.
   if (!isRunning) for (const each of accessProblems(accessOf(config, isPrivate))) yield findingOf("access", each);
   if (!isRunning) yield* chain.gaps ?? [];
   yield openFiles(config);
@@ -87,7 +87,9 @@ async function* ofUnreadable(dir: string, messages: readonly string[]): AsyncGen
   if (statSync(dir, { throwIfNoEntry: false })?.isDirectory()) yield* disk(dir);
 }
 
-/** Passes on every problem that the running node tells, so that the diagnosis is never more optimistic than its status. */
+/**
+ * Yields every problem that the running node reports, so that the diagnosis is never more optimistic than its status.
+ */
 async function* ofRunningNode(dir: string, config: Config, publicKey: string | undefined): AsyncGenerator<Finding> {
   const http = { ...config.http, ...findHolder(dir)?.http };
   const status = await ownStatus({ ...config, http }, publicKey);
@@ -120,7 +122,7 @@ const LOST_RECORD: Finding = {
   action: 'See "A lost vote record" in recovery.md: cairn producers confirm-lost-record --help.',
 };
 
-/** Does another process use the directory? Undefined: nobody does, and it can be written. */
+/** Checks the directory's lock. Returns undefined if no process holds it, and it can be written. */
 function holderOf(dir: string): Finding | undefined {
   try {
     acquireLock(dir).release();
@@ -137,7 +139,7 @@ interface ChainFacts {
   readonly producers: readonly ProducerEntry[];
   /** Time of the newest irreversible block, ms. */
   readonly time: number;
-  /** Whether the node knows what it has promised as a producer. */
+  /** Whether the node's vote record is intact. */
   readonly hasRecord: boolean;
   /** Producer sets that vote on the next block; absent if the databases cannot be read. */
   readonly sets?: ProducerSets;
@@ -162,7 +164,7 @@ function chainOf({
     chain = ChainDirectory.open(dir);
     const newest = chain.block("irreversible");
     const time = typeof newest === "object" ? newest.block.header.time : 0;
-    // Pruning deletes a segment that is not wanted, so a gap above one is.
+    // Pruning deletes the oldest segments first, so a gap above an archived segment is not intended.
     const archived = chain.archived();
     const gap = listGaps(chain.firstHeight(), archived).findLast(({ from }) => from > 1);
     return {

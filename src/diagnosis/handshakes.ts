@@ -1,4 +1,4 @@
-/** The checks that talk to nodes: to the directory's node if it runs, or else to its peers in its place. */
+/** Network checks: asks a running node for its status, or tries the peer handshakes of a stopped node. */
 import { randomBytes } from "node:crypto";
 import { get as getHttp, type IncomingMessage } from "node:http";
 import { get as getHttps } from "node:https";
@@ -70,7 +70,7 @@ function requestStatus({ host, port, token, tokens, tls }: Config["http"]): Prom
 
 export interface TriedLinks {
   readonly refused: readonly RefusedLink[];
-  /** Reasons by the addresses that gave no link. A DNS name gives a link if any of its addresses does. */
+  /** The reason for each address whose handshake has failed. A DNS name fails only if all its addresses do. */
   readonly failed: ReadonlyMap<string, string>;
 }
 
@@ -145,7 +145,7 @@ export async function tryLinks(
   }
 }
 
-/** Waits until each address has given a link or an error. */
+/** Waits until each dial has succeeded or failed. */
 async function untilTried(layer: LinkLayer, linked: ReadonlySet<string | undefined>): Promise<void> {
   const end = performance.now() + 2 * DEFAULT_LIMITS.handshakeTimeoutMs;
   while (performance.now() < end) {

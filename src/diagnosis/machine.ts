@@ -11,7 +11,7 @@ import { timeText } from "../system/shownText.ts";
 import { messageOf } from "../system/systemError.ts";
 import { filesNeeded, openFilesLimit } from "./openFiles.ts";
 
-/** Writes by which the disk is measured. */
+/** Number of test writes that measure the disk's latency. */
 const WRITES = 20;
 const WRITE_BYTES = 4096;
 /** A clock that is behind the newest block by more than this is wrong, ms. */
@@ -52,7 +52,7 @@ export function* clock(blockTime: number): Generator<Finding> {
   } else yield { check: "clock", severity: "ok", message: timeText(now) };
 }
 
-/** Undefined where the system does not tell. */
+/** Whether an NTP daemon runs; undefined on systems without /proc. */
 function hasTimeService(): boolean | undefined {
   try {
     return readdirSync("/proc")

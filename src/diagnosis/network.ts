@@ -1,9 +1,8 @@
-/** Puts together what several nodes report about their network. */
+/** Merges the reports of several nodes about their cluster. */
 import type { Nodes, NodeView } from "../api/node.ts";
 
 /**
- * The newest that any of the answers tells of each node. On two sides of a split network the side that sees more producers
- * is right about the chain.
+ * Keeps the newest report about each node. In a partition, the quorum is taken from the side that sees more producers.
  */
 export function merged(answers: readonly Nodes[]): Nodes {
   const nodes = new Map<string, NodeView>();
@@ -21,7 +20,7 @@ export function merged(answers: readonly Nodes[]): Nodes {
   return { nodes: [...nodes.values()].map(withLag), quorum: quorums[0] as Nodes["quorum"] };
 }
 
-/** A node knows itself best. */
+/** Prefers a node's report about itself, and otherwise the newer report. */
 function isBetter(node: NodeView, known: NodeView): boolean {
   if ((node.state === "self") !== (known.state === "self")) return node.state === "self";
   return (node.heardAt ?? 0) > (known.heardAt ?? 0);

@@ -1,4 +1,4 @@
-/** Files that a process may have open, and that a node needs. */
+/** The process's limit of file descriptors, and the number that a node needs. */
 import { readFileSync } from "node:fs";
 
 /** Number of open files that a node needs besides its connections. */
@@ -9,7 +9,7 @@ export function filesNeeded(peers: number): number {
   return FILES_KEPT + 2 * peers;
 }
 
-/** Most files that this process may have open; infinite where the system does not tell. Node has raised it as far as it can. */
+/** Reads the soft limit of open files, which Node.js has already raised. Returns infinity if it is unknown. */
 export function openFilesLimit(): number {
   try {
     const soft = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1];

@@ -7,7 +7,7 @@ import { PASSPHRASE_VARIABLE, type PassphraseSource } from "../directory/signing
 import type { Finding } from "./finding.ts";
 
 export interface OwnKey {
-  /** The whole key; absent if no passphrase was given. */
+  /** The key pair; absent if no passphrase was given. */
   readonly key?: NodeKey;
   /** The public key; undefined if no passphrase was given, and another program has encrypted the file. */
   readonly publicKey: string | undefined;

@@ -8,7 +8,7 @@ import type { Problem } from "../api/node.ts";
 import { certificateProblems } from "../node/health/health.ts";
 import { timeText } from "../system/shownText.ts";
 
-/** Settings that are valid one by one, and not together. */
+/** Yields a finding for each combination of settings that conflict. */
 export function* contradictionsOf(config: Config, producers: number): Generator<Finding> {
   const { p2p, http, snapshotEveryMs } = config;
   const found = (severity: Problem["severity"], message: string, action: string): Finding => ({

@@ -1,4 +1,4 @@
-/** Asks the other nodes of a chain how far they are, for a node that is stopped. Over a link each proves who it is. */
+/** Asks the peers of a stopped node for their last blocks, over authenticated links. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { EngineName } from "../../chain/producers/engineName.ts";
 import type { BlockRank } from "../../chain/block/header.ts";
@@ -17,7 +17,6 @@ import { featuresOf, PROTOCOL_VERSION } from "../node/version.ts";
 import { Failure } from "../system/failure.ts";
 import { SILENT } from "../system/logging.ts";
 
-/** A node that answers. */
 export interface Answering {
   readonly key: PeerKey;
   readonly name: string;
@@ -25,16 +24,16 @@ export interface Answering {
   readonly last: BlockRank | undefined;
   /** Why `last` is undefined. */
   readonly why?: string;
-  /** Address at which it was dialed, as a multiaddr; undefined: it has dialed, or refuses the link. */
+  /** The multiaddr at which the peer was reached; undefined for an inbound or refused link. */
   readonly reachedAt?: string | undefined;
 }
 
-/** The node that asks, and what it knows. */
+/** The stopped node on whose behalf the peers are probed, and its view of the chain. */
 export interface Asking {
   readonly node: Pick<NodeDirectory, "dir" | "config" | "genesis" | "key">;
   /** Version of the application. */
   readonly version: number;
-  /** Engine that commits next. */
+  /** The consensus engine of the next block. */
   readonly engine: EngineName;
   readonly irreversibleHeight: number;
   readonly producers: readonly ProducerEntry[];
@@ -43,12 +42,12 @@ export interface Asking {
 }
 
 const NO_HELLO = "it sends no hello";
-/** Time for answers, long enough for a slow machine. It passes in full if a node is gone. */
+/** Timeout of the probe, long enough for a slow machine. */
 const ANSWER_WITHIN_MS = 5_000;
 const LOOK_EVERY_MS = 50;
-/** Number of failed dials after which nobody is expected at an address. */
+/** Number of failed dials after which an address is given up. */
 const DIALS = 3;
-/** Reasons of a refusal that show that no other node of this chain is there. */
+/** Close reasons that do not prove that another node of this chain runs at the address. */
 const NOBODY: ReadonlySet<CloseReason> = new Set(["connectionLost", "wrongChain", "selfLink"]);
 
 /** Asks the producers, and all other nodes whose addresses are known. Throws LinkError or a Failure. */
@@ -79,7 +78,7 @@ export async function whoAnswers({
       },
       {
         up: (peer, { name }, { direction, address }) => {
-          // Anybody can dial, so only a producer counts then.
+          // Anybody can connect, so inbound links count only if they come from a producer.
           if (direction === "inbound" && !isProducer(peer)) return;
           const reachedAt = direction === "outbound" ? address : answering.get(peer)?.reachedAt;
           answering.set(peer, { key: peer, name, last: undefined, why: NO_HELLO, reachedAt });
@@ -106,7 +105,7 @@ export async function whoAnswers({
       },
     );
   const link = await start(config.p2p.listen).catch((error: unknown) => {
-    // The directory may be a copy on another machine, where that address is not free.
+    // The directory may be a copy on another machine, where the listen address is not available.
     if (error instanceof LinkError) return start("127.0.0.1:0");
     throw error;
   });
@@ -123,7 +122,7 @@ export async function whoAnswers({
     const end = startedAt + ANSWER_WITHIN_MS;
     const areHeard = (): boolean => expected.every((peer) => isHeard(answering.get(peer)));
     while (Date.now() < end && !(link.stats().targets.every(isDone) && areHeard())) await sleep(LOOK_EVERY_MS);
-    // Nodes that could not be asked must not pass for lost ones.
+    // A proxy failure must not make running nodes look lost.
     const blocked = link.refusals().find(({ reason }) => reason === "proxyDown" || reason === "proxyLogin");
     if (blocked !== undefined)
       throw new Failure(
@@ -136,7 +135,7 @@ export async function whoAnswers({
   }
 }
 
-/** Makes the introduction that a command sends on a new link. */
+/** Creates the handshake message that a command sends on a new link. */
 function initOf(
   content: Pick<Init, "chainId" | "features" | "name" | "irreversibleHeight">,
   startedAt = Date.now(),
@@ -154,7 +153,7 @@ function initOf(
   return () => init;
 }
 
-/** Dials each node at its address from this machine, and returns the keys of those that are there. */
+/** Dials each node at its address from this machine, and returns the keys of those that respond. */
 export async function findNodes(
   nodes: readonly Pick<ProducerEntry, "key" | "address">[],
   chain: { readonly chainId: string; readonly understands: Versions },
@@ -168,7 +167,7 @@ export async function findNodes(
     irreversibleHeight: 0,
   });
   const link = await LinkLayer.start(
-    // A key of its own: with that of a running node it would replace a link of that node.
+    // The probe uses a fresh key, since the key of a running node would displace that node's links.
     {
       privateKeySeed: generateNodeKey().seed,
       listen: "127.0.0.1:0",
@@ -179,7 +178,7 @@ export async function findNodes(
     },
     {
       up: (peer) => void found.add(peer),
-      // A node that takes no further link is there, too.
+      // A node that refuses the link is running, too.
       refused: (peer, reason) => void (peer !== undefined && !NOBODY.has(reason) && found.add(peer)),
       down: () => undefined,
       message: () => undefined,
@@ -203,7 +202,7 @@ function isHeard(answer: Answering | undefined): boolean {
   return answer !== undefined && (answer.last !== undefined || answer.why !== NO_HELLO);
 }
 
-/** Dials an address. A wrong one is left out. */
+/** Adds a dial target, and ignores an invalid address. */
 function dial(target: () => void): void {
   try {
     target();

@@ -1,6 +1,6 @@
 /**
- * The beginning of new tables. A node that has joined by a snapshot lacks the receipts of its oldest blocks, and a pruned node
- * lacks those blocks altogether. The tables then begin later, and get the keys of `kv` from the node's state.
+ * Initializes new tables. A node that has joined by a snapshot lacks the receipts of its oldest blocks, and a pruned
+ * node lacks those blocks altogether. The tables then begin later, and get the keys of `kv` from the node's state.
  */
 import { randomUUID } from "node:crypto";
 import { toBase64Url } from "../../base/base64url.ts";
@@ -12,7 +12,7 @@ import { Batch, keyRow, type KeyRow, type Position, type Target } from "./tables
 /** Number of keys or blocks in a request. */
 const PAGE = 1_000;
 
-/** Finds the place behind which the node has all blocks with their receipts; undefined if it has them from the genesis on. */
+/** Finds the block after which the node has all blocks and receipts; undefined if it has them from the genesis on. */
 export async function lateStart(
   client: CairnClient,
   status: NodeStatus,
@@ -71,10 +71,10 @@ export async function copyEarlierKeys(
 ): Promise<number> {
   const hasEarlierKeys = continues !== undefined || "stateFile" in application || start !== undefined;
   if (!hasEarlierKeys && into.position.id === into.chainId) return 0;
-  // The position names this run meanwhile. A second run that deletes the keys makes the next write of this run fail.
+  // A random id in the position acts as a fencing token: if a second run takes over, this run's next write fails.
   const claim = { height: -1, id: randomUUID() };
   await into.write(new Batch(into.position, true, claim));
-  // An earlier run may have ended in the middle of this work, with another start.
+  // An interrupted run may have left keys of another start height.
   await into.clearKeys(claim);
   const { applicationHeight = 0 } = (continues ?? {}) as { readonly applicationHeight?: number };
   const newest = hasEarlierKeys

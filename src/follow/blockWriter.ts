@@ -1,7 +1,7 @@
 import type { BlockAnswer } from "../client/index.ts";
 import { Batch, type KeyRow, type Position, type Target } from "./tables.ts";
 
-/** Writes blocks into the database. While it writes some, the next ones are put together. */
+/** Writes blocks to the database in batches, and fills the next batch while one is being written. */
 export class BlockWriter {
   readonly #target: Target;
   readonly #isKv: boolean;

@@ -5,8 +5,9 @@
 const REFUSED = /(?<!\\)\\+(?=u(?:0000|d[89a-f][\da-f]{2}))/g;
 
 /**
- * JSON that every database takes. A character that PostgreSQL refuses becomes the text of its escape, `\u0000`. The
- * backslashes before it are doubled as in JSON, also where a text had them, so that both can be told apart.
+ * Serializes a value as JSON that every database accepts. A character that PostgreSQL refuses becomes the text of its
+ * escape, `\u0000`. The backslashes before it are doubled as in JSON, also where a text had them, so that both can be
+ * told apart.
  */
 export function jsonText(value: unknown): string {
   return JSON.stringify(value).replace(REFUSED, "$&$&");

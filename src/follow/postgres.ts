@@ -1,4 +1,4 @@
-/** Keeps the tables in PostgreSQL. */
+/** The PostgreSQL target of `cairn follow`. */
 import { type Client, Client as PostgresClient } from "pg";
 import { NoPassword } from "./passwordFile.ts";
 import { byteas, texts } from "./postgresArrays.ts";
@@ -54,7 +54,7 @@ CREATE TABLE cairn_position (
   block_id text NOT NULL
 );`;
 
-/** A role that may only write rows goes on without the table, until a block has a scheduled call. */
+/** Creates the table of scheduled calls. A role without that privilege can work until a block has such a call. */
 const CALLS = `
 DO $$ BEGIN IF to_regclass('cairn_calls') IS NULL THEN
   CREATE TABLE cairn_calls (id text COLLATE "C" PRIMARY KEY, scheduled_for timestamptz NOT NULL);
@@ -88,8 +88,8 @@ END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
 
 /**
- * Writes a batch in one statement: that is one transaction, and one way to the server and back. It writes nothing unless the
- * tables end where the batch begins.
+ * Writes a batch in one statement: one transaction and one round trip. It writes nothing unless the tables end where
+ * the batch begins.
  */
 const WRITE = `
 WITH moved AS (
@@ -132,10 +132,10 @@ const CLEAR_KEYS = "DELETE FROM keys WHERE EXISTS (SELECT FROM cairn_position WH
 const NO_TLS = /does not support SSL/;
 
 const CONNECT_MS = 10_000;
-/** Silence after which the system begins to probe whether the server is still there. */
+/** Idle time before TCP keep-alive probes begin. */
 const PROBE_AFTER_MS = 30_000;
 
-/** Tries the ways to the database in order. Throws the errors of all of them. */
+/** Tries each combination of host and TLS mode in order. If all fail, throws their errors as one. */
 export async function openPostgres({ ways }: PostgresDatabase, chainId: string, cutOff?: AbortSignal): Promise<Target> {
   const errors: unknown[] = [];
   for (const [index, way] of ways.entries()) {
@@ -183,7 +183,7 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string, 
       return refuse(error);
     }
   }
-  // The attempt with TLS tells nothing if the server has answered the attempt without it.
+  // The error "no TLS" is dropped if another attempt has a more useful one.
   const telling = errors.filter((error) => !NO_TLS.test(String(error)));
   const refusals = (telling.length > 0 ? telling : errors).map(refusalOf);
   const messages = new Set(refusals.map(({ message }) => message));
@@ -193,7 +193,7 @@ export async function openPostgres({ ways }: PostgresDatabase, chainId: string, 
   );
 }
 
-/** A standby only reads. Where several hosts are given, another one takes the writes. */
+/** Whether the server is a read-only standby, which is skipped if further hosts are given. */
 async function isStandby(client: Client): Promise<boolean> {
   const { rows } = await client.query<{ standby: boolean }>("SELECT pg_is_in_recovery() AS standby");
   return rows[0]?.standby === true;
@@ -272,13 +272,13 @@ async function write(client: Client, { after, last, blocks, transactions, keys }
   if (rows.length !== 1) throw movedError();
 }
 
-/** The text of a content; null for bytes. The server makes the bytes of a text itself, so that it is sent only once. */
+/** Returns null for binary content. The server derives the bytes of a text, so that it is sent only once. */
 const textOf = (content: Content | undefined): string | null => (typeof content === "string" ? content : null);
 const bytesOf = (content: Content | undefined): Uint8Array | null => (typeof content === "object" ? content : null);
 
 /**
- * SQLSTATEs of failures that may pass: connection, a server that only reads (another took over), rollback, resources, locks,
- * the operator, the system.
+ * SQLSTATEs of transient failures: connection loss, read-only after a failover, rollback, lack of resources, lock
+ * timeout, operator intervention and system errors.
  */
 const PASSING = /^(?:08|25006|40|53|55P03|57|58)/;
 
@@ -300,7 +300,7 @@ function refuse(error: unknown): never {
   throw refusalOf(error);
 }
 
-/** Throws what is not a failure of the database. */
+/** Converts an error of the driver into a TargetError with advice. */
 function refusalOf(error: unknown): TargetError {
   if (error instanceof TargetError) return error;
   if (!(error instanceof Error)) throw error;

@@ -46,7 +46,7 @@ export async function openCollections(query: Query): Promise<CollectionTables> {
   return new PostgresCollections(query, heightOf(position), rows);
 }
 
-/** Locks all tables or none, within a transaction. Throws a TargetError that may pass if readers hold one for seconds. */
+/** Locks all tables or none, within a transaction. Throws a transient TargetError if readers hold one for seconds. */
 async function lock(query: Query, tables: readonly string[]): Promise<void> {
   const names = tables.map((name) => `"${name}"`).join(", ");
   for (let tries = 0; tries < LOCK_TRIES; tries++) {
@@ -74,7 +74,7 @@ function heightOf(position: Position | undefined): number | undefined {
 class PostgresCollections implements CollectionTables {
   readonly #query: Query;
   readonly #tables: Map<string, CollectionTable>;
-  /** Tables whose columns change with the commit, as they will be then. */
+  /** The new definitions of the tables that are altered at the next commit. */
   readonly #wanted = new Map<string, CollectionTable>();
   /** Columns of key parts that this transaction has widened, as "TABLE COLUMN". */
   readonly #widenedKeys = new Set<string>();
@@ -100,7 +100,7 @@ class PostgresCollections implements CollectionTables {
 
   async put(changes: readonly CollectionChange[]): Promise<void> {
     for (const change of changes) {
-      // The entries came and went since the last copy.
+      // A collection with only deletions needs no new table.
       if (change.put.length === 0 && !this.#tables.has(change.collection)) continue;
       const { name, columns } = await this.#fit(change);
       if (change.deleted.length > 0) {
@@ -157,7 +157,7 @@ class PostgresCollections implements CollectionTables {
     return { ...table, columns: table.columns.filter(isWritten) };
   }
 
-  /** Changes columns of key parts at once, because no other column has what they hold. */
+  /** Alters key columns at once, because they cannot be filled from the column `value` later. */
   async #fitKey(table: CollectionTable, wanted: readonly Column[]): Promise<CollectionTable> {
     const unfit = wanted.filter((column) => typeof column.of === "number" && !fits(table, column));
     if (unfit.length === 0) return table;
@@ -186,7 +186,7 @@ class PostgresCollections implements CollectionTables {
       const before = table.columns.find((each) => each.name === name);
       const json = typeof of === "number" ? `"${name}"` : `nullif(value -> '${of}', 'null')`;
       const isSame = before?.type === column.type && !this.#widenedKeys.has(`${table.name} ${name}`);
-      // A view forbids another type, and a column of text can do without one.
+      // PostgreSQL cannot change the type of a column that a view uses, and a text column holds any value.
       if (before !== undefined && (isSame || (before.type === "text" && (await this.#hasView(table.name, name))))) {
         columns.push(before);
         continue;
@@ -230,7 +230,7 @@ class PostgresCollections implements CollectionTables {
   }
 }
 
-/** A table as it will be, and the statements that make it so. */
+/** A table's new definition, and the statements that migrate the table to it. */
 interface Plan {
   readonly table: CollectionTable;
   readonly statements: readonly string[];

@@ -10,9 +10,9 @@ import { passwordIn } from "./passwordFile.ts";
 import { readText } from "../system/textFile.ts";
 
 export interface PostgresDatabase {
-  /** Tells user, host and database, and no password. */
+  /** A display name with user, host and database, but without the password. */
   readonly name: string;
-  /** Ways to reach the database, to be tried in this order. */
+  /** Connection settings, to be tried in this order. */
   readonly ways: readonly ClientConfig[];
 }
 
@@ -105,7 +105,7 @@ function refuseUrl(): never {
   );
 }
 
-/** A percent sign that begins no byte stays what it is. */
+/** Decodes percent escapes, and keeps a `%` that does not begin one. */
 function decoded(text: string): string {
   return text.replaceAll(/(?:%[\da-f]{2})+/gi, (bytes) => Buffer.from(bytes.replaceAll("%", ""), "hex").toString());
 }
@@ -132,7 +132,7 @@ function placesOf(given: Parameters, env: Environment): readonly { readonly host
   return [...sockets, "localhost"].map((host) => ({ host, port: portOf(0) }));
 }
 
-/** Ways to encrypt, in order. Only the modes `verify-ca` and `verify-full` prove who the server is. */
+/** Lists the TLS settings to try, in order. Only the modes `verify-ca` and `verify-full` prove who the server is. */
 function encryptionsOf(given: Parameters, env: Environment): readonly Encryption[] {
   const file = (name: string, standard: string): string | undefined => {
     const path = given[name] || env[`PG${name.toUpperCase()}`] || join(homedir(), ".postgresql", standard);
@@ -183,7 +183,7 @@ const PASSED_ON =
 const HARMLESS =
   /^(?:keepalives\w*|tcp_user_timeout|target_session_attrs|load_balance_hosts|sslcompression|krbsrvname|gsslib)$/;
 
-/** Parameters of libpq that protect a connection: their environment variable, and the values that this program meets. */
+/** Parameters of libpq that protect a connection: their environment variable, and the values that are supported. */
 const PROTECTING: Readonly<Record<string, readonly [variable: string, ...met: string[]]>> = {
   channel_binding: ["PGCHANNELBINDING", "disable", "prefer"],
   gssencmode: ["PGGSSENCMODE", "disable", "prefer"],
@@ -199,7 +199,10 @@ const PROTECTING: Readonly<Record<string, readonly [variable: string, ...met: st
   ssl_max_protocol_version: ["PGSSLMAXPROTOCOLVERSION", "TLSv1.3"],
 };
 
-/** Refuses what would otherwise be ignored: a connection must never be less safe than its parameters ask. */
+/**
+ * Throws for unsupported parameters instead of ignoring them: a connection must never be less safe than its parameters
+ * ask.
+ */
 function refuseUnsupported(given: Parameters, env: Environment): void {
   for (const [name, [variable, ...met]] of Object.entries(PROTECTING)) {
     const value = given[name] || env[variable];

@@ -1,4 +1,4 @@
-/** Keeps the tables in a file of SQLite. */
+/** The SQLite target of `cairn follow`. */
 import { setImmediate as eventLoop } from "node:timers/promises";
 import Database from "better-sqlite3";
 import { timeText } from "../system/shownText.ts";
@@ -50,7 +50,7 @@ CREATE TABLE cairn_position (
   block_id TEXT NOT NULL
 ) STRICT;`;
 
-/** A column of `transactions` in place of this table would break the statements of 0.3.0. */
+/** Scheduled calls have their own table, since a new column in `transactions` would break the inserts of 0.3.0. */
 const CALLS = `
 CREATE TABLE IF NOT EXISTS cairn_calls (
   id TEXT PRIMARY KEY NOT NULL,
@@ -198,10 +198,10 @@ function attempt<T>(work: () => T): T {
   }
 }
 
-/** Codes of failures that may pass: another writer, a full disk, a failing disk. */
+/** Codes of transient failures: another writer, a full disk, a failing disk. */
 const PASSING = /^SQLITE_(?:BUSY|LOCKED|FULL|IOERR)/;
 
-/** Advice by code. */
+/** Advice for the user, by SQLite's error code. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^SQLITE_(?:BUSY|LOCKED)/, "another program writes into the file, which has to end its transaction"],
   [/^SQLITE_FULL/, "free some space on its disk"],

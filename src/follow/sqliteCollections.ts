@@ -18,7 +18,7 @@ CREATE TABLE cairn_collections (
 ) STRICT;
 ALTER TABLE cairn_position ADD COLUMN state_height INTEGER;`;
 
-/** Methods of {@link CollectionTables} that are done when they return. */
+/** Turns the asynchronous methods of an interface into synchronous ones. */
 type Done<T> = {
   readonly [N in keyof T]: T[N] extends (...args: infer A) => Promise<void> ? (...args: A) => void : T[N];
 };
@@ -56,7 +56,7 @@ class SqliteCollections implements Done<CollectionTables> {
 
   put(changes: readonly CollectionChange[]): void {
     for (const change of changes) {
-      // The entries came and went since the last copy.
+      // A collection with only deletions needs no new table.
       if (change.put.length === 0 && !this.#tables.has(change.collection)) continue;
       const { name, columns } = this.#fit(change);
       const remove = this.#connection.prepare(`DELETE FROM "${name}" WHERE key_bytes = ?`);
@@ -102,7 +102,7 @@ class SqliteCollections implements Done<CollectionTables> {
   }
 }
 
-/** Columns for members are computed when they are read. */
+/** Returns a column's SQL definition. Fields of the value become virtual generated columns. */
 function definitionOf({ name, of }: Column): string {
   return typeof of === "number" ? `"${name}"` : `"${name}" GENERATED ALWAYS AS (value ->> '$."${of}"') VIRTUAL`;
 }

@@ -28,7 +28,7 @@ function salvage<T>(dir: string, read: (chain: ChainReader) => T): T | undefined
   }
 }
 
-/** The message of an error, and for damage to the chain.db of a directory also what can be saved. */
+/** Returns an error's message. For a damaged chain.db, it adds how to export the blocks that are still readable. */
 export function withLastGoodBlock({ code, file, message }: StorageError, dir: string): string {
   const isDamage = (code === "DAMAGED" || code === "TRUNCATED") && file.endsWith("chain.db");
   const good = isDamage ? lastGoodBlock(dir) : undefined;

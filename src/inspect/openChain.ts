@@ -26,7 +26,7 @@ export function openChain(dir: string, chainId: string, mode?: "salvage"): Chain
   return ChainReader.open(dir, chainId, mode);
 }
 
-/** Says what to do while page files await their copy into the databases; undefined if there are none. */
+/** Explains that restored history is still being copied into the databases; undefined if no page files are left. */
 export function explainPageFiles(dir: string): string | undefined {
   const folder = join(dir, HISTORY_FOLDER);
   if (listPageFiles(dir).length === 0) return undefined;

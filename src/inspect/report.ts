@@ -3,7 +3,7 @@
 const SPOILED_REMEDY =
   "A node replaces such a copy of an irreversible block by itself, while it runs and a peer has a good copy";
 
-/** The stored thing that is wrong. */
+/** The kind of stored data that has failed verification. */
 export type FaultKind =
   | "database file"
   | "snapshot"
@@ -49,7 +49,7 @@ export interface FaultPlace {
 
 export interface Fault extends FaultPlace {
   readonly kind: FaultKind;
-  /** A sentence without the place. */
+  /** The description of the fault, without its location. */
   readonly detail: string;
 }
 
@@ -67,7 +67,7 @@ export class FaultFound extends Error {
   }
 }
 
-/** Detail of the fault for a spoiled copy of a block. */
+/** Describes a stored block whose producer's signature is invalid. */
 export function spoiledText(producer: string): string {
   return `it is not one of producer ${producer} over this block. ${SPOILED_REMEDY}`;
 }
@@ -87,7 +87,7 @@ export function faultText(fault: Fault): string {
   return lines.join("\n");
 }
 
-/** Numbers of things that were checked. */
+/** Numbers of verified blocks, transactions, signatures and certificates. */
 export interface Counts {
   readonly blocks: number;
   readonly transactions: number;
@@ -117,7 +117,7 @@ export function listCheck(kind: Check["kind"], from: number, to: number): Check[
   return from <= to ? [{ kind, from, to }] : [];
 }
 
-/** Makes a name and a text for each check. */
+/** Formats each check as a labelled line of output. */
 export function checkLines(checks: readonly Check[]): [string, string][] {
   return checks.map(({ kind, from, to }) => [
     "checked",
@@ -125,11 +125,11 @@ export function checkLines(checks: readonly Check[]): [string, string][] {
   ]);
 }
 
-/** A node over HTTP has only the members up to `signers`. */
+/** The result of a verification. The fields after `signers` are set only for a directory. */
 export interface Report extends Counts {
   readonly ok: boolean;
   readonly checks: readonly Check[];
-  /** Absent if `ok`. */
+  /** The first fault that was found; absent if `ok`. */
   readonly fault?: Fault;
   /** Keys of the producers that signed the certificates; absent unless `ok`. */
   readonly signers?: readonly string[];

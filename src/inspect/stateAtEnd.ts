@@ -18,7 +18,7 @@ import { stateReader } from "../storage/derived/stateDatabase.ts";
 import { keptTree } from "../node/disk/treeFile.ts";
 import type { StateReader } from "../storage/derived/stateDatabase.ts";
 
-/** Most transactions that are executed in memory. The state.db of a node that was not rebuilding it lacks fewer. */
+/** Maximum number of transactions that are executed in memory. Only during a rebuild does state.db lag further. */
 const TRANSACTIONS_MAX = 500_000;
 const START_IT = "start the node, which completes state.db";
 
@@ -41,7 +41,7 @@ export class StateAtEnd {
   #fault: string | undefined;
   readonly #receipts = new Map<number, Uint8Array>();
 
-  /** Holds the state: whatever a running node writes from now on, the reader sees the same. */
+  /** Pins a read snapshot of state.db, so that later writes of a running node are not seen. */
   constructor(chain: StoredChain, state: StateReader | undefined) {
     this.#chain = chain;
     this.#state = state;
@@ -54,7 +54,10 @@ export class StateAtEnd {
     return this.#receipts.get(height) ?? this.#state?.receipts(height);
   }
 
-  /** The state after an irreversible block, or why it is not at hand. It holds until a later block is asked for. */
+  /**
+   * Returns the state after an irreversible block, or why it is unavailable. It is valid until a later block is
+   * requested.
+   */
   after(height: number): Result<ProvableState, string> {
     if (height < this.#height)
       return err("the certificate of the newest state has not arrived here yet; ask a running node");

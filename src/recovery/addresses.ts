@@ -8,12 +8,12 @@ import type { FoundNode } from "./safety.ts";
 
 export interface Addressed {
   readonly producers: readonly NewProducer[];
-  /** A sentence for each address that was replaced, or at which its producer is not. */
+  /** A warning for each address that was replaced, or at which its producer does not answer. */
   readonly notes: readonly string[];
 }
 
 /**
- * Replaces each address of the old chain at which its producer is not by one at which it is. Rejects with a LinkError.
+ * Replaces the outdated addresses of producers by those at which they were reached. Rejects with a LinkError.
  * @param typed keys of the producers whose addresses the operator has given
  */
 export async function presentAddresses(

@@ -38,13 +38,13 @@ export interface LastBlock {
   readonly time: number;
   /** Number of blocks up to this one that nothing on the node's disk proves irreversible. */
   readonly uncommitted: number;
-  /** Number of other blocks on that disk. The new chain does not contain them. */
+  /** Number of other stored blocks. The new chain does not contain them. */
   readonly unproven: number;
   /** Producer sets that vote on the next block. */
   readonly sets: ProducerSets;
   /** Versions by which the block was executed. */
   readonly versions: Versions;
-  /** Damage on that disk, in words. */
+  /** Messages about damage in the node's databases. */
   readonly damaged: readonly string[];
   readonly producers: readonly ProducerEntry[];
 }
@@ -84,7 +84,7 @@ export interface LastState {
   /** Changes that the uncommitted blocks make to the state in state.db. */
   readonly changes: readonly StateChange[];
   readonly chain: ChainReader;
-  /** Damage on the disk, in words. */
+  /** Messages about damage in the node's databases. */
   readonly damaged: readonly string[];
 }
 
@@ -174,7 +174,7 @@ function refuseOtherResult(nodes: readonly BlockNode[], last: BlockNode): void {
 function greatestCertified(ledger: Ledger, { record }: Restored): BlockNode | undefined {
   const decoded = record && decodeRecord(record);
   const content = decoded?.ok && decoded.value.engine === "bft" ? decoded.value.content : undefined;
-  // After a loss the record does not tell all that was certified. So the best block counts.
+  // A vote record that has replaced a lost one may lack the highest certificate, so the best block is used.
   if (content === undefined || memoryOf(content) === "lost" || content.highQc.view < (content.unknownUpTo ?? 0))
     return undefined;
   return ledger.get(content.highQc.id) ?? ledger.oldest;

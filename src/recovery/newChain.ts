@@ -210,7 +210,7 @@ function earlierTransactions(
   try {
     earlier = EarlierTransactions.open(dir, continues);
   } catch {
-    // The new chain does not know the outcomes either.
+    // If the outcomes of an earlier chain cannot be read, the new chain goes without them.
   }
   return collector.encode(earlier !== undefined && collector.addEarlier(earlier) ? earlier.since : since);
 }

@@ -16,14 +16,14 @@ export type RecoveryRefusal =
   | { readonly code: "JOURNAL_UNUSABLE"; readonly fault: string }
   | { readonly code: "OWN_PRODUCER_LOST" }
   | { readonly code: "QUORUM_LEFT"; readonly left: number; readonly producers: number }
-  /** `earlier` is the line that the directory has logged. */
+  /** `earlier` is the log entry of the previous recovery. */
   | { readonly code: "ALREADY_RECOVERED"; readonly earlier: string }
   | { readonly code: "LOST_PRODUCER_ANSWERS"; readonly node: NamedNode }
   | { readonly code: "PRODUCER_SILENT"; readonly node: NamedNode }
   | { readonly code: "HEIGHT_UNKNOWN"; readonly node: NamedNode; readonly why: string | undefined }
   | { readonly code: "BETTER_BLOCK"; readonly node: NamedNode; readonly theirs: BlockRank; readonly ours: BlockRank };
 
-/** Only producers have a name here, since the chain vouches for it. */
+/** A node's key and name. The name is empty for followers, since the chain records only those of producers. */
 export type NamedNode = Pick<ProducerEntry, "key" | "name">;
 
 /** Locks the directory of a stopped node, completes its databases, and runs `work`. Rejects with a StorageError. */
@@ -105,7 +105,7 @@ export interface FoundNode {
   readonly state: "this directory" | "answers" | "no answer" | "lost";
   /** Height of the block that a new chain from this node would continue; undefined: the node did not tell it. */
   readonly height: number | undefined;
-  /** Address at which it has answered, as a multiaddr. */
+  /** The multiaddr at which the node was reached. */
   readonly reachedAt?: string | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** `cairn backup create`. */
+/** `cairn backup create`: copies a node's blocks and snapshot into a backup folder. */
 import { join } from "node:path";
 import { BackupError, endOf, listBackupGaps, listRanges, listSnapshots } from "../../backup/backupFolder.ts";
 import { type BackupSource, openBackupSource } from "../../backup/backupSource.ts";
@@ -114,7 +114,10 @@ function printWarnings(result: Result, { name, uncommitted = 0, isRunning }: Bac
   }
 }
 
-/** Warns of missing old code. @returns the problem if the newest code is missing */
+/**
+ * Warns if the backup lacks old application code.
+ * @returns the problem if the newest code is missing
+ */
 function reportMissingCode({ manifest, missingCode }: Created, where: string, folder: string): string[] {
   return missingCode.flatMap((code) => {
     const what = `${folder} has the blocks up to ${endOf(manifest)?.height ?? 0}, but not the application code ${code}, which ${where} lacks`;
@@ -134,7 +137,7 @@ function failureOf(error: unknown, where: string, folder: string): unknown {
   return new CliError(EXIT.unreachable, `${whyNotWritten(folder, error)}; nothing was added`);
 }
 
-/** Requires the chain of `--genesis`, and takes the first state from there if the node does not give it. */
+/** Checks that the source has the chain of `--genesis`. A missing initial state is taken from beside that file. */
 function withTrustedGenesis(source: BackupSource, file: string | undefined): BackupSource {
   if (file === undefined) return source;
   const { chainId } = orThrow(readGenesisFile(file));

@@ -1,4 +1,4 @@
-/** `cairn backup fill`. */
+/** `cairn backup fill`: copies old blocks and receipts from a backup into a node that lacks them. */
 import { endOf } from "../../backup/backupFolder.ts";
 import { fillNode, readHeld } from "../../backup/fillNode.ts";
 import { findPart } from "../../backup/readParts.ts";

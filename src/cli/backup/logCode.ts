@@ -1,4 +1,4 @@
-/** The code with which `backup verify`, `backup restore` and `import` execute blocks, and how it gets to them. */
+/** Finds the application code with which `backup verify`, `backup restore` and `import` execute blocks. */
 import { dirname, resolve } from "node:path";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application } from "../../../chain/execution/application.ts";
@@ -33,9 +33,8 @@ export interface LogCode {
   readonly files: (named: ReadonlySet<string>) => readonly Packed[];
 }
 
-/** A place from which a log comes. */
 interface Origin {
-  /** Files with which isolated code may have come: the genesis, and an export. */
+  /** Paths of the genesis and the export. Isolated code is searched for beside them. */
   readonly beside: readonly (string | undefined)[];
   readonly backup?: Backup & { readonly isTrusted: boolean };
 }
@@ -95,7 +94,7 @@ export function codeOfLog(genesis: GenesisFile, given: string | undefined, { bes
   };
 }
 
-/** Unpacked or built-in code, which leaves to isolated files the blocks for which the chain names them. */
+/** Executes a block with the isolated file that the chain names for it, and otherwise with the unpacked code. */
 function withUnpacked(unpacked: Application, module: string | undefined, found: readonly ListedFile[]): LogCode {
   const files = found.filter(({ isIsolated, name }) => isIsolated && name === unpacked.name);
   if (files.length === 0) return { application: unpacked, module, files: () => [] };
@@ -103,7 +102,7 @@ function withUnpacked(unpacked: Application, module: string | undefined, found: 
   return { application: installed.withFallback(unpacked), module, files: () => installed.evaluated };
 }
 
-/** Writes the isolated code of the genesis, and these files, beside an export or a snapshot. Throws CliError. */
+/** Writes the isolated code of the genesis, and of later upgrades, beside an export or a snapshot. Throws CliError. */
 export async function bringCode(
   source: Pick<Source, "code" | "genesis">,
   later: Iterable<string>,

@@ -1,9 +1,9 @@
-/** A line on a terminal that tells how far a long command is. */
+/** Shows the progress of a long command in one line of the terminal. */
 import { durationText } from "../terminal.ts";
 
 const EVERY_MS = 200;
 
-/** Shows a line. The text is made only when it is shown, from the seconds since the work began. */
+/** Updates the progress line. The callback gets the elapsed seconds, and runs only when the line is redrawn. */
 export type ShowProgress = (textOf: (seconds: number) => string) => void;
 
 /** Runs work that shows its progress on standard error, if that is a terminal. The line is erased at the end. */
@@ -23,7 +23,7 @@ export async function withProgress<T>(work: (show: ShowProgress) => Promise<T>):
   }
 }
 
-/** "40 %, 12 s left". */
+/** Formats progress, such as "40 %, 12 s left". */
 export function shareText(done: number, total: number, seconds: number): string {
   const share = total === 0 ? 1 : Math.min(1, done / total);
   const left = share === 0 || seconds < 1 ? "" : `, ${durationText((seconds / share) * (1 - share))} left`;

@@ -45,7 +45,7 @@ import { shareText, withProgress } from "./progressLine.ts";
 import { readChunks } from "../../system/textFile.ts";
 import type { Flags } from "./commands.ts";
 
-/** A log, and how much of it has been read: `done` of `total`; a total of 0 is unknown. */
+/** A backup or export that is open for replay. `share` gives the progress, with a total of 0 if that is unknown. */
 interface OpenLog extends Log, LogCode {
   readonly blocks: Stage["blocks"];
   /** Height of the last block that is wanted; default: all. */
@@ -62,7 +62,7 @@ interface Outcome extends Replayed {
   readonly gaps?: readonly HeightRange[];
   /** The blocks that a restored node copies and checks after its start. */
   readonly backfill?: HeightRange;
-  /** Messages about old parts that a restored node does not get. */
+  /** Error messages for the parts of the backup's history that could not be restored. */
   readonly faults?: readonly string[];
 }
 
@@ -121,7 +121,7 @@ export function importCommand(file: string, dir: string, flags: Flags["importBlo
   });
 }
 
-/** After a failure, the next `backup create` reads all files, and so repairs what this command has found. */
+/** Runs a command on a backup. If it finds damage, it marks the backup so that the next `backup create` repairs it. */
 function withBackup(
   folder: string,
   written: string,
@@ -231,7 +231,7 @@ function readFailure(name: string, error: unknown): unknown {
   return new CliError(EXIT.unreachable, whyNotRead("path" in error ? String(error.path) : name, error));
 }
 
-/** Only the last stage is stored in `dir`. */
+/** Replays each range of a backup that has gaps. Only the last range is stored in `dir`. */
 async function replayPlan(log: BackupLog, plan: Plan, dir: string | undefined): Promise<Replayed> {
   const results: Replayed[] = [];
   for (const stage of plan.earlier) {
@@ -298,7 +298,7 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> 
   ).catch((error: unknown) => {
     if (!(error instanceof FaultFound)) throw damage ?? error;
     const { kind } = error.fault;
-    // A log that lacks the trusted block has no good part.
+    // If the block of `--trust` is missing, no block counts as verified.
     const lastGood =
       kind === "block id" || (kind === "chain row" && (damage === undefined || log.trusted !== undefined))
         ? 0
@@ -311,7 +311,7 @@ async function replay(log: OpenLog, dir: string | undefined): Promise<Replayed> 
   return replayed;
 }
 
-/** A log that is right up to a block, and wrong or unreadable after it. */
+/** The error for a backup or export that is valid up to a block, and invalid or unreadable after it. */
 class Damaged extends BackupError {
   /** Fields of the printed JSON. */
   readonly facts: object;
@@ -436,7 +436,10 @@ function report(
   );
 }
 
-/** @param written the place to which the command writes */
+/**
+ * Explains the errors of a backup command, and prints damage as JSON after `--json`.
+ * @param written the path to which the command writes
+ */
 export async function withErrors(
   written: string,
   { json }: Flags["verify"],

@@ -60,13 +60,13 @@ function codeAt(url: string, { token }: SnapshotFlags): Source["code"] {
   return (hash) => source.code(hash);
 }
 
-/** The genesis in the first record, unchecked. */
+/** Returns the unvalidated genesis from a snapshot's first record. */
 function genesisIn(first: SnapshotRecord): unknown {
   if (first.kind === "head") return first.head.genesis;
   return first.kind === "offer" ? first.offer.genesis : undefined;
 }
 
-/** `CHAIN-HEIGHT.snapshot`, from the first record. */
+/** Returns the default file name, `CHAIN-HEIGHT.snapshot`. */
 function fileNameOf(first: SnapshotRecord): string {
   const nameWith = (genesis: unknown, height: number): string => {
     const { name } = genesis as { readonly name?: unknown };
@@ -78,7 +78,7 @@ function fileNameOf(first: SnapshotRecord): string {
   return nameWith(first.offer.genesis, offer.value.signed.root.height);
 }
 
-/** The bytes of a node's snapshot, and the height of its newest irreversible block. */
+/** Starts the download of a node's snapshot, and also returns the node's irreversible height. */
 async function fetchSnapshot(url: string, flags: SnapshotFlags) {
   const { irreversible } = await clientOf({ ...flags, url }).status(); // says why a node cannot be asked
   return { bytes: await fetchBytes(url, "/v1/snapshot", flags), newest: irreversible.height };
@@ -110,7 +110,7 @@ async function download(url: string, token: string | undefined): Promise<Respons
   return fetch(new URL(location, url), { headers: { accept } });
 }
 
-/** The bytes of a source. Its errors become those of a command. */
+/** Passes a stream of bytes through, and turns its errors into CliError 3. */
 async function* orThrowing(
   source: AsyncIterable<Uint8Array>,
   textOf: (error: unknown) => string,
@@ -219,7 +219,7 @@ export async function snapshotRestoreCommand(
           show(() => `${entries} entries, ${Math.round(stateBytes / 1e6)} MB, ${blocks} blocks`),
       }),
     ).catch((error: unknown) => {
-      // Only the new directory is left as the cause of an error with a code of the system or of SQLite.
+      // At this point, a system or SQLite error can only come from writing the new directory.
       throw systemCode(error) === undefined ? error : toStorageError(error, dir, "derived");
     });
     const check = orThrow(installed);
@@ -235,7 +235,7 @@ export async function snapshotRestoreCommand(
   });
 }
 
-/** Tells what a node that begins with a snapshot can prove. */
+/** Describes which proofs a node can give after it has been restored from this snapshot. */
 function provenText(check: AnyCheck): string {
   const whole = "cairn backup restore makes a node that proves everything";
   if (check instanceof ProvenCheck) {
@@ -275,7 +275,7 @@ async function openSnapshot(from: string, flags: Flags["snapshotVerify"]) {
   const laterCode = async (): Promise<Packed[]> => {
     const files: Packed[] = [];
     for (const hash of first.done === true ? [] : laterCodeIn(first.value)) {
-      // The node fetches what is missing when it starts.
+      // The restored node fetches missing code from its peers when it starts.
       const found = await isolated(hash).catch(() => undefined);
       if (found !== undefined) files.push(found);
     }
@@ -338,7 +338,7 @@ function report(check: AnyCheck, { json, genesis }: Flags["snapshotVerify"], end
   return EXIT.ok;
 }
 
-/** Runs a command whose errors are about `what`, a file or a node. */
+/** Runs a snapshot command, and adds the name of its file or node to error messages. */
 async function withErrors(what: string, work: () => Promise<ExitStatus>): Promise<ExitStatus> {
   try {
     return await work();

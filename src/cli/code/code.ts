@@ -45,7 +45,7 @@ export async function codeInstallCommand(dir: string, given: string, flags: Clie
   return printResult(flags, factsOf(file, packed), () => text);
 }
 
-/** Completes the beginning of a hash by the code that a node's chain and proposals name. Throws CliError. */
+/** Expands a hash prefix to the full hash of code that is in force or proposed. Throws CliError. */
 async function wholeHash(start: string, flags: ClientFlags): Promise<string> {
   if (HASH.test(start)) return start;
   const client = clientOf(flags);

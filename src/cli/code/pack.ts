@@ -58,7 +58,7 @@ async function pack(file: string, isIsolated: boolean): Promise<PackedApplicatio
   if (!result.ok) throw refusal(result.error);
   const made = result.value;
   expectFewCalls();
-  // A package may need a file that it does not import, or a module of Node.js.
+  // The bundle is loaded as a test, since a package may need a file that was not bundled, or a module of Node.js.
   const loaded = orThrow(loadPacked(made.packed), EXIT.usage);
   if (isIsolated && loaded.unfit !== undefined)
     throw refusal({ code: "notIsolated", message: printable(loaded.unfit) });

@@ -69,7 +69,7 @@ export function foundCommand(files: readonly string[], flags: Flags["found"]): E
   );
 }
 
-/** Throws CliError 2 for a member that is valid in a genesis, and that no later proposal could name. */
+/** Throws CliError 2 for a name or address that a genesis allows, but a later proposal could not contain. */
 export function requireProposable({ name, address }: GenesisProducer): void {
   if (name.includes(","))
     throw new CliError(EXIT.usage, `the name ${name} has a comma, which separates values in flags`);
@@ -99,7 +99,7 @@ function readMembers(files: readonly string[]): Member[] {
   return members;
 }
 
-/** The initial state with the organisations of the members. These replace those of `package.json`, which are for development. */
+/** Adds the members' organisations to the initial state, in place of the development ones of `package.json`. */
 function withMembers(
   given: InitialState | undefined,
   chosen: ChosenApplication | undefined,
@@ -135,7 +135,7 @@ function foundWithValue(plan: ChainPlan, code: Application, out: string): Genesi
 
 function foundWithFile(plan: ChainPlan, state: InitialState, code: Application, out: string): GenesisFile {
   const file = firstStateBeside(out);
-  // Whatever can be refused is refused before the long work.
+  // Validate the plan first, because writing the state can take long.
   orThrow(newGenesis({ ...plan, initialState: null }), EXIT.usage);
   if (existsSync(out)) throw existsAlready(out);
   if (existsSync(file) || resolve(file) === resolve(out))
@@ -160,7 +160,7 @@ function foundWithFile(plan: ChainPlan, state: InitialState, code: Application, 
   }
 }
 
-/** Values of `--limit NAME=VALUE`. The schema of the genesis checks names and values. */
+/** Parses the values of `--limit NAME=VALUE`. The schema of the genesis checks names and values. */
 function limitsOf(given: readonly string[]): Record<string, unknown> {
   const entries = given.map((text): [string, unknown] => {
     const [, name, written] = /^(\w+)=(.*)$/.exec(text) ?? [];

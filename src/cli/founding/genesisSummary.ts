@@ -21,7 +21,7 @@ export function fingerprintOf({ chainId }: GenesisFile): string {
   return chainId.slice(0, FINGERPRINT_DIGITS).replaceAll(/(.{5})(?!$)/g, "$1-");
 }
 
-/** The fields of `--json`. */
+/** Returns the summary of a genesis that `--json` prints. */
 export function genesisFacts(genesis: GenesisFile): object {
   const { chainId, name, engine, producers, application, terms, limits } = genesis;
   return {
@@ -101,7 +101,7 @@ function approvalText(genesis: GenesisFile): string {
     : `${quorumOf(genesis)} of ${genesis.producers.length} producers must approve new producers, rules or code`;
 }
 
-/** Warns of code that needs no approvals, because the founder alone has chosen it. */
+/** Returns a warning if the founder's application code can bypass the approval of the producers. */
 function bypassText({ terms }: GenesisFile, packed: Packed | undefined): string {
   if (terms.code === undefined) return "";
   if (packed?.code !== terms.code) return ". The application's file is not here, and may allow more: read it";

@@ -13,17 +13,17 @@ import { messageOf, systemCode, whyNotRead } from "../../system/systemError.ts";
 import { jsonFault, readText, TooLarge } from "../../system/textFile.ts";
 import { CliError, EXIT, isSystemError, throwWriteError } from "../error.ts";
 
-/** Longest file that an application gets as one value. */
+/** Size limit of an initial state that is passed to the application as one JSON value. */
 const WHOLE_MAX_BYTES = 256 * 1024 * 1024;
 /** Longest line or key-value pair, in characters. The longest value of `kv` fits, however it is spelled. */
 const PIECE_MAX_LENGTH = 8 * 1024 * 1024;
 
 const USE_LINES = "cut it into the lines of a .jsonl file, each of which the application takes as an initial state";
 
-/** A value for the application. */
+/** One JSON value of the initial state, which is passed to the application's `initialize`. */
 interface Piece {
   readonly value: unknown;
-  /** The first line of the value, if that is a part of a file. */
+  /** Number of the line at which the value begins in its file. */
   readonly line?: number;
 }
 
@@ -33,8 +33,8 @@ export type InitialState =
   | { readonly kind: "pieces"; readonly name: string; readonly pieces: () => Iterable<Piece> };
 
 /**
- * Throws CliError.
- * @param isSplit whether a large object is read member by member, which means the same only to `kv`
+ * Reads `--initial-state`, which is inline JSON or a file. Throws CliError.
+ * @param isSplit whether a large object is read member by member, which is valid only for `kv`
  */
 export function readInitialState(given: string, isSplit: boolean): InitialState {
   if (/^\s*(?:[[{"]|null$)/.test(given))
@@ -66,7 +66,7 @@ function* piecesOf(file: string, pieces: Iterable<JsonPiece>): Generator<Piece, 
   }
 }
 
-/** Refuses JSON of which parsing would lose a member or digits. */
+/** Parses JSON. Throws CliError for duplicate keys, and for numbers that would lose digits. */
 function valueOf(name: string, text: string, status: CliError["status"] = EXIT.usage, line?: number): unknown {
   const json = parseJson(text);
   if (!json.ok)
@@ -89,7 +89,7 @@ function placeOf(name: string, line: number | undefined): string {
   return line === undefined ? name : `${name}, line ${line},`;
 }
 
-/** Changes the state, or the first of its pieces. */
+/** Applies `change` to the initial state, or only to its first value if it has several. */
 export function withFirstValue(state: InitialState, change: (value: unknown) => unknown): InitialState {
   if (state.kind === "whole") return { ...state, value: change(state.value) };
   function* changed(pieces: Iterable<Piece>): Generator<Piece, void, undefined> {
@@ -102,7 +102,7 @@ export function withFirstValue(state: InitialState, change: (value: unknown) => 
   return { ...state, pieces: () => changed(state.pieces()) };
 }
 
-/** Lets the application write the state, and keeps the result in a file. Throws CliError. */
+/** Runs the application's `initialize`, and writes the resulting state to a file. Throws CliError. */
 export function writeStateFile(
   given: InitialState,
   application: Application,
@@ -135,7 +135,7 @@ export function writeStateFile(
   }
 }
 
-/** Refuses a key of `kv` that an earlier piece has. */
+/** Throws CliError if a key of `kv` occurs twice in the initial state. */
 function refuseKnownKeys(
   { name, pieces }: Extract<InitialState, { kind: "pieces" }>,
   state: FoundingState,

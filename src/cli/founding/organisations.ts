@@ -9,11 +9,14 @@ import { publicKeyOf } from "../setup/keyNames.ts";
 import { printError } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 
-/** The names that the library of accounts takes. */
+/** Valid names of organisations and accounts. */
 const NAME = /^[a-z0-9][a-z0-9-]{0,39}$/;
 const NAME_RULE = "has up to 40 lower-case letters, digits and hyphens, and does not begin with a hyphen";
 
-/** The organisation that the flags of `cairn member` describe. Missing key files are made. Throws CliError or a Failure. */
+/**
+ * Creates the organisation that the flags of `cairn member` describe. Missing key files are made. Throws CliError or a
+ * Failure.
+ */
 export function organisationOf(
   name: string,
   { admin = [], title, encryptionKey }: Flags["member"],
@@ -47,7 +50,7 @@ export function requireValidKeys({ admins, encryptionKey }: Organisation, file: 
   if (encryptionKey !== undefined) requireRecipient(encryptionKey, `${file}: organisation.encryptionKey`);
 }
 
-/** Lets age check the form and the checksum of a recipient. Throws CliError 2. */
+/** Checks the format and the checksum of an `age` public key. Throws CliError 2. */
 function requireRecipient(key: string, where: string): void {
   try {
     new Encrypter().addRecipient(key);

@@ -1,4 +1,4 @@
-/** How `cairn inspect` ends when a node lacks a part of the chain. */
+/** Errors of `cairn inspect` for a node that lacks a part of the chain. */
 import { missingBlocks } from "../../inspect/source/gaps.ts";
 import { CliError, EXIT, type ExitStatus } from "../error.ts";
 import { printError } from "../terminal.ts";
@@ -13,7 +13,10 @@ export async function noSuchBlock(source: Source, ref: string): Promise<CliError
   );
 }
 
-/** Says what the answer that was just shown lacks. @returns the exit status 1 */
+/**
+ * Prints why the preceding output is incomplete.
+ * @returns the exit status 1
+ */
 export function incomplete(missing: string): ExitStatus {
   printError(`cairn: the answer is incomplete: ${missing}`);
   return EXIT.no;

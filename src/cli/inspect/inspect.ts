@@ -74,7 +74,7 @@ export function exportCommand(where: string, flags: Flags["exportBlocks"]): Prom
   if (flags.json && flags.format === "protobuf")
     throw new CliError(EXIT.usage, "--json and --format protobuf: give one of them");
   const mode = /^\d+$/.test(flags.to ?? "") ? "salvage" : undefined;
-  // A range with a fixed end is whole on every node that has it.
+  // A stale node does no harm to an export that ends at a fixed height.
   const stale = mode === undefined ? new StaleWatch() : undefined;
   const show = async (source: Source): Promise<ExitStatus> => {
     const status = await inspectExport(source, flags);

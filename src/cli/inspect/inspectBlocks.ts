@@ -1,4 +1,4 @@
-/** `cairn inspect WHERE blocks` and `block REF`. */
+/** Implements `cairn inspect WHERE blocks` and `block REF`. */
 import { fromBase64Url } from "../../../base/base64url.ts";
 import type { BlockAnswer } from "../../api/blocks.ts";
 import type { SignersAnswer } from "../../api/history.ts";
@@ -41,7 +41,7 @@ export async function inspectBlocks(source: Source, flags: RangeFlags): Promise<
   });
 }
 
-/** Throws CliError 1 if several ids begin with the digits, or the block is not kept any more. */
+/** Throws CliError 1 if the id prefix is ambiguous, or the block is not kept any more. */
 export async function findBlock(source: Source, ref: string): Promise<BlockAnswer | undefined> {
   const block = await source.block(ref);
   if (block !== "ambiguous") return block;

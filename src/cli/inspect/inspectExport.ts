@@ -15,7 +15,7 @@ import type { Flags } from "./commands.ts";
 
 interface Range {
   readonly from: number;
-  /** Below `from` if no block is to be written. */
+  /** Height of the last block; below `from` if the range is empty. */
   readonly to: number;
   /** Height up to which the blocks must be irreversible. */
   readonly committed: number;
@@ -72,7 +72,7 @@ async function rangeOf(source: Source, flags: Flags["exportBlocks"]): Promise<Ra
   if (named !== undefined && from >= (await source.firstHeight()) && (await isIrreversible(source, named)))
     return { from, to: Math.min(named, from + limit - 1), committed: named };
   const { head, irreversible, firstReceiptHeight = 0 } = await source.summary();
-  // Whoever has all blocks continues with the next one, which is not there yet. A greater height is a mistake.
+  // An incremental export may start right after the head. Any greater height is a mistake.
   if (from > head.height + 1) {
     const message = `--from ${from}: the head is at height ${head.height}; the next block will be --from ${head.height + 1}`;
     throw new CliError(EXIT.usage, message);
@@ -103,7 +103,7 @@ async function isIrreversible(source: Source, height: number): Promise<boolean> 
   return false;
 }
 
-/** The blocks of a range. Throws CliError 1 unless each block is there and follows the block before it. */
+/** Yields the blocks of a range. Throws CliError 1 unless each block is there and follows the block before it. */
 async function* wholeRange(
   source: Source,
   { from, to, committed }: Range,

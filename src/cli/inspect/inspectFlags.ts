@@ -1,4 +1,4 @@
-/** The flags that subcommands of `cairn inspect` share, and where an answer goes. */
+/** Parses the shared flags of `cairn inspect`, and writes its output. */
 import { existsSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
 import type { Range } from "../../inspect/source/search.ts";

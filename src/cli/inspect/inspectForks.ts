@@ -1,4 +1,4 @@
-/** `cairn inspect WHERE forks`. */
+/** `cairn inspect WHERE forks`: draws the tree of uncommitted blocks. */
 import type { ForkView } from "../../api/chain.ts";
 import type { Source } from "../../inspect/source/source.ts";
 import { printable, shortId } from "../../system/shownText.ts";

@@ -1,4 +1,7 @@
-/** `cairn inspect WHERE lost [ID]`: blocks that lost, why they lost, and what became of their transactions. */
+/**
+ * `cairn inspect WHERE lost [ID]`: blocks of abandoned forks, why they were dropped, and what became of their
+ * transactions.
+ */
 import type { LostBlock } from "../../api/chain.ts";
 import type { LostBlockAnswer } from "../../api/history.ts";
 import { outcomeText, whyLostText } from "../../client/lostBlockText.ts";
@@ -10,7 +13,7 @@ import { type InspectFlags, showResult } from "./inspectFlags.ts";
 import { type NameOf, namesIn } from "./inspectNames.ts";
 import { doesText } from "./inspectTransactions.ts";
 
-/** Number of transactions that the list of all lost blocks prints for each. */
+/** Maximum number of transactions that are printed per block in the list of lost blocks. */
 const LISTED = 10;
 
 /** @param digits the beginning of a block's id; undefined: all lost blocks */
@@ -32,7 +35,7 @@ export async function inspectLost(
   return showResult(flags, { blocks }, () => lostText(blocks, nameOf));
 }
 
-/** Shows the lost block whose id begins with these digits. Undefined: there is none. */
+/** Shows the lost block whose id begins with these digits. Returns undefined if there is none. */
 export async function showLostBlock(
   source: Source,
   digits: string,

@@ -1,4 +1,4 @@
-/** `cairn inspect WHERE proof tx ID`, `proof block REF` and `proof key KEY`. */
+/** Implements `cairn inspect WHERE proof tx ID`, `proof block REF` and `proof key KEY`. */
 import type { Question } from "../../client/light/question.ts";
 import { checkSaved } from "../../client/light/savedProof.ts";
 import { printable } from "../../system/shownText.ts";
@@ -13,7 +13,7 @@ import { findTransaction } from "./inspectTransactions.ts";
 
 export type ProofKind = ProofSubject["kind"];
 
-/** Writes a proof with the changes of the producers, after it has passed the check that its readers will make. */
+/** Verifies a proof against the genesis, and prints it together with the proofs of all producer changes. */
 export async function inspectProof(source: Source, kind: ProofKind, ref: string, flags: KeyFlags): Promise<ExitStatus> {
   const [subject, question] = await subjectOf(source, kind, ref, flags);
   const proof = await source.proof(subject);

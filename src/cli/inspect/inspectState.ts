@@ -55,7 +55,7 @@ export async function stateKeyOf(source: Source, text: string, { collection, enc
       `--collection must name a collection of ${printable(application)}: ` +
         `${printable(all.join(", ")) || "it has none"}`,
     );
-  // Text needs quotes only if it would be other JSON without them.
+  // A key that is not valid JSON is taken as a string.
   const json = parseJson(text);
   const key = (json.ok ? json.value : text) as Key;
   try {

@@ -1,4 +1,4 @@
-/** `cairn inspect WHERE summary`. */
+/** `cairn inspect WHERE summary`: shows a chain's producers, head and stored data. */
 import { differenceLines } from "../../../chain/producers/producerDifference.ts";
 import type { Source, Summary } from "../../inspect/source/source.ts";
 import { printable, shortId, timeText } from "../../system/shownText.ts";

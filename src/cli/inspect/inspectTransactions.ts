@@ -24,7 +24,7 @@ import { type InspectFlags, type RangeFlags, rangeIn, showResult } from "./inspe
 
 type Content = NonNullable<TransactionAnswer["transaction"]>;
 const DOES_LENGTH = 100;
-/** Number of transactions of uncommitted blocks that the text lists. */
+/** Maximum number of uncommitted transactions in the text output. */
 const UNCOMMITTED_LISTED = 20;
 
 /** Reads the first digits of an id or a key. Throws CliError 2. @param what such as "a transaction's id" */
@@ -34,7 +34,7 @@ export function digitsOf(text: string, what: string): string {
   throw new CliError(EXIT.usage, `${text}: ${what} is 64 hex digits; give at least the first 8`);
 }
 
-/** Says in one short line what a transaction asks for. */
+/** Summarizes a transaction's operations in one short line. */
 export function doesText({ operations, producerChange, payload, undecoded }: Content): string {
   const asked = JSON.stringify(operations) ?? describeBytes(payload, undecoded);
   const text = printable(producerChange ? `sets ${changeText(producerChange)}` : asked);
@@ -44,7 +44,7 @@ export function doesText({ operations, producerChange, payload, undecoded }: Con
 export async function inspectTx(source: Source, digits: string, flags: InspectFlags): Promise<ExitStatus> {
   const found = await findTransaction(source, digits);
   const { id, chainId, height, index, blockId, receipt, transaction } = found;
-  // A transaction has the status of its block here.
+  // The output uses the status of the block, so "included" becomes "pending".
   const status = found.status === "included" ? "pending" : found.status;
   showResult(flags, { ...found, status }, () => {
     const lines: [string, string][] = [
@@ -82,7 +82,10 @@ export async function inspectTx(source: Source, digits: string, flags: InspectFl
   return incomplete(`the receipt is in chain ${chainId}, which this one continues: inspect a directory of that chain`);
 }
 
-/** Finds a transaction by its id, or by the first digits of it. Throws CliError 1, which says where nobody could look. */
+/**
+ * Finds a transaction by its id, or by the first digits of it. Throws CliError 1, which names any blocks that could not
+ * be searched.
+ */
 export async function findTransaction(source: Source, digits: string): Promise<TransactionAnswer> {
   // The backfill can lower the first height during the search, and pruning can raise it.
   const firstBefore = await source.firstHeight();
@@ -121,9 +124,9 @@ export async function inspectTransactions(source: Source, flags: Flags["transact
 }
 
 /**
- * Shows a part of the history with the blocks that it covers. If the node lacks some of them, the exit status is 1.
- * @param wanted transactions that are listed apart if uncommitted blocks have them. A node that was killed may have
- *   confirmed these
+ * Prints search results with the range of blocks that was searched. The exit status is 1 if the node lacks some.
+ * @param wanted the filter for uncommitted transactions, which are listed too, since a killed node may have confirmed
+ *   them
  */
 export async function showCovered(
   source: Source,

@@ -27,7 +27,7 @@ export async function openSource(
   return source;
 }
 
-/** Whether the user names a node. `HOST:PORT` is one, too, unless there is a directory of that name. */
+/** Whether the argument is a URL. `HOST:PORT` counts as one, unless a directory has that name. */
 export function isUrlOf(where: string): boolean {
   return /^https?:\/\//i.test(where) || (/^[^/\\]+:\d+$/.test(where) && !existsSync(where));
 }

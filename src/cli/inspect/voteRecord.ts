@@ -6,7 +6,6 @@ import type { VoteRecordJson } from "../../inspect/source/voteRecordJson.ts";
 import { printable, shortId } from "../../system/shownText.ts";
 import { colour, fields } from "../terminal.ts";
 
-/** A summary in one line. */
 export function voteRecordLine(vote: VoteRecordJson): string {
   if (vote.verdict !== "ok") return damagedText(vote.verdict);
   const parts = [`view ${vote.view}`];

@@ -1,4 +1,4 @@
-/** `cairn producers approve`, `withdraw` and `save`: what an operator does with a proposal that exists. */
+/** `cairn producers approve`, `withdraw` and `save`, which act on an existing proposal. */
 import { existsSync } from "node:fs";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalView } from "../../api/proposals.ts";
@@ -37,7 +37,7 @@ export function producersApproveCommand(proposal: string, dir: string, flags: Ap
   return isId ? approvePublished(proposal, dir, flags) : approveFile(proposal, dir, flags);
 }
 
-/** A proposal at the node of a directory, with the directory's key. */
+/** A proposal that was fetched from a node, with the key that signs for the operator. */
 interface Found {
   readonly asked: Asked;
   readonly key: Signer;
@@ -109,7 +109,7 @@ function tallyOf({ id, approvedBy, needed, undecided }: ProposalView): object {
   return { proposal: id, approvals: { have: approvedBy.length, needed }, open: undecided.map(({ key }) => key) };
 }
 
-/** Signs a file and publishes nothing: the change is made when somebody hands the file in. */
+/** Signs a proposal file offline. The approval takes effect only when somebody submits the file. */
 async function approveFile(file: string, dir: string, flags: ApproveFlags): Promise<ExitStatus> {
   if (flags.out !== undefined) requireReplaceable(flags.out);
   const read = readProposal(file);

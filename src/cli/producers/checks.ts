@@ -1,4 +1,7 @@
-/** Runs the checks of a proposal for a command: prints their concerns, and refuses unless the user may insist and does. */
+/**
+ * Runs the safety checks of a proposal, and prints their warnings. A failed check ends the command, unless `--force`
+ * overrides it.
+ */
 import type { EngineName } from "../../../chain/genesis.ts";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { Producers } from "../../client/answers.ts";
@@ -65,12 +68,12 @@ export async function requireClosable(now: Producers, flags: CheckFlags): Promis
   await heed(closingConcerns(now, clients), now, flags);
 }
 
-/** The nodes that `--url` names. */
+/** Creates a client for each `--url`. */
 function nodesOf(flags: ClientFlags): NamedClient[] {
   return urlsOf(flags).map((url) => ({ name: url, client: clientOf(selectNode(flags, url)) }));
 }
 
-/** The node that runs on a directory, by its settings; none if these cannot be read. */
+/** Creates a client for the node of a directory. The list is empty if its settings cannot be read. */
 function nodeIn(dir: string, flags: ClientFlags): NamedClient[] {
   const client = connectToOwnNode(dir, flags);
   return client === undefined ? [] : [{ name: dir, client }];

@@ -1,4 +1,4 @@
-/** The words in which commands tell the concerns of a proposal. */
+/** Messages for the results of a proposal's safety checks. */
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { ENGINE_RULES, ISOLATION_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import type { Concern } from "../../governance/concern.ts";
@@ -7,19 +7,19 @@ import { nameOrKey, printable, shortId } from "../../system/shownText.ts";
 import { describeRefused, describeTrials } from "./trialWords.ts";
 
 export interface ConcernWords {
-  /** The error if the concern forbids the proposal. */
+  /** The error message if the check rejects the proposal. */
   readonly refusal?: string;
-  /** The output of `--json` beside that error. */
+  /** The output of `--json` if the check rejects the proposal. */
   readonly refusedJson?: object;
   /** Lines for standard error if the command continues. */
   readonly warnings?: readonly string[];
-  /** A line for standard error that is no warning. */
+  /** An informational line for standard error. */
   readonly note?: string;
   /** Text for standard output, which `--json` leaves out. */
   readonly report?: string;
 }
 
-/** The members of a proposal that the words mention. */
+/** The fields of a proposal that the messages mention. */
 export type Subject = Pick<ProducerProposal, "producers" | "applicationVersion" | "code">;
 
 const FORCE = "or override with --force";
@@ -167,7 +167,7 @@ export function wordsFor(concern: Concern, proposal: Subject): ConcernWords {
   }
 }
 
-/** Words for faults that `--force` turns into warnings. */
+/** Builds the messages for faults that are errors by default, and warnings with `--force`. */
 function unsafe(
   faults: readonly string[],
   remedy: string,
@@ -179,7 +179,7 @@ function warning(text: string): ConcernWords {
   return { warnings: [`cairn: ${text}`] };
 }
 
-/** Names what the nodes try for a proposal. */
+/** Names the application version or code that a proposal's trial run tests. */
 function triedText({ applicationVersion, code }: Subject): string {
   if (applicationVersion !== undefined) return `version ${applicationVersion} of the application`;
   return code === undefined ? "the application" : "the proposed code";

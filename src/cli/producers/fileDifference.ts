@@ -1,6 +1,6 @@
 /**
- * The difference that the proposal in a file makes. A file names only the hash of the set that it replaces, and its text is
- * the proposer's. So that set comes from the approver's own genesis, node or database.
+ * Computes what a proposal file changes. The file is untrusted, and has only the hash of the producer set that it
+ * replaces. So that set is read from the approver's own genesis, node or database.
  */
 import { fromBinaryString } from "../../../base/bytes.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
@@ -28,7 +28,7 @@ interface Compared {
   readonly difference: ProducerDifference;
 }
 
-/** Undefined, after a warning, if nothing here knows the set that the proposal replaces. */
+/** Compares a proposal with the producer set that it replaces. Warns and returns undefined if that set is unknown. */
 export async function fileDifference(
   proposal: ProducerProposal,
   dir: string,
@@ -48,7 +48,7 @@ export async function fileDifference(
   return undefined;
 }
 
-/** @param versions those in force, which differ from the configuration's after a failed migration */
+/** @param versions the versions in force, which differ from the configuration's after a failed migration */
 function against(
   configuration: Configuration,
   entries: readonly ProducerEntry[],
@@ -112,7 +112,7 @@ async function inDatabase(
   }
 }
 
-/** Everything that an approval signs, for an approver who cannot see the difference. */
+/** Formats all signed fields of a proposal. They are shown if its changes cannot be computed. */
 export function wholeProposalText(proposal: ProducerProposal): string {
   const { producers, rulesVersion, applicationVersion, code, force, expiresAt } = proposal;
   const engine = engineOf(proposal);

@@ -1,4 +1,4 @@
-/** The way of an approved change into the chain: submits it, waits for its effect, and says what that is. */
+/** Submits an approved proposal, waits until it takes effect, and prints the result. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { CHANGE_REFUSALS, type ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { NEWCOMER_RULES } from "../../../chain/versions.ts";
@@ -29,10 +29,10 @@ const ACTIVE_WITHIN_MS = 60_000;
 const AWAY_WITHIN_MS = 600_000;
 const ASK_EVERY_MS = 100;
 const SUBMIT_MS = 30_000;
-/** Time for one answer of a busy node, long enough for the user to hear that it is silent. */
+/** Timeout of one request. It exceeds the delay after which the command reports an unresponsive node. */
 const ANSWER_MS = 5_000;
 
-/** A change that has enough approvals, and what the command says about it. */
+/** A proposal that has enough approvals, with the facts that the command prints about it. */
 export interface Approved {
   readonly asked: Asked;
   readonly proposal: ProducerProposal;
@@ -88,7 +88,10 @@ function unlessAway(error: unknown): undefined {
   return undefined;
 }
 
-/** @param transaction that the chain has accepted; a node that began with a snapshot does not know it */
+/**
+ * Waits until an accepted change is in force. The transaction's id and height are unknown to a node that began with a
+ * later snapshot.
+ */
 async function awaitEffect(
   { asked: { client, now, status: before }, proposal, told, json }: Approved,
   { id, height }: { readonly id?: string; readonly height?: number },
@@ -139,7 +142,10 @@ async function awaitEffect(
   return activeFrom === undefined ? EXIT.no : EXIT.ok;
 }
 
-/** Says what holds from a block on. @param isSkipped whether the chain skips the new version of the application */
+/**
+ * Lists the effects of a change that is in force from block `from`.
+ * @param isSkipped whether the chain skips the new version of the application
+ */
 function effectLines(
   difference: ProducerDifference,
   from: number,
@@ -175,14 +181,14 @@ function keysText(set: readonly { readonly key: string }[]): string {
 
 /**
  * Waits until an accepted change has begun. Throws CliError 1 if another proposal has taken its place.
- * @returns what it waits for, if that takes too long
+ * @returns the change that still waits for its new producers, after a timeout
  */
 async function awaitBegun(client: CairnClient, proposal: ProducerProposal): Promise<Producers["waiting"]> {
   const began = Date.now();
   let waiting: Producers["waiting"];
   for (let isTold = false; Date.now() < began + ACTIVE_WITHIN_MS; await sleep(ASK_EVERY_MS)) {
     const now = await client.producers({ timeoutMs: ANSWER_MS }).catch(unlessAway);
-    // Another node than the one that told the outcome may be behind.
+    // After a failover, the answer may come from a node that has not seen the change yet.
     if (now === undefined || now.changes <= proposal.changesBefore) continue;
     if (now.changes > proposal.changesBefore + 1) {
       if (now.config !== proposal.base && keysText(now.producers) === keysText(proposal.producers)) return undefined;
@@ -197,7 +203,7 @@ async function awaitBegun(client: CairnClient, proposal: ProducerProposal): Prom
   return waiting;
 }
 
-/** Submits the change until its outcome is known, also after nodes were away. */
+/** Resubmits the transaction while nodes are unavailable, until its outcome is known. */
 async function submitted(client: CairnClient, transaction: PreparedTransaction): Promise<Outcome> {
   for (const until = Date.now() + AWAY_WITHIN_MS; ;) {
     try {
@@ -208,16 +214,15 @@ async function submitted(client: CairnClient, transaction: PreparedTransaction):
   }
 }
 
-/** Whether the error shows only that no node answered as it should. */
+/** Whether the error means that no node was available, so that a retry may help. */
 function isAway(error: unknown): boolean {
   if (!(error instanceof ClientError) || error.details.pending === true) return false;
   return error.code !== "REFUSED" && error.code !== "INVALID_ARGUMENT";
 }
 
 /**
- * Waits for the first block of the new set. A quorum of the new set is there once the block below it, which ends the change,
- * is irreversible. While no node answers, or a migration advances, the time stands still.
- * Undefined: it took too long.
+ * Waits until the block that ends the joint consensus is irreversible. Returns the first height of the new set, or
+ * undefined on timeout. The timeout is extended while no node answers, or a migration advances.
  * @param below 1: that block is enough; 0: the first block of the new set must be irreversible, too
  * @param leaving producers that the change removes. A private chain may cut them off before they hear of its end
  */
@@ -251,7 +256,7 @@ async function awaitActive(
   return undefined;
 }
 
-/** The transaction that makes a change. Its submitter signs it only where the chain asks for that. */
+/** Builds the transaction of a producer change. It is signed only if the chain requires signatures. */
 async function prepared(
   { client, now }: Asked,
   payload: Uint8Array,

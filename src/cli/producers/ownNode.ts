@@ -8,7 +8,7 @@ import { findHolder } from "../../storage/lock.ts";
 import { type ClientFlags, clientOf, resolveTokens, urlsOf } from "../client.ts";
 import { CliError, EXIT } from "../error.ts";
 
-/** A node on this machine answers sooner, if it runs. */
+/** Timeout of a status request to a node on this machine. */
 const ANSWER_MS = 2_500;
 
 interface OwnNode {
@@ -75,8 +75,8 @@ export function connectToOwnNode(dir: string, flags: ClientFlags): CairnClient |
 }
 
 /**
- * Flags that name the node to ask. Without `--url` this is the first node of these directories that answers for its chain,
- * and else that of CAIRN_URL. Throws CliError if there is none.
+ * Sets `url` and `token` in the flags. Without `--url`, it chooses the first node of these directories that answers for
+ * its chain, and else CAIRN_URL. Throws CliError if there is no node to ask.
  */
 export async function askingOwnNode<Flags extends ClientFlags>(dirs: readonly string[], flags: Flags): Promise<Flags> {
   if (dirs.length === 0) return flags;

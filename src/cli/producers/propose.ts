@@ -40,12 +40,12 @@ import { changeText } from "./producers.ts";
 import { showDependents } from "./shownDependents.ts";
 import { consentSteps, differenceAt, differenceText, headline } from "./shownProposals.ts";
 
-/** Name of the file if the user gives none. */
+/** Default of `--out`. */
 const DEFAULT_FILE = "proposal.json";
 
 export type ProposeFlags = WithAnyNode<Flags["propose"]> & Wanted;
 
-/** Time for which a proposal is open, ms. Throws CliError 2. */
+/** Parses `--expires`, the time for which a proposal stays open, in ms. Throws CliError 2. */
 export function lifetimeOf({ expires = "14d" }: Pick<ProposeFlags, "expires">): number {
   return durationMs("--expires", expires, { minMs: 1_000, maxMs: LIFETIME_MAX_MS });
 }
@@ -71,7 +71,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
     throw new CliError(EXIT.no, why);
   }
   const keys = signersFor(dirs, status.chainId, signerOfFlags(flags));
-  // With files, a node key may be there only to sign the transaction.
+  // With `--approve`, a key may only sign the transaction, and need not be entitled to approve.
   if (files.length === 0) requireDeciding(keys, now);
   if (flags.private === true) await requireClosable(now, flags);
   const first = dirs[0] === undefined ? undefined : genesisIn(dirs[0]).limits;
@@ -102,7 +102,7 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   return collect(change, file, { entry, keys, known }, flags);
 }
 
-/** Reports the effect of files whose proposal has got its last approval through the network. Undefined: it has not. */
+/** Reports the outcome if the nodes have already submitted the proposal of these files. Returns undefined otherwise. */
 async function reportIfSubmitted(
   files: readonly NamedFile[],
   known: Known,
@@ -123,7 +123,7 @@ function requireNotWithdrawn(proposal: ProducerProposal, { listed }: Known, { fo
   throw new CliError(EXIT.no, `${headline(view)}\nMake a new proposal, or override with --force`);
 }
 
-/** Publishes approvals that are too few by themselves, and writes them to a file. The network may have the others. */
+/** Publishes approvals that fall short of the quorum, and writes them to a file. Nodes may already hold the rest. */
 async function collect(
   change: Approved,
   file: ProposalFile,
@@ -166,7 +166,7 @@ async function collect(
   );
 }
 
-/** Hands approvals to the node. Undefined, after a warning, if they can travel only in the file. */
+/** Publishes approvals through the node. Warns and returns undefined if that is not possible. */
 async function published(
   file: ProposalFile,
   entry: ProposalView | undefined,
@@ -196,7 +196,10 @@ async function published(
   }
 }
 
-/** @param isOptional whether the command has done its work without the file. @returns whether the file was written */
+/**
+ * Writes a proposal file, and returns whether that succeeded.
+ * @param isOptional whether a failure is only a warning
+ */
 function writeCopy(out: string, file: ProposalFile, isOptional: boolean): boolean {
   try {
     writeProposal(out, file);

@@ -1,4 +1,4 @@
-/** Tells the signer of a proposal what ends with it. */
+/** Shows the followers, open proposals and approval requests that a proposal would invalidate. */
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProducerDifference } from "../../../chain/producers/producerDifference.ts";
 import { type Dependents, dependentsOf, type LosingFollower, type Sources } from "../../governance/dependents.ts";
@@ -9,7 +9,7 @@ import { indented } from "./shownProposals.ts";
 const REQUESTS_SHOWN = 20;
 const SUBJECTS = { followers: "followers", proposals: "open proposals", requests: "approval requests" } as const;
 
-/** @returns the same as a field of the printed JSON; none if the difference is unknown */
+/** @returns the dependents as a field of the printed JSON; none if the difference is unknown */
 export async function showDependents(
   proposal: ProducerProposal,
   difference: ProducerDifference | undefined,

@@ -1,4 +1,4 @@
-/** Proposals in words, and the question whether to sign one. */
+/** Formats proposals, and asks the user to confirm an approval. */
 import type { ProducerEntry, ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import type { ProposalSummary, ProposalView } from "../../api/proposals.ts";
 import {
@@ -16,13 +16,13 @@ import { printable, shortId, timeText } from "../../system/shownText.ts";
 import { type AskFlags, confirm, showBeforeAsking } from "../confirm.ts";
 import { fields, printError } from "../terminal.ts";
 
-/** Number of ended proposals that the list names. */
+/** Maximum number of closed proposals that `cairn producers` lists. */
 const ENDED_SHOWN = 5;
 
 const TRUSTED = "trusted code: it runs with all rights of the node";
 const NO_CALLS = "With several producers it has no scheduled calls, and those that wait will fail";
 
-/** The difference that a proposal makes to the set that a node has in force. */
+/** Computes what a proposal changes in the node's current producer set. */
 export function differenceAt(now: Producers, proposal: ProducerProposal): ProducerDifference {
   const producers = now.producers.map(({ key, name, address }) => ({ key, name, address }));
   const { engine, versions, terms, limits } = now;
@@ -30,7 +30,6 @@ export function differenceAt(now: Producers, proposal: ProducerProposal): Produc
   return proposedDifference(before, proposal, now.waiting !== undefined);
 }
 
-/** Indented lines, each with a label. */
 export function indented(lines: readonly (readonly [string, string])[]): string {
   return fields(lines.map(([label, text]) => [`  ${label}`, printable(text)]));
 }
@@ -50,7 +49,7 @@ export function entryCells({ name, key, address }: ProducerEntry): string[] {
   return [printable(name) || "-", key, printable(address) || "-"];
 }
 
-/** The end of a sentence that begins with "proposal ID". */
+/** Describes a proposal's state, to follow the words "proposal ID". */
 export function stateText({ state, because = "", missing, expiresAt, transaction }: ProposalView): string {
   switch (state) {
     case "open":
@@ -90,7 +89,7 @@ export function headline(view: ProposalView): string {
   return printable(`proposal ${shortId(view.id)} of ${producerText(view.proposer)} ${stateText(view)}`);
 }
 
-/** The open proposals in full, and a line for each that ended lately. */
+/** Formats the open proposals in full, and a line for each that ended lately. */
 export function proposalsText(proposals: readonly ProposalView[]): string {
   const open = proposals.filter(({ state }) => state === "open" || state === "approved");
   const ended = proposals.filter((each) => !open.includes(each)).slice(-ENDED_SHOWN);
@@ -105,7 +104,7 @@ export function proposalsText(proposals: readonly ProposalView[]): string {
   return parts.join("\n\n");
 }
 
-/** An open proposal in one line of `cairn status`. */
+/** Formats an open proposal in one line of `cairn status`. */
 export function summaryText({ id, summary, approvedBy, missing }: ProposalSummary): string {
   const needs = missing === 0 ? "is being submitted" : `needs ${missingText(missing)}`;
   return printable(`${shortId(id)}: ${summary}; approved by ${namesText(approvedBy)}; ${needs}`);
@@ -131,7 +130,7 @@ function codeChangeText(change: CodeChange): string {
   return `The proposed code ${kind}\n${lines.length > 0 ? indented(lines) : otherwise}\n`;
 }
 
-/** The steps of `withConsent` that address the user: they say which code the directories may run, and confirm the signing. */
+/** Creates the callbacks by which `withConsent` shows the proposed code, and asks for confirmation. */
 export function consentSteps(
   dirs: readonly string[],
   flags: AskFlags & { readonly application?: string; readonly key?: string },

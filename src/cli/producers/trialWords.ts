@@ -1,4 +1,4 @@
-/** The words in which commands tell what the trials of an upgrade have found. */
+/** Formats the results of an upgrade's trial runs. */
 import type { BackgroundTrial, CheckedCalls, UpgradeTrial } from "../../api/upgrade.ts";
 import type { Tried } from "../../governance/concern.ts";
 import { printable } from "../../system/shownText.ts";
@@ -7,7 +7,7 @@ import { table } from "../terminal.ts";
 const CHANGES_HEAD = ["COLLECTION", "ADDED", "CHANGED", "DELETED", "TRIED BY", "BLOCK", "TIME"];
 const BACKGROUND_HEAD = ["COLLECTION", "ENTRIES", "TRIED", "TRIED BY", "BLOCK"];
 
-/** @param subject names what was tried @returns the lines of the report */
+/** @param subject the name of the tested version, such as "version 2 of the application" */
 export function describeTrials(subject: string, trials: readonly Tried[]): string[] {
   const working = trials.flatMap(({ trial }) => (trial?.works === true ? trial : []));
   const changes = trials.flatMap(listChanges);

@@ -1,4 +1,4 @@
-/** `cairn audit URL...` compares what several nodes prove. They show one history, or there is evidence of two. */
+/** `cairn audit URL...` verifies the proofs of several nodes, and saves evidence if their histories fork. */
 import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { AuditLog } from "../../audit/auditLog.ts";
@@ -72,7 +72,7 @@ export async function auditCommand(urls: readonly string[], flags: Flags["audit"
   }
 }
 
-/** Adds to the reports what stale nodes say of themselves, since no proof shows that a block is the newest. */
+/** Marks the nodes that have reported themselves stale, since no proof shows that a block is the newest. */
 function withStale<R extends Awaited<ReturnType<typeof syncOnce>>>(
   round: R,
   stale: ReadonlyMap<string | undefined, ClientError>,
@@ -85,7 +85,6 @@ function withStale<R extends Awaited<ReturnType<typeof syncOnce>>>(
   return { ...round, report: { ...round.report, nodes } };
 }
 
-/** Throws CliError 3. */
 function openLog(dir: string): AuditLog {
   try {
     return new AuditLog(dir);
@@ -94,7 +93,7 @@ function openLog(dir: string): AuditLog {
   }
 }
 
-/** A node that is down is not wrong. But if all are down, nothing was audited. */
+/** Computes the exit status of an audit round. Unreachable nodes are tolerated, as long as one node proves its head. */
 function statusOf(round: Round): ExitStatus {
   const nodes = reportsOf(round);
   if (nodes.some(({ verdict }) => WRONG.has(verdict))) return EXIT.no;
@@ -168,8 +167,8 @@ export function trusted(value: unknown, source: string): ReturnType<typeof trust
 }
 
 /**
- * Starts from the higher of two heads, that of `--from` and the one kept in the directory. The second client has the lower
- * one: it syncs once, since the two may be of different histories.
+ * Opens a light client at the higher of two heads: that of `--from`, and that of the last audit. A second client starts
+ * at the lower head and syncs once, to detect a fork between the two.
  */
 async function start(
   genesis: unknown,
@@ -189,7 +188,7 @@ async function start(
   return heightOf(given) > heightOf(kept) ? [given, kept] : [kept, given];
 }
 
-/** @param file with the head that an earlier audit has proven */
+/** @param file the path of the head that an earlier audit has proven */
 async function openLight(
   genesis: unknown,
   urls: readonly string[],
@@ -206,8 +205,8 @@ async function openLight(
 }
 
 /**
- * Sets aside the head of an audit whose chain this one continues.
- * @returns what was done, in words; undefined if the audit was of this chain
+ * Archives the saved head if it belongs to the chain from which this chain was recovered.
+ * @returns a message for the user; undefined if the audit was of this chain
  * @throws CliError 1 if the new chain begins below the proven head, or with another block
  */
 function leaveEarlierChain(genesis: unknown, log: AuditLog): string | undefined {

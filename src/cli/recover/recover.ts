@@ -87,7 +87,7 @@ async function recoverFrom(node: NodeDirectory, flags: Flags["recover"]): Promis
   return EXIT.ok;
 }
 
-/** Keys of the lost producers. Throws CliError 2. */
+/** Resolves `--lost` to the keys of producers. Throws CliError 2. */
 function lostOf({ producers }: LastBlock, { lost: given = [] }: Flags["recover"]): string[] {
   if (given.length === 0) {
     const what = "name each permanently lost producer with --lost";

@@ -32,7 +32,7 @@ export async function clockCommand(to: string | undefined, flags: Flags["clock"]
   return printResult(flags, { time: Date.now() + aheadMs, aheadMs }, ({ time }) => `the clock shows ${timeText(time)}`);
 }
 
-/** Waits until no move is under way. Throws CliError 3 unless the node runs. */
+/** Waits until the development clock has reached its target. Throws CliError 3 unless the node runs. */
 async function awaitArrival(dir: string, remedy: string) {
   for (; ; await sleep(READ_EVERY_MS)) {
     const clock = readClockFile(dir);

@@ -1,8 +1,7 @@
 /**
- * `cairn dev`: one producer that runs the application of a project, for its author. When a file of the application changes,
- * the node starts again, and its chain is made anew: the new code executes the same transactions. Code that does not load leaves
- * the node running. An empty chain begins with the
- * seed of the project.
+ * `cairn dev`: runs a project's application on one producer. When a source file changes, the node restarts and replays
+ * its transactions with the new code. Code that does not load leaves the node running. An empty chain runs the
+ * project's seed script.
  */
 import { waitingIn } from "../../application/requestSteps.ts";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -33,7 +32,7 @@ import type { Flags } from "./commands.ts";
 import { type Code, LOADED, type Prepared, prepareHere, serveHere } from "./devChain.ts";
 import { printReady } from "./ready.ts";
 
-/** Where debuggers look for Node.js. */
+/** Default port of the Node.js inspector. */
 const DEBUGGER_PORT = 9_229;
 /** Edits after which the node gets a new process and a new log, so that neither grows for ever. */
 const EDITS_MAX = 30;
@@ -101,15 +100,15 @@ function refuseSharedChain(dir: string): void {
   throw new CliError(EXIT.usage, `${why}; choose another --dir, or run this node with cairn start`);
 }
 
-/** The work on one state of the files. */
+/** One reload of the application, which the next edit cancels. */
 interface Round {
   readonly startedAt: number;
-  /** The next change or the end resolves this, and aborts the signal. */
+  /** Resolves at the next edit or at shutdown, when `signal` aborts too. */
   readonly next: Promise<undefined>;
   readonly signal: AbortSignal;
 }
 
-/** The node, through all changes of its code. */
+/** Runs the development node, and restarts it with new code after each edit. */
 class DevNode {
   readonly #dir: string;
   readonly #flags: Flags["dev"];
@@ -117,7 +116,7 @@ class DevNode {
   readonly #onReady: (url: string) => void;
   readonly #packer = new Packer();
   #running: { readonly child: NodeProcess; readonly env: NodeJS.ProcessEnv; edits: number } | undefined;
-  /** Ends the seed, and the report of transactions. */
+  /** Aborts the seed script and the printing of transactions. */
   #clients = new AbortController();
 
   constructor(dir: string, flags: Flags["dev"], changes: Changes, onReady: (url: string) => void) {
@@ -131,7 +130,10 @@ class DevNode {
     return this.#running?.child;
   }
 
-  /** Runs the present code, or says why it cannot. @returns whether it runs */
+  /**
+   * Restarts the node with the current code, or prints why that fails.
+   * @returns whether it runs
+   */
   async update(round: Round): Promise<boolean> {
     const source = await Promise.race([this.#pack(), round.next]);
     if (round.signal.aborted) return false;
@@ -176,7 +178,10 @@ class DevNode {
     return answer && { file, ...answer };
   }
 
-  /** Gives the node's process if it can take other code. For a debugger, Node.js loads the code too, and keeps it for ever. */
+  /**
+   * Returns the node's process if it can be reused for new code. With a debugger it cannot: Node.js never unloads
+   * modules.
+   */
   #keepProcess(): NodeProcess | undefined {
     const running = this.#running;
     if (running === undefined || this.#flags.inspect !== undefined || isDebuggedOrCovered()) return undefined;
@@ -231,7 +236,10 @@ class DevNode {
     return prepared?.isEmpty;
   }
 
-  /** Has a child make the chain with this code. Gives undefined if the child or the round ends first. */
+  /**
+   * Sends code to a child process, which replays the chain. Returns undefined if the child exits or the reload is
+   * cancelled.
+   */
   async #sendCode(
     child: ChildProcess,
     code: Code,
@@ -251,7 +259,7 @@ class DevNode {
   }
 }
 
-/** Finds the source file of the application. If there should be one and there is none, a child says so. */
+/** Finds the source file of the application. Errors are ignored here, because the child process reports them. */
 function findSource({ application }: Flags["dev"]): string | undefined {
   try {
     const named = locateApplication(application);

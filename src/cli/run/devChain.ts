@@ -1,6 +1,6 @@
 /**
- * The child processes of `cairn dev`. One makes the chain and ends, and the other runs the node. Isolated code leaves nothing
- * behind in a process, so after an edit of such code the node's process does both, which spares two starts.
+ * The child processes of `cairn dev`: `--replay` creates or replays the chain and exits, and `--serve` runs the node.
+ * Isolated code can be unloaded, so after an edit of such code the node's process does both, which saves two starts.
  */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -26,20 +26,20 @@ import type { Flags } from "./commands.ts";
 
 const loadReplay = () => import("../../../tools/network/replayChain.ts");
 
-/** The first message to a child, and the message of each edit. Without a source, the child reads the files itself. */
+/** The message that gives a child process its code. Without `source`, the child reads the files itself. */
 export interface Code {
   readonly source: PackedSource | undefined;
 }
 
-/** A child sends this when the code loads, and then waits for the word that it may replace the chain. */
+/** A child process sends this once the code has loaded, and then waits for permission to replace the chain. */
 export const LOADED = "loaded";
 
-/** The last message of a child about a code. */
+/** The message by which a child process reports the result of a replay. */
 export interface Prepared {
   readonly files: readonly string[];
-  /** Undefined if the chain was not made. */
+  /** Whether the chain has no transactions; undefined if the replay has failed. */
   readonly isEmpty: boolean | undefined;
-  /** The reason for that, from a child whose standard error is the node's log. */
+  /** Why the replay has failed. Only the node's process sends this, since its standard error goes to the log. */
   readonly fault?: string;
 }
 
@@ -55,7 +55,7 @@ function reportPrepared(outcome: Omit<Prepared, "files">): void {
 
 export async function prepareHere(dir: string, flags: Flags["dev"]): Promise<ExitStatus> {
   let isEmpty: boolean | undefined;
-  // The node tells of faults when it executes the blocks again.
+  // Warnings are dropped here, because the node logs them when it executes the blocks again.
   if (flags.trusted !== true) isolateAllSources({ warn: () => undefined });
   await receiveCode();
   try {
@@ -94,7 +94,7 @@ async function serveEachCode(dir: string, flags: Flags["dev"]): Promise<ExitStat
   return EXIT.ok;
 }
 
-/** Resolves when code has arrived that loads. */
+/** Waits until the parent process sends code that loads without errors. */
 async function awaitEdit(flags: Flags["dev"]): Promise<void> {
   for (;;) {
     await receiveCode();
@@ -106,7 +106,7 @@ async function awaitEdit(flags: Flags["dev"]): Promise<void> {
   }
 }
 
-/** Throws before the node is stopped, so faulty code leaves it running. */
+/** Loads the application before the node is stopped, so that faulty code leaves the node running. */
 async function loadCode(flags: Flags["dev"]): Promise<void> {
   void chosenApplication(flags.application)?.application;
   if (process.send?.(LOADED) !== undefined) await once(process, "message");
@@ -121,7 +121,7 @@ async function makeChain(dir: string, flags: Flags["dev"]): Promise<boolean> {
     writeSourceKind(dir, kind);
     isEmpty = (await replayHere(dir, flags)) === 0;
   } else await makeNode(flags);
-  // The directory is a new one, also after a replay.
+  // A replay replaces the directory, so the kind of its source has to be written again.
   writeSourceKind(dir, kind);
   return isEmpty;
 }

@@ -1,7 +1,6 @@
 /**
- * A thread that speaks for a node while the node starts. The start may keep the main thread busy for hours, with any kind
- * of work. Meanwhile the thread answers HTTP and logs the progress. Node.js tells only the main thread of signals, so
- * these are left to the operating system for as long as that thread may be too busy.
+ * Runs a worker thread that answers HTTP and logs progress while a node starts, since the start can block the main
+ * thread for hours. Only the main thread gets signals, so their default handling is restored while it may be blocked.
  */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -16,11 +15,11 @@ const WORKER = new URL(
   import.meta.url,
 );
 const LOG_EVERY_MS = 2_000;
-/** Size of a file below which no step of a start takes long for it. */
+/** A node whose files are all below this size starts quickly. */
 const SMALL_FILE_BYTES = 64 * 1024 * 1024;
 
 export interface StartWatch {
-  /** Tells what the node does, such as "reads the state to make its tree: 5000 entries". */
+  /** Reports the current phase of the start, such as "reads the state to make its tree: 5000 entries". */
   readonly progress: NonNullable<StartOptions["onProgress"]>;
   /** Ends the thread. The port of HTTP is free when this resolves. */
   readonly end: () => Promise<void>;
@@ -38,7 +37,7 @@ export async function watchStart(
   const workerData: StartWatchData = { host, port, tls, log: { ...log, colours }, logEveryMs, servesAfterMs };
   const worker = new Worker(WORKER, { workerData, execArgv: [] });
   worker.on("error", () => undefined); // the node starts all the same
-  // Process 1 of a container is not ended by a signal that has no listener: it would never hear of it.
+  // Process 1 of a container ignores signals that have no handler, so it keeps its listeners.
   const listenAgain = process.pid !== 1 && isLarge ? await leaveSignalsToSystem() : () => undefined;
   return {
     progress: (doing, pauses = false) => {

@@ -53,11 +53,11 @@ async function log(message: string): Promise<void> {
     const seconds = Math.round((performance.now() - began) / 1000);
     makeLogger({ ...data.log, write: (line) => writeSync(2, line) }).write("info", "node", message, { seconds });
   } catch {
-    // A log that takes no lines never stops a node.
+    // A failure to log must not stop the node.
   }
 }
 
-/** Failures here are left to the node: its own server reports a wrong address or certificate. */
+/** Ignores errors of the temporary server, because the node's own server reports a wrong address or certificate. */
 function ignore(): void {}
 
 parentPort?.on("message", (told: string) => (doing = told));

@@ -1,4 +1,4 @@
-/** `cairn keys generate`. */
+/** `cairn keys generate`: writes a new key file. */
 import { generateNodeKey, writeNodeKey } from "../../directory/keys.ts";
 import { newPassphrase } from "../../directory/signing/passphrase.ts";
 import { EXIT, type ExitStatus, orThrow } from "../error.ts";

@@ -1,4 +1,4 @@
-/** `cairn keys show` and `encrypt`. */
+/** Implements `cairn keys show` and `encrypt`. */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { NODE_FILES } from "../../directory/directory.ts";

@@ -40,7 +40,7 @@ interface Checkpoint {
   readonly height: number;
   /** Height of the snapshot with which the audit began; 0: the genesis. */
   readonly baseHeight: number;
-  /** Height of the first block whose transactions could come again. */
+  /** Height of the first block in the duplicate window. */
   readonly firstHeight: number;
   readonly certifiedHeight: number;
   /** Frontier of the history tree below the block. */
@@ -80,8 +80,9 @@ export class Audit {
   }
 
   /**
-   * Makes the folder if it is missing.
-   * @param gapEnd the last block that the source lacks. An audit that has not reached it moves aside, and a new one begins
+   * Opens an audit's folder, and creates it if it is missing.
+   * @param gapEnd the last block that the source lacks. An audit that has not reached it moves aside, and a new one
+   *   begins
    */
   static open(folder: string, genesis: Genesis, gapEnd = 0): Audit {
     const audit = new Audit(folder);
@@ -184,7 +185,7 @@ export class Audit {
     mkdirSync(this.stateDir, { mode: 0o700 });
   }
 
-  /** Keeps the audit in a folder of its own, where it can continue with blocks from elsewhere. */
+  /** Moves the checkpoint into a subfolder, where it can be continued with blocks from another source. */
   #moveAside({ height }: Checkpoint): void {
     const aside = join(this.folder, `until-${height}`);
     rmSync(aside, { recursive: true, force: true });
@@ -194,7 +195,9 @@ export class Audit {
     renameSync(this.stateDir, join(aside, basename(this.stateDir)));
   }
 
-  /** Checks every part against the block with this id. The replay compares that id with the chain. */
+  /**
+   * Reads the checkpoint, and verifies it against the block with this id. The replay compares that id with the chain.
+   */
   #readAnchor(genesis: Genesis, checkpoint: Checkpoint, id: string | undefined): Anchor {
     const { height, baseHeight, firstHeight, certifiedHeight, root } = checkpoint;
     const select = this.#connection.prepare<[number], StoredBlock>("SELECT * FROM blocks WHERE height = ?");
@@ -257,7 +260,7 @@ export class Audit {
     }
   }
 
-  /** The advice in errors of the storage is for nodes, so it is replaced. */
+  /** Converts an error into an AuditError, because the advice in storage errors applies to nodes. */
   #explain(error: unknown): AuditError {
     const { folder } = this;
     if (error instanceof AuditError) return error;

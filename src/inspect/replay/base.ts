@@ -39,14 +39,19 @@ export interface Base extends Chain {
   /** The directory with state.db; undefined: nothing is executed. */
   readonly dir: string | undefined;
   readonly keepsReceipts?: boolean;
-  /** The block whose state that is; undefined: block 0. */
+  /** The block up to which state.db has been executed; undefined for block 0. */
   readonly anchor?: Anchor | undefined;
-  /** Lets the blocks begin below the anchor, or without one. They are not executed up to it. */
+  /**
+   * The first block, if verification begins below the anchor or without one. Blocks up to the anchor are not executed.
+   */
   readonly start?: ChainStart | undefined;
   readonly audit?: Audit | undefined;
 }
 
-/** The base lasts as long as `use` runs. Rejects with an AuditError, a SnapshotError or a StorageError. */
+/**
+ * Prepares the starting state of a replay, runs `use`, and cleans up. Rejects with an AuditError, a SnapshotError or a
+ * StorageError.
+ */
 export async function withBase<T>(options: BaseOptions, use: (base: Base) => Promise<T>): Promise<T> {
   const { genesis, application, state = "genesis", firstState = FIRST_STATE_FILE } = options;
   const audit = options.audit === undefined ? undefined : Audit.open(options.audit, genesis, options.gapEnd);
@@ -65,7 +70,7 @@ export async function withBase<T>(options: BaseOptions, use: (base: Base) => Pro
     }
     if (options.dir === undefined) createChainDatabase(dir, { chainId: genesis.chainId });
     const check = await beginCheck(state, () => application);
-    // Only a quorum's signatures show that the producers and the code that it names are the chain's.
+    // Only a quorum's signatures show that the producers and the code that a snapshot names are the chain's.
     if (!(check instanceof ProvenCheck) || check.genesis.chainId !== genesis.chainId)
       throw new SnapshotError("the producers of this chain have not signed it");
     await install(dir, check, state, application, () => undefined);

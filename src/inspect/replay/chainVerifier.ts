@@ -27,30 +27,30 @@ import type { InvalidReason } from "../../../chain/forkDatabase.ts";
 import { quorumCertificateMessage } from "../../../consensus/bft/certificates.ts";
 import { certificateMessage } from "../../../consensus/certificate.ts";
 
-/** Number of blocks whose ids are kept. What the engine attaches to a block refers to no older one. */
+/** Number of recent block ids that are kept. The consensus data in a block never refers to an older block. */
 const RECENT_BLOCKS = 4_096;
 
-/** A block that has been verified, with everything that the next one is checked by. */
+/** A verified block, with the context that is needed to verify its child. */
 export interface Anchor {
   readonly block: Block;
   /** Frontier of the history tree below the block. */
   readonly frontier: Frontier;
   readonly producerSets: readonly SetsFrom[];
-  /** The blocks whose transactions could come again, oldest first, up to `block`. */
+  /** Reads the blocks of the duplicate window, oldest first, up to `block`. */
   readonly recent: () => Iterable<Block>;
   readonly certifiedHeight: number;
-  /** Keys of the producers that have signed its state. */
+  /** Keys of the producers that have signed the block's snapshot. */
   readonly signers: readonly string[];
-  /** The checks on which it rests. */
+  /** The checks that the chain up to this block has passed. */
   readonly checks: readonly Check[];
 }
 
-/** The place of a first block whose parent is missing. Its header confirms the frontier and its own producers. */
+/** The context of a first block whose parent is missing. The block's header confirms the frontier and the producers. */
 export interface ChainStart {
   readonly height: number;
   /** Frontier of the history tree below the block; undefined: it is unknown, so no `historyRoot` is checked. */
   readonly frontier: Frontier | undefined;
-  /** Sets that begin above the block are ignored. */
+  /** The history of producer sets. Those that begin above the block are ignored. */
   readonly producerSets: readonly SetsFrom[];
 }
 
@@ -60,7 +60,7 @@ export class ChainVerifier {
   readonly #ignoresSignatures: boolean;
   /** Whether the ids of all earlier blocks are in {@link frontier}. */
   readonly hasFrontier: boolean;
-  /** Height of the block that the next one follows. */
+  /** Height of the parent of the next block to add. */
   height: number;
   /** Frontier of the history tree below the last block that was added. */
   frontierBelow: Frontier;
@@ -180,7 +180,7 @@ export class ChainVerifier {
       const values = { expected: toHex(frontierRoot(this.#frontier)), found: historyRoot };
       throw new FaultFound("history root", detail, { height, id, ...values });
     }
-    // The entry of an engine's first block can be decoded only with its parent. The ids of later blocks cover it.
+    // Without the parent, the `entry` of an engine's first block cannot be decoded. The ids of later blocks cover it.
     const { entry: _, ...withoutEntry } = block;
     if (!this.#ignoresSignatures) this.addSignatures(hasParent ? block : withoutEntry, false, onSpoiled);
     this.height = height;
@@ -286,7 +286,7 @@ export class ChainVerifier {
     for (const key of signers) this.signers.add(key);
   }
 
-  /** True when {@link pause} has something to wait for. */
+  /** Whether the queue of signatures is full. */
   get isBusy(): boolean {
     return !this.#signatures.hasRoom;
   }

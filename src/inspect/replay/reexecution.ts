@@ -1,6 +1,6 @@
 /**
  * Executes blocks again, by the code that a node uses. The state is written to a state.db, so that memory does not grow
- * with it. Blocks are written in runs: one is written while the next is executed.
+ * with it. Blocks are written in batches: one is written while the next is executed.
  */
 import { randomInt } from "node:crypto";
 import { ok, type Result } from "../../../base/result.ts";
@@ -30,7 +30,7 @@ import { FaultFound, type FaultKind, type FaultPlace } from "../report.ts";
 import { growTree } from "../../../chain/state/stateRoot.ts";
 import type { Anchor } from "./chainVerifier.ts";
 
-/** Number of transactions, and of bytes, after which a run is written. */
+/** Number of transactions, and of bytes, after which a batch of blocks is written. */
 const RUN_TRANSACTIONS = 20_000;
 const RUN_BYTES = 32 * 1024 * 1024;
 
@@ -59,7 +59,7 @@ export class Reexecution {
   #sets: ProducerSets;
   #setsBefore: ProducerSets;
   #undos: BlockUndo[] = [];
-  /** Receipts and transaction ids of the run, if the databases are kept. */
+  /** Receipts and transaction ids of the current batch, if they are to be stored. */
   #blocks: DerivedWrite["blocks"][number][] = [];
   #transactions = 0;
   #bytes = 0;
@@ -122,12 +122,12 @@ export class Reexecution {
     };
   }
 
-  /** Height of the state. */
+  /** Height of the last executed block. */
   get height(): number {
     return this.#parent.header.height;
   }
 
-  /** Takes the tree that was stored with the state, which saves reading all entries. */
+  /** Loads the stored state tree, which saves reading all entries. */
   openTree(): void {
     this.#setting.state.openTree(this.#parent.header.stateHash);
   }
@@ -139,7 +139,10 @@ export class Reexecution {
     return state.tree.stateHash;
   }
 
-  /** Forgets the transactions that have expired. @returns the height of the first block with others */
+  /**
+   * Drops expired transactions from the duplicate window.
+   * @returns the height of the first block that stays in the window
+   */
   trimWindow(): number {
     const { duplicates, limits } = this.#setting;
     duplicates.expireBelow(this.#parent.header.time - limits.expiryAheadMs, this.height);
@@ -206,7 +209,7 @@ export class Reexecution {
     return this.#transactions >= RUN_TRANSACTIONS || this.#bytes >= RUN_BYTES || this.#undos.length >= RUN_TRANSACTIONS;
   }
 
-  /** Begins to write the run, once the one before it is written. */
+  /** Starts writing the current batch, once the previous one is written. */
   async endRun(): Promise<void> {
     await this.#awaitWritten();
     if (this.#undos.length === 0) return;
@@ -255,8 +258,8 @@ export class Reexecution {
 }
 
 /**
- * Makes one application of two that should be the same. Each transaction is executed by the other one first, then by this
- * one. So the check that executes twice finds the first transaction for which they differ.
+ * Combines two applications that should behave alike, and alternates between them. The determinism check executes each
+ * transaction twice, and so finds the first one for which they differ.
  */
 export function compareApplications(application: Application, other: Application): Application {
   let isOther = false;

@@ -25,7 +25,7 @@ export interface Sink {
   onStart?(run: Replay): Promise<void> | void;
   /** Called, in place of a fault, for an irreversible block whose producer's signature is wrong. */
   readonly onSpoiled?: ((height: number) => void) | undefined;
-  /** Called after the migration of a block without an index, and after each transaction. */
+  /** Called after each transaction, and with an undefined index after a block's migration. */
   onTransaction?(run: Replay, index: number | undefined): void;
   /** Called after each block. If it was executed, the receipts are the results of that. */
   onBlock?(run: Replay, read: ReadBlock): Promise<void> | void;
@@ -145,13 +145,13 @@ export class Replay {
     return { ok: true, ...this.verifier.counts, checks };
   }
 
-  /** Notes in a fault how far the blocks are right. */
+  /** Adds the last good height and the report so far to a fault. */
   locate(found: FaultFound): FaultFound {
     const { verifier } = this;
     const { id, height } = found.fault;
     const isRefused = id !== undefined && id === this.#current?.id && verifier.block !== this.#current;
     const below = isRefused || height === undefined ? verifier.height : Math.min(verifier.height, height - 1);
-    // A block with a changed header passes for a spoiled copy, until the next block does not link to it.
+    // An altered header looks like a mere bad signature, until the next block fails to link to it.
     found.lastGood = below === this.#newestSpoiled ? below - 1 : below;
     found.report = { ...this.report(found.lastGood), ok: false, fault: found.fault };
     return found;

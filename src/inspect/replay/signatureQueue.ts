@@ -1,11 +1,11 @@
-/** Checks signatures in batches on other threads. Of the wrong ones it keeps the first. */
+/** Checks signatures in batches on other threads. Remembers the first invalid one. */
 import type { SignatureClaim } from "../../../chain/block/signing.ts";
 import { verifySignatures } from "../../system/signatures.ts";
 import type { FaultFound } from "../report.ts";
 
 /** Number of signatures that a thread checks together, which takes some milliseconds. */
 const BATCH = 256;
-/** Most signatures under way. That bounds memory, and keeps every thread busy. */
+/** Maximum number of signatures in flight. That bounds memory, and keeps every thread busy. */
 const IN_FLIGHT_MAX = 16 * BATCH;
 
 interface Waiting {

@@ -1,4 +1,4 @@
-/** A source cannot answer a question. The message says why, and what to do. */
+/** Thrown if a node or its directory cannot provide the requested data. The message says why, and what to do. */
 export class SourceError extends Error {
   override readonly name = "SourceError";
   readonly reason: "notKept" | "noProof" | "wrongData" | "noProgress";

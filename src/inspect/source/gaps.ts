@@ -1,4 +1,4 @@
-/** Words for the parts of a chain that a node lacks. Each says why, and where the part is. */
+/** Messages that explain why a node lacks blocks or receipts, and where to get them. */
 import type { Source } from "./source.ts";
 
 const ASK_FULL_NODE = "ask a node that has all blocks, or one restored from a full backup";

@@ -21,13 +21,13 @@ export interface Range {
   readonly limit: number;
 }
 
-/** Gets the height that a search has reached, and undefined at its end. */
+/** Progress callback. It receives the height that a search has reached, and undefined at the end. */
 type OnSearch = (height: number | undefined) => void;
 
-/** Number of digits from which on two transactions of a chain are not expected to begin alike. */
+/** An id prefix of this many hex digits is assumed to be unique. */
 const UNIQUE_DIGITS = 12;
 
-/** Looks at the blocks that are not irreversible yet, and then at the chain from its newest block down. */
+/** Finds transaction ids by prefix: first in uncommitted blocks, then from the newest irreversible block down. */
 export async function idsBeginningWith(source: Source, digits: string, onSearch?: OnSearch): Promise<string[]> {
   const ids = new Set<string>();
   for (const { id } of await uncommittedOf(source, { id: digits })) ids.add(id);
@@ -84,7 +84,7 @@ async function* pagesOf(
   }
 }
 
-/** Compares places such as `812.5`. */
+/** Compares two cursors of the form HEIGHT.INDEX, such as `812.5`. */
 function isBelow(place: string, other: string): boolean {
   const [[height = 0, index = 0], [otherHeight = 0, otherIndex = 0]] = [place, other].map((each) =>
     each.split(".").map(Number),
@@ -103,7 +103,7 @@ export interface Coverage {
   readonly searched: { readonly from: number; readonly to: number };
 }
 
-/** Characters of JSON after which a list ends. It has to fit the heap, and with escapes into one string. */
+/** Limit of a result list, in characters of JSON. The list has to fit into the heap, and into one string. */
 export const LIST_LENGTH_MAX = 128 * 1024 * 1024;
 
 /** Finds the newest transactions within a range of blocks. */

@@ -79,7 +79,7 @@ export interface Summary {
   readonly firstReceiptHeight?: number | undefined;
   /** Older blocks in the archive; absent if there are none. */
   readonly archived?: readonly HeightRange[] | undefined;
-  /** Null for a node over HTTP. */
+  /** The node's vote record; null for a node over HTTP. */
   readonly record: VoteRecordJson | null;
   readonly stateHeight?: number | null;
   readonly indexHeight?: number | null;
@@ -91,7 +91,7 @@ export type ProofSubject =
   { readonly kind: "tx" | "block"; readonly id: string } | { readonly kind: "key"; readonly range: KeyRange };
 
 export interface Source {
-  /** Absent for a node over HTTP. */
+  /** The node's directory; absent for a node over HTTP. */
   readonly directory?: Pick<ChainDirectory, "dir" | "application">;
   summary(): Promise<Summary>;
   headHeight(): Promise<number>;
@@ -99,9 +99,9 @@ export interface Source {
   firstHeight(): Promise<number>;
   /** The ranges of older blocks that the node lacks. */
   gaps(): Promise<readonly HeightRange[]>;
-  /** Says what to do while older blocks and receipts are still to be copied; undefined if none are. */
+  /** Explains that older blocks and receipts are still being copied; undefined if no backfill is pending. */
   explainBackfill(): Promise<string | undefined>;
-  /** Blocks without their transactions. */
+  /** Lists blocks without their transactions. */
   blocks(from: number, limit: number): AsyncIterable<BlockAnswer>;
   block(ref: string): Promise<BlockAnswer | "ambiguous" | undefined>;
   forks(): Promise<ForkView>;
@@ -110,9 +110,9 @@ export interface Source {
   /** One page of a search, as `GET /v1/transactions` gives it. */
   search(query: SearchQuery): Promise<SearchAnswer>;
   producerHistory(): Promise<ProducerHistoryAnswer>;
-  /** Newest first. */
+  /** Lists the blocks of abandoned forks, newest first. */
   lostBlocks(): Promise<readonly LostBlock[]>;
-  /** Adds what became of the transactions of a lost block. */
+  /** Adds the outcomes of its transactions to a block of an abandoned fork. */
   lostBlock(block: LostBlock): Promise<LostBlockAnswer>;
   /** Names of the application's collections. */
   collections(): Promise<readonly string[]>;
@@ -128,11 +128,11 @@ export interface Source {
   code(hash: string): Promise<Packed | undefined>;
   /** Evidence against producers, unchecked. */
   evidence(): Promise<readonly ProducerEvidence[]>;
-  /** Proofs of the changes of the producers, unchecked: as many as there are. */
+  /** Returns all available proofs of producer changes, unverified. */
   provenChanges(): Promise<readonly ProducersProof[]>;
   /** Whether a key is or was a producer. Without this method only the producers of the genesis are known. */
   wasProducer?(key: string): boolean;
-  /** Undefined for a node over HTTP. */
+  /** Reads the node's vote record; undefined for a node over HTTP. */
   voteRecord(): VoteRecord | undefined;
   close(): void;
 }
@@ -153,7 +153,7 @@ export function directorySource(chain: ChainDirectory): Source {
     );
   }
 
-  /** Throws SourceError when it comes to a gap. */
+  /** Yields consecutive blocks. Throws SourceError at a gap in the history. */
   function* readBlocks(from: number, limit: number): Generator<BlockView, void, undefined> {
     needKept(from);
     let count = 0;
@@ -376,7 +376,7 @@ export function nodeSource(client: CairnClient): Source {
   };
 }
 
-/** The block of a node's answer. Throws SourceError if its hashes are wrong. */
+/** Parses a block from a node's response. Throws SourceError if its hashes are wrong. */
 function readBlock(shown: BlockAnswer): ReadBlock {
   const read = blockOfJson(shown);
   if (read.ok) return read.value;

@@ -1,4 +1,6 @@
-/** The isolated code of a chain, as a source gives it. Such code cannot harm the program that reads the chain. */
+/**
+ * Fetches a chain's isolated code from a node or its directory. Such code is safe to run without trusting the source.
+ */
 import { err } from "../../../base/result.ts";
 import type { Block } from "../../../chain/block/block.ts";
 import type { Application } from "../../../chain/execution/application.ts";
