@@ -23,10 +23,15 @@ export class Refusals {
     this.#now = now;
   }
 
-  /** Replaces the earlier refusal of the same configured address, or of the same peer. */
+  /**
+   * Replaces the earlier refusal of the same configured address, or of the same peer. After `otherKey`, an address is
+   * also dialed without an expected key. Both dials repeat, so each keeps its own refusal.
+   */
   add(refusal: Omit<Refusal, "at">): void {
-    const kept = refusal.isConfigured ? this.#configured : this.#others;
-    const name = refusal.isConfigured ? refusal.address : (refusal.key ?? refusal.address);
+    const { isConfigured, address, key } = refusal;
+    const kept = isConfigured ? this.#configured : this.#others;
+    const name = isConfigured ? `${address} ${isOtherKey(refusal)}` : (key ?? address);
+    if (isConfigured) this.#forget((each) => each.refusal.address === address && each.refusal.key === key);
     kept.delete(name);
     kept.set(name, { refusal: { ...refusal, at: Date.now() }, keptAt: this.#now() });
     if (kept.size <= REFUSALS_MAX) return;
@@ -36,13 +41,13 @@ export class Refusals {
 
   /** Forgets the refusals that a new link has overcome. @param address that was dialed, if this node dialed */
   linked(peer: PeerKey, address: string | undefined): void {
-    if (address !== undefined) this.#configured.delete(address);
+    if (address !== undefined) this.removed(address);
     this.#forget(({ refusal }) => refusal.key === peer);
   }
 
   /** Forgets an address that is not dialed any more. */
   removed(address: string): void {
-    this.#configured.delete(address);
+    this.#forget(({ refusal }) => refusal.isConfigured && refusal.address === address);
   }
 
   /** Refusals of configured addresses first. A peer that also dials this node is listed once. */
@@ -50,6 +55,8 @@ export class Refusals {
     this.#forget(({ keptAt }) => this.#now() >= keptAt + REFUSAL_KEPT_MS);
     const others = [...this.#others.values()].map(({ refusal }) => refusal);
     const configured = [...this.#configured.values()].map(({ refusal }) => refusal);
+    // The other key's own reason comes first, because a rotated key needs no action.
+    configured.sort((a, b) => Number(isOtherKey(a)) - Number(isOtherKey(b)));
     const isListed = ({ key, reason }: Refusal): boolean =>
       configured.some((each) => each.key === key && each.reason === reason);
     return [...configured, ...others.filter((each) => !isListed(each))];
@@ -59,4 +66,8 @@ export class Refusals {
     for (const kept of [this.#configured, this.#others])
       for (const [name, each] of kept) if (isOver(each)) kept.delete(name);
   }
+}
+
+function isOtherKey({ reason }: Pick<Refusal, "reason">): boolean {
+  return reason === "otherKey";
 }

@@ -147,6 +147,23 @@ test("Strangers displace no refusal of a configured address, and a link or time 
   expect(refusals.all()).toEqual([]);
 });
 
+test("A redial with the expected key does not hide why the node with the other key refuses", () => {
+  const refusals = new Refusals(() => 0);
+  const add = (key: string, reason: Refusal["reason"]): string[] => {
+    refusals.add({ ...REFUSAL, key, reason });
+    return refusals.all().map((each) => each.reason);
+  };
+  add("expected", "unreachable");
+  expect(add("expected", "otherKey")).toEqual(["otherKey"]);
+  expect(add("other", "wrongChain")).toEqual(["wrongChain", "otherKey"]);
+  expect(add("expected", "otherKey")).toEqual(["wrongChain", "otherKey"]);
+  expect(add("expected", "unreachable")).toEqual(["unreachable"]);
+  add("expected", "otherKey");
+  add("other", "notAdmitted");
+  refusals.linked("other", REFUSAL.address);
+  expect(refusals.all()).toEqual([]);
+});
+
 test("The words of a peer are cut short, and cannot command a terminal", () => {
   const refusal = { ...REFUSAL, at: 0, name: "a\x1b[8m", detail: "\u202e\n".repeat(5_000) };
   expect(refusalText(refusedLinkOf(refusal, () => undefined, { key: "", name: "" }))).toMatch(/^\P{C}{400,500}$/u);
