@@ -195,6 +195,23 @@ describe("former producers under BFT", () => {
     goesOn(cluster);
     for (const index of HONEST) expect(recordOf(cluster, index).highQc.view).toBeLessThan(1_000_000);
   });
+
+  it("A producer that has removed a false certificate repeats its view change only with a true one [B7]", () => {
+    const { cluster } = grown({ settings: { tenureBlocks: 5 } });
+    const { ref, bytes } = forged(cluster, false, { view: 1_000_000 });
+    while (cluster.leader !== 1) cluster.commit(1);
+    // A leader that restarts requests the next view [S7].
+    cluster.crash(1);
+    const { view } = recordOf(cluster, 1);
+    cluster.start(1);
+    cluster.until("its view change is on disk", () => recordOf(cluster, 1).viewChangeSent > view, 10_000);
+    cluster.crash(1);
+    const changing = { ...recordOf(cluster, 1), highQc: ref, highQcBytes: bytes };
+    cluster.node(1).disk.loseRecord(bftRecordMessage.encode(changing));
+    cluster.start(1);
+    goesOn(cluster);
+    for (const index of HONEST) expect(cluster.node(index).replica.evidence).toEqual([]);
+  });
 });
 
 function recordOf(
