@@ -20,7 +20,7 @@ export function toBase64Url(bytes: Uint8Array): string {
 export function fromBase64Url(text: string): Uint8Array | undefined {
   if (typeof Buffer !== "undefined") {
     const decoded = Buffer.from(text, "base64url");
-    // Buffer skips what it does not know; writing it again shows whether it did.
+    // Buffer ignores invalid characters, so the result is encoded again and compared.
     return decoded.toString("base64url") === text ? decoded : undefined;
   }
   const bytes = new Uint8Array(Math.floor((text.length * 3) / 4));

@@ -27,7 +27,7 @@ export function toHex(bytes: Uint8Array): string {
   return text;
 }
 
-/** Bytes of lower-case hex, or `undefined` when `text` is not that. */
+/** Decodes lower-case hex; undefined for any other text. */
 export function fromHex(text: string): Uint8Array | undefined {
   if (!HEX.test(text)) return undefined;
   const bytes = new Uint8Array(text.length / 2);
@@ -40,7 +40,7 @@ function digitAt(hex: string, at: number): number {
   return code - (code < 0x61 ? 0x30 : 0x61 - 10);
 }
 
-/** Bytes of hex that this program made itself. Throws when it is not hex: that is a bug, never input. */
+/** Decodes hex that this program has produced. Invalid hex is a bug, and throws. */
 export function hexBytes(text: string): Uint8Array {
   if (typeof Buffer !== "undefined") {
     const bytes = Buffer.from(text, "hex");
@@ -65,7 +65,7 @@ export function fromUtf8(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** Text of UTF-8 bytes that encodes to the same bytes again, or `undefined` when they are not well-formed. */
+/** Decodes UTF-8 and keeps a byte order mark; undefined for malformed bytes. */
 export function exactText(bytes: Uint8Array): string | undefined {
   try {
     return exactDecoder.decode(bytes);
@@ -121,20 +121,20 @@ export function fromBinaryString(text: string): Uint8Array {
   return bytes;
 }
 
-/** Bytes from which and into which binary strings are copied (see {@link toBinaryString}). */
+/** A buffer that reads and writes binary strings (see {@link toBinaryString}). */
 export interface BinaryBuffer extends Uint8Array {
   write(text: string, at: number, encoding: "latin1"): number;
   toString(encoding?: "latin1", from?: number, to?: number): string;
   subarray(from?: number, to?: number): BinaryBuffer;
 }
 
-/** The same without Node. */
+/** Implements {@link BinaryBuffer} where the Buffer of Node.js is missing. */
 class PlainBuffer extends Uint8Array implements BinaryBuffer {
   write(text: string, at: number): number {
     for (let i = 0; i < text.length; i++) this[at + i] = text.charCodeAt(i);
     return text.length;
   }
-  // Parts of typed arrays are of the same class.
+  // `subarray` returns an instance of the subclass, so only its type is narrowed.
   override subarray(from?: number, to?: number): PlainBuffer {
     return super.subarray(from, to) as PlainBuffer;
   }

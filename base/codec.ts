@@ -21,7 +21,7 @@ import { Slabs } from "./memory.ts";
 import { err, ok, type Result } from "./result.ts";
 import { Malformed, WireReader, WireWriter } from "./wire.ts";
 
-/** Why bytes are not a message. `detail` is for logs. */
+/** The error of a failed decoding. `detail` is for logs. */
 export interface DecodeError {
   readonly code: "UNDECODABLE";
   readonly message: string;
@@ -79,7 +79,7 @@ export type Decoded<M> = M extends Message<infer T> ? T : never;
 /** Protobuf's wire types. Only these two are used. */
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
-/** Takes the place of a tag at the end of a message. */
+/** Sentinel tag for the end of a message. */
 const END = -1;
 
 /** Describes a message. Field numbers must ascend in the order written. */

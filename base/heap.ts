@@ -4,7 +4,7 @@ import { invariant } from "./invariant.ts";
 export interface HeapItem {
   /** The item with the lowest rank is the first. A rank must not change while its item is in a heap. */
   rank: number;
-  /** Place in the heap, which only the heap sets. */
+  /** The item's index in the heap's array. Only the heap sets it. */
   index: number;
 }
 
@@ -33,7 +33,7 @@ export class Heap<T extends HeapItem> {
     return true;
   }
 
-  /** Moves an item from a free place up or down to where its rank belongs. */
+  /** Sifts an item up or down from a free index until the heap is ordered. */
   #settle(item: T, from: number): void {
     const items = this.#items;
     let at = from;
@@ -46,7 +46,7 @@ export class Heap<T extends HeapItem> {
     items[(item.index = at)] = item;
   }
 
-  /** @returns the place that has become free */
+  /** Moves an item to another index. @returns the index that has become free */
   #move(from: number, to: number): number {
     (this.#items[to] = this.#items[from] as T).index = to;
     return from;

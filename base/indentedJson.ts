@@ -1,6 +1,6 @@
 /** Indents JSON for people. Indentation grows with depth times width, so a megabyte of input could become hundreds. */
 
-/** Indentation may add this many characters, and this many times the length of the plain text. */
+/** Limits of the indentation's size: a fixed number of characters, plus a multiple of the compact text's length. */
 const FREE_LENGTH = 64 * 1024;
 const GROWTH_MAX = 3;
 

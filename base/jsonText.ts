@@ -1,7 +1,7 @@
 /** Parses the JSON of files. `JSON.parse` keeps the last of two members with one name, and drops the other without a word. */
 
 const [QUOTE, BACKSLASH, COLON, OPEN_OBJECT, CLOSE_OBJECT] = [0x22, 0x5c, 0x3a, 0x7b, 0x7d];
-/** Characters of a name that a message shows. */
+/** Maximum length of a member name in an error message. */
 const SHOWN = 60;
 
 /** One object has two members with the same name. The message follows the name of the file. */
@@ -14,7 +14,7 @@ export class RepeatedName extends Error {
   }
 }
 
-/** Throws SyntaxError or {@link RepeatedName}. */
+/** Parses JSON, and refuses duplicate member names. Throws SyntaxError or {@link RepeatedName}. */
 export function parseJsonText(text: string): unknown {
   const value: unknown = JSON.parse(text);
   const repeated = repeatedName(text);
@@ -34,7 +34,7 @@ export function repeatedName(text: string, firstLine = 1, comment?: string): Rep
     for (let at = text.indexOf("\n"); at !== -1 && at < place; at = text.indexOf("\n", at + 1)) line++;
     return line;
   };
-  /** The place of each name, for each open object. */
+  /** For each open object, the offsets of its member names. */
   const open: Map<string, number>[] = [];
   let [start, end] = [0, 0];
   for (let at = 0; at < text.length; at++) {

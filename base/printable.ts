@@ -1,4 +1,4 @@
-/** Which text may be a name. Names come from the chain and from peers, and end up in terminals and logs. */
+/** Checks that names are printable. Names come from the chain and from peers, and end up in terminals and logs. */
 
 /**
  * Characters that no name needs in any script: controls, which move the cursor or begin commands of the terminal, also those

@@ -27,7 +27,7 @@ export class Throttle<To, News> {
     else this.#now(to, news, now);
   }
 
-  /** Lets a value wait even if it is the first one, because it may be withdrawn. */
+  /** Delays a value by the pause even if nothing was sent recently, so that it can still be withdrawn. */
   defer(to: To, news: News, now: number): void {
     const told = this.#told.get(to);
     this.#told.set(to, { at: told?.waiting === undefined ? now : told.at, waiting: news });

@@ -102,7 +102,7 @@ export class WireWriter {
     return target;
   }
 
-  /** Drops what a failed encoding has left. */
+  /** Discards the partial output of a failed encoding. */
   reset(): void {
     this.#at = 0;
   }

@@ -62,7 +62,7 @@ export const ORPHAN_MAX_BYTES = 64 * 1024 * 1024;
  */
 export const ORPHANS_MAX = 1_024;
 
-/** Maximum number of blocks that an operator rejects. A person decides on each. */
+/** Maximum number of blocks that an operator can reject. */
 export const REJECTED_BLOCKS_MAX = 1_000;
 
 /**

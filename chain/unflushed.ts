@@ -6,30 +6,30 @@ import { invariant } from "../base/invariant.ts";
 import type { BlockNode } from "./forkDatabase.ts";
 
 export class Unflushed {
-  /** Blocks that are in no run yet, oldest first. */
+  /** Blocks that wait for the next flush, oldest first. */
   #waiting: BlockNode[] = [];
   #flushing: readonly BlockNode[] | undefined;
   #transactions = 0;
 
-  /** Number of transactions in all blocks here. */
+  /** Number of transactions in all unflushed blocks. */
   get transactions(): number {
     return this.#transactions;
   }
-  /** Whether a run is being written to the state database. */
+  /** Whether a flush is being written to the state database. */
   get isFlushing(): boolean {
     return this.#flushing !== undefined;
   }
-  /** Whether there are blocks that are in no run yet. */
+  /** Whether any block waits for the next flush. */
   get hasWaiting(): boolean {
     return this.#waiting.length > 0;
   }
 
-  /** All blocks here, oldest first. */
+  /** All unflushed blocks, oldest first. */
   get all(): readonly BlockNode[] {
     return [...(this.#flushing ?? []), ...this.#waiting];
   }
 
-  /** The block at a height, if it is here. */
+  /** Finds the unflushed block at a height. */
   at(height: number): BlockNode | undefined {
     const flushing = this.#flushing ?? [];
     const first = flushing[0] ?? this.#waiting[0];
@@ -44,7 +44,7 @@ export class Unflushed {
     for (const { block } of nodes) this.#transactions += block.transactions.count;
   }
 
-  /** Blocks that are in no run yet, oldest first. */
+  /** Blocks that wait for the next flush, oldest first. */
   get waiting(): readonly BlockNode[] {
     return this.#waiting;
   }
@@ -61,7 +61,7 @@ export class Unflushed {
     return this.#flushing;
   }
 
-  /** Ends the run: the database can be read up to its last block. @returns its blocks */
+  /** Ends the flush: the database can be read up to its last block. @returns its blocks */
   end(): readonly BlockNode[] {
     invariant(this.#flushing !== undefined, "only a flush that was begun ends");
     const nodes = this.#flushing;

@@ -56,7 +56,7 @@ export const QUIET_RULES = 7;
 /** First rules by which an operation reads the history of an entry in the form of its own version. */
 export const FORM_RULES = 7;
 
-/** First version with kinds of calls, failed calls in the state, and work in pieces. */
+/** First rules with kinds of scheduled calls, failed calls in the state, and background jobs. */
 export const PIECE_RULES = 7;
 
 /** First rules by which trusted code reads the time of its block from the clock. */

@@ -7,20 +7,20 @@ import type { CloseReason, PeerKey } from "./types.ts";
 /** Maximum size of a frame between two gates. The largest frame has one certificate and one producer set. */
 export const GATE_FRAME_BYTES = 192 * 1024;
 
-/** A connection whose peer has proven its key, as the gate sees it. */
+/** An authenticated connection that awaits or has passed the admission check. */
 export interface GateLink {
   readonly peer: PeerKey;
   /** True if this node has dialed the peer. */
   readonly isDialed: boolean;
-  /** True if the peer has a gate. Commands have none, and get no frames of the gate. */
+  /** True if the peer runs the admission protocol. Command-line tools do not, and get none of its frames. */
   readonly hasGate: boolean;
   /** True if the peer's gate asks for proofs in pages. Releases up to 0.4.0 do not. */
   readonly hasPages: boolean;
-  /** True if one of the two nodes withholds its description, because it takes the chain for private. */
+  /** True if either node withholds its Init message, because it considers the chain private. */
   readonly isVeiled: boolean;
   /** Sends a frame to the peer's gate. Frames arrive in order, or the connection ends. */
   send(frame: Uint8Array): void;
-  /** Sends the description of this node, if it was withheld. */
+  /** Sends this node's full Init message, if it was withheld. */
   unveil(): void;
   /** Lets the connection become a link. */
   pass(): void;
@@ -29,13 +29,12 @@ export interface GateLink {
 
 export interface GateConnection {
   receive(frame: Uint8Array): void;
-  /** Reports that the connection has ended. */
   ended(): void;
 }
 
 export interface Gate {
-  /** True if a new connection begins without the description of this node. */
+  /** True if this node withholds its Init message until the peer is admitted. */
   readonly isPrivate: boolean;
-  /** Begins to judge a connection. The functions of `link` may be called before this returns. */
+  /** Starts the admission check of a connection. The functions of `link` may be called before this returns. */
   connect(link: GateLink): GateConnection;
 }

@@ -12,7 +12,7 @@ export const VOUCHER_IDS_MAX = 16;
 /** Most vouchers of a block. They take at most 42 KiB of its attachments. */
 export const BILL_VOUCHERS_MAX = 64;
 
-/** A node's signed word that it brings these transactions. */
+/** A node's signed statement that it has submitted these transactions, and pays for them. */
 export const voucherMessage = message("Voucher", {
   signer: hash(1),
   ids: repeated(hash(2), VOUCHER_IDS_MAX),
@@ -20,12 +20,12 @@ export const voucherMessage = message("Voucher", {
 });
 export type Voucher = Decoded<typeof voucherMessage>;
 
-/** The end of a frame with forwarded transactions. */
+/** The vouchers at the end of a frame of forwarded transactions. */
 export const voucherListMessage = message("VoucherList", {
   vouchers: repeated(nested(2, voucherMessage), HARD_LIMITS.blockTransactions),
 });
 
-/** Takes the place of the voucher of a forwarded transaction that has none. */
+/** Placeholder for a forwarded transaction without a voucher. */
 export const NO_VOUCHER: Voucher = { signer: "", ids: [], signature: new Uint8Array(0) };
 
 export const redeemedVoucherMessage = message("RedeemedVoucher", {
@@ -45,7 +45,7 @@ export type Bill = Decoded<typeof billMessage>;
 
 const EMPTY_BILL: Bill = { vouchers: [], uses: [] };
 
-/** Decodes a block's bill. Invalid bytes count as an empty one, and no execution gives their hash. */
+/** Decodes a block's bill. Invalid bytes give an empty bill, and the block then fails the check of `billHash`. */
 export function readBill(encoded: Uint8Array | undefined): Bill {
   const decoded = encoded && billMessage.decode(encoded);
   return decoded?.ok === true ? decoded.value : EMPTY_BILL;

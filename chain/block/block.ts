@@ -93,7 +93,10 @@ export function splitBlock(bytes: Uint8Array): Result<Pick<Block, "headerBytes" 
   });
 }
 
-/** The producer's claim in an encoded block; undefined if its header does not decode. The body is not decoded. */
+/**
+ * Extracts the producer's signature claim from an encoded block; undefined if its header does not decode. The body is
+ * not decoded.
+ */
 export function claimOfEncoded(chainId: string, bytes: Uint8Array): SignatureClaim | undefined {
   const parts = splitBlock(bytes);
   if (!parts.ok || parts.value.signature.length !== SIGNATURE_BYTES) return undefined;

@@ -10,16 +10,19 @@ export const SCHEDULED_EXPIRY = 1;
 /** Latest time that the nonce can hold, ms. It is in the year 10889. */
 export const SCHEDULED_TIME_MAX = 2 ** 48 - 1;
 
-/** The place at which a call was scheduled. */
+/** The position of the transaction that scheduled a call. */
 export interface CallOrigin {
-  /** Height as the application sees it, which goes on after a recovery. */
+  /** Block height as the application sees it, which continues across a disaster recovery. */
   readonly height: number;
   /** Index of the transaction in its block, and of the call among those of the transaction. */
   readonly index: number;
   readonly ordinal: number;
 }
 
-/** Nonces sort in the order in which calls run: by their times, and then as they were scheduled. */
+/**
+ * Encodes the nonce of a scheduled call. Nonces sort in the order in which calls run: by their times, and then as they
+ * were scheduled.
+ */
 export function scheduledNonce(at: number, { height, index, ordinal }: CallOrigin): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   const view = new DataView(nonce.buffer);

@@ -49,7 +49,7 @@ export interface SignatureClaim {
   readonly signature: Uint8Array;
 }
 
-/** Cached prefixes of the last chain. Most processes serve a single chain. */
+/** Cached domain separation prefixes of the last chain. Most processes serve a single chain. */
 let prefixes = { chainId: "", byKind: new Map<SignedKind, Uint8Array>() };
 /** Reused memory for the input of the hash. */
 const digestInput = new Scratch();

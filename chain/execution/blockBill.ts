@@ -8,7 +8,7 @@ import { type CapAccount, type Cost, openAccounts } from "./capAccounts.ts";
 export interface Billing {
   readonly producer: string;
   readonly parent: Block;
-  /** The block itself, unless it is being built. */
+  /** The block that is validated; absent while a block is being built. */
   readonly block?: Block;
 }
 
@@ -22,11 +22,11 @@ export class BlockBill {
   readonly #sets: ProducerSets;
   readonly #caps: Caps;
   readonly #accounts: ReadonlyMap<number, CapAccount>;
-  /** Time for which each account was exhausted when the block began, ms. It depends on no steps of this block. */
+  /** For each cap account, the time from the block's start until it has room again, ms. */
   readonly waitsMs: ReadonlyMap<number, number>;
   /** The vouchers that a received block names, by the ids for which they pay. */
   readonly #named = new Map<string, Voucher>();
-  /** The vouchers that the transactions so far need, with the bits of their ids. */
+  /** The vouchers used so far, each with a bit mask of the transactions that it pays for. */
   readonly #redeemed = new Map<Voucher, number>();
 
   constructor(
@@ -43,7 +43,7 @@ export class BlockBill {
       for (const [bit, id] of voucher.ids.entries()) if (paid & (1 << bit)) this.#named.set(id, voucher);
   }
 
-  /** Why a submitted transaction may not begin; undefined if it may. */
+  /** Checks a submitted transaction's voucher and its payer's cap; undefined if the transaction may run. */
   findRefusal(id: string, voucher = this.#named.get(id)): BillRefusal | undefined {
     if (voucher !== undefined && !(isMember(this.#sets, voucher.signer) && voucher.ids.includes(id)))
       return { code: "NOT_VOUCHED", detail: "no producer has signed its voucher" };
@@ -67,7 +67,7 @@ export class BlockBill {
     return this.#caps.get(voucher?.signer ?? this.#producer)?.account;
   }
 
-  /** Between two members without caps, it does not matter who pays. */
+  /** Whether the bill must include a voucher. It need not if signer and producer have the same cap, or none. */
   #isNeeded(voucher: Voucher | undefined): voucher is Voucher {
     return voucher !== undefined && this.#caps.get(voucher.signer) !== this.#caps.get(this.#producer);
   }

@@ -14,19 +14,19 @@ import { transactionOf } from "./schedule.ts";
 
 export interface ScheduleSetting extends SchedulerSetting {
   readonly parentTime: number;
-  /** The pace after the parent. */
+  /** The pacing state of scheduled calls after the parent block. */
   readonly pace: CallPace;
-  /** False if the code takes other steps than the code that made the block, so that no rule can go by them. */
+  /** False if substitute code executes the block. Its step counts differ, so no rule may depend on them. */
   readonly knowsSteps: boolean;
-  /** Places that the duplicate window has for the block, from rules 7 on. */
+  /** Number of transactions that the duplicate window allows in the block, from rules 7 on. */
   readonly windowRoom: number;
   /** Number of transactions in the duplicate window, with those of the block so far. */
   readonly windowCount: () => number;
 }
 
-/** The facts by which a leader leaves calls without priority to a later block. */
+/** The leader's load, by which it defers calls without priority to a later block. */
 export interface LeaderLoad {
-  /** Whether the block has taken its time. */
+  /** Whether the block has used up its execution time. */
   readonly isLate?: boolean;
   /** Whether submitted transactions wait. */
   readonly othersWait?: boolean;
@@ -45,7 +45,7 @@ export class BlockSchedule {
   readonly #steps = { chain: 0, parties: 0 };
   /** Whether a submitted transaction is in the block, so that no call may follow. */
   #isOver = false;
-  /** The running transaction: its index, itself if it is a call, and the account of the cap that pays for it. */
+  /** The running transaction's index, its scheduled call if it is one, and the cap account that pays for it. */
   #index = 0;
   #running: NextCall | undefined;
   #account: number | undefined;
@@ -57,7 +57,7 @@ export class BlockSchedule {
     this.#payloadBytesMax = findPayloadBytesMax(setting.limits);
     const places = setting.hasShares ? Math.min(blockTransactions, setting.windowRoom) : blockTransactions;
     const half = Math.min(places, blockBytes / (this.#payloadBytesMax + ENVELOPE_BYTES)) / 2;
-    // If half a block holds no call, they get every second block.
+    // If half a block is too small for one call, every second block may have one.
     this.#blockCallsMax = Math.min(SCHEDULE_LIMITS.blockCalls, half < 1 ? setting.height % 2 : Math.floor(half));
   }
 
@@ -65,7 +65,10 @@ export class BlockSchedule {
     return this.#scheduler.methods;
   }
 
-  /** A migration may go on in another block with the same parent, so its scheduler knows only what follows from that. */
+  /**
+   * Creates a migration's scheduler. It depends only on the parent block, because a sibling block may resume the
+   * migration.
+   */
   openMigrationScheduler(): Scheduler | undefined {
     const { state, limits, height, parentTime, runsCalls, hasShares } = this.#setting;
     if (!runsCalls || !hasShares) return undefined;
@@ -74,7 +77,7 @@ export class BlockSchedule {
     return new CallScheduler({ state, limits, height, time: parentTime + 1, runsCalls, hasShares, charge }).methods;
   }
 
-  /** The calls of which one may come next [Q2]. */
+  /** Lists the scheduled calls that may be the block's next transaction [Q2]. */
   #listAllowed(): NextCall[] {
     if (this.#isOver) return [];
     const { state, time, knowsSteps, limits, windowCount, hasShares } = this.#setting;
@@ -90,12 +93,15 @@ export class BlockSchedule {
     return this.#steps.chain + this.#steps.parties;
   }
 
-  /** The producers may have lowered the limits since. No block would hold the call then, so it fails as an empty one. */
+  /**
+   * Encodes a call as a transaction. If lowered limits make it too large for any block, it gets an empty payload, and
+   * fails.
+   */
   encode(call: NextCall): Uint8Array {
     return transactionOf(utf8(call.payload).length > this.#payloadBytesMax ? { ...call, payload: "{}" } : call);
   }
 
-  /** The call that a transaction is, if that call may come next. */
+  /** Finds the due call that encodes to these bytes, if that call may run next. */
   match(bytes: Uint8Array): NextCall | undefined {
     return this.#isOver ? undefined : this.#listAllowed().find((call) => equalBytes(bytes, this.encode(call)));
   }
@@ -107,7 +113,7 @@ export class BlockSchedule {
     if (load === undefined || !hasShares || allowed[0]?.tier === "priority") return allowed[0];
     const { isLate = false, othersWait = false, uncommitted = 0 } = load;
     const { last } = pace;
-    // Steps say little about a slow machine. Waiting for the commit does, and leaves the blocks in between to transactions.
+    // Step counts underestimate slow machines, so paced calls also wait until their previous block is committed.
     const isInFlight = last !== undefined && last.height >= height - uncommitted && pace.owedSteps > 0;
     if (isLate || isInFlight || this.#pacedSteps >= PACED_BLOCK_STEPS) return undefined;
     const paceNow = { ...this.findPace(0, othersWait), last };
@@ -120,11 +126,12 @@ export class BlockSchedule {
   owed(): NextCall | undefined {
     const [next] = this.#listAllowed();
     if (this.#setting.hasShares) return next?.tier === "priority" ? next : undefined;
-    // The steps of the calls so far may have reached their limit in the code that made the block.
+    // Substitute code cannot tell whether earlier calls have reached the block's step limit, so it requires only the
+    // first call.
     return this.#setting.knowsSteps || this.#tiers.length === 0 ? next : undefined;
   }
 
-  /** Notes the call of a dry run, which is not in the schedule. */
+  /** Sets the running call for a dry run, without touching the schedule. */
   assumeRunning(call: NextCall | undefined): void {
     this.#running = call;
   }
@@ -141,7 +148,10 @@ export class BlockSchedule {
     spendRoom(state, call, time);
   }
 
-  /** Begins an execution of that transaction. @returns why it fails without any code of the application */
+  /**
+   * Begins an attempt to execute the current transaction.
+   * @returns a refusal if it fails before the application runs
+   */
   beginAttempt(author: string | undefined): ApplicationRefusal | undefined {
     this.#scheduler.begin({ index: this.#index, author, call: this.#running, account: this.#account });
     return this.#running === undefined || this.#setting.runsCalls ? undefined : NOT_ISOLATED;
@@ -164,9 +174,9 @@ export class BlockSchedule {
   }
 
   /**
-   * The pace of the calls without priority, if the block ended here.
-   * @param otherSteps those of its other transactions
-   * @param othersWait whether submitted transactions are going to follow
+   * Computes the pacing state of calls without priority, as if the block ended here.
+   * @param otherSteps steps of the block's other transactions
+   * @param othersWait whether submitted transactions will follow
    */
   findPace(otherSteps: number, othersWait = false): CallPace {
     const { hasShares, height, time, parentTime, pace } = this.#setting;

@@ -10,7 +10,7 @@ export interface Cost {
   readonly bytes: number;
 }
 
-/** A bucket holds the amount of one period. */
+/** The leaky buckets of a cap. Each holds the allowance of one period. */
 const BUCKETS = [
   { unit: "steps", limit: "stepsPerSecond", periodMs: 1_000 },
   { unit: "bytes", limit: "bytesPerDay", periodMs: 86_400_000 },
@@ -45,7 +45,7 @@ export class CapAccount {
   }
 }
 
-/** The accounts by their numbers, at a time after a block, ms. `sets` are those that have voted on that block. */
+/** Restores the cap accounts from a block's bill, drained up to `time` (ms). `sets` are that block's producer sets. */
 export function openAccounts(
   caps: Caps,
   { block: { header, bill }, sets }: { readonly block: Block; readonly sets: ProducerSets },

@@ -33,7 +33,7 @@ export function agreesOnCalls(application: Application, sets: ProducerSets, firs
   return named !== undefined && (application.code !== named || application.usedSteps !== undefined);
 }
 
-/** A version or code without which a program cannot judge blocks. */
+/** A version or application code that this node lacks to validate blocks. */
 export type Lack =
   | MissingVersion
   | {
@@ -44,7 +44,10 @@ export type Lack =
       readonly detail: string | undefined;
     };
 
-/** The version or code that a program lacks for the blocks under these sets; undefined if it can judge them. */
+/**
+ * Finds the version or code that this node lacks to validate the blocks of these producer sets; undefined if it has
+ * all.
+ */
 export function lackUnder(application: Application, sets: Sets, first: First): Lack | undefined {
   const found = applicationUnder(application, sets, first);
   if (!found.ok) return { code: "CODE_MISSING", hash: codeOf(sets, first), detail: found.error };
@@ -52,8 +55,8 @@ export function lackUnder(application: Application, sets: Sets, first: First): L
 }
 
 /**
- * The code that a node lacks to vote on the blocks under these sets, or to answer as of today. That takes the code that the
- * chain names, and no later code in its place [U5].
+ * Finds the code that this node lacks to vote or to answer current queries. Both need exactly the code that the chain
+ * names, and no later substitute [U5].
  */
 export function lackToVote(application: Application, sets: Sets, first: First): Lack | undefined {
   const found = applicationUnder(application, sets, first);
@@ -63,7 +66,7 @@ export function lackToVote(application: Application, sets: Sets, first: First): 
   return isNamed ? undefined : { code: "CODE_MISSING", hash, detail: undefined };
 }
 
-/** A likely reason why a block under these sets has another result than its header; empty if its own code has executed it. */
+/** Returns a hint for a result mismatch if substitute code has executed the block; otherwise an empty string. */
 export function otherCodeText(application: Application, sets: Sets, first: First): string {
   const [found, hash] = [applicationUnder(application, sets, first), codeOf(sets, first)];
   if (!found.ok || hash === undefined || found.value.code === hash) return "";

@@ -265,7 +265,7 @@ export class DuplicateWindow {
     return hash ^ (hash >>> 16);
   }
 
-  /** Place of an id in the ring, or -1. */
+  /** Finds the ring index of an id; -1 if it is absent. */
   #placeOf(ids: Uint8Array, offset: number, hash: number): number {
     const slots = this.#slots;
     const mask = this.#mask;

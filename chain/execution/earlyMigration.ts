@@ -14,17 +14,17 @@ export function endsVersion({ sets, setsAfter }: BlockNode, first: Versions): bo
 
 export class EarlyMigration {
   readonly #setting: ExecutionSetting;
-  /** A block that is never finished. */
+  /** A provisional block in which the migration runs. It is always aborted. */
   #execution: BlockExecution | undefined;
   /** Id of the last block above which a migration was begun. */
   #parent: string | undefined;
 
   constructor(setting: ExecutionSetting) {
-    // The real block reports a failure.
+    // A failed migration is reported when the real block repeats it.
     this.#setting = { ...setting, unprepared: undefined };
   }
 
-  /** While this is true, the state has an open block. */
+  /** Whether the migration is running, which keeps a block open in the state. */
   get isRunning(): boolean {
     return this.#execution !== undefined;
   }
@@ -34,7 +34,7 @@ export class EarlyMigration {
     return endsVersion(tip, versions) && tip.id !== this.#parent && preparations !== undefined;
   }
 
-  /** Does some steps above the block whose state is in memory. */
+  /** Advances the migration on top of the executed tip. */
   proceed({ id, height, view, block, sets, setsAfter }: BlockNode): void {
     const parentTime = block.header.time;
     const place = { height: height + 1, time: parentTime + 1, parentTime, view, parent: id };

@@ -39,7 +39,7 @@ interface CallRun {
 }
 
 export interface FailedCall extends CallRun, Omit<WaitingCall, "nonce" | "credit" | "booked"> {
-  /** The code that the application gave, or else that of the receipt. */
+  /** The application's error code, or else that of the receipt. */
   readonly code: string;
   readonly message: string;
 }
@@ -105,7 +105,7 @@ function readFailedCall(state: StateView, place: unknown): FailedCall | undefine
   return typeof place === "string" ? parseFailedCall(state.get(CALLS + place)) : undefined;
 }
 
-/** An application with its own keys can write anything there. */
+/** Parses and validates a failed call, because an application with raw keys can write anything under its key. */
 function parseFailedCall(value: Uint8Array | undefined): FailedCall | undefined {
   const call = Object(parseRecord(value)) as FailedCall;
   const { key, payload, party, code, message, id, steps, height, index, time } = call;
@@ -117,7 +117,7 @@ function encodePlace({ height, index }: Pick<CallRun, "height" | "index">): stri
   return String(height).padStart(15, "0") + String(index).padStart(5, "0");
 }
 
-/** No such name is the beginning of another. */
+/** Encodes a failed call's owner as a prefix-free part of a key. */
 function encodeOwner({ party, kind }: Pick<WaitingCall, "party" | "kind">): string {
   return encodeText(JSON.stringify([party, kind === "background"]));
 }

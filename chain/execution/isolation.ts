@@ -6,16 +6,16 @@
 /** SHA-256 of the runtime: `quickjs.wasm` of the package quickjs-wasi 3.7.1, as `src/application/isolation/runtime.ts` rewrites it. */
 export const RUNTIME_HASH = "089a8e0ebbad70ce6438e79ca53f3438a9165b48e8032f907047d4d7e53b6613";
 
-/** Steps of a transaction, a query, a check, or a migration from one `yield` to the next. */
+/** Step limit of a transaction, a query, a check, or a migration from one `yield` to the next. */
 export const CALL_STEPS_MAX = 100_000_000;
 
 /** Steps after which no further transaction may begin in a block [U6]. */
 export const BLOCK_STEPS_MAX = CALL_STEPS_MAX / 2;
 
-/** Steps of a whole migration. */
+/** Step limit of a whole migration. */
 export const MIGRATION_STEPS_MAX = 1_000 * CALL_STEPS_MAX;
 
-/** Steps for loading the application, and for writing the initial state. */
+/** Step limit for loading the application, and for writing the initial state. */
 export const LOAD_STEPS_MAX = 5 * CALL_STEPS_MAX;
 
 /**

@@ -12,7 +12,7 @@ import { appendToFailure, isFailure } from "./failure.ts";
 import { CALL_STEPS_MAX } from "./isolation.ts";
 import { CHAIN_PARTY, type WaitingCall } from "./schedule.ts";
 
-/** Use after which a piece takes no further entry. Results depend on these values. */
+/** Resource use after which a background call processes no further entry. Results depend on these values. */
 const PIECE = { operations: 800, bytes: 256 * 1024, steps: 4_000_000 } as const;
 
 export class PieceSize implements PieceControl {

@@ -10,36 +10,38 @@ import { BudgetedState, BudgetExceeded } from "./executionBudget.ts";
 import type { ChainLimits } from "../genesis.ts";
 import type { State } from "../state/state.ts";
 
-/** Budget by the first rules: none, because no submitter controls this work. */
+/** Under rules 1 a migration has no budget, because no submitter controls it. */
 const UNLIMITED = { executionOperations: Number.POSITIVE_INFINITY, executionBytes: Number.POSITIVE_INFINITY };
 
 /**
- * Budgets of transactions that a migration may use together, from version 2 of the rules on. One that goes on for ever would
- * fill the memory of every node.
+ * Budget of a migration from rules 2 on, as a multiple of a transaction's. An endless migration would fill every node's
+ * memory.
  */
 const MIGRATION_BUDGETS = 200;
 
-/** Entries that are written again in one step. */
+/** Number of a cached migration's writes that are replayed in one step. */
 const REPEATED_ENTRIES = 5_000;
 
-/** Work that was interrupted, or that was done for a block which may be given up. */
+/** A cached migration that was interrupted, or whose block may still be abandoned. */
 export interface KeptPreparation {
-  /** The parent and the versions on which it depends. */
+  /** Cache key: the parent block's id and the versions. */
   readonly key: string;
   readonly height: number;
-  /** Values that the work has written so far; null for deleted keys. */
+  /** Values that the migration has written so far; null for deleted keys. */
   readonly changes: ReadonlyMap<string, Uint8Array | null>;
-  /** Steps that are left; undefined: none. */
+  /** The remaining steps of the migration; undefined if it is finished. */
   readonly rest: Iterator<unknown> | undefined;
 }
 
-/** Keeps the last such work. */
+/** Caches the most recent migration. */
 export class Preparations {
   #kept: KeptPreparation | undefined;
-  /** How far the newest work has come, and what it threw. Only the node's status reads this. */
+  /** Progress and error of the newest migration. Only the node's status reads this. */
   progress: { readonly version: number; yields: number; error?: unknown } | undefined;
 
-  /** Gives the work to a block, which keeps it again when it is interrupted or done. */
+  /**
+   * Removes and returns the cached migration with this key. The block caches it again when it is interrupted or done.
+   */
   take(key: string): KeptPreparation | undefined {
     const kept = this.#kept;
     if (kept?.key !== key) return undefined;
@@ -49,13 +51,13 @@ export class Preparations {
   keep(work: KeptPreparation): void {
     this.#kept = work;
   }
-  /** Frees the memory of work for a block up to this height, which nobody can give up any more. */
+  /** Drops the cached migration if its block is at or below this irreversible height. */
   forget(height: number): void {
     if (this.#kept !== undefined && this.#kept.height <= height) this.#kept = undefined;
   }
 }
 
-/** Lets the application work. Throws what it throws, or BudgetExceeded. */
+/** Runs the application's migration step by step. Throws the application's exception, or BudgetExceeded. */
 export function* prepareInSteps(
   application: Application,
   state: State,
@@ -76,11 +78,11 @@ export function* prepareInSteps(
     if (count > budget.executionOperations) throw new BudgetExceeded(`more than ${count - 1} steps`);
     yield;
   }
-  // The application may have caught the exception.
+  // The application may have caught BudgetExceeded.
   if (access.exceeded !== undefined) throw new BudgetExceeded(access.exceeded);
 }
 
-/** Writes again what earlier work has written. */
+/** Replays the writes of a cached migration. */
 export function* repeat(state: State, { changes }: KeptPreparation): Generator<undefined, void, void> {
   let count = 0;
   for (const [key, value] of changes) {

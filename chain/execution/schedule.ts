@@ -22,7 +22,7 @@ export { CHAIN_PARTY, SCHEDULE_PREFIX } from "./calls/records.ts";
 
 const COUNTS_KEY = `${SCHEDULE_PREFIX}n`;
 
-/** Length of the periods that each have one room for calls with priority, from rules 7 on [Q5]. */
+/** Length of a period, from rules 7 on. Each period has its own capacity for calls with priority [Q5]. */
 export const PERIOD_SECONDS = 5;
 
 const QUEUES = [0, 1, 2] as const;
@@ -31,7 +31,7 @@ type Queue = (typeof QUEUES)[number];
 export const QUEUE_KEYS = { start: `${SCHEDULE_PREFIX}0`, end: `${SCHEDULE_PREFIX}3` } as const;
 
 export interface WaitingCall {
-  /** The name by which the application replaces or cancels it. */
+  /** The key by which the application replaces or cancels the call. */
   readonly key: string;
   /** JSON of an operation. */
   readonly payload: string;
@@ -41,11 +41,14 @@ export interface WaitingCall {
   readonly nonce: Uint8Array;
   /** Most steps that the call may take. */
   readonly steps: number;
-  /** Steps that it has booked in its period: its own, or more under small limits. With 0 it has no priority [Q5]. */
+  /**
+   * Steps that the call has reserved in its period: its limit, or more on a chain with small blocks. 0 means no
+   * priority [Q5].
+   */
   readonly booked: number;
-  /** The party whose room the call takes [Q5]. */
+  /** The party whose share of the schedule the call uses [Q5]. */
   readonly party: string;
-  /** Places that it takes among the waiting calls, from rules 7 on [Q5]. */
+  /** Number of storage slots that the call uses, from rules 7 on [Q5]. */
   readonly places?: number | undefined;
   /** Account of the cap to which the call is charged, if its first transaction had one [M3]. */
   readonly account?: number | undefined;
@@ -71,7 +74,10 @@ export function queueOf({ kind, credit = 0 }: Pick<WaitingCall, "kind" | "credit
   return kind === "deadline" ? 0 : 2;
 }
 
-/** Whether a call has room in its period. A flexible one still waits for the earlier calls of its lane [Q7]. */
+/**
+ * Whether a call has reserved capacity in its period. A flexible one still waits for the earlier calls of its lane
+ * [Q7].
+ */
 export function hasPriority(call: WaitingCall): boolean {
   return call.kind === "flexible" ? call.booked > 0 : queueOf(call) === 0;
 }
@@ -121,7 +127,7 @@ export function callAt(place: string, value: Uint8Array | undefined): WaitingCal
     : undefined;
 }
 
-/** Adds a call whose key no other has to its queue. `enqueueCall` also adds it to its lane. */
+/** Adds a call with an unused key to its queue. `enqueueCall` also adds it to its lane. */
 export function addCall(state: StateAccess, call: WaitingCall): void {
   const { key, payload, kind, credit, steps, booked, party, places, account, plannedAt, hasRepeated } = call;
   const queue = queueOf(call);
@@ -143,6 +149,6 @@ function count(state: StateAccess, queue: Queue, more: number): void {
   const counts = countCalls(state);
   counts[queue] += more;
   if (counts[0] + counts[1] + counts[2] === 0) state.delete(COUNTS_KEY);
-  // Rules 6 know two queues.
+  // An empty third queue is left out, so that the record stays as rules 6 wrote it.
   else writeRecord(state, COUNTS_KEY, counts[2] === 0 ? counts.slice(0, 2) : counts);
 }

@@ -1,10 +1,10 @@
 /**
- * The places that the duplicate window has for one block. An eighth of the window is free for bursts, and the rest comes at a
- * steady rate. So the window never fills, and each leader has room to divide among the members.
+ * The number of transactions that the duplicate window allows in one block. An eighth of the window is free for bursts,
+ * and the rest comes at a steady rate. So the window never fills, and each leader has room to divide among the members.
  */
 
 const BURST_PART = 1 / 8;
-/** A block after a pause gets the room of at most one of so many parts of the window's time. */
+/** The window's duration has this many parts. A block after a pause gets the capacity of at most one part. */
 const PARTS = 60;
 
 /** The amount that a steady rate yields between two times, ms. Rounding loses nothing, however short the intervals are. */
@@ -21,6 +21,7 @@ export function countWindowRoom(
   const burst = Math.ceil(size * BURST_PART);
   const partMs = Math.ceil(lengthMs / PARTS);
   const from = parentTime > time - partMs ? parentTime : time - partMs;
-  // The oldest block of a window may have used the room of a part before it.
+  // The rate is spread over one extra part, because the window's oldest block may have used capacity from before the
+  // window.
   return Math.max(burst - taken, countAccrued(size - burst, lengthMs + partMs, from, time));
 }

@@ -33,7 +33,7 @@ export function findGap(kept: KeptBlocks, height: number): HeightRange | undefin
   return findRange(listGaps(kept.firstHeight(), kept.archived()), Math.max(1, height));
 }
 
-/** Says that a block is in a gap, and where the blocks continue. */
+/** Formats the error message for a block in a missing range, with the next available height. */
 export function describeGap(height: number, { from, to }: HeightRange): string {
   return from === 1
     ? `block ${height} is not kept here any more; the first is ${to + 1}`

@@ -10,7 +10,7 @@ import { decodeList } from "../block/byteList.ts";
 import { ATTACHMENTS_MAX_BYTES, HARD_LIMITS } from "../constants.ts";
 import { type Frontier, frontierMessage, frontierOf, frontierRoot, leafHashesOf, rootOfLeafHashes } from "./merkle.ts";
 
-/** Size at which a page ends. */
+/** Target size of a history page, bytes. */
 export const PAGE_BYTES = 1024 * 1024;
 export const PAGE_BLOCKS_MAX = 1_024;
 /** Maximum size of an encoded page. The receipts of one block can be far larger than the block. */
@@ -37,7 +37,7 @@ export interface OpenedEntry extends Omit<PageEntry, "block"> {
   readonly block: Block;
 }
 
-/** A page whose parts agree with each other. It has at least one entry. */
+/** A decoded history page whose hashes are consistent. It has at least one entry. */
 export interface OpenedPage {
   readonly frontier: Frontier;
   readonly entries: readonly OpenedEntry[];

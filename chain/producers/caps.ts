@@ -4,7 +4,7 @@ import type { ProducerSets } from "./producerSets.ts";
 
 /** A member's cap. A null leaves that resource unlimited. */
 export interface Cap {
-  /** Number under which blocks count the member's use. It stays when the member's key or amounts change. */
+  /** Id of the account in which blocks count the member's use. It survives changes of the member's key and cap. */
   readonly account: number;
   readonly stepsPerSecond: number | null;
   readonly bytesPerDay: number | null;

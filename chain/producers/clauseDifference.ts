@@ -4,13 +4,13 @@ import { CLAUSE, type Clauses, clausesIn, governanceKeyOf, subjectsOf } from "./
 import type { ProducerEntry } from "./producerChange.ts";
 import type { Terms } from "./terms.ts";
 
-/** Fields are absent where nothing changes. */
+/** The changes between two sets of clauses. A field is absent if it does not change. */
 export interface ClauseDifference {
-  /** null: the producer has none. */
+  /** Changed governance keys. Null means that the producer has none. */
   readonly governanceKeys?: readonly (Shift & { readonly producer: ProducerEntry })[];
-  /** Values are spelled as in clauses. null: the value of the genesis, which the reader does not know. */
+  /** Changed limits, spelled as in clauses. Null stands for the genesis value if that is unknown here. */
   readonly limits?: readonly (Shift & { readonly name: string })[];
-  /** null: the producer has none. */
+  /** Changed caps. Null means that the producer has none. */
   readonly caps?: readonly (Shift<Cap> & { readonly producer: ProducerEntry })[];
   readonly barred?: readonly string[];
   readonly unbarred?: readonly string[];

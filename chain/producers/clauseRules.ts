@@ -1,4 +1,4 @@
-/** Which clauses a proposal may bring, and the one that the chain adds. */
+/** Validates the clauses of a proposal, and derives the clause `keptLongerMs`. */
 import { lengthDelimitedBytes } from "../block/scan.ts";
 import { LIMIT_RANGES } from "../constants.ts";
 import { type ChainLimits, PRODUCER_APPROVALS } from "../genesis.ts";
@@ -20,20 +20,20 @@ import type { Terms } from "./terms.ts";
 const FLOORS: Readonly<Record<string, number>> = {
   // Scheduled calls may take half of each block, and at least one place.
   blockTransactions: 2,
-  // A full window takes no proposal either.
+  // A full duplicate window blocks proposals, too.
   duplicateWindowCount: 100_000,
-  // Clients and commands sign for 30 s, by clocks that differ a little.
+  // Clients and commands set an expiry of 30 s, and their clocks differ a little.
   expiryAheadMs: 40_000,
   transactionBytes: 128 * 1024,
 };
 
-/** Longest text of decided clauses. The rest is room for the clause that the chain adds. */
+/** Maximum size of the proposed clauses. It leaves room for the clause `keptLongerMs`, which the chain adds. */
 const DECIDED_MAX_BYTES = CLAUSES_MAX_BYTES - 32;
 
 const isKey = (text: string): boolean => /^[0-9a-f]{64}$/.test(text);
 const isCount = (text: string): boolean => Number.isSafeInteger(limitValue(text));
 
-/** Says what is wrong with a clause of each kind; undefined or false: nothing. */
+/** Validators by kind of clause. Each returns an error text, or a false value for a valid clause. */
 const CLAUSE_KINDS: Readonly<
   Record<string, (subject: string, value: string, first: ChainLimits) => string | false | undefined>
 > = {
@@ -101,7 +101,7 @@ export function governsOutsider(text: string, producers: readonly string[]): boo
   return subjectsOf(clausesIn(text), CLAUSE.governanceKey).some(([key]) => !producers.includes(key));
 }
 
-/** Sets the clause of {@link keptLongerMs} in decided clauses, whatever they say about it. */
+/** Sets the clause of {@link keptLongerMs} in approved clauses, replacing any proposed value. */
 export function withWindow(decided: string, before: Terms, first: ChainLimits): string {
   const { expiryAheadMs } = limitsUnder({ clauses: decided }, { limits: first });
   const longerMs = Math.max(keptLongerMs(before), expiryAheadMs - first.expiryAheadMs);

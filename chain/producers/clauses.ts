@@ -34,7 +34,7 @@ export function clausesText(clauses: Iterable<readonly [string, string]>): strin
   return sorted.map(([name, value]) => `${name}=${value}\n`).join("");
 }
 
-/** The text that was read last. A chain reads the same one for each block. */
+/** Cache of the last parsed clauses, because every block reads the same text. */
 let last: { readonly text: string; readonly clauses: Clauses } = { text: "", clauses: new Map() };
 
 export function clausesIn(text = ""): Clauses {
@@ -65,7 +65,7 @@ export function deciderOf(clauses: Clauses, producer: string): string {
   return governanceKeyOf(clauses, producer) ?? producer;
 }
 
-/** The value of a limit that a clause spells. */
+/** Parses the value of a limit clause as a boolean, a number or text. */
 export function limitValue(text: string): boolean | number | string {
   if (text === "true" || text === "false") return text === "true";
   return /^(?:0|[1-9]\d*)$/.test(text) ? Number(text) : text;

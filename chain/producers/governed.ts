@@ -16,7 +16,7 @@ import type { Governed } from "./producerDifference.ts";
 import { versionsOf } from "./producerSets.ts";
 import { termsOf } from "./terms.ts";
 
-/** Name and address of a producer, by the last change or the genesis; empty: neither has it. */
+/** Finds a producer's name and address in the last change or the genesis. Unknown values are empty. */
 export function producerEntryOf(
   key: string,
   { producers, left }: ProducerSetRecord,

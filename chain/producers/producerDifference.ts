@@ -10,7 +10,7 @@ import type { ProducerEntry, ProducerProposal } from "./producerChange.ts";
 import { type Terms, termsOf } from "./terms.ts";
 import type { Versions } from "../versions.ts";
 
-/** Everything that producers decide about. */
+/** The settings that producers govern by proposals. */
 export interface Governed {
   readonly producers: readonly ProducerEntry[];
   readonly engine: EngineName;
@@ -32,13 +32,13 @@ interface Shift<T> {
   readonly to: T;
 }
 
-/** Fields are absent where nothing changes. Producers are the same if their keys are: names are only text. */
+/** The changes that a proposal makes. Unchanged fields are absent. Producers are identified by key, and not by name. */
 export interface ProducerDifference extends ClauseDifference {
   readonly joins: readonly ProducerEntry[];
   readonly leaves: readonly ProducerEntry[];
-  /** A key leaves, and another key joins under its name. */
+  /** Key rotations: one key leaves, and another joins under the same name. */
   readonly newKeys: readonly Shift<ProducerEntry>[];
-  /** A key stays, with another name or address. */
+  /** Producers that keep their key, and get another name or address. */
   readonly edited: readonly Shift<ProducerEntry>[];
   /** Names that several producers of the new set have. */
   readonly sharedNames: readonly string[];
@@ -178,7 +178,7 @@ const LONGER_WINDOW =
 const TO_PRIVATE = "open -> private: only admitted nodes get links";
 const TO_OPEN = "private -> open: anybody who reaches a node's peer port can read and write";
 
-/** Parts of a difference that one line names. */
+/** Maximum number of changes in a one-line summary. */
 const PARTS_SHOWN = 6;
 
 /** A difference in one short line: "node2 leaves, rules 5". */
@@ -217,7 +217,7 @@ export function producerText({ key, name }: Named): string {
   return `${quoted(name)} (${key.slice(0, 12)})`;
 }
 
-/** Puts unusual text of users in quotes, so that it cannot pass for the words around it. */
+/** Quotes user text with unusual characters, so that it cannot be mistaken for the surrounding output. */
 function quoted(text: string): string {
   return text === "" ? "-" : /^[\w.:/[\]-]+$/.test(text) ? text : JSON.stringify(text);
 }

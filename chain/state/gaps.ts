@@ -5,7 +5,7 @@
  */
 import { OrderedMap } from "./orderedMap.ts";
 
-/** There is no entry with `from <= key < to`. */
+/** A key range without entries: `from <= key < to`. */
 interface Gap {
   readonly from: string;
   readonly to: string;
@@ -20,13 +20,13 @@ export class Gaps {
     return this.#around(start)?.to ?? start;
   }
 
-  /** The lowest `end` below which the same entries lie. */
+  /** Lowers the exclusive end of a range past a known gap. */
   below(end: string): string {
     const gap = this.#lastBelow(end);
     return gap !== undefined && end <= gap.to ? gap.from : end;
   }
 
-  /** There is no entry with `from <= key < to`. */
+  /** Records that there is no entry with `from <= key < to`. */
   add(from: string, to: string): void {
     const gaps = (this.#gaps ??= new OrderedMap());
     const joined = { from: this.below(from), to: this.after(to) };
@@ -34,7 +34,7 @@ export class Gaps {
     gaps.set(joined.from, joined);
   }
 
-  /** The key may have an entry again. */
+  /** Splits the gap around a key that may have an entry again. */
   fill(key: string): void {
     const gap = this.#around(key);
     if (gap === undefined) return;

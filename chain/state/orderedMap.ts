@@ -8,7 +8,10 @@
  * it makes no difference.
  */
 const RUN_KEYS = 512;
-/** A group gives up its order after this many changes for each of its keys without a read. Sorting again costs less. */
+/**
+ * A group drops its sorted index after this many changes per key without a range read, because sorting again is
+ * cheaper.
+ */
 const UNREAD_CHANGES = 4;
 const LAST_GROUP = 0xff;
 
@@ -75,7 +78,7 @@ function orderToChange(group: Group<unknown>): SortedKeys | undefined {
 
 /** Keys in a list of sorted arrays. Adding or deleting a key costs two binary searches and moves a part of one array. */
 class SortedKeys {
-  /** The arrays are in order, and none is empty. A group drops them before its last key is deleted. */
+  /** Sorted, non-empty runs of keys, in order. A group drops its index before its last key is deleted. */
   readonly #runs: string[][] = [];
 
   /** @param keys at least one key */

@@ -1,13 +1,13 @@
 /**
- * What the header of a block says of the state after it. By the first versions of the rules, that is a chain of digests over
- * the changes. From version 3 on it is the root of a tree over the whole state, by which a node proves values [U3].
+ * Computes the state hash in a block's header. Under rules 1 and 2 it is a chain of digests over the changes. From
+ * version 3 on it is the root of a tree over the whole state, by which a node proves values [U3].
  */
 import { type BlockUndo, nextStateHash, type State } from "./state.ts";
 
-/** Version of the rules that brings the tree. */
+/** First version of the rules with a Merkle tree over the state. */
 export const TREE_RULES = 3;
 
-/** Lets the tree cover some more entries of the state, in a millisecond. @returns whether it covers all */
+/** Builds the state tree for about a millisecond. @returns whether the tree is complete */
 export function growTree(state: State): boolean {
   if (!state.tree.isComplete) state.growTree();
   return state.tree.isComplete;
@@ -24,12 +24,15 @@ export class StateRoot {
     this.#hasTree = rules >= TREE_RULES;
   }
 
-  /** Does one step before the first transaction. @returns whether all steps are done */
+  /**
+   * Advances the building of the state tree before a block's first transaction.
+   * @returns whether the block can start
+   */
   prepare(): boolean {
     return !this.#hasTree || growTree(this.#state);
   }
 
-  /** Ends the block. */
+  /** Ends the open block, and computes its state hash. */
   end(parentStateHash: string): { readonly undo: BlockUndo; readonly stateHash: string } {
     const state = this.#state;
     const earlier = this.#hasTree ? undefined : nextStateHash(parentStateHash, state.blockDigest);

@@ -22,10 +22,10 @@ export class BlockTimes {
   }
 
   /**
-   * Judges a block that is about to be prepared.
+   * Checks the timestamp of a block that is about to be prepared.
    * @param timeoutMs time that a commit may take on this network
-   * @returns 0 if it may be prepared; otherwise the time until the next attempt, ms. Clock readings and certificates that
-   *   arrive meanwhile may change the answer.
+   * @returns 0 if it may be prepared; otherwise the time until the next attempt, ms. Clock readings and certificates
+   * that arrive meanwhile may change the answer.
    */
   waitMs(node: BlockNode, timeoutMs: number): number {
     if (this.#isJudged(node)) return 0;
@@ -33,7 +33,7 @@ export class BlockTimes {
     if (this.#hasUnjudgedParent(node) || this.#isLate(node, timeoutMs)) return heartbeatMs;
     const earlyByMs = this.#host.earlyByMs(node);
     if (earlyByMs === 0) return 0;
-    // If the chain is ahead already, its time may go on as fast as time passes.
+    // If block times are already ahead of the clocks, they may advance no faster than real time.
     const now = this.#host.now();
     const waitMs = this.#stepMs(node) - (now - this.#hurriedAt);
     if (waitMs > 0) return Math.min(waitMs, earlyByMs, heartbeatMs);
@@ -50,8 +50,8 @@ export class BlockTimes {
   }
 
   /**
-   * Whether a block is older than its way here explains. If more leaders in a row have failed than can be Byzantine, the clocks
-   * may disagree. Then each further view doubles the allowance, so that the chain goes on.
+   * Whether a block's timestamp is older than network delay explains. If more leaders in a row have failed than can be
+   * Byzantine, the clocks may disagree. Then each further view doubles the allowance, so that the chain goes on.
    */
   #isLate(node: BlockNode, timeoutMs: number): boolean {
     if (node.block.header.producer === this.#host.self) return false;

@@ -9,8 +9,8 @@ import { AdaptiveTimeout } from "../leading/adaptiveTimeout.ts";
 import { faultsOf } from "./rules.ts";
 
 /**
- * A block that has arrived is committed after two messages in a row, and a new transaction after four. Three times the
- * former leaves a margin. The longest timeout is back at the shortest after 20 fast commits.
+ * The timeout is three times the commit latency: a received block commits after two message delays, and a new
+ * transaction after four. It decays from the maximum to the minimum in 20 fast commits.
  */
 const LEARNING = { silences: 3, fade: 0.9 };
 
@@ -19,9 +19,9 @@ export class LearnedTimeout {
   readonly maxMs: number;
   readonly #timeout: AdaptiveTimeout;
   readonly #producers: () => Configuration;
-  /** Time of each leader's last measured commit, ms. */
+  /** Each leader's last commit latency, ms. */
   readonly #tookMs = new Map<string, number>();
-  /** The block that is timed, with its arrival. Blocks in flight together tell nothing new, so it is one at a time. */
+  /** The block whose commit latency is being measured, with its arrival time. Only one block is sampled at a time. */
   #timed: { readonly view: number; readonly height: number; readonly at: number } | undefined;
 
   /** @param minMs the timeout of a fast network */
@@ -55,7 +55,7 @@ export class LearnedTimeout {
     this.#timeout.heardAfter(Math.min(tookMs, this.#honestMs, this.maxMs / LEARNING.silences));
   }
 
-  /** A time that some honest leader has needed at least, ms. */
+  /** The (f + 1)th highest commit latency among the leaders, which at least one honest leader has reached, ms. */
   get #honestMs(): number {
     const set = this.#producers();
     for (const key of this.#tookMs.keys()) if (!set.producers.includes(key)) this.#tookMs.delete(key);

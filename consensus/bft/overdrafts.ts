@@ -5,9 +5,12 @@
 import type { Configuration } from "../../chain/producers/configuration.ts";
 import { faultsOf } from "./rules.ts";
 
-/** Factors by which a turn may exceed its length, for the handoff, or else the turns of the other leaders. */
+/** A turn is overdrawn only beyond these multiples of its nominal length and of the other leaders' turns. */
 const ALLOWED = { ofLength: 1.25, ofOthers: 1.1 };
-/** Factor for the time beyond that. A missed turn costs the others a view change, and is repaid only later. */
+/**
+ * Penalty factor for the time by which a turn is overdrawn. A missed turn costs the others a view change, and is repaid
+ * only later.
+ */
 const PENALTY = 2;
 /** Most turns that a leader can owe. A stall of the network is charged to whoever leads. */
 const OWED_MAX = 4;

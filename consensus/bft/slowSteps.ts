@@ -8,7 +8,7 @@ import { faultsOf } from "./rules.ts";
 
 /** Number of views for which a slow step is remembered. */
 const VIEWS_KEPT = 64;
-/** Longest step that counts in full, ms: the limit of isolated code on a twelfth of a core. */
+/** Upper bound for a recorded slow step, ms. Isolated code reaches its limit in this time on a twelfth of a core. */
 const STEP_MAX_MS = 15_000;
 
 export class SlowSteps {

@@ -7,30 +7,31 @@ import type { ConsensusSettings } from "../constants.ts";
 import { EMPTY_BLOCKS_MAX } from "./guarantees.ts";
 
 /**
- * Start of each pause that counts as work, as a share of the view timeout. A leader thus gains nothing by sitting on a
- * transaction that the voters do not know yet: they learn it within {@link REMIND_AFTER}. The leader counts both times, so its
- * turn never lasts longer for the voters than for itself.
+ * Part of each idle period that counts towards a turn, as a share of the view timeout. A leader thus gains nothing by
+ * withholding a transaction, of which voters learn within {@link REMIND_AFTER}. The leader counts both times, so it
+ * never measures a shorter turn than the voters.
  */
 const VOTER_PAUSE = 0.15;
 export const REMIND_AFTER = 0.1;
 const LEADER_PAUSE = VOTER_PAUSE + REMIND_AFTER;
 /**
- * Length from which a pause shows that no transaction was waiting. The leader may hear of the next one only by a reminder, so it
- * needs a longer pause, and the voters leave out that much of the work that follows.
+ * Length from which a pause proves that no transaction was pending, as a share of the view timeout. The leader's
+ * threshold is higher, because it may learn of a transaction only from a reminder.
  */
 const VOTER_IDLE = 0.17;
 const LEADER_IDLE = 0.29;
 /**
- * Part of such a pause that still counts. A leader can delay each write by two reminders at this price, so with less it could
- * take more than half of a client's rate.
+ * Time that a long pause adds to a turn, as a share of the view timeout. A leader can delay each write by two reminders
+ * at this cost, so a lower value would let it take over half of a client's rate.
  */
 const IDLE_COUNTS = 0.075;
 
 /** Factor by which a turn may be longer for the voters. The closing block needs time to reach them. */
 export const VOTERS_ALLOW = 1.5;
 /**
- * Further factor once the closing block is certified, which adds the third of a timeout that a commit may take. An honest
- * successor opens its view by that certificate, so a Byzantine leader gains this time only if its successor fails, too.
+ * Factor by which voters extend a turn once the closing block is certified, which adds the third of a timeout that a
+ * commit may take. An honest successor opens its view by that certificate, so a Byzantine leader gains this time only
+ * if its successor fails, too.
  */
 export const CLOSING_ALLOWS = 1.25;
 
@@ -49,7 +50,7 @@ export class Turn {
   #countedAt = 0;
   /** Length of the current pause, ms; undefined while there is work. */
   #pausedMs: number | undefined;
-  /** The counts before the current work, until a block arrives. */
+  /** A voter's counters from before the current work began. They are restored if the work ends without a block. */
   #before: { readonly usedMs: number; readonly pausedMs: number } | undefined;
 
   /** @param isIdleFree whether long pauses hardly count */
@@ -62,7 +63,7 @@ export class Turn {
     return this.#usedMs;
   }
 
-  /** Counts the time since the last call. Another view begins another turn. */
+  /** Adds the time since the last call to the turn. A new view starts a new turn. */
   count(view: number, isOwn: boolean, now: number): void {
     const passedMs = Math.max(0, now - this.#countedAt);
     this.#countedAt += passedMs;
@@ -89,7 +90,7 @@ export class Turn {
     return pausedMs >= (this.#isOwn ? LEADER_IDLE : VOTER_IDLE) * this.#settings.viewTimeoutMs && this.#isIdleFree();
   }
 
-  /** Says whether there is work to do from the last {@link count} on. */
+  /** Sets whether work is pending, which decides how the following time counts towards the turn. */
   works(hasWork: boolean): void {
     const before = this.#before;
     if (hasWork) {
@@ -134,7 +135,7 @@ export class Turn {
       : Number.POSITIVE_INFINITY;
   }
 
-  /** The settings can shorten an own turn, but the voters allow no longer one. */
+  /** Returns the turn's time limit. Settings can shorten a leader's own turn, but cannot extend it. */
   #limitMs(turnMs: number): number {
     return this.#isOwn ? Math.min(this.#settings.tenureMs, turnMs) : VOTERS_ALLOW * turnMs;
   }

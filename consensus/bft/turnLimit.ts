@@ -12,11 +12,11 @@ import { faultsOf } from "./rules.ts";
 import { SlowSteps } from "./slowSteps.ts";
 import { CLOSING_ALLOWS, type Turn, VOTERS_ALLOW } from "./turn.ts";
 
-/** Time within a turn by which a slow transaction begins, and times for the way of its block and for its commit, ms. */
+/** Time allowances for a slow transaction, ms: to start within the turn, to propagate its block, and to commit. */
 const START_MS = 450;
 const WAY_MS = 200;
 const COMMIT_MS = 400;
-/** Time of a transaction at the limit of isolated code, ms. */
+/** Expected duration of a transaction that reaches the step limit of isolated code, ms. */
 const CALL_MS = CALL_STEPS_MAX / STEPS_A_MS;
 
 export class TurnLimit {
@@ -26,14 +26,14 @@ export class TurnLimit {
   readonly #certified: () => BlockNode;
   readonly #slowSteps = new SlowSteps();
   readonly #overdrafts = new Overdrafts();
-  /** Factor for the times above. A view timeout below a second shortens them, too. */
+  /** Factor that scales the time allowances down if the view timeout is below a second. */
   readonly #scale: number;
   #view = -1;
   #leader = "";
   #owesTurn = false;
   /** Whether a slow step has ended the turn early. */
   #isCut = false;
-  /** Longest silence that slow steps under other leaders explain, ms. */
+  /** Expected longest silence of the leader, estimated from the slow blocks of other leaders, ms. */
   #seenMs = 0;
   /** Time until which a slow closing block may commit although the turn is spent, ms. */
   #graceUntil = 0;
@@ -47,7 +47,9 @@ export class TurnLimit {
     this.#scale = Math.min(1, host.settings.viewTimeoutMs / 1_000);
   }
 
-  /** Counts the time since the last call. Another view begins another turn. */
+  /**
+   * Adds the time since the last call to the turn. A new view starts a new turn, and settles its leader's overdraft.
+   */
   count(view: number, leader: string): void {
     const { self } = this.#host;
     const now = this.#host.now();
@@ -60,17 +62,18 @@ export class TurnLimit {
       this.#graceUntil = 0;
       this.#isCut = false;
       this.#estimateSilence();
-      // Leader and voters execute one after the other. Their machines are to blame for the time beyond the limit.
+      // Leader and voters execute a block in sequence, so the delay of slow machines is allowed twice.
       const turnMs = this.#pacemaker.usualTurnMs + 2 * Math.max(0, this.#seenMs - CALL_MS);
       this.#owesTurn = this.#overdrafts.settle(leader, turnMs, this.#certified().setsAfter.current);
     }
     this.#turn.count(view, leader === self, now);
   }
 
-  /** Counts a slow step at its end, because the next one may execute before it looks at the clock. */
+  /** Charges a slow step to the turn at once, because the next step may execute a block before it reads the clock. */
   onSlowStep(ms: number, executed: Header | undefined): void {
     const endedAt = this.#host.now() + ms;
-    // Any member can cause other work, such as checks of signatures.
+    // A voter attributes only block execution to the leader, because any member can cause other work, such as signature
+    // checks.
     const cause = executed ?? (this.#isOwn ? { view: this.#view, producer: this.#leader } : undefined);
     if (cause !== undefined) this.#slowSteps.note(cause, ms);
     this.#estimateSilence();
@@ -78,7 +81,8 @@ export class TurnLimit {
     if (isHead && executed.closing && !this.#isSpent) this.#graceUntil = endedAt + this.#scale * COMMIT_MS;
     if (this.isSlow) this.#turn.works(true);
     this.#turn.count(this.#view, this.#isOwn, endedAt);
-    // Only the head is passed on, so a producer from which the leader hides the block needs this time once more.
+    // Nodes relay only executed blocks, so a producer from which the leader hides a block needs its execution time
+    // again.
     if (executed?.view === this.#view && !isHead) this.#isCut ||= this.#turn.isOver(this.#turnMs - ms / VOTERS_ALLOW);
   }
 
@@ -93,7 +97,10 @@ export class TurnLimit {
     return Math.max(this.#pacemaker.usualMs, this.#seenMs);
   }
 
-  /** Time without a commit that a slow transaction explains, ms. A leader waits while the voters execute its own blocks. */
+  /**
+   * Time without a commit that is allowed for a slow transaction, ms. A leader also waits while the voters execute its
+   * blocks.
+   */
   get silenceMs(): number {
     return Math.max(this.#slowMs, this.#isOwn ? this.#slowSteps.longestMs : 0) + this.#scale * COMMIT_MS;
   }
@@ -111,23 +118,28 @@ export class TurnLimit {
     return view === this.#view && this.#isSpent && this.#host.now() >= this.#graceUntil;
   }
 
-  /** Whether a turn's further blocks wait. A producer that is alone with its measurement goes on voting for quick leaders. */
+  /**
+   * Whether the remaining blocks of an expired turn stay unexecuted. This applies only to leaders that have made slow
+   * blocks.
+   */
   holdsBlocks(view: number): boolean {
     return view === this.#view && this.#isSpent && this.#slowSteps.has(this.#leader);
   }
 
-  /** Whether a producer's blocks have made a step slow. */
+  /** Whether any recent block of a producer was slow to execute. */
   hasSlowed(producer: string): boolean {
     return this.#slowSteps.has(producer);
   }
 
-  /** Whether the leader misses this turn for its overdraft. After 2f views without a commit nobody does. */
+  /**
+   * Whether the leader is skipped to repay its overdrawn turns. After 2f views without a commit, no leader is skipped.
+   */
   get isOwed(): boolean {
     const { view, setsAfter } = this.#host.ledger.committed;
     return this.#owesTurn && this.#view - view <= 2 * faultsOf(setsAfter.current);
   }
 
-  /** Whether the voters would wait for a transaction at the limit that this leader begins now. */
+  /** Whether enough of the turn is left for a transaction that reaches the step limit. */
   get isEarly(): boolean {
     return this.#turn.usedMs <= Math.max(START_MS, VOTERS_ALLOW * this.#pacemaker.usualTurnMs - CALL_MS);
   }
@@ -156,7 +168,9 @@ export class TurnLimit {
     );
   }
 
-  /** Time that one transaction may take the leader, ms. Isolated code may use its limit before anybody has seen it do so. */
+  /**
+   * Time allowed for one transaction, ms. With isolated code it covers the step limit, even before any block was slow.
+   */
   get #slowMs(): number {
     return Math.max(this.#host.isMetered() ? this.#scale * CALL_MS : 0, this.#seenMs);
   }

@@ -5,7 +5,7 @@
  */
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 
-/** Number of the question in a summary whose view is a request. Earlier releases answer it like any other question. */
+/** Request id 0 marks a summary as a request to enter its view. Earlier releases answer it like a recovery request. */
 export const VIEW_REQUEST = 0;
 
 /** Time after a producer's first request until its second one counts, ms. */
@@ -22,7 +22,8 @@ export class ViewRequests {
   }
 
   /**
-   * Takes a request. An honest producer asks for at most f + 2 views above a view that is at most f + 2 too high [S13].
+   * Grants a view request, unless it is stale, too far ahead or too frequent. An honest producer asks for at most f + 2
+   * views above a view that is at most f + 2 too high [S13].
    * @param view the view of this producer
    * @returns whether the request was granted
    */

@@ -20,7 +20,7 @@ export class Incarnations {
     return this.#numbers.get(replica) ?? 0;
   }
 
-  /** Takes the incarnation of a replica. @returns whether it was new */
+  /** Raises the known incarnation of a replica. @returns whether the number was higher */
   raise(replica: string, number: number): boolean {
     if (number <= this.of(replica)) return false;
     this.#numbers.set(replica, number);

@@ -56,7 +56,7 @@ export function isAddress(text: string): boolean {
   }
 }
 
-/** Whether the `text` of an address has a DNS name. */
+/** Whether a multiaddr names its host by DNS. */
 export function isName(text: string): boolean {
   return text.startsWith("/dns");
 }

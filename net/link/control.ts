@@ -48,7 +48,7 @@ export function encodePing(id: number): Uint8Array {
   return payload;
 }
 
-/** Id in a ping or pong; undefined for an invalid one. */
+/** Decodes the id of a ping or pong; undefined if the payload has the wrong length. */
 export function readPing(payload: Uint8Array): number | undefined {
   return payload.length === PING_BYTES ? viewOf(payload).getUint32(0) : undefined;
 }

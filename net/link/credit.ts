@@ -37,19 +37,19 @@ export interface Credit {
 /** Growth of the window per round trip. It also determines how far above the shortest round trip the window settles. */
 const GAIN = 1.25;
 const SHRINK = 0.5;
-/** Number of round trips whose minimum is compared with the shortest one. A single slow one may be an accident. */
+/** Number of recent round trips whose minimum adjusts the window, so that one outlier has no effect. */
 const RECENT_ROUND_TRIPS = 4;
 const BASE_LIFE_MS = 10_000;
 
 interface Sample {
-  /** The round trip ends when this many bytes were read. */
+  /** The round-trip measurement ends when the peer has read this many bytes. */
   readonly endBytes: number;
   readonly sentAtMs: number;
   /** Whether the window delayed the lane meanwhile. If not, the round trip says nothing about the window. */
   limited: boolean;
 }
 
-/** Credit that the receiver gives. */
+/** The receiver's side of flow control: counts received bytes, and grants credit. */
 export class CreditGrants {
   readonly #limits: CreditLimits;
   #readBytes = 0;
@@ -72,7 +72,7 @@ export class CreditGrants {
     return this.#readBytes - this.#saidBytes >= this.#limits.refillBytes;
   }
 
-  /** Content of the next credit frame. */
+  /** Grants more credit, and returns the content of the credit frame. */
   take(): Credit {
     const windowBytes = this.#limits.maxBytes;
     this.#saidBytes = this.#readBytes;
@@ -81,7 +81,7 @@ export class CreditGrants {
   }
 }
 
-/** Window of the sender. */
+/** The sender's side of flow control: a window that adapts to the round-trip time. */
 export class CreditWindow {
   readonly #limits: CreditLimits;
   #sentBytes = 0;
@@ -109,8 +109,8 @@ export class CreditWindow {
   }
 
   /**
-   * Number of bytes that may be sent of `queuedBytes`: all of them, or a chunk that is large enough; otherwise 0, which
-   * counts as waiting.
+   * Returns the number of bytes that may be sent. It is 0, and counts as a wait, unless the credit covers all queued
+   * bytes or a large chunk.
    */
   room(queuedBytes: number, nowMs: number): number {
     const room = Math.min(this.#grantedBytes, this.#readBytes + this.#windowBytes) - this.#sentBytes;
@@ -128,7 +128,6 @@ export class CreditWindow {
     return this.#waitsSinceMs === undefined ? 0 : nowMs - this.#waitsSinceMs;
   }
 
-  /** Reports that a chunk was sent. */
   sent(bytes: number, nowMs: number): void {
     this.#sentBytes += bytes;
     invariant(this.#sentBytes <= this.#grantedBytes, "a lane sends no more than its credit");
@@ -139,7 +138,7 @@ export class CreditWindow {
     }
   }
 
-  /** Takes a credit frame. A window above the own maximum is accepted but not used. */
+  /** Applies a credit frame. Credit above this node's maximum window is accepted but not used. */
   granted({ readBytes, windowBytes }: Credit, nowMs: number): Fault | undefined {
     if (readBytes > this.#sentBytes) return { reason: "misbehaviour", detail: "credit for bytes that were never sent" };
     if (readBytes < this.#readBytes) return { reason: "misbehaviour", detail: "credit that goes back" };

@@ -11,7 +11,7 @@ import { LinkError } from "./error.ts";
 import type { CloseReason, PeerKey } from "../types.ts";
 import type { LinkLimits, LinkLog, TargetInfo, TargetOrigin } from "./types.ts";
 
-/** Reasons that a quick retry cannot fix. They open the circuit breaker at once. */
+/** Close reasons that a quick retry cannot fix. They open the circuit breaker at once. */
 const HOPELESS: ReadonlySet<CloseReason> = new Set([
   "wrongChain",
   "wrongVersion",
@@ -31,14 +31,14 @@ export interface Target {
   readonly name: string;
   readonly address: string;
   readonly origin: TargetOrigin;
-  /** Target with the DNS name that has this address. */
+  /** The target whose DNS name resolved to this address. */
   readonly resolvedFrom: Target | undefined;
   readonly isProxied: boolean;
   /** Expected identity, from the configuration. Another identity at the address is refused. */
   readonly pinned: PeerKey | undefined;
   /** Identity that answered at this address last time. */
   learned: PeerKey | undefined;
-  /** Whether this node itself answered there last time. */
+  /** Whether the last dial reached this node itself. */
   isOwn?: boolean;
   failures: number;
   breaker: TargetInfo["breaker"];
@@ -55,9 +55,9 @@ export interface DialerOptions {
   readonly random: () => number;
   /** Whether an address is dialed through a proxy. Default: none is. */
   readonly isProxied?: (address: string) => boolean;
-  /** Dials a target. The result is reported by `linked` and `ended`. */
+  /** Dials a target. The link layer reports the result to the dialer. */
   readonly dial: (target: Target, peer: PeerKey | undefined) => void;
-  /** Looks up the name in a target's address. The result is reported by `resolved` or `ended`. */
+  /** Resolves the DNS name of a target. The link layer reports the result to the dialer. */
   readonly resolve: (target: Target) => void;
   /** Whether `peer` need not be dialed now, because it is linked already or switched off. */
   readonly needless: (peer: PeerKey) => boolean;
@@ -100,7 +100,7 @@ export class Dialer {
     this.#add(name, address, peer, "learned");
   }
 
-  /** Dials an address whose expected identity is not there, until a link with any identity comes up. */
+  /** Also dials an address without an expected key, until any dial becomes a link. */
   tryAnyKey(address: string): void {
     const name = anyKeyName(address);
     if (!this.#targets.has(name) && this.#targets.size < this.#options.limits.maxTargets)
@@ -120,7 +120,7 @@ export class Dialer {
     for (const each of this.#addressesOf(target)) this.remove(each.name);
   }
 
-  /** Reports the present addresses of a name. New ones are dialed at once. */
+  /** Updates the targets of a DNS name after a lookup. New addresses are dialed at once. */
   resolved(named: Target, addresses: readonly string[]): void {
     Object.assign(named, { busy: false, failures: 0, breaker: "closed", lastError: undefined });
     if (this.#targets.get(named.name) !== named) return;
@@ -132,7 +132,7 @@ export class Dialer {
       if (isFull || this.#targets.size >= limits.maxTargets) break;
       if (!this.#targets.has(name)) this.#add(name, address, named.pinned, named.origin, named);
     }
-    // A name can get further addresses while all links are up.
+    // A DNS name can gain addresses while all links are up, so the lookup is repeated.
     this.#schedule(named, limits.redialMaxMs);
   }
 
@@ -160,7 +160,6 @@ export class Dialer {
     this.#schedule(target, 0);
   }
 
-  /** Reports that a dial became a link to `peer`. */
   linked(target: Target, peer: PeerKey): void {
     target.learned = peer;
     target.isOwn = false;
@@ -170,7 +169,7 @@ export class Dialer {
     for (const { name, address } of this.#targets.values()) if (name === anyKeyName(address)) this.remove(name);
   }
 
-  /** Reports that the dial, the handshake or the link has ended. */
+  /** Schedules the next dial after a dial, handshake or link has ended. */
   ended(target: Target, reason: CloseReason, detail: string, peer?: PeerKey): void {
     target.busy = false;
     if (peer !== undefined) target.learned = peer;
@@ -191,7 +190,7 @@ export class Dialer {
     this.#schedule(target, this.#options.limits.departedRedialMs * (0.5 + this.#options.random() / 2));
   }
 
-  /** Reports that there is no link to `peer` any more, or that it may be dialed again. */
+  /** Schedules dials to a peer whose link has gone down. */
   wanted(peer: PeerKey): void {
     for (const target of this.#targets.values()) {
       if (peerOf(target) === peer && !target.busy && target.timer === undefined) this.#reschedule(target);
@@ -208,7 +207,7 @@ export class Dialer {
     }
   }
 
-  /** A name is listed only while it has no addresses. */
+  /** Lists the dial targets. A DNS name is listed only while it is unresolved. */
   infos(): TargetInfo[] {
     return this.#dialed.map((target) => ({
       address: target.address,
@@ -229,7 +228,7 @@ export class Dialer {
     return peers.every((peer) => peer !== undefined) ? peers : undefined;
   }
 
-  /** All targets, with the addresses of a name in its place. */
+  /** All dial targets, with each DNS name replaced by its addresses. */
   get #dialed(): Target[] {
     const targets = [...this.#targets.values()];
     const resolved = new Set(targets.map(({ resolvedFrom }) => resolvedFrom));
@@ -278,7 +277,7 @@ export class Dialer {
   #try(target: Target): void {
     const { needless, full, dial, resolve } = this.#options;
     const peer = peerOf(target);
-    // If the peer has a link, `wanted` starts a new attempt when that link goes down.
+    // A linked peer is dialed again when its link goes down.
     if (target.busy || (peer !== undefined && needless(peer))) return;
     if (full()) {
       target.lastError = "no room: as many links as allowed";

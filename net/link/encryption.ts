@@ -1,5 +1,5 @@
 /**
- * noise without costs that are not its own (@chainsafe/libp2p-noise 17.0). The bytes on the wire are the same. For a
+ * Noise with less overhead than @chainsafe/libp2p-noise 17.0 has by itself. The bytes on the wire are the same. For a
  * small message, the library spends more time on system calls and exceptions than on encryption:
  *
  * - It gives the socket a list of pieces (length, ciphertext, tag), and @libp2p/tcp writes each piece with its own system
@@ -81,15 +81,14 @@ function prepared<Secured extends { readonly connection: MessageStream; readonly
   return secured;
 }
 
-/** The library's reader of lengths, which is not part of its interface. */
+/** The length decoder of the Noise library, which is not part of its public interface. */
 interface Decoding {
   readonly decoder?: { lengthDecoder?: (data: Uint8Array) => number };
 }
 
 /**
- * Makes noise wait for the next message without an exception. It also waits when the message is longer than the bytes at
- * hand, so it is told such a length when there is none yet. If the library reads lengths in another way one day, only
- * the exceptions come back, and a test says so.
+ * Avoids the exception that Noise throws after each message. While no length has arrived, the decoder reports the
+ * maximum, so that Noise waits for more data. A test notices if the library changes.
  */
 function waitQuietly(connection: MessageStream): void {
   const { decoder } = connection as Decoding;

@@ -16,7 +16,7 @@ export const HEADER_BYTES = 5;
 export const FRAME = { init: 1, data: 2, ping: 3, pong: 4, close: 5, ready: 6, credit: 7, gate: 8 } as const;
 export type FrameType = (typeof FRAME)[keyof typeof FRAME];
 
-/** What is wrong with the peer's data. The link is closed for this reason. */
+/** A protocol violation by the peer, for which the link is closed. */
 export interface Fault {
   readonly reason: CloseReason;
   readonly detail: string;
@@ -65,7 +65,7 @@ export class FrameReader {
     this.#deliver = deliver;
   }
 
-  /** Takes the next bytes of the lane. Ignores everything after a fault or {@link stop}. */
+  /** Parses the next bytes of the lane. Ignores everything after a fault or {@link stop}. */
   push(input: Uint8Array): Fault | undefined {
     let at = 0;
     while (!this.#stopped && at < input.length) {

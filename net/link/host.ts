@@ -14,7 +14,7 @@ import { guardedTransport } from "./negotiation.ts";
 import type { Tunnels } from "./tunnels.ts";
 import type { LinkLimits } from "./types.ts";
 
-/** Name of the encryption in the protocol negotiation. */
+/** Protocol id of Noise in multistream-select. */
 const NOISE = "/noise";
 
 export interface HostOptions {
@@ -41,7 +41,7 @@ export async function createHost(options: HostOptions): Promise<Libp2p> {
   const notEd25519 = (peer: PeerId): boolean => peer.type !== "Ed25519";
   const maxConnections = connections + limits.maxHandshakes;
   const createTcp: ReturnType<typeof tcp> = (components) => {
-    // Connections above this number are dropped before any of this code runs.
+    // The TCP transport drops connections above the maximum before the link layer sees them.
     const transport = tcp({ maxConnections })(components);
     tunnels?.attach(transport);
     return transport;

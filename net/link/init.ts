@@ -45,11 +45,11 @@ export function encodeInit(init: Init): Uint8Array {
   return utf8(JSON.stringify(initSchema.parse({ ...init, name: init.name.replace(/\p{Cf}/gu, "") })));
 }
 
-/** Feature of a node that has a gate. */
+/** Feature flag of a node that runs the admission protocol. */
 export const GATE_FEATURE = "gate/1";
-/** Feature of a gate that asks for proofs in pages. */
+/** Feature flag of a node that requests admission proofs in pages. */
 export const GATE_PAGES_FEATURE = "gate/2";
-/** Feature of an Init that says nothing about its node. The real Init follows when the peer is admitted. */
+/** Feature flag of a redacted Init. The real Init follows when the peer is admitted. */
 export const VEILED_FEATURE = "veiled";
 
 /** Makes the Init for a peer that is not admitted yet. */
@@ -114,7 +114,7 @@ function parseJson(payload: Uint8Array): unknown {
   }
 }
 
-/** First error by field name. It never contains the peer's own text. */
+/** Describes the first schema violation by its field name, without any text from the peer. */
 function issueOf(error: z.ZodError): string {
   const issue = error.issues[0];
   if (issue === undefined) return "unknown";

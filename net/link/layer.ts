@@ -33,7 +33,7 @@ import { protocolOf } from "./types.ts";
 import type { CloseReason, Lane, PeerKey } from "../types.ts";
 import type { EndedBy, LinkEvents, LinkLimits, LinkOptions, LinkStats, PeerInfo, Refusal } from "./types.ts";
 
-/** Reasons with which connections end although neither side refuses the other. */
+/** Close reasons that are not refusals. */
 const ORDINARY_ENDS: ReadonlySet<CloseReason> = new Set(["duplicateLink", "shutdown", "connectionLost"]);
 
 /** Refusals that are not worth a warning. Any outsider could fill the log with `notAdmitted`. */
@@ -69,7 +69,7 @@ export class LinkLayer {
   readonly #sessions = new Map<string, Session>();
   /** The session that is the link to a peer, or that this side has chosen to become it. */
   readonly #chosen = new Map<PeerKey, Session>();
-  /** Sessions that wait until the existing link of the same peer has answered a ping, or not. */
+  /** Duplicate connections that wait for a liveness probe of the peer's existing link. */
   readonly #probing = new Set<Session>();
   readonly #targetOf = new Map<Session, Target>();
   readonly #off: Set<PeerKey>;
@@ -159,7 +159,7 @@ export class LinkLayer {
     for (const session of this.#sessionsOf(peer)) session.end(reason, detail);
   }
 
-  /** Grants a peer no more room on a lane of its present link, or grants it again. */
+  /** Pauses or resumes the window updates of a lane, to apply backpressure to a peer. */
   pauseLane(peer: PeerKey, lane: Lane, isPaused: boolean): void {
     for (const session of this.#sessionsOf(peer)) session.pauseLane(lane, isPaused);
   }
@@ -208,9 +208,7 @@ export class LinkLayer {
     this.#dialer.retry(peer);
   }
 
-  /**
-   * Switches the links to a peer off or on, on the operator's order. While they are off, they are closed and refused.
-   */
+  /** Bans a peer or lifts the ban, on the operator's order. Links to a banned peer are closed and refused. */
   setOff(peer: PeerKey, off: boolean): void {
     if (this.#off.has(peer) === off) return;
     this.#options.log("info", `links are switched ${off ? "off" : "on"} by the operator`, { peer });
@@ -386,7 +384,7 @@ export class LinkLayer {
     if (reason === "proxyDown") this.#dialer.redialSoon(target);
   }
 
-  /** Keeps the reason of a failed dial. Addresses that other nodes announced are often outdated, and are left out. */
+  /** Records why a dial failed. Addresses that other nodes announced are often outdated, and are left out. */
   #keepFailure({ origin, address, pinned: key }: Target, reason: Refusal["reason"], detail: string): void {
     if (origin !== "configured" || (key !== undefined && this.#chosen.has(key))) return;
     const by = reason === "otherKey" || reason === "selfLink" ? "us" : "network";
@@ -414,8 +412,8 @@ export class LinkLayer {
   };
 
   /**
-   * Decides about a session whose handshake is complete. Called whenever it or another session of the same peer
-   * changes.
+   * Accepts, refuses or defers a session whose handshake is complete. Called whenever it or another session of the same
+   * peer changes.
    */
   #judge(session: Session): void {
     if (session.phase !== "complete" || this.#probing.has(session)) return;
@@ -432,7 +430,7 @@ export class LinkLayer {
     } else if (incumbent !== undefined && (decides || !sameProcess(session, incumbent))) {
       void this.#challenge(session, incumbent);
     } else if (decides ? !this.#isOutdone(session) : session.theyAreReady) {
-      // The decider has replaced the link that still exists here, so the new connection is used.
+      // The peer with the smaller key has chosen the new connection, so it replaces the existing link.
       incumbent?.end("connectionLost", "the peer replaced this connection");
       this.#chosen.set(peer, session);
       session.sayReady();
@@ -454,10 +452,7 @@ export class LinkLayer {
     return undefined;
   }
 
-  /**
-   * Whether another connection is preferred: the decider waits for the one that it dialed itself, as long as that may
-   * succeed.
-   */
+  /** Whether an inbound connection must wait, because this node's own dial to the peer may still succeed. */
   #isOutdone(session: Session): boolean {
     if (session.direction === "outbound") return false;
     return this.#sessionsOf(session.peer).some((rival) => rival.direction === "outbound" && rival.phase === "opening");

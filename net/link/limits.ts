@@ -16,13 +16,13 @@ export const DEFAULT_LIMITS: LinkLimits = {
   // Urgent messages wait behind the data in flight (`credit.ts`). The largest window carries 320 MB/s over a round trip
   // of 50 ms.
   credit: { startBytes: 256 * KiB, floorBytes: 128 * KiB, maxBytes: 16 * MiB, refillBytes: 32 * KiB },
-  // Even a slow peer reads something within this time. A stopped peer is detected earlier by its pings.
+  // Even a slow peer grants some credit within this timeout. A stopped peer is detected earlier by its pings.
   creditTimeoutMs: 30_000,
   // A handshake needs 6 round trips, so this allows 800 ms for each. It is short enough that idle connections cost
   // little.
   handshakeTimeoutMs: 5_000,
   maxHandshakes: 64,
-  // Honest nodes on one host (a devnet, a NAT) need far fewer.
+  // Honest nodes that share a host (a devnet, a NAT) open far fewer connections per second.
   inboundPerHostPerSecond: 200,
   // A dozen followers behind one address can wait for their admission, and still hear why they are refused.
   refusalsPerHost: 50,
@@ -41,7 +41,7 @@ export const DEFAULT_LIMITS: LinkLimits = {
   maxTargets: 1_000,
 };
 
-/** Maximum number of peers that an operator has switched off. A person decides on each. */
+/** Maximum number of peers that an operator can ban. */
 export const OFF_PEERS_MAX = 1_000;
 
 /** Adds the defaults to the given limits. Throws `BAD_OPTIONS` if some of them contradict each other. */

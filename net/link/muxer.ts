@@ -25,7 +25,7 @@ const MAX_WINDOW_BYTES = 16 * 1024 * 1024;
 /** Maximum length of a data frame, which is kept in memory until it is complete. Lanes send chunks of 64 KiB. */
 const DATA_FRAME_BYTES = 256 * 1024;
 
-/** Room for control frames in addition to one chunk per lane. */
+/** Bytes of the write buffer that are reserved for yamux control frames. */
 const CONTROL_BYTES = 1024 * 1024;
 
 /** Makes an entry for libp2p's `streamMuxers`. */
@@ -39,7 +39,7 @@ export function boundedYamux(): () => StreamMuxerFactory {
       initialStreamWindowSize: INITIAL_WINDOW_BYTES,
       maxStreamWindowSize: MAX_WINDOW_BYTES,
       maxReadBufferLength: 2 * DATA_FRAME_BYTES,
-      // Never reached: the outbox sends one chunk at a time and stops when the stream is full.
+      // The write buffer never fills: the outbox sends one chunk at a time and stops when the stream is full.
       maxWriteBufferLength: 2 * DATA_FRAME_BYTES,
     },
   });
@@ -75,7 +75,7 @@ function guard(connection: MessageStream, maxDataBytes: number): void {
   });
 }
 
-/** Follows a yamux byte stream from header to header. */
+/** Scans a yamux byte stream for frame headers that exceed the limits. */
 export class HeaderScanner {
   readonly #maxDataBytes: number;
   readonly #header = new Uint8Array(YAMUX_HEADER_BYTES);
@@ -123,7 +123,7 @@ interface Windowed {
   sendWindowUpdate(): void;
 }
 
-/** State of a yamux stream that both sides know. Earlier updates carry the flags that open the stream. */
+/** The yamux state of an established stream. Window updates before it carry the flags that open the stream. */
 const ESTABLISHED = 3;
 
 const paused = new WeakSet<Stream>();

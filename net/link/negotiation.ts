@@ -7,10 +7,13 @@
 
 import type { MessageStream, Stream, StreamMuxer, Transport, Upgrader } from "@libp2p/interface";
 
-/** Maximum size of a length, as a varint. Two bytes are enough for the longest name that multistream-select accepts. */
+/**
+ * Maximum size of a length prefix, as a varint. Two bytes are enough for the longest name that multistream-select
+ * accepts.
+ */
 const LENGTH_BYTES_MAX = 2;
 const NAME_BYTES_MAX = 1024;
-/** Maximum number of refused names before the accepted one. An honest dialer sends only one name. */
+/** Maximum number of refused protocol names before the accepted one. An honest dialer sends only one name. */
 const NAMES_MAX = 8;
 
 /**
@@ -79,7 +82,7 @@ export function guardNegotiation(stream: MessageStream, protocols: readonly stri
 }
 type MessageStreamEvent = Event & { readonly data: Uint8Array | Iterable<Uint8Array> };
 
-/** Follows the messages of multistream-select up to the one that names the protocol. */
+/** Scans the messages of multistream-select, up to the one that names the protocol. */
 export class NameScanner {
   readonly #ends: ReadonlySet<string>;
   #length = 0;

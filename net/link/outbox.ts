@@ -71,7 +71,7 @@ export class Outbox {
     return true;
   }
 
-  /** Queues a data frame that others may overtake. Only one large frame of this kind is ever ahead of them. */
+  /** Queues a low-priority data frame. At most one large frame of this kind is ever ahead of other frames. */
   addBackground(parts: readonly Uint8Array[]): boolean {
     const bytes = countBytes(parts);
     if (bytes <= SMALL_FRAME_BYTES) return this.add(FRAME.data, parts, true);
@@ -172,7 +172,7 @@ export class Outbox {
 
   /** Drops every message that a newer one with the same key replaces. A message that was sent in part is kept. */
   #keepNewest(): void {
-    // Most messages were compared before without success. This is not repeated for every message that finds no room.
+    // Coalescing scans the whole queue, so it runs again only when half of the entries are new.
     if (this.#uncompared * 2 < this.#entries.length - this.#head) return;
     this.#uncompared = 0;
     const frames = this.#waitingFrames();
@@ -211,12 +211,12 @@ export class Outbox {
     this.drops += 1;
     for (const { piece, endsPayload } of frame) {
       this.queuedBytes -= piece.length;
-      // A dropped message also leaves the sender's budget.
+      // A dropped message counts as drained, so that the sender's budget is released.
       this.#drained += endsPayload ?? 0;
     }
   }
 
-  /** Up to `most` bytes of the first entry. */
+  /** Removes and returns up to `most` bytes of the first queue entry. */
   #take(most: number): Uint8Array {
     const { piece, endsPayload, endsFrame } = this.#entries[this.#head]!;
     const part = piece.subarray(this.#offset, this.#offset + most);
@@ -249,7 +249,9 @@ export class Outbox {
   }
 }
 
-/** Key of a waiting frame; undefined for control frames, and for messages that replace no others. */
+/**
+ * Returns the coalescing key of a queued frame; undefined for control frames, and for messages that replace no others.
+ */
 function keyOfFrame(frame: readonly Entry[], keyOf: KeyOf): string | undefined {
   if (frame.at(-1)?.endsPayload === undefined) return undefined;
   const pieces = frame.map(({ piece }) => piece);

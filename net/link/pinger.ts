@@ -65,19 +65,18 @@ export class Pinger {
     this.#answerProbes(false);
   }
 
-  /** Reports that data arrived from the peer. */
   heard(): void {
     this.#heardAtMs = performance.now();
     this.#askedAtMs = undefined;
     if (this.#waiting.length > 0) this.#answerProbes(true);
   }
 
-  /** Reports that a message is being sent. If the peer has been silent for a while, a ping follows. */
+  /** Follows an outgoing message with a ping if the peer has been silent for a while. */
   spoke(): void {
     if (this.#askedAtMs === undefined && performance.now() - this.#heardAtMs >= SILENT_MS) this.#send();
   }
 
-  /** Takes an answer. Unknown ids and repeated answers are ignored. */
+  /** Updates the round-trip time from a pong. Unknown ids and repeated pongs are ignored. */
   pong(id: number): void {
     const sentAtMs = this.#sentAtMs.get(id);
     if (sentAtMs === undefined) return;

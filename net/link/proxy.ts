@@ -6,12 +6,15 @@ import { scopeOfName } from "../transport/addressScope.ts";
 import { LinkError } from "./error.ts";
 import type { DialFailure, ProxyOptions } from "./types.ts";
 
-/** Largest head of an answer. The body of a refusal is never read. */
+/** Maximum size of the proxy's response headers. The body of a refusal is never read. */
 const ANSWER_BYTES = 16 * 1024;
 /** A proxy has this time to resolve a name and to connect, which allows for one lost DNS query. */
 const TUNNEL_TIMEOUT_MS = 10_000;
 
-/** The message has no credentials, and none of the proxy's own words, which might repeat them. */
+/**
+ * A failure to open a tunnel. Its message contains neither credentials nor text from the proxy, which might repeat
+ * them.
+ */
 export class ProxyError extends Error {
   readonly reason: DialFailure;
 
@@ -42,7 +45,7 @@ export function parseProxyUrl(text: string): ProxyServer | undefined {
   }
 }
 
-/** Makes a test for the hosts of an IP address, a subnet or a domain. Returns undefined for other text. */
+/** Parses an IP address, subnet or domain into a predicate on hosts. Returns undefined for other text. */
 export function parseHostPattern(text: string): ((host: string) => boolean) | undefined {
   const [, network = "", bits] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
   if (isIP(network) === 0) {
@@ -57,7 +60,7 @@ export function parseHostPattern(text: string): ((host: string) => boolean) | un
   return (host) => subnet.check(host, family);
 }
 
-/** The methods take addresses in the form `/ip4/HOST/tcp/PORT`. */
+/** A client of an HTTP proxy. Addresses have the form `/ip4/HOST/tcp/PORT`. */
 export class HttpProxy {
   readonly #server: ProxyServer;
   readonly #direct: readonly ((host: string) => boolean)[];
@@ -91,7 +94,7 @@ export class HttpProxy {
     const onBroken = (why: string): void => {
       if (!isConnected) fail("proxyDown", `cannot be reached: ${why}`);
       else if (why.startsWith("HPE_")) fail("proxyDown", `does not answer as an HTTP proxy does: ${why}`);
-      // A proxy that waits for the peer is silent too.
+      // Silence is not blamed on the proxy, which may still be waiting for the peer.
       else fail("unreachable", `has not connected to ${target}: ${why}`);
     };
     // The socket has no other listener for errors between the answer and its use.
@@ -107,7 +110,7 @@ export class HttpProxy {
       },
       maxHeaderSize: ANSWER_BYTES,
       createConnection: () => socket,
-      // A signal of its own keeps the listeners of many dials off the caller's.
+      // A derived signal keeps concurrent dials from adding many listeners to the caller's signal.
       signal: signal && AbortSignal.any([signal]),
     })
       .on("error", (error: NodeJS.ErrnoException) => onBroken(error.code ?? error.name))
@@ -131,7 +134,9 @@ export class HttpProxy {
   }
 }
 
-/** Other members choose addresses, so a name must not be able to change the meaning of the request. */
+/**
+ * Formats the target of CONNECT. Other members choose addresses, so the host is validated against request injection.
+ */
 function formatTarget(address: string): string {
   const [, , host = "", , port] = address.split("/");
   const ascii = isIP(host) !== 0 ? host : /^[\p{L}\w.-]+$/u.test(host) ? domainToASCII(host) : "";

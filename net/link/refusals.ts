@@ -9,12 +9,12 @@ export const REFUSAL_KEPT_MS = 120_000;
 
 interface Kept {
   readonly refusal: Refusal;
-  /** Time by the steady clock, ms. */
+  /** Monotonic time at which the refusal was recorded, ms. */
   readonly keptAt: number;
 }
 
 export class Refusals {
-  /** The kinds are kept apart, so that any number of strangers displaces nothing that the operator has configured. */
+  /** Refusals of configured addresses have their own map, so that unknown peers cannot evict them. */
   readonly #configured = new Map<string, Kept>();
   readonly #others = new Map<string, Kept>();
   readonly #now: () => number;
@@ -50,12 +50,12 @@ export class Refusals {
     this.#forget(({ refusal }) => refusal.isConfigured && refusal.address === address);
   }
 
-  /** Refusals of configured addresses first. A peer that also dials this node is listed once. */
+  /** Lists the refusals, with configured addresses first. A peer that also dials this node is listed once. */
   all(): Refusal[] {
     this.#forget(({ keptAt }) => this.#now() >= keptAt + REFUSAL_KEPT_MS);
     const others = [...this.#others.values()].map(({ refusal }) => refusal);
     const configured = [...this.#configured.values()].map(({ refusal }) => refusal);
-    // The other key's own reason comes first, because a rotated key needs no action.
+    // `otherKey` is listed last, because it may only mean a rotated key, which needs no action.
     configured.sort((a, b) => Number(isOtherKey(a)) - Number(isOtherKey(b)));
     const isListed = ({ key, reason }: Refusal): boolean =>
       configured.some((each) => each.key === key && each.reason === reason);

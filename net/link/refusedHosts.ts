@@ -4,7 +4,7 @@
  */
 import type { LinkLimits } from "./types.ts";
 
-/** Most addresses that are remembered. The address that was refused longest ago makes room. */
+/** Maximum number of tracked IP addresses. The least recently refused one is evicted first. */
 const HOSTS_MAX = 4_096;
 
 export class RefusedHosts {

@@ -40,7 +40,7 @@ import type { Init, LaneInfo, LinkDirection, LinkLimits, LinkOptions, PeerInfo, 
 export type Phase = "opening" | "complete" | "up" | "closing" | "closed";
 
 export interface SessionEvents {
-  /** The session is now `complete`. The owner accepts it, refuses it, or waits. */
+  /** The handshake is complete. The link layer accepts the session, refuses it, or waits. */
   complete(session: Session): void;
   /** The other side sent `ready`. */
   ready(session: Session): void;
@@ -68,7 +68,7 @@ interface LaneState {
   readonly outbox: Outbox;
   /** Credit from the peer; undefined on `urgent`. */
   readonly window: CreditWindow | undefined;
-  /** Credit for the peer. */
+  /** Credit that this node grants to the peer; undefined on `urgent`. */
   readonly grants: CreditGrants | undefined;
   bytesIn: number;
   framesIn: number;
@@ -76,7 +76,7 @@ interface LaneState {
 
 /** Maximum number of bytes written at once. This takes a few milliseconds; then sockets are read again. */
 const PUMP_BYTES = 512 * 1024;
-/** Time for control frames that is worth a report, ms. */
+/** Processing time of control frames that accumulates before it is reported, ms. */
 const WORK_REPORTED_MS = 2;
 
 export class Session {
@@ -93,7 +93,7 @@ export class Session {
   /** Whether this side accepts data. */
   weAreReady = false;
   readonly #init: Init;
-  /** The Init that the peer has got. */
+  /** The Init message that was last sent to the peer. */
   #shown: Init;
   readonly #gate: Gate | undefined;
   #gateConnection: GateConnection | undefined;
@@ -162,7 +162,7 @@ export class Session {
     }
   }
 
-  /** Takes a lane that either side has opened. A second stream for the same lane is refused. */
+  /** Attaches the stream of a lane that either side has opened. A second stream for the same lane is refused. */
   addLane(lane: Lane, stream: Stream): void {
     if (this.#isOver() || this.#lanes[lane] !== undefined) {
       stream.abort(new Error(`lane ${lane} is not wanted`));
@@ -343,7 +343,7 @@ export class Session {
     switch (type) {
       case FRAME.data:
         this.#theyAreReady();
-        // The owner may have ended the session just now.
+        // The link layer may have ended the session while it handled `ready`.
         if (this.#isUp()) this.#events.message(this, lane, payload);
         return;
       case FRAME.ping:

@@ -17,7 +17,7 @@ export class Counters {
   /** Traffic of links that are down. Live links are added when the counters are read. */
   readonly #past = laneTotals();
 
-  /** Keeps the traffic of a link that went down. */
+  /** Adds the traffic of a closed link to the totals. */
   retire(info: Pick<PeerInfo, "lanes">): void {
     addTraffic(this.#past, info);
   }

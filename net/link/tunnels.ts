@@ -6,7 +6,7 @@ import type { Multiaddr } from "@multiformats/multiaddr";
 type Connect = (address: Multiaddr, options: unknown) => Promise<Socket>;
 
 export class Tunnels {
-  /** Dials for which the transport has not yet asked. A direct one has no tunnel. */
+  /** Dials whose socket the TCP transport has not requested yet. A direct dial has no tunnel. */
   readonly #waiting = new Set<{ readonly address: string; readonly tunnel: Socket | undefined }>();
 
   /** Makes the transport connect only within {@link during}, so that no dial bypasses the proxy. */

@@ -57,7 +57,7 @@ export interface LinkLimits {
   /** Maximum number of connections that are not links, because they are in a handshake or closing. */
   readonly maxHandshakes: number;
   readonly inboundPerHostPerSecond: number;
-  /** Number of times that one IP address is refused as not admitted, and the time in which it earns one more refusal. */
+  /** Token bucket for the `notAdmitted` refusals of one IP address: its size, and the refill time per token. */
   readonly refusalsPerHost: number;
   readonly refusalIntervalMs: number;
   readonly pingIntervalMs: number;
@@ -76,7 +76,7 @@ export interface LinkLimits {
    */
   readonly breakerFailures: number;
   readonly breakerOpenMs: number;
-  /** A link with a shorter life counts as a failed dial. */
+  /** A link that closes within this time counts as a failed dial. */
   readonly stableLinkMs: number;
   readonly maxTargets: number;
 }
@@ -108,7 +108,7 @@ export interface LinkOptions {
   readonly lacking?: (theirs: Init) => string | undefined;
   /** Decides which peers are admitted; default: all. */
   readonly gate?: Gate;
-  /** Peers that are switched off from the start. */
+  /** Peers that are banned from the start. */
   readonly off?: readonly PeerKey[];
   /**
    * Key of a message that makes older waiting messages with the same key obsolete, used when a queue is full; undefined
@@ -128,14 +128,17 @@ export interface LinkOptions {
  * within `send`. An exception in a handler is a bug and ends the process.
  */
 export interface LinkEvents {
-  /** `way`: which side dialed, the other end of the connection, and the scope of addresses to exchange with it. */
+  /**
+   * A link is up. `way` says which side dialed, the other end of the connection, and the scope of addresses to exchange
+   * with it.
+   */
   up(peer: PeerKey, init: Init, way: Pick<PeerInfo, "direction" | "address"> & { readonly scope: AddressScope }): void;
   down(peer: PeerKey, reason: CloseReason, detail: string, by: EndedBy): void;
   /** `payload` may be a view of a larger buffer, so it must be copied if it is kept for long. */
   message(peer: PeerKey, lane: Lane, payload: Uint8Array): void;
   /** `bytes` of payload were sent from the queue. */
   drained(peer: PeerKey, lane: Lane, bytes: number): void;
-  /** Control frames of a peer, with `bytes` of payload, have taken this time. */
+  /** Reports the processing time and payload size of a peer's control frames. */
   worked?(peer: PeerKey, ms: number, bytes: number): void;
   /** A handshake failed, because of this side, the other side or the network. */
   refused(peer: PeerKey | undefined, reason: CloseReason, detail: string, by: EndedBy): void;
@@ -171,7 +174,7 @@ export interface PeerInfo {
 
 /** The last reason why a connection did not become a link, or did not stay a link. */
 export interface Refusal {
-  /** Undefined if nobody answered at an address whose key is not configured. */
+  /** The peer's key; undefined if nobody answered at an address whose key is not configured. */
   readonly key: PeerKey | undefined;
   /** Name that the peer gave itself. */
   readonly name: string | undefined;
@@ -189,7 +192,7 @@ export interface Refusal {
 
 export interface TargetInfo {
   readonly address: string;
-  /** Address with the DNS name that has this address. */
+  /** The DNS multiaddr that resolved to this address. */
   readonly resolvedFrom: string | undefined;
   readonly origin: TargetOrigin;
   /** Identity at the address, from the configuration or from the last link. */
@@ -202,7 +205,7 @@ export interface TargetInfo {
 /** Counters since the start, by close reason or lane. */
 export interface LinkStats {
   readonly links: number;
-  /** Number of peers that are switched off. */
+  /** Number of banned peers. */
   readonly off: number;
   readonly handshakes: number;
   readonly linksOpened: number;

@@ -81,13 +81,13 @@ export class AddressBook {
     return usableFrom(record, scope).length > 0;
   }
 
-  /** Takes a record whose signature was checked. @returns whether it was new */
+  /** Stores an address record whose signature was checked. @returns whether it was new */
   learn(record: AddressRecord, from: PeerKey, scope: AddressScope): boolean {
     if (!this.isNews(record, scope)) return false;
     const usable = usableFrom(record, scope);
     const known = this.#entries.get(record.node);
     if (known !== undefined) {
-      // The addresses may be different, so earlier failures do not count.
+      // A newer record may have other addresses, so earlier dial failures are reset.
       known.failures = known.notBefore = 0;
       known.record = record;
       known.usable = usable;
@@ -100,7 +100,7 @@ export class AddressBook {
     return true;
   }
 
-  /** Reports a link that was dialed from here. It proves that the node can be reached and has this key. */
+  /** Marks a node as proven: an outbound link shows that it is reachable and has its key. */
   linked(node: PeerKey): void {
     const entry = this.#entries.get(node);
     if (entry === undefined) return;
@@ -112,7 +112,7 @@ export class AddressBook {
     oldest.linkedAt = undefined;
   }
 
-  /** Reports that the addresses of a node gave no link for some time. */
+  /** Backs off from a node whose addresses gave no link, and drops a stale record after repeated failures. */
   failed(node: PeerKey): void {
     const entry = this.#entries.get(node);
     if (entry === undefined) return;
@@ -145,7 +145,7 @@ export class AddressBook {
     return [...this.#entries.values()].map(({ record, usable, linkedAt }) => ({ record, usable, linkedAt }));
   }
 
-  /** Makes room for a record. @returns false if this neighbour's records find no room */
+  /** Evicts an unproven record if a limit is reached. @returns false if no record can be evicted */
   #makeRoom(from: PeerKey): boolean {
     const told = new Map<PeerKey, PeerKey[]>();
     for (const [node, { source, linkedAt }] of this.#entries) {

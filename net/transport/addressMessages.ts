@@ -14,10 +14,10 @@ export const RECORDS_MAX = 64;
 const CONTENT_MAX_BYTES = 1_100;
 const SIGNATURE_BYTES = 64;
 
-/** First byte of the payload. Other messages use other values. */
+/** Message type of address records, which is the first byte of the payload. */
 export const KIND = 60;
 
-/** Content that the node signs. */
+/** The signed part of an address record. */
 export const nodeAddressesMessage = message("NodeAddresses", {
   /** Time of signing by the node's clock, ms. It grows from record to record. */
   sequence: uint(1),

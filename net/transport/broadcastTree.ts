@@ -14,14 +14,17 @@ export interface BroadcastTreeHost {
   readonly links: LinkStates;
   /** Current time in ms. It is constant within a step. */
   now(): number;
-  /** Whether a message starts where blocks start. Only copies of such messages show which links blocks should use. */
+  /**
+   * Whether a broadcast originates at the leader. Only such broadcasts shape the tree, because blocks take the same
+   * paths.
+   */
   shapes(payload: Uint8Array): boolean;
   /** Sends a complete broadcast to a neighbour. */
   send(to: PeerKey, lane: Lane, payload: Uint8Array): void;
   sendAnnouncement(to: PeerKey, ids: readonly string[]): void;
 }
 
-/** Time that an announcement waits for others, ms. Meanwhile the message is on its way over active links. */
+/** Time for which announcements are batched, ms. Meanwhile the message is on its way over active links. */
 const ANNOUNCE_AFTER_MS = 20;
 /**
  * Time after which an announced message is requested, ms. Its way over the tree is longer than that of the
@@ -41,7 +44,7 @@ export const AWAITED_MAX = 1_024;
 const ANNOUNCERS_MAX = 8;
 
 interface Awaited {
-  /** Nodes to ask, in order. */
+  /** Peers that have announced the message, in the order in which they are asked for it. */
   readonly announcers: PeerKey[];
   asked: number;
   at: number;
@@ -78,7 +81,7 @@ export class BroadcastTree {
     return earliest;
   }
 
-  /** Sends a broadcast to all neighbours except `except`. It may be an own one or one that is passed on. */
+  /** Sends or relays a broadcast to all neighbours except `except`. */
   broadcast(lane: Lane, payload: Uint8Array, except?: PeerKey): void {
     const { links } = this.#host;
     const id = sha256Hex(payload);
@@ -105,7 +108,7 @@ export class BroadcastTree {
     else {
       links.grafted(from);
       if (message.id !== undefined) this.#sendKept(from, message.id);
-      // Messages that were to be announced are sent completely now.
+      // After a graft, pending announcements are replaced by the full messages.
       for (const id of this.#toAnnounce.get(from) ?? []) if (id !== message.id) this.#sendKept(from, id);
       this.#toAnnounce.delete(from);
     }

@@ -9,14 +9,15 @@ export const HOP_COST_MS = 150;
 /** Maximum cost of a link that answers, ms. */
 export const LINK_COST_MAX_MS = 1_000;
 /**
- * Cost of a link to a node that is not a producer, or none any more, in addition, ms. Anybody can run such a node and say
- * that all producers are near it. So messages cross one only if no way over producers is known, or if that is longer by
- * as much. Twenty such links in a row still have a finite metric, however slow they are.
+ * Extra cost of a link to a non-producer, ms. Anybody can run such a node and advertise short routes, so routes through
+ * producers are preferred. Twenty such links in a row still have a finite metric.
  */
 export const FOLLOWER_COST_MS = 2_000;
 /** Round-trip time of a link whose pings get no answer, ms. */
 export const UNANSWERED_MS = 1_000;
-/** Cost of such a link, ms. So ways over others are used long before the pings time out, even over followers. */
+/**
+ * Cost of a link whose pings get no answer, ms. Routes avoid it long before the pings time out, even through followers.
+ */
 export const UNANSWERED_COST_MS = 5_000;
 /** Metric of an unreachable producer. */
 export const INFINITE_METRIC = 65_535;
@@ -37,7 +38,7 @@ export const TELL_MS = 10;
 export const UPDATE_EVERY_MS = 5_000;
 /** Time after which a route expires that was not announced again, ms (RFC 8966, appendix B: 3.5 intervals). */
 export const ROUTE_EXPIRY_MS = 17_500;
-/** Time for which the periodic updates repeat that a route has ended, ms. */
+/** Time for which periodic updates repeat a route's retraction, ms. */
 export const HOLD_MS = 17_500;
 
 /** Minimum time between two requests for a newer seqno of the same producer, ms. The newest request waits. */
@@ -63,11 +64,11 @@ export const RETURN_PATH_EXPIRY_MS = 120_000;
 /** Maximum number of nodes in the address book. */
 export const ADDRESS_BOOK_MAX = 1_024;
 /**
- * Maximum number of them that are proven by an earlier link. Beyond it, the one with the oldest link counts as
- * unproven.
+ * Maximum number of address book entries that are proven by an earlier link. Beyond it, the one with the oldest link
+ * counts as unproven.
  */
 export const PROVEN_MAX = 512;
-/** Maximum number of nodes that one neighbour has announced, so that it does not displace those of others. */
+/** Maximum number of address book entries from one neighbour, so that it cannot evict all others. */
 export const TOLD_BY_ONE_MAX = 128;
 /** Age after which a record is not passed on, ms. Nodes renew their own record every day. */
 export const ADDRESSES_STALE_MS = 7 * 24 * 3_600_000;
@@ -77,7 +78,7 @@ export const ADDRESSES_AHEAD_MS = 24 * 3_600_000;
 
 /** Interval for choosing nodes to dial, ms. */
 export const DIALS_EVERY_MS = 1_000;
-/** Time after which a chosen node without a link is dropped, ms. It is enough for some attempts at each address. */
+/** Time after which a dial candidate without a link is dropped, ms. It is enough for some attempts at each address. */
 export const DIAL_PATIENCE_MS = 30_000;
 /** Time after which a dropped node may be chosen again, ms. It doubles up to an hour. */
 export const DIAL_AGAIN_MS = 60_000;
@@ -85,18 +86,15 @@ export const DIAL_AGAIN_MAX_MS = 3_600_000;
 /** Number of consecutive failures after which a node is forgotten, if it was not heard of recently. */
 export const DIALS_IN_VAIN_MAX = 4;
 
-/** Time that a producer lets a new follower stay, ms. The follower dials other nodes within some seconds. */
+/** Grace period before a producer may evict a new follower, ms. The follower dials other nodes meanwhile. */
 export const STAY_MS = 10_000;
-/** Maximum number of doublings of this time, one for each return of the follower. It is more than a day then. */
+/** Maximum number of times that an evicted follower's grace period doubles, once per return. It then exceeds a day. */
 export const STAY_DOUBLINGS_MAX = 14;
-/** Maximum number of followers whose returns are counted. */
+/** Maximum number of evicted followers that a producer remembers. */
 export const SENT_AWAY_MAX = 4_096;
-/**
- * Share of the surplus followers that are sent away at once. Not all, because other nodes may get their blocks from
- * them.
- */
+/** Share of the surplus followers that a producer evicts at once. Other nodes may still get their blocks from them. */
 export const SENT_AWAY_AT_ONCE = 1 / 8;
 /** Number of links of a producer that are reserved for new followers. */
 export const NEWCOMERS_MAX = 4;
-/** Minimum number of links that a follower needs before it does without a producer that sends it away. */
+/** Minimum number of links at which a follower stops redialing a producer that has evicted it. */
 export const LINKS_WITHOUT_PRODUCERS = 3;

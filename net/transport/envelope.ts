@@ -23,7 +23,7 @@ export function encodeEnvelope(envelope: Envelope, payload: Uint8Array): Uint8Ar
   return [envelopePrefix(envelope), payload];
 }
 
-/** Part in front of the payload: length of the header, and the header. */
+/** Encodes the bytes before a frame's payload: length of the header, and the header. */
 export function envelopePrefix(envelope: Envelope): Uint8Array {
   const header = envelopeMessage.encode(envelope);
   const prefix = new Uint8Array(HEADER_LENGTH_BYTES + header.length);
@@ -39,7 +39,7 @@ export function envelopeBytes(frame: Uint8Array): number | undefined {
   return end < frame.length ? end : undefined;
 }
 
-/** Whether a frame names this source, if it decodes at all. */
+/** Compares the source field of a frame without decoding its envelope. */
 export function hasSource(frame: Uint8Array, source: string): boolean {
   return toHex(frame.subarray(SOURCE_OFFSET, SOURCE_OFFSET + HASH_BYTES)) === source;
 }

@@ -27,14 +27,14 @@ export interface FollowerLinksHost {
 
 export class FollowerLinks {
   readonly #host: FollowerLinksHost;
-  /** Number of times that each follower was sent away. The one whose last time is longest ago is first. */
+  /** Number of evictions of each follower, least recently evicted first. */
   readonly #sentAway = new Map<PeerKey, number>();
 
   constructor(host: FollowerLinksHost) {
     this.#host = host;
   }
 
-  /** Number of followers that are counted. */
+  /** Number of evicted followers that are remembered. */
   get size(): number {
     return this.#sentAway.size;
   }
@@ -50,7 +50,7 @@ export class FollowerLinks {
     return this.#forProducers(producers) + (this.#sentAway.has(peer) ? this.#forNewcomers : 0);
   }
 
-  /** Sends surplus followers away, a few at a time, because other nodes may get their blocks from them. */
+  /** Evicts surplus followers, a few at a time, because other nodes may get their blocks from them. */
   look(): void {
     const { self, enough, links, maxPeers, random } = this.#host;
     const producers = this.#host.producers();
@@ -89,7 +89,7 @@ export class FollowerLinks {
     return this.#hasStayed(link, this.#sentAway.get(node) ?? 0) && this.#host.knowsOthers(node);
   }
 
-  /** Whether a follower has had its time. Nodes that this one dialed may stay for ever. */
+  /** Whether a follower's grace period is over. Outbound links are never evicted. */
   #hasStayed({ outbound, since }: Linked, doublings: number): boolean {
     return !outbound && this.#host.now() >= since + STAY_MS * 2 ** doublings;
   }

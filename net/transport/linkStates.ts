@@ -20,7 +20,6 @@ export interface LinkStatesHost {
   sendPrune(to: PeerKey, id: string): void;
   /** @param id id of a broadcast that is requested with the graft */
   sendGraft(to: PeerKey, id?: string): void;
-  /** Reports that the state of a link has changed. */
   changed(peer: PeerKey): void;
 }
 
@@ -39,7 +38,7 @@ interface Link {
   prunedAt: number;
 }
 
-/** Stands for this node, if it was the first to have a message. */
+/** Sender id of the messages that originate at this node. */
 const OWN = "";
 
 export class LinkStates {
@@ -48,7 +47,7 @@ export class LinkStates {
   readonly #links = new Map<PeerKey, Link>();
   /** Time when an active link last went down, ms. */
   #brokeAt = Number.NEGATIVE_INFINITY;
-  /** Link over which the latest message arrived that shapes the tree. */
+  /** The peer that first delivered the latest broadcast from the leader. */
   #source: PeerKey = OWN;
   /** Link over which each message arrived first. */
   #arrivals = new Map<string, PeerKey>();
@@ -127,7 +126,10 @@ export class LinkStates {
     return first === undefined;
   }
 
-  /** Counts a copy as the first one, and an earlier copy as the second. Its sender would go on sending after a prune. */
+  /**
+   * Makes a peer the preferred source of a duplicated message, and prunes the earlier source. This peer would keep
+   * sending after a prune.
+   */
   prefer(id: string, from: PeerKey): void {
     const first = this.firstFrom(id);
     const link = this.#links.get(from);
@@ -147,7 +149,7 @@ export class LinkStates {
     return first === OWN || this.isActive(first);
   }
 
-  /** Reports that the other end wants only announcements. @param id id of the message that it got twice */
+  /** Handles a prune: the peer wants only announcements. @param id id of the message that it got twice */
   pruned(from: PeerKey, id?: string): void {
     const link = this.#links.get(from);
     if (link?.state !== "active") return;
@@ -157,7 +159,7 @@ export class LinkStates {
     if (this.state(this.#source) === "backup") this.graft(this.#source);
   }
 
-  /** Reports that the other end wants complete messages. */
+  /** Handles a graft: the peer wants full messages. */
   grafted(from: PeerKey): void {
     const link = this.#links.get(from);
     if (link === undefined) return;
@@ -186,7 +188,7 @@ export class LinkStates {
   }
 
   #prune(peer: PeerKey, link: Link, id: string): void {
-    // The prune is repeated only if this message cannot have been under way.
+    // A message that may have been in flight during the last prune causes no second prune.
     if (link.state === "backup" && this.#isSettling(link)) return;
     link.prunedAt = this.#host.now();
     this.#host.sendPrune(peer, id);

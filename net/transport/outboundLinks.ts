@@ -21,7 +21,7 @@ export interface OutboundHost {
   dial(node: PeerKey, addresses: readonly string[]): void;
   letGo(node: PeerKey, addresses: readonly string[]): void;
   isProducer(node: PeerKey): boolean;
-  /** Whether a route to a producer exists that is not silent. */
+  /** Whether any producer is reachable and has been heard recently. */
   hearsProducers(): boolean;
   /** Keeps no link to this producer, even if its address is configured, until {@link seek}. */
   spare(producer: PeerKey): void;
@@ -45,7 +45,7 @@ export class OutboundLinks {
   readonly #host: OutboundHost;
   readonly #linked = new Map<PeerKey, Linked>();
   readonly #chosen = new Map<PeerKey, Chosen>();
-  /** Producers that have sent this node away. */
+  /** Producers that have evicted this node, and are not dialed. */
   readonly #spared = new Set<PeerKey>();
   /** Whether no producer was heard at the last check. A new route takes a moment to find. */
   #wasDeaf = false;
@@ -74,7 +74,7 @@ export class OutboundLinks {
 
   peerUp(node: PeerKey, outbound: boolean): void {
     this.#linked.set(node, { outbound, since: this.#host.now() });
-    // The link exists now. When it ends, the best candidate at that time is dialed.
+    // A peer that has dialed this node stops being a dial candidate. When its link ends, candidates are chosen anew.
     if (!outbound) this.#letGo(node);
   }
 
@@ -98,7 +98,7 @@ export class OutboundLinks {
     this.#host.spare(producer);
   }
 
-  /** Reports a new record of a node. Its addresses may have changed. */
+  /** Redials a chosen node if its new address record has other addresses. */
   changed(node: PeerKey): void {
     const chosen = this.#chosen.get(node);
     const addresses = this.#host.book.addressesOf(node);

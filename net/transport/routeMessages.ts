@@ -8,7 +8,7 @@ const SEQNO_BYTES = 8;
 /** Maximum number of routes in one message, which is the maximum size of a producer set. */
 export const UPDATES_MAX = 200;
 
-/** First byte of the payload. Other messages use other values. */
+/** Types of routing messages. The type is the first byte of the payload. */
 export const KIND = { updates: 48, routeRequest: 49, seqnoRequest: 50 } as const;
 
 /** A route to a producer, or the information that there is none. */
@@ -114,7 +114,7 @@ export function decodeRouting(payload: Uint8Array): RoutingMessage | undefined {
   }
 }
 
-/** A valid route has a finite metric and a signature. */
+/** Converts a decoded update. Without a finite metric and a signature, it retracts the route. */
 function updateOf({ producer, seqno, metric, signature }: Decoded<typeof routeUpdateMessage>): RouteUpdate {
   if (signature === undefined || metric >= INFINITE_METRIC) return { producer, route: undefined };
   // The signature is copied, because a view would keep the whole frame in memory.

@@ -104,7 +104,7 @@ export class RouteTable {
     return [...this.#entries].filter(([, entries]) => entries.has(peer)).map(([producer]) => producer);
   }
 
-  /** Takes a neighbour's route, whose signature was checked. An infinite metric removes the route. */
+  /** Stores a neighbour's route, whose signature was checked. An infinite metric removes the route. */
   update(peer: PeerKey, producer: PeerKey, advertised: Advertised, expiresAt: number): void {
     if (!this.#costs.has(peer)) return;
     if (advertised.metric >= INFINITE_METRIC) {
@@ -126,7 +126,7 @@ export class RouteTable {
     return changed;
   }
 
-  /** The selected route. */
+  /** Returns the selected route to a producer. */
   route(producer: PeerKey): Route | undefined {
     const via = this.#selected.get(producer);
     return via === undefined ? undefined : this.#routeVia(producer, via);
@@ -138,10 +138,10 @@ export class RouteTable {
     return [...peers].map((peer) => this.#routeVia(producer, peer) as Route);
   }
 
-  /** Selects a route. */
+  /** Selects the best feasible route to a producer. */
   select(producer: PeerKey): Route | undefined {
     const best = this.#bestRoute(producer);
-    // Otherwise the feasibility condition would not prevent loops.
+    // The feasibility condition prevents loops only if metrics grow strictly.
     invariant(best === undefined || best.total > best.metric, "metrics grow along a route");
     if (best === undefined) this.#selected.delete(producer);
     else this.#selected.set(producer, best.via);
@@ -198,12 +198,12 @@ function costOf(roundTripMs: number): number {
   return Math.min(LINK_COST_MAX_MS, HOP_COST_MS + Math.max(0, Math.round(roundTripMs)));
 }
 
-/** Whether a path of this metric is so much better that it is worth a change. */
+/** Whether a metric beats that of the current route by more than the hysteresis. */
 export function isClearlyBetter(used: number, metric: number): boolean {
   return metric < used && isClear(used, metric);
 }
 
-/** Whether the difference is larger than the normal variation of measurements. */
+/** Whether two metrics differ by more than the normal variation of measurements. */
 export function isClear(before: number, after: number, share = HYSTERESIS_SHARE, ms = HYSTERESIS_MS): boolean {
   return Math.abs(after - before) > Math.max(ms, share * Math.min(before, SHARED_METRIC_MAX_MS));
 }

@@ -16,9 +16,9 @@ export interface TransportHost extends RoutingHost {
   readonly send: SendFrame;
   /** Reports that the state of a link has changed between active and backup. */
   readonly linkChanged: (peer: PeerKey) => void;
-  /** Whether a broadcast starts where blocks start. Other broadcasts never cause a prune. */
+  /** Whether a broadcast originates at the leader. Other broadcasts never cause a prune. */
   readonly shapesTree: (payload: Uint8Array) => boolean;
-  /** Whether the messages of a node must get past a relay that attracts routes and drops what it gets. */
+  /** Whether a node's messages also take detours, in case a Byzantine relay attracts routes and drops traffic. */
   readonly needsDetours: (source: PeerKey) => boolean;
 }
 
@@ -191,7 +191,7 @@ export class RoutedTransport implements Transport {
     if (broadcast) return this.#received(from, source, payload);
     if (ttl < 1 || ttl > HOPS_MAX) return "undecodable";
     const { self } = this.#host;
-    // The next node would take what this node relays in its own name for this node's own.
+    // A frame with this node as its source is dropped. If it were relayed, the next hop would trust the forged source.
     if (source === self) return "taken";
     if (source !== from && !this.#host.isDestination(source)) this.#returnPaths.heard(source, from, this.#host.now());
     const onward = ttl > 1 ? [...new Set(destinations)].filter((key) => key !== self) : NOBODY;
@@ -288,7 +288,7 @@ function startsWith(frame: Uint8Array, envelope: Uint8Array): boolean {
  * divert an answer at most, and the question is repeated then.
  */
 class ReturnPaths {
-  /** Paths by node. The one that was heard longest ago is first. */
+  /** Return paths by node, least recently heard first. */
   readonly #paths = new Map<PeerKey, { readonly via: PeerKey; readonly until: number }>();
 
   get size(): number {

@@ -36,7 +36,7 @@ export interface RoutingHost {
   readonly self: PeerKey;
   /** Current time in ms. It is constant within a step. */
   now(): number;
-  /** Whether there are routes to a node at all. They exist for current, recent and future producers. */
+  /** Whether routes to a node are maintained. They exist for current, recent and future producers. */
   isDestination(key: PeerKey): boolean;
   /** Whether a node votes on new blocks. Messages to producers go over such nodes where that is possible. */
   isVoter(key: PeerKey): boolean;
@@ -55,14 +55,17 @@ interface Want {
   asked: number;
 }
 
-/** A request for a seqno that waits for its turn. */
+/** A seqno request that is delayed by the rate limit. */
 interface Waiting {
   request: SeqnoRequest;
   /** Neighbour that sent the request; undefined if it is this node's own. */
   from: PeerKey | undefined;
 }
 
-/** What was last announced to neighbours. `until`: time until which the end of a route is repeated, ms. */
+/**
+ * The last advertisement of a route. For a retracted route, `until` is the time up to which the retraction is repeated,
+ * ms.
+ */
 type Told = { readonly seqno: bigint; readonly metric: number } | { readonly until: number };
 
 export class Routing {
@@ -76,7 +79,7 @@ export class Routing {
   readonly #told = new Map<PeerKey, Told>();
   /** Producers whose routes are announced to all neighbours at the end of this step. */
   readonly #changed = new Set<PeerKey>();
-  /** Producers whose routes are sent to one neighbour. */
+  /** For each neighbour, the producers whose routes it gets at the end of this step. */
   readonly #answers = new Map<PeerKey, Set<PeerKey>>();
   readonly #wants = new Map<PeerKey, Want>();
   readonly #waiting = new Map<PeerKey, Waiting>();
@@ -174,7 +177,7 @@ export class Routing {
     return seqnos.filter((seqno) => this.#isOfUse(seqno) && !this.#isProven(seqno));
   }
 
-  /** Takes a neighbour's message whose signatures were checked. */
+  /** Handles a neighbour's routing message whose signatures were checked. */
   receive(from: PeerKey, message: RoutingMessage): void {
     if (!this.#table.isNeighbour(from)) return;
     switch (message.kind) {
@@ -334,7 +337,7 @@ export class Routing {
     this.#wants.set(producer, want);
   }
 
-  /** Adds a waiting request. Only the newest one of each producer is kept. */
+  /** Queues a seqno request. Only the newest one of each producer is kept. */
   #enqueue(waiting: Waiting): void {
     const { producer, seqno } = waiting.request;
     const present = this.#waiting.get(producer);
@@ -381,7 +384,7 @@ export class Routing {
     this.#own = { producer, seqno, signature: this.#host.signSeqno(encodeSeqno(seqno)) };
   }
 
-  /** Whether a seqno is relevant. The signatures of others are not checked. */
+  /** Whether a seqno can affect routing, so that its signature must be checked. */
   #isOfUse({ producer, seqno }: SignedSeqno): boolean {
     if (producer !== this.#host.self) return this.#host.isDestination(producer);
     return this.#own !== undefined && seqno >= this.#own.seqno;

@@ -4,7 +4,7 @@ import { type Decoded, hash, message, optional, repeated } from "../../base/code
 /** Maximum number of ids in an announcement. */
 export const ANNOUNCED_MAX = 64;
 
-/** First byte of the payload. Other messages use other values. */
+/** Types of the broadcast tree's messages. The type is the first byte of the payload. */
 export const KIND = { announcement: 56, graft: 57, prune: 58 } as const;
 
 /** Names broadcasts that the sender has, by the SHA-256 of their payloads. Sent over backup links. */

@@ -60,7 +60,7 @@ export interface Transport {
   /** Reports the smoothed round-trip time of a neighbour's link, ms. */
   measured(peer: PeerKey, roundTripMs: number): void;
   tick(): void;
-  /** Announces changes to neighbours. Called at the end of every step. */
+  /** Announces route changes to neighbours. Called at the end of every step. */
   finish(): void;
   /** Whether a route to a node is known. */
   reaches(destination: PeerKey): boolean;
@@ -88,7 +88,7 @@ export interface Transport {
   forward(routed: Routed, lane: Lane): void;
   /** Signatures that must be checked before a message about routes is used. */
   unproven(message: RoutingMessage): readonly SignedSeqno[];
-  /** Takes a neighbour's message about routes, whose signatures are valid. */
+  /** Handles a neighbour's routing message, whose signatures are valid. */
   receiveRouting(from: PeerKey, message: RoutingMessage): void;
   routes(producers: readonly PeerKey[]): RouteView[];
 }

@@ -10,33 +10,42 @@ export type PacedTier = Exclude<Tier, "priority">;
 
 /** Part of a node's time that the chain's own calls get while transactions are submitted. A quorum has ordered them. */
 const CHAIN_SHARE = 1 / 3;
-/** The same for the calls of all parties. It falls to half of this as the load grows to `HIGH_LOAD`. */
+/** Part of a node's time that the calls of all parties get. It halves as the load grows to `HIGH_LOAD`. */
 const PARTIES_SHARE = 1 / 8;
 const HIGH_LOAD = 1 / 5;
 /** Time over which the load is averaged, ms. It is longer than a turn that a BFT leader can waste. */
 const LOAD_MS = 4_000;
-/** Time whose steps the calls may take at once, ms. */
+/** Burst allowance: paced calls may use their share of this much past time at once, ms. */
 const BURST_MS = 1_000;
 /** Most time by which the calls can be ahead of their pace, ms. A faulty leader cannot suspend them for longer. */
 const AHEAD_MAX_MS = 4_000;
-/** Time after a submitted transaction in which its submitter's next one is expected, ms. */
+/** Time for which the chain counts as busy after a submitted transaction, ms. */
 const BUSY_MS = 1_000;
-/** Least time between two blocks with such calls, ms. Light calls that never end would otherwise fill the disks with blocks. */
+/**
+ * Minimum time between two blocks with paced calls, ms. Light calls that never end would otherwise fill the disks with
+ * blocks.
+ */
 const REST_MIN_MS = 20;
 
-/** Steps of such calls after which a leader begins no other in the block, so that no transaction waits long behind them. */
+/**
+ * Steps of paced calls after which a leader begins no other in the block, so that no transaction waits long behind
+ * them.
+ */
 export const PACED_BLOCK_STEPS = 50 * STEPS_A_MS;
 
-/** All times are those of the chain, ms. */
+/** The pacing state of calls without priority. All times are block times, ms. */
 export interface CallPace {
   /** The calls of each tier have used its share up to this time. */
   readonly usedUntil: Readonly<Record<PacedTier, number>>;
   readonly busyUntil: number;
   /** Part of a node's time that other transactions have recently taken. */
   readonly load: number;
-  /** Steps that other transactions have to take before more such calls may be in flight. */
+  /** Steps that other transactions must use before a second uncommitted block may have paced calls. */
   readonly owedSteps: number;
-  /** The last block with such calls: the tier of its first one, and the time at which an ordinary node has executed them. */
+  /**
+   * The last block with paced calls: the tier of its first one, and the time at which an ordinary node has executed
+   * them.
+   */
   readonly last?: { readonly height: number; readonly tier: PacedTier; readonly doneAt: number } | undefined;
 }
 
@@ -54,7 +63,9 @@ export interface BlockWork {
   readonly hasSubmitted: boolean;
 }
 
-/** The pace after a block. Calls use no share on a chain that nobody else uses. */
+/**
+ * Computes the pacing state after a block. While no transactions are submitted, calls are not charged to their share.
+ */
 export function advancePace(before: CallPace, work: BlockWork): CallPace {
   const { height, time, steps, tier } = work;
   const pacedSteps = steps.chain + steps.parties;
@@ -75,8 +86,8 @@ export function advancePace(before: CallPace, work: BlockWork): CallPace {
 }
 
 /**
- * Time for which an overlong piece in the parent has held up a busy chain of slow nodes, ms. If that counted as time for others,
- * each block would have such a piece.
+ * Measures how long an oversized background call in the parent block has stalled a busy chain, ms. That time earns no
+ * share, or every block would have such a call.
  */
 function measureStall({ last, busyUntil }: CallPace, { height, time, parentTime }: BlockWork): number {
   if (last?.height !== height - 1 || busyUntil <= parentTime) return 0;

@@ -1,4 +1,7 @@
-/** Schedules, cancels and retries calls for a transaction or a migration. Receipts contain the messages, so they have to stay. */
+/**
+ * Schedules, cancels and retries calls for a transaction or a migration. Its error messages are part of receipts, and
+ * must not change.
+ */
 import { utf8 } from "../../../base/bytes.ts";
 import { SCHEDULED_TIME_MAX, scheduledNonce, timeInNonce } from "../../block/scheduledCall.ts";
 import type { ChainLimits } from "../../genesis.ts";
@@ -21,7 +24,7 @@ export const NOT_ISOLATED: ApplicationRefusal = {
   message: "with several producers, only isolated code has scheduled calls; pack the application without --trusted",
 };
 
-/** The block, whose height is the one that the application sees. */
+/** The block in which calls are scheduled. Its height is the one that the application sees. */
 export interface SchedulerSetting extends Omit<Moment, "index"> {
   readonly state: StateAccess;
   readonly limits: ChainLimits;
@@ -29,17 +32,17 @@ export interface SchedulerSetting extends Omit<Moment, "index"> {
   readonly runsCalls: boolean;
   /** Whether the rules are of version 7 or later. */
   readonly hasShares: boolean;
-  /** Takes from the budget of the running transaction, and throws beyond it. */
+  /** Charges the running transaction's budget, and throws if that is exceeded. */
   readonly charge: (operations: number, bytes: number) => void;
 }
 
-/** The transaction that schedules. */
+/** The transaction that uses the scheduler. */
 interface Caller {
   readonly index: number;
   readonly author?: string | undefined;
-  /** The transaction itself, if it is a call. */
+  /** The running scheduled call; absent for a submitted transaction. */
   readonly call?: WaitingCall | undefined;
-  /** Account of the cap that pays for it. */
+  /** The cap account that pays for the transaction. */
   readonly account?: number | undefined;
 }
 
@@ -48,9 +51,9 @@ export class CallScheduler {
   #caller: Caller = { index: MIGRATION_INDEX };
   /** Number of calls that the caller has scheduled. */
   #ordinal = 0;
-  /** Whether the caller has changed nothing, so that a call has the same room after its failure. */
+  /** Whether the transaction has not changed the schedule yet, so that a rollback leaves the same capacity. */
   #isUntouched = true;
-  /** The successor that outlasts a failure of the caller. */
+  /** The next run of a repeating call, which stays scheduled even if the current run fails. */
   #repetition: WaitingCall | undefined;
 
   /** The methods that an application gets. Before {@link begin}, they act for the chain itself. */
@@ -113,7 +116,7 @@ export class CallScheduler {
       return invalid(`its steps must be a whole number from ${stepsMin} to ${stepsMax}`);
     if (!isKey(key)) return invalid(`its key must be text of 1 to ${keyBytes} bytes`);
     if (!(at <= SCHEDULED_TIME_MAX)) return invalid("its time must be milliseconds since the epoch");
-    // Any other payload could be one of the chain's own, such as a change of the producers.
+    // A payload that is not a JSON object could be one of the chain's own, such as a change of the producers.
     if (!payload.startsWith("{")) return invalid("it must be an operation");
     const [bytes, bytesMax] = [utf8(payload).length, findPayloadBytesMax(limits)];
     if (bytes > bytesMax) return invalid(`it may have at most ${bytesMax} bytes`);
@@ -159,7 +162,7 @@ export class CallScheduler {
     return true;
   }
 
-  /** The call gets back the places that it had, so a full share cannot prevent a repair. */
+  /** Schedules a failed call again. It skips the capacity check, so that a full share cannot prevent a repair. */
   #retry(key: string): boolean {
     const { state, time, charge, hasShares } = this.#setting;
     const { transactionCalls } = SCHEDULE_LIMITS;

@@ -13,7 +13,7 @@ export const FIRST_CREDIT = 8;
 const SECOND_IS_FULL = "the scheduler has used its share of that second; choose another second, or fewer steps";
 const QUEUE_IS_FULL = "the scheduler has used its share of the calls without priority";
 
-/** @returns the call as it waits, or why there is no room for it */
+/** Assigns a new call its priority and due time under rules 6. @returns the call, or why the schedule has no room */
 export function placeByCredit(
   state: StateView,
   { call, at, origin, parent }: CallRequest,
@@ -26,6 +26,6 @@ export function placeByCredit(
   if (credit > 0 && hasRoom(state, place(credit))) return ok(place(credit));
   if (parent === undefined) return err(SECOND_IS_FULL);
   if (hasRoom(state, place(0))) return ok(place(0));
-  // The first call of a call only succeeds it, and needs no room.
+  // The first call that a running call schedules replaces it, and needs no further capacity.
   return origin.ordinal === 0 ? ok({ ...place(0), booked: 0 }) : err(QUEUE_IS_FULL);
 }

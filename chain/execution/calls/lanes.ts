@@ -15,24 +15,24 @@ import { addCall, CHAIN_PARTY, queueOf, readCall, removeCall, SCHEDULE_PREFIX, t
 import { SCHEDULE_LIMITS } from "./limits.ts";
 import { encodeText, findFirstSuffix, parseRecord, readCounter, writeRecord } from "./records.ts";
 
-/** Calls run with priority, on the share of the chain itself, or on that of the parties. */
+/** The tiers of scheduled calls: with priority, paced on the chain's own share, or paced on the parties' share. */
 export const TIERS = ["priority", "chain", "parties"] as const;
 export type Tier = (typeof TIERS)[number];
 
-/** The transaction that changes a lane. */
+/** Time and position of the transaction that changes the schedule. */
 export interface Moment {
   readonly time: number;
   readonly height: number;
   readonly index: number;
-  /** Time for which the account of each cap was exhausted when the block began, ms. */
+  /** For each cap account, the time from the block's start until it has room again, ms. */
   readonly capWaitsMs?: ReadonlyMap<number, number> | undefined;
 }
 
 interface Turn {
   readonly tier: Tier;
-  /** A nonce, as a binary string. */
+  /** Start of the lane's turn, as a call's nonce in a binary string. */
   readonly start: string;
-  /** Calls count with the steps that they name, because code that stands in for the named code takes others. */
+  /** Steps used in the turn. Calls count with their declared steps, because substitute code would measure others. */
   readonly steps: number;
 }
 
@@ -54,8 +54,8 @@ export function dequeueCall(state: StateAccess, call: WaitingCall, moment: Momen
 }
 
 /**
- * Lets a party's lane rest after a call that took far more steps than it named, as one heavy entry of a job can. The units are
- * large, so that code which stands in for the named code rarely counts another number of them.
+ * Suspends a party's lane after a call that far exceeded its declared steps, as a job's heavy entry can. The units are
+ * coarse, so that substitute code rarely gets another result.
  */
 export function restLane(state: StateAccess, call: WaitingCall, moment: Moment, steps: number): void {
   const units = Math.floor(steps / SCHEDULE_LIMITS.blockSteps);
@@ -76,7 +76,7 @@ export function findFirstTurn(state: StateView, tier: Tier): { start: string; ca
 /** Time before which the cap of an account pays for no call, ms; 0 if it has room [M3]. */
 export function findCapRecovery({ time, capWaitsMs }: Moment, account: number | undefined): number {
   const waitMs = account === undefined ? 0 : (capWaitsMs?.get(account) ?? 0);
-  // In the pause the member can submit a transaction, such as one that cancels its calls.
+  // The added pause lets a capped member submit a transaction, for example to cancel its calls.
   return waitMs === 0 ? 0 : time + Math.min(waitMs + SCHEDULE_LIMITS.pauseMs, SCHEDULE_LIMITS.capPauseMaxMs);
 }
 

@@ -11,7 +11,7 @@ export const SCHEDULE_LIMITS = {
   pauseMs: 1_000,
   /** Most time for which a cap holds a call back, ms. A call that waited for ever would stay lost when the cap is raised. */
   capPauseMaxMs: 86_400_000,
-  /** Steps that a call may take: unless it names them, at least, and at most. Two parties always leave room for the most. */
+  /** Default, minimum and maximum step limit of a call. Two parties always leave room for a call with the maximum. */
   steps: 1_000_000,
   stepsMin: 100_000,
   stepsMax: 10_000_000,
@@ -20,22 +20,25 @@ export const SCHEDULE_LIMITS = {
   /** Steps with priority that can be due in one period: those of deadlines, and those of flexible calls. */
   deadlineSteps: 100_000_000,
   flexibleSteps: 20_000_000,
-  /** Places for waiting calls, which can multiply without any submitted transaction, and the bytes that one holds. */
+  /**
+   * Number of storage slots for waiting calls, and bytes per slot. Calls can multiply without any submitted
+   * transaction.
+   */
   places: 2_000_000,
   placeBytes: 512,
   /** Calls without priority that may wait under rules 6. */
   creditlessCalls: 100_000,
-  /** Failed calls that the state keeps: of one party, and of all. */
+  /** Maximum number of failed calls in the state: per party, and in total. */
   partyFailures: 10_000,
   failures: 100_000,
-  /** Calls without priority in one block, and their steps after which no other may begin. */
+  /** Maximum number of calls without priority in a block, and their total steps after which no further one starts. */
   blockCalls: 32,
   blockSteps: BLOCK_STEPS_MAX / 2,
   /** Time for which a lane rests for each `blockSteps` that one of its calls has taken, ms. */
   restMs: 10_000,
 } as const;
 
-/** More than a call takes in a block besides its payload, bytes. */
+/** Upper bound of a call's size in a block without its payload, bytes. */
 export const ENVELOPE_BYTES = 32;
 
 export function findPayloadBytesMax({ transactionBytes, blockBytes }: ChainLimits): number {

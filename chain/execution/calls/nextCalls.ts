@@ -8,14 +8,14 @@ import { findFirstTurn, type Tier, TIERS } from "./lanes.ts";
 
 export interface NextCall extends WaitingCall {
   readonly tier: Tier;
-  /** Time from which it may run, ms. */
+  /** Time from which the call may run, ms. */
   readonly readyAt: number;
 }
 
-/** The queue whose calls are in a tier without any lane. */
+/** For each tier, the queue of its calls that belong to no lane. */
 const PLAIN_QUEUES = { priority: 0, chain: undefined, parties: 1 } as const;
 
-/** A state without calls costs one read, and no range. */
+/** Lists the first call of each tier. A state without calls costs one read, and no range. */
 function listNextCalls(state: StateView): NextCall[] {
   const counts = countCalls(state);
   return TIERS.flatMap((tier) => {
@@ -28,7 +28,7 @@ function listNextCalls(state: StateView): NextCall[] {
   });
 }
 
-/** The calls of which one may run next at a time. A call with priority leaves no choice. */
+/** Lists the due calls that may run next. A call with priority excludes all others. */
 export function findDueCalls(state: StateView, time: number): NextCall[] {
   const due = listNextCalls(state).filter(({ readyAt }) => readyAt <= time);
   return due[0]?.tier === "priority" ? [due[0]] : due;

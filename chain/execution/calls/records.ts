@@ -13,7 +13,7 @@ export function keyOfName(key: string): string {
   return `${SCHEDULE_PREFIX}k${encodeText(key)}`;
 }
 
-/** Under earlier rules, an application with its own keys could write anything there. */
+/** Parses a schedule record; undefined for invalid JSON, which an application could write there under earlier rules. */
 export function parseRecord(value: Uint8Array | undefined): unknown {
   if (value === undefined) return undefined;
   try {
@@ -32,7 +32,7 @@ export function readCounter(state: StateView, key: string): number {
   return value === undefined ? 0 : Number(fromUtf8(value)) || 0;
 }
 
-/** A counter at zero has no entry. */
+/** Adds to a counter in the state. A counter at zero has no entry. */
 export function addToCounter(state: StateAccess, key: string, more: number): void {
   const sum = readCounter(state, key) + more;
   if (sum > 0) state.put(key, utf8(String(sum)));
@@ -44,7 +44,7 @@ export function encodeText(text: string): string {
   return toBinaryString(utf8(text));
 }
 
-/** The rest of the least key with this prefix, whose last character is ASCII. */
+/** Finds the first key with a prefix, and returns its suffix. The prefix must end with an ASCII character. */
 export function findFirstSuffix(state: StateView, prefix: string): string | undefined {
   const end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
   return state.range(prefix, end, 1)[0]?.key.slice(prefix.length);

@@ -16,7 +16,7 @@ import { SCHEDULE_LIMITS } from "./limits.ts";
 import { addToCounter, encodeText, readCounter } from "./records.ts";
 
 const SECONDS = `${SCHEDULE_PREFIX}r`;
-/** Records of past seconds that one call deletes. A call adds at most two. */
+/** Number of expired capacity counters that each running call deletes. A call adds at most two. */
 const FORGOTTEN_AT_ONCE = 4;
 
 /**
@@ -37,7 +37,7 @@ function secondOf(time: number, period = 1): string {
   return SECONDS + String((Math.floor(time / (1_000 * period)) + 1) * period - 1).padStart(12, "0");
 }
 
-/** The rooms of which a call takes an amount. */
+/** Lists the capacity pools that a call uses, each with its counters, its size and the call's amount. */
 function listClaims(call: WaitingCall) {
   const { kind, booked, places = 0, party } = call;
   const { deadlineSteps, flexibleSteps, creditlessCalls } = SCHEDULE_LIMITS;
@@ -70,7 +70,10 @@ export function freeRoom(state: StateAccess, call: WaitingCall): void {
   for (const { all, own, amount } of listClaims(call)) for (const key of [all, own]) addToCounter(state, key, -amount);
 }
 
-/** Notes that a call runs. Its steps stay taken until their period is over, or its descendants could take them again. */
+/**
+ * Releases a call's storage slots when it runs. Its steps stay reserved until their period ends, so that its
+ * descendants cannot reuse them.
+ */
 export function spendRoom(state: StateAccess, call: WaitingCall, time: number): void {
   freeRoom(state, queueOf(call) === 1 ? call : { ...call, booked: 0 });
   for (const { key } of state.range(SECONDS, secondOf(time), FORGOTTEN_AT_ONCE)) state.delete(key);

@@ -2,13 +2,13 @@
 import { HASH_BYTES } from "../../../base/hash.ts";
 import { type Leaves, NOWHERE, type ReadRange } from "./stateLeaves.ts";
 
-/** Depth of the branch above the whole tree, which has only one part. */
+/** Depth of the root branch, whose only child is the whole tree. */
 const ABOVE_ALL = -1;
 export const ROOT_ID = 0;
 
 /**
- * What a key has at a depth, which counts pairs of bits: 0 if the key ends there, otherwise 1 more than the two bits. Keys
- * are in the order of their digits.
+ * Returns a key's radix digit at a depth, counted in pairs of bits: 0 if the key ends there, otherwise the two bits
+ * plus 1. Keys sort like their digits.
  */
 export function digitOf(key: string, depth: number): number {
   if (depth === ABOVE_ALL) return 0;
@@ -17,10 +17,13 @@ export function digitOf(key: string, depth: number): number {
 }
 export const DIGIT_MAX = 4;
 
-/** Number of digits in a set, which has a bit for each. */
+/** Population count of each bit mask of digits. */
 const COUNTS = Uint8Array.from({ length: 2 << DIGIT_MAX }, (_, set) => set.toString(2).replaceAll("0", "").length);
 
-/** Depth at which two keys differ; Infinity if they are the same. @param from depth up to which they are known to be */
+/**
+ * Finds the first depth at which two keys differ; Infinity if they are equal.
+ * @param from length of a known common prefix, in digits
+ */
 export function forkOf(a: string, b: string, from: number): number {
   const length = Math.min(a.length, b.length);
   let at = from >> 2;
@@ -29,7 +32,7 @@ export function forkOf(a: string, b: string, from: number): number {
   return 4 * at + ((Math.clz32(a.charCodeAt(at) ^ b.charCodeAt(at)) - 24) >> 1);
 }
 
-/** The lowest key that is like another one up to a depth, and has this digit there. */
+/** Returns the lowest key that shares the prefix of `key` up to a depth, and has `digit` there. */
 function lowestWith(key: string, depth: number, digit: number): string {
   const at = depth >> 2;
   if (digit === 0) return key.slice(0, at);
@@ -38,10 +41,10 @@ function lowestWith(key: string, depth: number, digit: number): string {
   return key.slice(0, at) + String.fromCharCode(before | ((digit - 1) << shift));
 }
 
-/** A branch, or the place of a leaf in memory. */
+/** A child in the state tree: a branch, or the handle of a leaf in memory. */
 export type Part = Branch | number;
 
-/** Stands for a branch in the state database. All copies of the branch above share it, so it is loaded once for all. */
+/** A lazy reference to a branch in the state database. All copies of its parent share it, so it is loaded once. */
 export class StoredBranch {
   readonly id: number;
   readonly load: (id: number, above: Branch, digit: number) => Branch;
@@ -54,27 +57,27 @@ export class StoredBranch {
 }
 
 /**
- * Entries that are divided by the first digit in which their keys differ. A branch changes only until its tree is finished.
- * Afterwards, only the places of leaves do.
+ * An inner node of the state tree, which splits entries at the first digit in which their keys differ. Once its tree is
+ * finished, only the handles of its leaves change.
  */
 export class Branch {
-  /** Number of its row in the state database, which its copies take over. */
+  /** Id of the branch's row in the state database. Copies inherit it. */
   readonly id: number;
   /** Whether this copy was given to the state database. */
   isSaved = false;
-  /** A key that is in the branch, or was. */
+  /** A present or former key of the branch, which gives its common prefix. */
   readonly key: string;
   /** Depth up to which all keys are the same. */
   readonly depth: number;
   /** Number of entries. */
   size: number;
-  /** Digits of the parts: a bit for each. */
+  /** Bit mask of the digits that have a child. */
   digits = 0;
-  /** Digits of the parts that are being changed. */
+  /** Bit mask of the children that are being changed. */
   changed = 0;
-  /** Hashes of the parts, one after the other. */
+  /** Concatenated hashes of the children. */
   hashes = "";
-  // The parts by their digits. An array would need more memory, and another read from it on each way to a leaf.
+  // Each child has its own field. An array would need more memory, and one more memory access per level.
   #part0: Part | StoredBranch = NOWHERE;
   #part1: Part | StoredBranch = NOWHERE;
   #part2: Part | StoredBranch = NOWHERE;
@@ -104,12 +107,12 @@ export class Branch {
     return (this.digits & (1 << digit)) !== 0;
   }
 
-  /** Number of parts. */
+  /** Number of children. */
   get count(): number {
     return COUNTS[this.digits] as number;
   }
 
-  /** Returns a part, and loads it if it is a stored branch. */
+  /** Returns a child, and loads it if it is a stored branch. */
   part(digit: number): Part {
     const part = this.#slot(digit);
     if (!(part instanceof StoredBranch)) return part;
@@ -118,7 +121,7 @@ export class Branch {
     return part.loaded;
   }
 
-  /** Returns a part without loading it. */
+  /** Returns a child without loading it from the database. */
   peek(digit: number): Part | StoredBranch {
     const part = this.#slot(digit);
     return part instanceof StoredBranch ? (part.loaded ?? part) : part;
@@ -131,7 +134,7 @@ export class Branch {
     return digit === 4 ? this.#part4 : this.#part0;
   }
 
-  /** Puts another part in the place of one. */
+  /** Replaces the child at a digit, without updating its hash. */
   replace(digit: number, part: Part | StoredBranch): void {
     if (digit === 1) this.#part1 = part;
     else if (digit === 2) this.#part2 = part;
@@ -170,7 +173,7 @@ export class Branch {
     this.hashes = this.hashes.slice(0, at) + hash + this.hashes.slice(at + HASH_BYTES * replaced);
   }
 
-  /** Place of a leaf, which is read from the state if it is not in memory. */
+  /** Returns the handle of a leaf, which is read from the state if it is not in memory. */
   leaf(digit: number, leaves: Leaves, range: ReadRange): number {
     let place = leaves.find(this.part(digit) as number, this.hashes, HASH_BYTES * this.#indexOf(digit));
     if (place === NOWHERE) place = leaves.read(this.hashOf(digit), ...this.boundsOf(digit), range);
@@ -185,7 +188,7 @@ export class Branch {
     return leaves.lacks(place, start, end, Math.max(0, this.depth >> 2));
   }
 
-  /** The lowest key that a part can have, and the lowest one above it; undefined: there is none. */
+  /** Returns the key range of a child. The end is exclusive, and undefined if the range has no upper bound. */
   boundsOf(digit: number): [start: string, end: string | undefined] {
     if (this.depth === ABOVE_ALL) return ["", undefined];
     let [depth, last] = [this.depth, digit];
@@ -195,7 +198,7 @@ export class Branch {
   }
 }
 
-/** The branch above a whole tree. @param hash of the tree */
+/** Creates the root branch for a tree with this hash and number of entries. @param hash of the tree */
 export function rootOf(hash: string, size: number): Branch {
   const root = new Branch(ROOT_ID, "", ABOVE_ALL, size);
   root.add(0, NOWHERE, hash);

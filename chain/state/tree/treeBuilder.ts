@@ -15,7 +15,7 @@ interface Fork {
 
 export class TreeBuilder {
   readonly #leaves: Leaves;
-  /** The forks on the way to the last entry, which can get more parts. */
+  /** The unfinished branches on the path to the last entry. */
   readonly #open: Fork[] = [];
   #last: Subtree | undefined;
   #isOrdered = true;

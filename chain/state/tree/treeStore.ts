@@ -15,7 +15,10 @@ import { hashOfNode, type Leaves, makeDamageError, type ReadRange } from "./stat
 import { StateTree } from "./stateTree.ts";
 import { TreeBuilder } from "./treeBuilder.ts";
 
-/** A smaller state is read within a second, even if each entry has 1 MiB. So its tree is not stored. */
+/**
+ * Minimum number of entries for which the tree is stored. A smaller state is read within a second, even at 1 MiB per
+ * entry.
+ */
 const ENTRIES_MIN = 1_000;
 /** From this depth on, the key has a row of its own under the negative id, which is written only once. */
 const LONG_KEY_DEPTH = 4 * 256;
@@ -24,14 +27,14 @@ const ROW_NUMBERS = 5 + DIGIT_MAX;
 
 export interface TreeRow {
   readonly id: number;
-  /** A binary string. Null deletes the row, and in the place of the root it deletes all rows. */
+  /** The encoded branch, as a binary string. Null deletes the row, or for the root's id all rows. */
   readonly content: string | null;
 }
 
 export interface TreeRows {
   /** Returns undefined if the row is missing or fails its checksum. The hashes of the tree do not cover all of a row. */
   read(id: number): string | undefined;
-  /** The simulator stores smaller trees than {@link ENTRIES_MIN}. */
+  /** Replaces {@link ENTRIES_MIN}, so that the simulator can store small trees. */
   readonly entriesMin?: number;
 }
 
@@ -94,7 +97,7 @@ export class TreeStore {
     return branch;
   }
 
-  /** Builds a branch whose row is damaged from its entries. */
+  /** Rebuilds a branch from the state's entries, because its stored row is damaged. */
   #rebuild(id: number, above: Branch, digit: number): Branch {
     const [start, end] = above.boundsOf(digit);
     const builder = new TreeBuilder(this.#leaves, start);
